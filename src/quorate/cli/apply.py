@@ -21,6 +21,7 @@ from quorate.diagnosis.prediction import Event, LiveState, Prediction
 from quorate.model.cib import Cib
 from quorate.model.cib.agent_state import remove_agent_state
 from quorate.model.masking.masks import mask_commands
+from quorate.model.masking.passwords import mask_passwords
 from quorate.model.settings import SettingsError
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.text import format_shared_part
@@ -37,10 +38,10 @@ from quorate.tools.changes.proposal import ChangeOptions, ask_confirmation, run_
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.installation.layout import start_command
 from quorate.tools.invocation import Invocation, invocation_from_process
-from quorate.tools.shell.configuration import DEFAULT_HIDDEN_PATTERNS, is_hidden
 from quorate.tools.shell.language.kinds import objects, sort_for_listing
 from quorate.tools.shell.language.render import is_rendered_as_xml, render
 from quorate.tools.shell.language.render_sets import RenderOptions
+from quorate.tools.shell.obscured import DEFAULT_HIDDEN_PATTERNS, is_unrestricted, with_masks
 from quorate.tools.shell.structure import detach
 
 # The output of `quorate apply` is one `ApplyReport`, printed as JSON for programs or as text for people.
@@ -215,10 +216,8 @@ def _read_document(call: Invocation, file: str) -> Document:
 
 def _export(call: Invocation) -> int:
     with closing(open_backend(call)) as backend:
-        click.echo(
-            _format_document(SettingsClient(None).shared_settings if backend.live else None, backend.cib()).encode(),
-            nl=False,
-        )
+        settings, cib = SettingsClient(None).shared_settings if backend.live else None, backend.cib()
+        click.echo(_format_document(settings, cib, only_passwords=is_unrestricted(call, cib)).encode(), nl=False)
     return Exit.OK
 
 
@@ -338,7 +337,7 @@ def _next_steps(setup: NodeSetup) -> Iterator[str]:
 # `quorate apply --export` prints the document of the running cluster, as a starting point.
 
 
-def _format_document(cluster_settings: AgreedSettings | None, cib: Cib) -> str:
+def _format_document(cluster_settings: AgreedSettings | None, cib: Cib, *, only_passwords: bool) -> str:
     """Return the document that describes a cluster.
 
     It leaves out what the cluster and the agents write, and operator state such as standby and maintenance. Secrets
@@ -350,11 +349,10 @@ def _format_document(cluster_settings: AgreedSettings | None, cib: Cib) -> str:
         if is_set_by_cluster(pair):
             detach(pair)
     rendering = RenderOptions(
-        is_hidden=lambda name: is_hidden(name, DEFAULT_HIDDEN_PATTERNS),
-        masks_inner_secrets=True,
         referenced_ids={reference.get("id-ref") or "" for reference in configuration.iterfind(".//*[@id-ref]")},
         nodes=[node.get("uname") or "" for node in configuration.iterfind("nodes/node")],
     )
+    rendering = with_masks(rendering, DEFAULT_HIDDEN_PATTERNS, only_passwords=only_passwords)
     exported_items = [
         item
         for item in sort_for_listing(objects(configuration))
@@ -368,5 +366,6 @@ def _format_document(cluster_settings: AgreedSettings | None, cib: Cib) -> str:
         f"{text}\n" for element, text in texts if xml_elements.isdisjoint(element.iterancestors())
     ).replace("\\\n\t", "\\\n    ")
     value = f"'''\n{crm_text}'''" if "'''" not in crm_text else tomlkit.string(crm_text).as_string()
-    settings = "" if cluster_settings is None else f"{format_shared_part(mask_settings(cluster_settings))}\n"
+    mask = mask_passwords if only_passwords else mask_commands
+    settings = "" if cluster_settings is None else f"{format_shared_part(mask_settings(cluster_settings, mask))}\n"
     return f"{settings}[resources]\ncrm = {value}\n"

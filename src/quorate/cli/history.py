@@ -21,6 +21,7 @@ import click
 from quorate.base.locations import config_path
 from quorate.model.cib import Cib, CibError
 from quorate.model.cib.document import CONFIGURATION_SECTIONS
+from quorate.model.sentences import Sentence
 from quorate.model.settings import SettingsError
 from quorate.model.state.drills import Drill
 from quorate.model.state.history import (
@@ -33,6 +34,7 @@ from quorate.model.state.history import (
 )
 from quorate.model.text.patterns import lazy_pattern
 from quorate.model.update import Updates
+from quorate.model.words import in_words
 from quorate.tools.backends import open_backend
 from quorate.tools.cluster.drills import read_drill_record as read_drills
 from quorate.tools.cluster.peer_requests import ask_peers
@@ -292,17 +294,20 @@ def restore(
     selector = " ".join(entry)
     try:
         source = HistorySource(config)
+        kept_notes: list[Sentence] = []
         if FORK_NAME.fullmatch(selector):
             fork = source.fetch_fork(selector)
             current_cib, old_cib = source.live_cib(), Cib.parse(fork.document)
             if whole or only or not fork.base:
-                restored_cib = restore_module.with_past_configuration(current_cib, old_cib, only)
+                restored_cib = restore_module.with_past_configuration(current_cib, old_cib, only, kept_notes.append)
             else:
-                restored_cib = restore_module.merge_fork(current_cib, Cib.parse(fork.base), old_cib)
+                restored_cib = restore_module.merge_fork(current_cib, Cib.parse(fork.base), old_cib, kept_notes.append)
         else:
             old_cib = source.find_entry(selector).cib
             current_cib = source.live_cib()
-            restored_cib = restore_module.with_past_configuration(current_cib, old_cib, only)
+            restored_cib = restore_module.with_past_configuration(current_cib, old_cib, only, kept_notes.append)
+        for note in kept_notes:
+            source.invocation.print_error(f"NOTE: {in_words(note)}")
         staged_change = restore_module.stage_change(current_cib, restored_cib, int(time.time()))
         if staged_change is None:
             click.echo("Nothing to do: the configuration is like that already")

@@ -119,6 +119,7 @@ class Candidate(msgspec.Struct, frozen=True, kw_only=True):
     is_active: bool = False
     group: str = ""
     no_secret: str = ""  # why the value of a secret parameter is not known on this node
+    secrets: tuple[str, ...] = ()  # the values that are masked in the output of its agent
 
     @property
     def all_parameters(self) -> dict[str, str]:

@@ -7,9 +7,7 @@ from collections.abc import Callable
 import msgspec
 
 from quorate.core.scheduler import WorkingSet
-from quorate.core.scheduler.facts.resource_options import parameters
 from quorate.model.readiness import Candidate, CouldStart, Look, ParameterTrial, Readiness
-from quorate.model.secrets import MARK, names_a_secret
 from quorate.model.sentences import say
 
 
@@ -33,12 +31,7 @@ def validate_proposals(
         elif (proposed := describe(rsc, changes=proposal.changes)).no_secret:
             verdicts.append(proposal.unchecked(proposed.no_secret))
         else:
-            configured = parameters(working_set, rsc, node)
-            secrets = tuple(
-                value
-                for name, value in (*present.parameters.items(), *proposed.parameters.items())
-                if names_a_secret(name) or MARK in (configured.get(name), proposal.changes.get(name))
-            )
+            secrets = (*present.secrets, *proposed.secrets)
             trials.append(ParameterTrial(proposal=proposal, present=present, proposed=proposed, secrets=secrets))
     if trials:
         verdicts += run_check(msgspec.structs.replace(plan, trials=tuple(trials))).verdicts

@@ -36,6 +36,7 @@ from quorate.model import python
 from quorate.model.agents import AgentError, parse_metadata
 from quorate.model.agents.programs import NoSuchAgent
 from quorate.model.cib import Cib
+from quorate.model.masking.agent_output import collect_secrets
 from quorate.model.messages import protocol
 from quorate.model.readiness import Candidate, CouldStart, Look, Readiness, decode_readiness
 from quorate.model.settings import Settings
@@ -170,6 +171,7 @@ def _describe_primitive(
         is_active=any(host.name == node_name for host in rsc.running_on),
         group="" if cgroup is None else str(cgroup),
         no_secret=missing_secret_reason,
+        secrets=collect_secrets(params, values),
     )
 
 

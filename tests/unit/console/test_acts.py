@@ -607,10 +607,11 @@ def test_a_staged_change_includes_the_findings_of_the_doctor(tmp_path: Path) -> 
             mail = b'<primitive id="mail" class="ocf" provider="pacemaker" type="Dummy"/><primitive id="db"'
             change = await live_cluster.stage_change(ROOT, document.replace(b'<primitive id="db"', mail))
             assert [finding.code for finding in change.effects.findings] == [
+                "state.mask-kept",
                 "doctor.no-monitor",
                 "doctor.no-stickiness",
             ]
-            assert all("mail" in finding.text for finding in change.effects.findings)
+            assert all("mail" in finding.text for finding in change.effects.findings[1:])
 
     asyncio.run(work())
 

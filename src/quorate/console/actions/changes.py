@@ -22,14 +22,16 @@ from quorate.core.access.changes import attribute_limit_refusal
 from quorate.core.replication.stored import apply_stored_change
 from quorate.model.cib import Cib, CibError, parse_fragment
 from quorate.model.cib.agent_state import find_state_changes
-from quorate.model.cib.masks import find_new_masks
+from quorate.model.cib.masks import MaskedValue, find_new_masks, find_starred_attributes
+from quorate.model.cib.stored_secrets import StoredSecrets, describe_kept
 from quorate.model.encoding.untrusted import decode_json
 from quorate.model.masking.masks import HIDDEN, SecretMasker
+from quorate.model.masking.passwords import mask_passwords
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
 from quorate.tools.failure import CommandFailed
-from quorate.tools.shell.obscured import refuse_masked_urls, restore_secrets
+from quorate.tools.shell.obscured import refuse_masked_urls
 
 from ..cluster import CommandRefused
 from ..reading.texts import message_text
@@ -183,7 +185,7 @@ def stage_configuration(context: PlanContext, xml: bytes) -> StagedChange:
     Raises CommandFailed if `xml` is not a configuration, changes nothing, or would be refused.
     """
     current_cib = context.visible_cib()
-    return stage_cib(context, current_cib, target_cib(current_cib, xml))
+    return stage_cib(context, current_cib, *target_cib(current_cib, xml))
 
 
 def stage_cib(context: PlanContext, current_cib: Cib, target: Cib, notes: tuple[Text, ...] = ()) -> StagedChange:
@@ -309,10 +311,10 @@ def epoch_of(cib: Cib) -> tuple[int, int]:
     return cib.version.admin_epoch, cib.version.epoch
 
 
-def target_cib(current_cib: Cib, xml: bytes) -> Cib:
+def target_cib(current_cib: Cib, xml: bytes) -> tuple[Cib, tuple[Text, ...]]:
     """Return a copy of the current CIB with the configuration from `xml`, a `<cib>` or `<configuration>` element.
 
-    Secrets that are masked in `xml` keep their current values.
+    Secrets that are masked in `xml` keep their current values. The notes that are also returned name them.
     """
     if refusal := attribute_limit_refusal(
         xml
@@ -337,10 +339,15 @@ def target_cib(current_cib: Cib, xml: bytes) -> Cib:
     if schema := uploaded_root.get("validate-with"):
         target.root.set("validate-with", schema)
     target.root.replace(target.configuration, configuration)
+    masks = [(element, name, element.get(name, "")) for element, name in find_starred_attributes(configuration)]
     _restore_secrets(configuration, current_cib)
     refuse_masked_urls(configuration, current_cib)
     target.invalidate_caches()
-    return target
+    return target, tuple(
+        message_text(describe_kept(MaskedValue.at(element, name), text, element.get(name, "")), "notice")
+        for element, name, text in masks
+        if element.get(name) != text
+    )
 
 
 def new_change_value(change: StagedChange) -> Change:
@@ -418,11 +425,16 @@ def _restore_secrets(configuration: Element, current_cib: Cib) -> None:
             if (restored := _unmask(text, original, masked_text)) != text:
                 value.text = restored
                 break
-    restore_secrets(configuration, current_cib)  # Handles attribute sets whose ids have changed.
+    StoredSecrets(current_cib.configuration).restore(configuration)  # Handles attribute sets whose ids have changed.
     for value, text, masked_text in zip(values, uploaded_texts, _masked_texts(configuration), strict=True):
         # the restored secret would not be masked again, so put the mask back
-        if value.text != text != masked_text:
+        if value.text != text != masked_text and not _is_shown_by_shell(text, value.text, masked_text):
             value.text = text
+
+
+def _is_shown_by_shell(text: str, value: str, masked_value: str) -> bool:
+    """Return whether `text` is how `crm configure show` prints a value, and the console would reveal no more of it."""
+    return text == mask_passwords(value) and masked_value in (HIDDEN, SecretMasker().mask_text(text))
 
 
 def _xml_strings(root: Element) -> Iterator[_XmlString]:
@@ -442,7 +454,7 @@ def _masked_texts(root: Element) -> list[str]:
 
 def _unmask(text: str, original: str, masked: str) -> str:
     """Return `text` with its masks filled in from `original`. `masked` is the masked form of `original`."""
-    if text == masked:
+    if text in (masked, mask_passwords(original)):
         return original
     count = masked.count(HIDDEN)
     if not 0 < count <= _MASKS_MAX or text.count(HIDDEN) != count:

@@ -20,11 +20,12 @@ def stage_restore(context: PlanContext, number: str, past_xml: bytes) -> StagedC
     from quorate.tools.history.restore import with_past_configuration
 
     current = context.visible_cib()
+    messages = [say("forms.restores", number=number)]
     try:
-        target = with_past_configuration(current, Cib.parse(past_xml))
+        target = with_past_configuration(current, Cib.parse(past_xml), report=messages.append)
     except CibError as error:
         raise CommandRefused(ExitCode.DATAERR, say("forms.unreadable", why=str(error))) from None
-    notes = [message_text(say("forms.restores", number=number), "notice")]
+    notes = [message_text(message, "notice") for message in messages]
     past_secrets = _secrets_by_place(target)
     # The difference shows a mask on both sides, so a password that has been replaced since is easy to overlook.
     notes += [

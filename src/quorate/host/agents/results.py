@@ -9,13 +9,15 @@ import msgspec
 
 from quorate.core import events as ev
 from quorate.host.services.clearing import CleanupResult, format_processes
-from quorate.model.masking.masks import mask_known_values, mask_secrets
+from quorate.model.masking.agent_output import mask_agent_output, mask_known_values
 from quorate.model.return_codes import OCF_ERROR, OCF_NOT_INSTALLED, OCF_PERMISSION
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import LocalizedError
 
 from .plans import AgentCommand
 from .process import Exit, SpawnError
+
+_POWER_ACTIONS = frozenset({b"action=on", b"action=off", b"action=reboot"})
 
 
 def process_exit_event(
@@ -27,6 +29,9 @@ def process_exit_event(
     output, errors = exit.output.decode("utf-8", "replace"), exit.errors.decode("utf-8", "replace")
     if logged_errors:
         errors = f"{errors.rstrip()}\n{logged_errors}".lstrip()
+    # The list of a fence device is parsed, and a port may have the same name as the password. `pcmk_list_action` can
+    # give that action any name.
+    is_parsed = command.stdin is not None and exit.code == 0 and _POWER_ACTIONS.isdisjoint(command.stdin.splitlines())
     return ev.AgentExited(
         key=key,
         rc=command.ocf_code(exit.code),
@@ -34,12 +39,9 @@ def process_exit_event(
         timed_out=exit.timed_out,
         killed=exit.killed,
         is_still_alive=exit.survives,
-        reason=mask_secrets(mask_known_values(reason, secrets)),
-        output=output
-        if command.stdin is not None
-        # A fence agent's output is a list that gets parsed, so it is not masked.
-        else mask_known_values(output, secrets),
-        errors=mask_secrets(mask_known_values(errors, secrets)),
+        reason=mask_agent_output(reason, secrets),
+        output=output if is_parsed else mask_known_values(output, secrets),
+        errors=mask_agent_output(errors, secrets),
         started_at=started_at,
         execution_ms=exit.execution_ms,
     )

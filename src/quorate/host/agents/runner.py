@@ -21,7 +21,7 @@ from __future__ import annotations
 import contextlib
 import os
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 from typing import TypeVar
@@ -43,6 +43,7 @@ from quorate.host.services.lifecycle import ServiceTracker
 from quorate.host.state.secret_exchange import SecretExchange
 from quorate.model.agents import AgentError, parse_metadata
 from quorate.model.agents.programs import NoSuchAgent, is_script_path, is_valid_name
+from quorate.model.masking.agent_output import collect_secrets
 from quorate.model.return_codes import (
     OCF_ERROR,
     OCF_NOT_INSTALLED,
@@ -243,13 +244,13 @@ class AgentRunner:
             if agent_class == "ocf" and effect.operation in RELOAD_ACTIONS and not is_reload_resolved:
                 self._reload(effect)
                 return
-            configured_parameters = effect.parameters
             effect = msgspec.structs.replace(effect, parameters=self._secret_values.fill_in(effect))
+            secrets = collect_secrets(effect.parameters, requested_effect.parameters)
             bundle_keys.update_bundle_key_file(
                 effect, self.settings.bundle_key_provider, run_directory=self.settings.run_directory
             )
             if agent_class == "systemd":
-                self._failure_facts.on_action_started(requested_effect, ())
+                self._failure_facts.on_action_started(requested_effect, secrets)
                 self._unit_actions.start(effect)
                 return
             if agent_class == "lsb":
@@ -263,7 +264,6 @@ class AgentRunner:
             self._on_preparation_failed(requested_effect, error, attempted_at, has_waited, retry)
             return
         log_offset = self._log.end_offset()
-        secrets = secret_values(configured_parameters, effect.parameters)
         self._failure_facts.on_action_started(requested_effect, secrets)
         call = AgentCall(
             key=effect.key,
@@ -396,7 +396,7 @@ class AgentRunner:
             operation=effect.action,
             timeout_ms=effect.timeout_ms,
             started_at=int(time.time()),
-            secrets=secret_values(effect.parameters, parameters),
+            secrets=collect_secrets(parameters, effect.parameters),
             definition=ServiceDefinition.from_parameters("", {}, {}),
             start_by=effect.start_by,
         )
@@ -496,18 +496,3 @@ class AgentRunner:
         self._launcher.close()
         self._systemd.close()
         self.services.close()
-
-
-def secret_values(configured_parameters: Mapping[str, str], resolved_parameters: Mapping[str, str]) -> tuple[str, ...]:
-    """Return the values of the secret parameters, longest first. They are the values that differ from the CIB's."""
-    return tuple(
-        sorted(
-            {
-                value
-                for name, value in resolved_parameters.items()
-                if value and configured_parameters.get(name) != value
-            },
-            key=len,
-            reverse=True,
-        )
-    )

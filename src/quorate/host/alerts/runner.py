@@ -41,6 +41,7 @@ from quorate.model.agents.programs import is_unsafe_variable
 from quorate.model.alerts import answers
 from quorate.model.bounded import put_bounded
 from quorate.model.files import is_plain_file_name
+from quorate.model.masking.agent_output import collect_secrets, mask_agent_output
 from quorate.model.sentences import say
 from quorate.model.values import parse_digits
 from quorate.model.words.reports import format_report
@@ -239,7 +240,7 @@ class AlertRunner:
             if not exit.survives:
                 self._ledger.remove_entry(entry)
             self._running_processes.pop(effect.key, None)
-            self._deliver(_exit_event(effect.key, exit))
+            self._deliver(_exit_event(effect, exit))
 
         try:
             self._running_processes[effect.key] = RunningProcess(
@@ -380,11 +381,12 @@ def launcher_argv(account: pwd.struct_passwd) -> list[str]:
     return [SETPRIV, "--inh-caps=-all", "--", *interpreter, account.pw_name, str(account.pw_uid), str(account.pw_gid)]
 
 
-def _exit_event(key: str, exit: Exit) -> ev.AlertExited:
+def _exit_event(effect: fx.RunAlert, exit: Exit) -> ev.AlertExited:
+    secrets = collect_secrets({**effect.recipient.parameters, "": effect.recipient.value or ""})
     lines = exit.errors.decode("utf-8", "replace").strip().splitlines()
-    reason = lines[-1].strip()[:_REASON_CHARACTERS_MAX] if lines else ""
+    reason = mask_agent_output(lines[-1].strip(), secrets)[:_REASON_CHARACTERS_MAX] if lines else ""
     if exit.timed_out:
         reason = reason or "it timed out"
     elif exit.code < 0:
         reason = reason or f"killed by signal {-exit.code}"
-    return ev.AlertExited(key=key, rc=exit.code, timed_out=exit.timed_out, reason=reason)
+    return ev.AlertExited(key=effect.key, rc=exit.code, timed_out=exit.timed_out, reason=reason)

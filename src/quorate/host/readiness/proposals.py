@@ -11,7 +11,7 @@ import re
 import time
 
 from quorate.base.checks.programs import NotChecked
-from quorate.model.masking.masks import mask_known_values, mask_secrets
+from quorate.model.masking.agent_output import mask_agent_output
 from quorate.model.readiness import VALIDATION_SECONDS, AgentVerdict, Candidate, Look, ParameterTrial
 from quorate.model.sentences import map_texts, say
 
@@ -30,7 +30,7 @@ def judge_trials(request: Look) -> tuple[AgentVerdict, ...]:
 
 def _judge(request: Look, trial: ParameterTrial, deadline: float) -> AgentVerdict:
     def mask(text: str) -> str:
-        return mask_secrets(mask_known_values(text, trial.secrets))
+        return mask_agent_output(text, trial.secrets)
 
     proposal = trial.proposal
     try:

@@ -19,6 +19,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.base.checks.programs import NotChecked, ProgramResult, Sandbox, run
+from quorate.model.masking.agent_output import mask_agent_output
 from quorate.model.readiness import Candidate, Look, ReadinessFact
 from quorate.model.sentences import LocalizedText, Sentence
 
@@ -236,7 +237,11 @@ def validation_facts(
         environ = {"PATH": candidate.environment.get("PATH", ""), "LC_ALL": "C"}
         result = run(test_command, loads=loaded_files, sandbox=sandbox, environ=environ, seconds=CHECK_TIMEOUT_SECONDS)
         # the result of the service's own configuration test
-        yield ReadinessFact("test-says", " ".join(test_command), _format_result(result.code, result.out))
+        yield ReadinessFact(
+            "test-says",
+            " ".join(test_command),
+            _format_result(result.code, mask_agent_output(result.out, candidate.secrets)),
+        )
     except NotChecked as refusal:
         yield refusal.reason
 
@@ -286,7 +291,9 @@ def _validate_all_facts(
 ) -> Iterator[ReadinessFact]:
     result = _run_validate_all(candidate, sandbox, loaded_files, CHECK_TIMEOUT_SECONDS)
     # the result of `validate-all`
-    yield ReadinessFact("agent-says", candidate.agent, _format_result(result.code, result.out))
+    yield ReadinessFact(
+        "agent-says", candidate.agent, _format_result(result.code, mask_agent_output(result.out, candidate.secrets))
+    )
     if "mkdir" not in Path(candidate.program).read_text(errors="replace"):
         # a "made" fact is a directory that the agent created in the sandbox
         yield from (ReadinessFact("made", path, "made") for path in result.created)

@@ -13,12 +13,14 @@ from typing import cast
 import msgspec
 
 from quorate.model.masking.masked_urls import has_masked_url
+from quorate.model.masking.passwords import find_passwords, is_secret_parameter
 from quorate.model.secrets import MASKED, names_a_secret
 from quorate.model.sentences import Sentence, say
 from quorate.model.text.patterns import lazy_pattern
 
 from .document import Element, attributes_of
 
+OWNER_TAGS = ("primitive", "template", "group", "clone", "master", "bundle", "alert", "node")
 # an option with a masked value inside a longer value, as in "user=anna,password=******" or "--password ******"
 _MASKED_OPTION = lazy_pattern(
     r"""(?i)(?<![\w.-])((?:pass (?=phrase))?[\w.-]++)\\?+["']?+[ \t=:>]++\\?+["']?+\*{6}(?!\*)"""
@@ -35,6 +37,11 @@ class MaskedValue(msgspec.Struct, frozen=True, kw_only=True):
     owner: str  # the id of the resource, alert or other object that has the value
     name: str
 
+    @classmethod
+    def at(cls, element: Element, attribute: str) -> MaskedValue:
+        name = (element.get("name") or str(element.tag)) if attribute == "value" else attribute
+        return cls(owner=owner_id(element), name=name)
+
     @property
     def refusal(self) -> Sentence:
         return say("state.masked-value", owner=self.owner, name=self.name, mask=MASKED)
@@ -42,24 +49,32 @@ class MaskedValue(msgspec.Struct, frozen=True, kw_only=True):
 
 def find_new_masks(old_configuration: Element, new_configuration: Element) -> list[MaskedValue]:
     """Return the masked values that a change adds. A mask that is stored already does not block other changes."""
-    stored_masks = set(_masked_values(old_configuration))
-    return list(
-        dict.fromkeys(mask for mask, text in _masked_values(new_configuration) if (mask, text) not in stored_masks)
-    )
+    stored_values = set(_starred_values(old_configuration))
+    new_values = [value for value in _starred_values(new_configuration) if value not in stored_values]
+    # An edit can change the option by which a mask is recognized.
+    secret_places = set(_secret_places(old_configuration)) if new_values else set()
+    return list(dict.fromkeys(place for place, text in new_values if has_mask(text) or place in secret_places))
 
 
-def find_masked_attributes(root: Element) -> Iterator[tuple[Element, str]]:
-    """Yield the element and the name of each XML attribute with a mask. A description may say anything."""
+def find_starred_attributes(root: Element) -> Iterator[tuple[Element, str]]:
+    """Yield the element and the name of each XML attribute that may hold a mask. A description may say anything."""
     for element in cast(list[Element], root.xpath("descendant-or-self::*[@*[contains(., $mask)]]", mask=MASKED)):
         for name, text in attributes_of(element):
-            if name != "description" and has_mask(text):
+            if name != "description" and MASKED in text:
                 yield element, name
 
 
-def _masked_values(configuration: Element) -> Iterator[tuple[MaskedValue, str]]:
-    for element, attribute in find_masked_attributes(configuration):
-        name = (element.get("name") or str(element.tag)) if attribute == "value" else attribute
-        yield MaskedValue(owner=owner_id(element), name=name), element.get(attribute, "")
+def _starred_values(configuration: Element) -> Iterator[tuple[MaskedValue, str]]:
+    for element, attribute in find_starred_attributes(configuration):
+        yield MaskedValue.at(element, attribute), element.get(attribute, "")
+
+
+def _secret_places(configuration: Element) -> Iterator[MaskedValue]:
+    for element in configuration.iter("*"):
+        for attribute in ("value", "options", "run-command"):
+            text = element.get(attribute)
+            if text and (is_secret_parameter(element.get("name", ""), text) or find_passwords(text)):
+                yield MaskedValue.at(element, attribute)
 
 
 def has_mask(text: str) -> bool:
@@ -67,6 +82,7 @@ def has_mask(text: str) -> bool:
     return MASKED in text and (
         text == MASKED
         or has_masked_url(text)
+        or any(text[start:end] == MASKED for start, end, _ in find_passwords(text))
         or _MASKED_ARGUMENT.search(text) is not None
         or any(names_a_secret(name.lstrip("-")) for name in _MASKED_OPTION.findall(text))
     )
@@ -74,6 +90,6 @@ def has_mask(text: str) -> bool:
 
 def owner_id(element: Element) -> str:
     """Return the id of the resource, alert or other object to which an element belongs."""
-    owners = element.iterancestors("primitive", "template", "group", "clone", "master", "bundle", "alert", "node")
+    owners = element.iterancestors(*OWNER_TAGS)
     owner = next(owners, element.getparent())
     return "" if owner is None else owner.get("uname") or owner.get("id") or ""

@@ -8,11 +8,11 @@ from quorate.model.secrets import MASKED, names_a_secret
 from quorate.model.text.patterns import lazy_pattern
 
 # A password may contain "@" and, contrary to RFC 3986, also "/", "?" and "#". Digits before a path are a port.
-_URL_PASSWORD = lazy_pattern(r"""(://[^\s/:?#\["]*+:)(?!\d+")([^\s/?#]+(?=@)|(?!\d+[/?#,])(?:(?!://)[^\s"@])++(?=@))""")
+URL_PASSWORD = lazy_pattern(r"""(://[^\s/:?#\["]*+:)(?!\d+")([^\s/?#]+(?=@)|(?!\d+[/?#,])(?:(?!://)[^\s"@])++(?=@))""")
 _URL_QUERY = lazy_pattern(r"""(://[^\s?#;"]*+)([^\s"]*+)""")
 _PARAMETER_NAME = lazy_pattern(r"[?&;#]([\w.%\[\]-]++)=")
 _SECRET_VALUE = lazy_pattern(r"""[^&#]*[^&#',)>\\]""")  # A ";" may be part of the value.
-_SECRET_PARAMETERS = frozenset(
+SECRET_PARAMETERS = frozenset(
     {"sig", "signature", "x-amz-signature", "x-goog-signature", "auth", "code", "jwt", "hmac", "pw"}
 )
 
@@ -35,14 +35,14 @@ def mask_urls(
         copied_up_to = 0
         for name in _PARAMETER_NAME.finditer(query):
             is_secret = name.start() >= copied_up_to and (
-                is_secret_name(name[1]) or name[1].lower() in _SECRET_PARAMETERS
+                is_secret_name(name[1]) or name[1].lower() in SECRET_PARAMETERS
             )
             if is_secret and (value := _SECRET_VALUE.match(query, name.end())):
                 pieces += [query[copied_up_to : name.end()], replacement(name[1], value[0])]
                 copied_up_to = value.end()
         return "".join(pieces) + query[copied_up_to:]
 
-    text = _URL_PASSWORD.sub(lambda match: match[1] + replacement("password", match[2]), text)
+    text = URL_PASSWORD.sub(lambda match: match[1] + replacement("password", match[2]), text)
     return _URL_QUERY.sub(lambda match: match[1] + mask_query(match[2]), text)
 
 

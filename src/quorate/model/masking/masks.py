@@ -1,4 +1,4 @@
-"""The one masker of secrets, for all output: XML, settings, logs, messages and command lines.
+"""The masker of secrets for output: XML, settings, logs, messages and command lines.
 
 Secrets are passwords in URLs and in the options of well-known programs, and values whose names look like a secret's;
 `quorate.model.secrets` defines these names.
@@ -176,7 +176,7 @@ class SecretMasker:
         position = 0
         for start, quote, name in sorted(starts):
             if start >= position and not text.startswith(_MASKED_IN_URL, start):
-                end = _end_of_argument(text, start, quote)
+                end = end_of_argument(text, start, quote)
                 pieces += [text[position:start], self._mask_value(name, text[start:end])]
                 position = end
         return "".join((*pieces, text[position:]))
@@ -225,13 +225,6 @@ def mask_commands(text: str) -> str:
     return SecretMasker().mask_commands(text)
 
 
-def mask_known_values(text: str, values: Sequence[str]) -> str:
-    """Mask these secrets wherever they stand in a text."""
-    for value in sorted(filter(None, values), key=len, reverse=True):
-        text = text.replace(value, HIDDEN)
-    return text
-
-
 def masked_copy(element: etree._Element) -> etree._Element:
     """Return a copy of an element with its secrets masked."""
     from lxml import etree
@@ -245,7 +238,8 @@ def _is_file_in_message(name: re.Match[str]) -> bool:
     return name[0].endswith(": ") and name.string.endswith("/", 0, name.start())
 
 
-def _end_of_argument(text: str, start: int, open_quote: str) -> int:
+def end_of_argument(text: str, start: int, open_quote: str) -> int:
+    """Return the index at which a shell word ends. `open_quote` is the quotation mark that is open at `start`."""
     end = text.find(open_quote, start, start + VALUE_BYTES_MAX) if open_quote else -1
     if end >= 0 and "\n" not in text[start:end]:
         while (part := _AFTER_APOSTROPHE.match(text, end)) is not None:

@@ -92,7 +92,9 @@ class NodeQueries:
         if query.subject == "log":
             if not 0 <= query.since <= query.until <= query.since + LOG_PERIOD_SECONDS_MAX:
                 raise ConsoleRequestRefused("usage", say("forms.bad-period"), ExitCode.USAGE)
-            argv = python.module(_EXCERPTS_MODULE, "log", self._log_file, str(query.since), str(query.until))
+            argv = python.module(
+                _EXCERPTS_MODULE, "log", self._log_file, str(query.since), str(query.until), str(self._state_dir)
+            )
             async with self._file_lock:
                 return await asyncio.to_thread(_run_program, *argv)
         if query.subject == "verdicts":

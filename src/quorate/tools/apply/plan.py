@@ -232,6 +232,7 @@ class ApplyRun:
             new_settings = settings.settings_to_propose(
                 settings_client.shared_settings, desired, settings_client.online_nodes
             )
+            warnings += settings.describe_kept_secrets(desired, new_settings or settings_client.shared_settings)
             warnings += unapplied_key_warnings(document, settings_client.settings)
         elif document.settings is not None:
             warnings.append("the settings were not compared: a CIB in a file has none")

@@ -84,12 +84,16 @@ class _ApplySession(Session):
         super().__init__(call)
         self._current_cib = current_cib
         self.notes: list[str] = []
+        self.kept_notes: list[str] = []  # These are reported even if nothing changes.
 
     def cib(self) -> Cib:
         return self._current_cib
 
     def note(self, text: str) -> None:
         self.notes.append(text)
+
+    def note_kept_value(self, text: str) -> None:
+        self.kept_notes.append(text)
 
     def info(self, text: str) -> None:
         """Discard the message: the diff already shows what else has changed."""
@@ -138,7 +142,7 @@ def plan_resource_change(
         patch=b"" if staged_change is None else staged_change.patch,
         diff_lines=tuple(diff_lines),
         cleared_attributes=cleared_attributes,
-        warnings=tuple(warnings),
+        warnings=(*warnings, *session.kept_notes),
         dangers=tuple(
             in_words(change.description)
             for change in agent_state.find_state_changes(current_cib.configuration, new_cib.configuration)

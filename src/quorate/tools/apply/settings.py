@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import difflib
 import os
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from pathlib import Path
 
 import msgspec
@@ -21,7 +21,8 @@ import tomlkit
 
 from quorate.base.locations import config_path
 from quorate.model.cib import Cib
-from quorate.model.cib.masks import has_mask
+from quorate.model.cib.masks import MaskedValue, has_mask
+from quorate.model.cib.stored_secrets import describe_kept, unmask_value
 from quorate.model.files.toml import values_of
 from quorate.model.masking.masks import SecretMasker, mask_commands
 from quorate.model.messages import enrolment
@@ -79,15 +80,24 @@ def settings_to_propose(
     return proposed
 
 
-def mask_settings(settings: AgreedSettings) -> AgreedSettings:
+def mask_settings(settings: AgreedSettings, mask: Callable[[str], str]) -> AgreedSettings:
     """Return the settings as `--export` shows them."""
     arbiters = tuple(
-        msgspec.structs.replace(
-            arbiter, options={name: mask_commands(value) for name, value in arbiter.options.items()}
-        )
+        msgspec.structs.replace(arbiter, options={name: mask(value) for name, value in arbiter.options.items()})
         for arbiter in settings.arbiters
     )
     return msgspec.structs.replace(settings, arbiters=arbiters)
+
+
+def describe_kept_secrets(desired: Settings, result: AgreedSettings) -> list[str]:
+    """Return a note for each option of an arbiter that has a mask in `desired`, and its secret in `result`."""
+    options = {arbiter.name: arbiter.options for arbiter in result.arbiters}
+    return [
+        in_words(describe_kept(MaskedValue(owner=arbiter.name, name=name), text, options[arbiter.name][name]))
+        for arbiter in AgreedSettings.from_settings(desired).arbiters
+        for name, text in arbiter.options.items()
+        if MASKED in text and text != options[arbiter.name][name]
+    ]
 
 
 def _unmask_settings(desired: AgreedSettings, current: AgreedSettings) -> AgreedSettings:
@@ -100,9 +110,11 @@ def _unmask_settings(desired: AgreedSettings, current: AgreedSettings) -> Agreed
     for arbiter in desired.arbiters:
         options = dict(arbiter.options)
         for name, value in arbiter.options.items():
-            if has_mask(value):
-                options[name] = stored_options.get(arbiter.name, {}).get(name, "")
-                if mask_commands(options[name]) != value:
+            if MASKED in value:
+                stored = stored_options.get(arbiter.name, {}).get(name, "")
+                if unmasked := unmask_value(value, stored, allows_edits=True):
+                    options[name] = unmasked
+                elif has_mask(value) or mask_commands(stored) != stored:
                     problem = f"{name} of the arbiter {arbiter.name} has {MASKED} in place of a secret that is not known for this value"
                     raise CommandFailed(Exit.CONFIG, f"{problem}; give the whole URL or command")
         arbiters.append(msgspec.structs.replace(arbiter, options=options))

@@ -138,6 +138,16 @@ def _acting_user(call: Invocation) -> str:
     return cib_user if cib_user and call.user in ("", *_ADMINISTRATORS) else call.user
 
 
+def acl_user(call: Invocation) -> str:
+    """Return the user whose ACLs limit what the command reads, or "" if there is none. An unnamed user is a number."""
+    if is_offline(call):
+        return call.environ.get("CIB_user", "")
+    try:
+        return _acting_user(call) or pwd.getpwuid(os.geteuid()).pw_name
+    except KeyError:
+        return str(os.geteuid())
+
+
 def groups_of(user: str) -> tuple[str, ...]:
     """Return the groups of a local user, for ACLs that are granted to groups."""
     try:

@@ -33,8 +33,12 @@ def format_difference(old: Cib, new: Cib) -> list[str]:
     lines = [] if schemas[0] == schemas[1] else [f"- schema {schemas[0]}", f"+ schema {schemas[1]}"]
     lines += [f"+ settings: {change}" for change in _settings_changes(old, new)]
     nodes = sorted({node.get("uname") or "" for cib in (old, new) for node in cib.configuration.iterfind("nodes/node")})
+    masker = SecretMasker()
     rendering = RenderOptions(
-        is_hidden=SecretMasker().is_secret, nodes=nodes, checks_round_trip=False, masks_inner_secrets=True
+        is_hidden=lambda name, _: masker.is_secret(name),
+        nodes=nodes,
+        checks_round_trip=False,
+        display_value=masker.mask_text,
     )
     configurations = _without_equal_elements(old.configuration, new.configuration)
     old_objects, new_objects = map(_objects_by_key, configurations)

@@ -9,7 +9,7 @@ of the CIB first, so that the preview shows what would really happen.
 from __future__ import annotations
 
 import copy
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 
 import msgspec
 from lxml import etree
@@ -21,16 +21,18 @@ from quorate.model.cib import Cib, create_patchset
 from quorate.model.cib.agent_state import keep_agent_state
 from quorate.model.cib.document import CONFIGURATION_SECTIONS
 from quorate.model.cib.masks import find_new_masks
+from quorate.model.cib.stored_secrets import StoredSecrets
 from quorate.model.dates.zones import LocalTime
+from quorate.model.sentences import Sentence
 from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit
 from ..shell.configuration import EditConflict, rebase_changes
-from ..shell.obscured import restore_secrets
 from ..simulate import summary as simulate_summary
 from .difference import format_difference
 
 Element = etree._Element
+Reporter = Callable[[Sentence], None]  # It gets a note for each secret that is kept in place of a mask.
 
 
 class StagedChange(msgspec.Struct, frozen=True, kw_only=True):
@@ -41,7 +43,9 @@ class StagedChange(msgspec.Struct, frozen=True, kw_only=True):
     new_cib: Cib  # The CIB that the cluster will have.
 
 
-def with_past_configuration(current_cib: Cib, past_cib: Cib, sections: Collection[str] = ()) -> Cib:
+def with_past_configuration(
+    current_cib: Cib, past_cib: Cib, sections: Collection[str] = (), report: Reporter = lambda _: None
+) -> Cib:
     """Return `current_cib` with the configuration of `past_cib`, or with only the given sections of it."""
     target_cib, past_cib = current_cib.copy(), without_internal_sets(past_cib)
     for name in sections or CONFIGURATION_SECTIONS:
@@ -58,14 +62,15 @@ def with_past_configuration(current_cib: Cib, past_cib: Cib, sections: Collectio
             target_cib.configuration.replace(current_section, copy.deepcopy(past_section))
     if not sections:
         target_cib.root.set("validate-with", past_cib.root.get("validate-with") or "")
-    _keep_present_values(current_cib, target_cib)
+    _keep_present_values(current_cib, target_cib, report)
     return target_cib
 
 
-def _keep_present_values(current_cib: Cib, target_cib: Cib) -> None:
+def _keep_present_values(current_cib: Cib, target_cib: Cib, report: Reporter) -> None:
     """Keep the state of agents, and each secret for which `target_cib` has a mask. Raises CommandFailed."""
     keep_agent_state(current_cib.configuration, target_cib.configuration)
-    restore_secrets(target_cib.configuration, current_cib)
+    for note in StoredSecrets(current_cib.configuration).restore(target_cib.configuration):
+        report(note)
     if masks := find_new_masks(current_cib.configuration, target_cib.configuration):
         raise CommandFailed(Exit.CONFIG, f"{in_words(masks[0].refusal)} first, or restore other sections (--only)")
     target_cib.invalidate_caches()
@@ -82,7 +87,7 @@ def _restore_node_attributes(current_section: Element | None, past_section: Elem
             node[:] = [copy.deepcopy(child) for child in past_node]
 
 
-def merge_fork(current_cib: Cib, base: Cib, fork: Cib) -> Cib:
+def merge_fork(current_cib: Cib, base: Cib, fork: Cib, report: Reporter = lambda _: None) -> Cib:
     """Return `current_cib` with the changes from `base` to `fork` applied.
 
     A fork is a configuration that a node had but the cluster did not adopt. Raises CommandFailed if `current_cib` has
@@ -95,7 +100,7 @@ def merge_fork(current_cib: Cib, base: Cib, fork: Cib) -> Cib:
         message = f"The cluster has changed the same places since{failure.detail}; compare both, then use --whole or merge by hand"
         raise CommandFailed(Exit.OLD, message) from None
     target_cib.root.replace(target_cib.configuration, merged)
-    _keep_present_values(current_cib, target_cib)
+    _keep_present_values(current_cib, target_cib, report)
     return target_cib
 
 

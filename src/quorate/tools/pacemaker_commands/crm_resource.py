@@ -12,6 +12,7 @@ from collections.abc import Callable
 from quorate.core.scheduler import WorkingSet
 from quorate.core.scheduler.working_set import Resource, ResourceVariant
 from quorate.model.dates.time import parse_interval_ms
+from quorate.model.masking.agent_output import collect_secrets, mask_agent_output
 from quorate.model.masking.masks import mask_commands
 
 from ..backends import open_backend
@@ -228,7 +229,9 @@ def _agent_failure_reason(call: Invocation) -> str:
     The reason comes in a variable rather than an option, so that the agent also works with Pacemaker's crm_resource.
     """
     if reason := call.environ.get("QUORATE_FAIL_REASON"):
-        return mask_commands(reason)
+        prefix = "OCF_RESKEY_"
+        parameters = {name.removeprefix(prefix): text for name, text in call.environ.items() if name.startswith(prefix)}
+        return mask_agent_output(reason, collect_secrets(parameters), mask_commands)
     resource = call.environ.get("OCF_RESOURCE_INSTANCE")
     return f"failure reported by the agent of {resource}" if resource else ""
 

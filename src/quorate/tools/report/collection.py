@@ -18,7 +18,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from datetime import datetime
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 
 import msgspec
@@ -29,6 +29,7 @@ from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.files.saved_text import text_of
 from quorate.model.files.toml import values_of
 from quorate.model.ids import SECOND
+from quorate.model.masking.agent_output import mask_agent_output
 from quorate.model.masking.masks import SecretMasker
 from quorate.model.messages import peer_requests
 from quorate.model.state.history import DIRECTORY as HISTORY
@@ -39,6 +40,7 @@ from quorate.tools.history.stored_incidents import load_incidents
 from ..client import CONFIG_BYTES_MAX, RUN_DIR_DEFAULT
 from ..failure import CommandFailed
 from ..invocation import CommandExecutor, capturing_invocation
+from .logged_secrets import load_logged_secrets
 
 LOG_BYTES_MAX = 6 * 1024 * 1024  # per log; the newest bytes are kept
 SCHEDULER_INPUTS_TOTAL_BYTES_MAX = 4 * 1024 * 1024  # total size of the scheduler inputs, compressed
@@ -72,8 +74,13 @@ def collect_node_report(
     masker = SecretMasker(request.mask_patterns)
     node = _LocalNode(config_path)
     files: dict[str, bytes] = {}
+    load_secrets = cache(partial(load_logged_secrets, Path(node.state_dir), request.since, request.until))
     for name, content in _collect_text_parts(node, request, execute):
-        files[name] = masker.mask_xml(content.encode()) if name.endswith(".xml") else masker.mask_text(content).encode()
+        if name.endswith(".xml"):
+            files[name] = masker.mask_xml(content.encode())
+        else:
+            secrets = load_secrets() if name.startswith("log") else ()
+            files[name] = mask_agent_output(content, secrets, masker.mask_text).encode()
     if _is_requested("pengine/", request):
         files.update(_collect_scheduler_inputs(node, request, masker))
     if _is_requested("recording/", request):

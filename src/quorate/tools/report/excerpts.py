@@ -14,6 +14,7 @@ from pathlib import Path
 
 import msgspec
 
+from quorate.model.masking.agent_output import mask_agent_output
 from quorate.model.masking.masks import SecretMasker
 from quorate.model.messages.doctor_report import DoctorReport
 from quorate.model.messages.visits import HistoryChange, LogExcerpt
@@ -22,6 +23,7 @@ from quorate.model.settings import SettingsError
 from ..failure import CommandFailed
 from ..history.difference import format_difference
 from ..history.reader import AUTOMATIC_CHANGE_LABEL, ConfigurationHistory, decompress_cib
+from .logged_secrets import load_logged_secrets
 
 CHANGES_MAX = 50
 DIFFERENCE_LINES_MAX = 200
@@ -58,11 +60,12 @@ def _changed_ids(lines: list[str]) -> Iterator[str]:
             yield words[1].removesuffix(":")
 
 
-def log_excerpt(path: str, since: int, until: int) -> LogExcerpt:
+def log_excerpt(path: str, since: int, until: int, state_dir: Path | None = None) -> LogExcerpt:
     """Return the first `LOG_LINES_MAX` lines that this node has logged in a period."""
     from .collection import read_log
 
-    lines = SecretMasker().mask_text(read_log(path, since, until)).splitlines()
+    secrets = () if state_dir is None else load_logged_secrets(state_dir, since, until)
+    lines = mask_agent_output(read_log(path, since, until), secrets).splitlines()
     return LogExcerpt(
         since=since,
         until=until,
@@ -89,7 +92,8 @@ def _excerpt(subject: str, path: str, arguments: list[str]) -> bytes:
         return msgspec.json.encode(_doctor_report(Path(path)))
     if subject == "history":
         return msgspec.json.encode(list(latest_changes(Path(path))))
-    return msgspec.json.encode(log_excerpt(path, *map(int, arguments)))
+    since, until, *state_dir = arguments
+    return msgspec.json.encode(log_excerpt(path, int(since), int(until), *map(Path, state_dir)))
 
 
 def main() -> None:

@@ -10,8 +10,6 @@ Several methods return notes, which are messages that tell the user about side e
 from __future__ import annotations
 
 import copy
-import fnmatch
-import functools
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Protocol
@@ -21,7 +19,7 @@ from lxml import etree
 
 from quorate.model.cib import Cib, CibError, create_patchset
 from quorate.model.cib.remotes import remote_and_guest_names
-from quorate.model.secrets import names_a_secret
+from quorate.model.cib.stored_secrets import StoredSecrets
 from quorate.model.words import in_words
 
 from ..backends import Backend
@@ -35,9 +33,9 @@ from .insertion import find_existing, insert, merge, name_mismatch_notes, replac
 from .language.kinds import ConfigObject, Element, ObjectKind, objects, sort_for_listing
 from .language.parse import keyword_of, parse, parsed_object_kind
 from .language.render import is_rendered_as_xml, render
-from .language.render_sets import RenderOptions, style_for
+from .language.render_sets import PLAIN_STYLE, RenderOptions, style_for
 from .language.sets import ParseContext
-from .obscured import refuse_masked_urls, refuse_masks, restore_secrets
+from .obscured import is_unrestricted, refuse_masked_urls, refuse_masks, with_masks
 from .structure import MERGED_KEYWORDS
 from .token_advice import check_token
 
@@ -46,18 +44,9 @@ if TYPE_CHECKING:
 
 CONFLICT_MESSAGE = "the configuration was changed by somebody else since it was read here"
 COMMIT_ATTEMPTS = 50  # an attempt fails if another client commits first
-SECRETS_PATTERN = "<secrets>"  # a special name pattern that matches passwords, keys and tokens
-DEFAULT_HIDDEN_PATTERNS = (SECRETS_PATTERN,)
 
 # applies a parsed line to a CIB, and returns the resulting object with any notes
 LineChange = Callable[[Cib, Element], tuple[ConfigObject, list[str]]]
-
-
-def is_hidden(name: str, patterns: tuple[str, ...]) -> bool:
-    """Return whether the value of the attribute `name` is masked in output."""
-    return any(
-        names_a_secret(name) if pattern == SECRETS_PATTERN else fnmatch.fnmatch(name, pattern) for pattern in patterns
-    )
 
 
 class ShellOptions(Protocol):
@@ -83,6 +72,8 @@ class StagingSession(Protocol):
 
     def reopen(self) -> None: ...
 
+    def note_kept_value(self, text: str) -> None: ...
+
 
 class StagedCib:
     """A working copy of the CIB that collects changes until they are committed. The CIB is read on first use."""
@@ -98,6 +89,12 @@ class StagedCib:
         self.force_deleted: set[str] = set()
         self._rollback_log: _RollbackLog | None = None
         self._in_transaction = False
+        self._stored_secrets: StoredSecrets | None = None  # what the masks in the input stand for
+        self._kept_notes: list[str] = []  # about the masks that the current command has replaced
+
+    @property
+    def is_unrestricted(self) -> bool:
+        return is_unrestricted(self._session.call, self.original)
 
     @property
     def original(self) -> Cib:
@@ -128,7 +125,7 @@ class StagedCib:
     def refresh(self) -> None:
         """Discard the staged changes and the cached CIB."""
         self._session.reopen()
-        self._original = self._working = self._rollback_log = None
+        self._original = self._working = self._rollback_log = self._stored_secrets = None
         self.source_lines.clear()
         self.force_deleted.clear()
 
@@ -164,19 +161,30 @@ class StagedCib:
             self.cib.invalidate_caches()
             return
         snapshot = copy.deepcopy(self.configuration)
+        self._stored_secrets = StoredSecrets(snapshot, self.original.configuration, allows_edits=self.is_unrestricted)
+        self._kept_notes.clear()
         self._in_transaction = True
         try:
             yield
-            # A user may have kept the masks that `show` prints for secrets. Put the real values back, and refuse a URL
-            # that still has a mask.
-            restore_secrets(self.configuration, self.original)
-            refuse_masked_urls(self.configuration, self.original)
+            self._replace_masks(self.configuration)
         except BaseException:
             self._restore(snapshot)
             raise
         finally:
-            self._in_transaction = False
+            self._in_transaction, self._stored_secrets = False, None
         self.cib.invalidate_caches()
+        self._report_kept_values()
+
+    def _replace_masks(self, root: Element) -> None:
+        """Put the secrets back where the input has the masks of `show`, and refuse a URL that still has one."""
+        if self._stored_secrets is None:
+            self._stored_secrets = StoredSecrets(self.original.configuration, allows_edits=self.is_unrestricted)
+        self._kept_notes += map(in_words, self._stored_secrets.restore(root))
+        refuse_masked_urls(root, self.original)
+
+    def _report_kept_values(self) -> None:
+        for text in dict.fromkeys(self._kept_notes):
+            self._session.note_kept_value(text)
 
     def _restore(self, snapshot: Element) -> None:
         self.cib.root.replace(self.configuration, snapshot)
@@ -193,6 +201,7 @@ class StagedCib:
         if self._rollback_log is None or self._rollback_log.change_count != self.cib.configuration_changes:
             self._rollback_log = _RollbackLog(snapshot=copy.deepcopy(self.configuration))
         rollback_log, element_copy = self._rollback_log, copy.deepcopy(element)
+        self._kept_notes.clear()
         try:
             obj = self._apply_change(change, element)
         except BaseException:
@@ -203,12 +212,12 @@ class StagedCib:
             raise
         rollback_log.lines.append((change, element_copy))
         rollback_log.change_count = self.cib.configuration_changes
+        self._report_kept_values()
         return obj
 
     def _apply_change(self, change: LineChange, element: Element) -> tuple[ConfigObject, list[str]]:
         obj, notes = change(self.cib, element)
-        restore_secrets(obj.element, self.original)
-        refuse_masked_urls(obj.element, self.original)
+        self._replace_masks(obj.element)
         self.cib.note_configuration_change()
         return obj, notes
 
@@ -265,15 +274,13 @@ class StagedCib:
 
     def render_options(self, *, hidden_patterns: tuple[str, ...] = (), checks_round_trip: bool = True) -> RenderOptions:
         referenced_ids = {e.get("id-ref") or "" for e in self.configuration.iter(etree.Element) if e.get("id-ref")}
-        return RenderOptions(
-            # the same few names occur in every resource
-            is_hidden=functools.cache(lambda name: is_hidden(name, hidden_patterns)),
+        options = RenderOptions(
             referenced_ids=referenced_ids,
             nodes=self.node_names(),
             style=style_for(self._session.options.display),
             checks_round_trip=checks_round_trip,
-            masks_inner_secrets=bool(hidden_patterns),
         )
+        return with_masks(options, hidden_patterns, only_passwords=self.is_unrestricted)
 
     def format_objects(
         self, selection: list[ConfigObject], *, hidden_patterns: tuple[str, ...] = (), plain: bool = False
@@ -283,12 +290,7 @@ class StagedCib:
         """
         options = self.render_options(hidden_patterns=hidden_patterns)
         if plain:
-            options = RenderOptions(
-                is_hidden=options.is_hidden,
-                referenced_ids=options.referenced_ids,
-                nodes=options.nodes,
-                masks_inner_secrets=options.masks_inner_secrets,
-            )
+            options = msgspec.structs.replace(options, style=PLAIN_STYLE)
         texts = [(obj.element, render(obj, options)) for obj in selection]
         xml_elements = {
             element for element, text in texts if is_rendered_as_xml(text)

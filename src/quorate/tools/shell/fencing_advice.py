@@ -15,7 +15,6 @@ from quorate.model.cib import Cib, apply
 from quorate.model.cib.nvpairs import resource_location, set_pair
 from quorate.model.cib.overlap import HARMLESS, OVERLAP_META
 from quorate.model.cib.resolved import resolve_resource
-from quorate.model.secrets import names_a_secret
 from quorate.model.words.english import format_short_list
 
 from ..commands.shared_addresses import agent_of, has_plain_parameters, set_agent
@@ -24,6 +23,7 @@ from .language.kinds import Element
 from .language.lexer import split_line
 from .language.render import is_rendered_as_xml, render
 from .language.render_sets import RenderOptions
+from .obscured import DEFAULT_HIDDEN_PATTERNS, with_masks
 from .structure import find_object
 
 if TYPE_CHECKING:
@@ -89,7 +89,7 @@ def _format_command(trial: Cib, name: str, registry: AgentRegistry, *, is_staged
     text = render(obj, RenderOptions())
     # A command with a secret in it would end up in logs.
     if is_rendered_as_xml(text) or text != render(
-        obj, RenderOptions(is_hidden=names_a_secret, masks_inner_secrets=True)
+        obj, with_masks(RenderOptions(), DEFAULT_HIDDEN_PATTERNS, only_passwords=False)
     ):
         return f"add `meta {OVERLAP_META}={HARMLESS}` to {name}"
     definition = "\n".join(line for line in text.splitlines() if not line.startswith("#"))

@@ -1,23 +1,33 @@
-"""Restore secrets that `show` masked when its output is loaded again, as with `show > FILE` and `load replace FILE`.
+"""Decides what `show` and `quorate apply --export` mask, and refuses a mask that would be stored.
 
-A masked parameter keeps the value that it has in the configuration. If it has none there, the commit is
-refused. A URL or a command with a masked password gets it back
-only if the rest of the value is unchanged. Otherwise it is refused.
+`quorate.model.cib.stored_secrets` replaces the masks when such a text is loaded again.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import fnmatch
+import functools
+
+import msgspec
 
 from quorate.model.cib import Cib
-from quorate.model.cib.masks import find_masked_attributes, find_new_masks, owner_id
+from quorate.model.cib.acl import UNRESTRICTED_USERS, is_restricted
+from quorate.model.cib.masks import find_new_masks
 from quorate.model.masking.masked_urls import has_masked_url
 from quorate.model.masking.masks import mask_secrets
+from quorate.model.masking.passwords import is_secret_parameter, mask_passwords
+from quorate.model.secrets import names_a_secret
 from quorate.model.words import in_words
 
+from ..backends import acl_user
 from ..failure import CommandFailed, Exit
+from ..invocation import Invocation
 from .language.kinds import Element
 from .language.render import HIDDEN_VALUE
+from .language.render_sets import RenderOptions
+
+SECRETS_PATTERN = "<secrets>"  # a special name pattern that matches passwords, keys and tokens
+DEFAULT_HIDDEN_PATTERNS = (SECRETS_PATTERN,)
 
 
 def masked_pairs(element: Element) -> list[Element]:
@@ -25,33 +35,26 @@ def masked_pairs(element: Element) -> list[Element]:
     return [pair for pair in element.iter("nvpair") if pair.get("value") == HIDDEN_VALUE]
 
 
-def restore_secrets(configuration: Element, original: Cib) -> None:
-    """Replace the masked values and masked URLs in `configuration` with their values in `original`."""
-    for pair in masked_pairs(configuration):
-        secret = next(
-            (
-                candidate.get("value")
-                for candidate in _original_candidates(pair, original)
-                if candidate.get("name") == pair.get("name")
-            ),
-            None,
-        )
-        if secret is not None:
-            pair.set("value", secret)
-    for element, attribute in list(find_masked_attributes(configuration)):
-        if element.tag == "recipient":
-            _restore_recipients(element, original)
-            continue
-        if element.tag != "nvpair":
-            _restore_attribute(element, attribute, original)
-            continue
-        values = (
-            pair.get("value") or ""
-            for pair in _original_candidates(element, original)
-            if pair.get("name") == element.get("name")
-        )
-        if secret := next((value for value in values if mask_secrets(value) == element.get("value")), None):
-            element.set("value", secret)
+def is_unrestricted(call: Invocation, visible_cib: Cib) -> bool:
+    """Return whether no ACL applies to the user, for whom only passwords are masked then."""
+    user = acl_user(call)
+    if not user or user in UNRESTRICTED_USERS:
+        return True
+    # The ACLs can hide the cluster options, including the one that enables them.
+    sees_options = visible_cib.configuration.find("crm_config/*/nvpair[@name='dc-version']") is not None
+    return sees_options and not is_restricted(visible_cib, user, int(call.wall_clock()))
+
+
+def with_masks(options: RenderOptions, patterns: tuple[str, ...], *, only_passwords: bool) -> RenderOptions:
+    """Return options that mask the values whose names match `patterns`, and the secrets inside other values."""
+
+    @functools.cache  # The same few pairs occur in every resource.
+    def is_hidden(name: str, value: str) -> bool:
+        is_secret = is_secret_parameter(name, value) if only_passwords else names_a_secret(name)
+        return any(is_secret if pattern == SECRETS_PATTERN else fnmatch.fnmatch(name, pattern) for pattern in patterns)
+
+    display_value = functools.cache(mask_passwords if only_passwords else mask_secrets)
+    return msgspec.structs.replace(options, is_hidden=is_hidden, display_value=display_value) if patterns else options
 
 
 def refuse_masks(configuration: Element, original: Cib) -> None:
@@ -77,54 +80,3 @@ def refuse_masked_urls(configuration: Element, original: Cib) -> None:
 
 def _elements_with_masked_urls(root: Element) -> list[Element]:
     return [element for element in root.iter("nvpair", "recipient") if has_masked_url(element.get("value") or "")]
-
-
-def _restore_attribute(element: Element, name: str, original: Cib) -> None:
-    """Restore an XML attribute, such as a container's options, if exactly one stored value has this masked form."""
-    owner = original.find_configured(element.get("id") or owner_id(element))
-    stored_values = {stored.get(name, "") for stored in (() if owner is None else owner.iter(element.tag))}
-    values = [value for value in stored_values if mask_secrets(value) == element.get(name)]
-    if len(values) == 1:
-        element.set(name, values[0])
-
-
-def _restore_recipients(recipient: Element, original: Cib) -> None:
-    """Restore the URLs of an alert's recipients that have the same masked URL as `recipient`.
-
-    Recipient ids depend on the order of the recipients, so they are matched by position instead. Nothing is restored if
-    the number of such recipients has changed.
-    """
-    alert, masked_url = recipient.getparent(), recipient.get("value") or ""
-    original_alert = None if alert is None else original.find_configured(alert.get("id") or "")
-    if alert is None or original_alert is None:
-        return
-    recipients = [
-        element for element in alert.iterfind("recipient") if mask_secrets(element.get("value") or "") == masked_url
-    ]
-    stored_urls = [
-        value
-        for element in original_alert.iterfind("recipient")
-        if mask_secrets(value := element.get("value") or "") == masked_url
-    ]
-    if len(recipients) == len(stored_urls):
-        for element, value in zip(recipients, stored_urls, strict=True):
-            if element.get("value") == masked_url:
-                element.set("value", value)
-
-
-def _original_candidates(pair: Element, original: Cib) -> Iterator[Element]:
-    """Yield the elements of `original` that may hold the value of `pair`.
-
-    The element with the same id comes first. Ids can differ, though, because the shell generates those that the loaded
-    text omits. So all pairs of the same resource (or other owner) follow, from attribute sets of the same type.
-    """
-    if (counterpart := original.find_configured(pair.get("id") or "")) is not None:
-        yield counterpart
-    attribute_set = pair.getparent()
-    owner = None if attribute_set is None else attribute_set.getparent()
-    if (
-        attribute_set is not None
-        and owner is not None
-        and (counterpart := original.find_configured(owner.get("id") or "")) is not None
-    ):
-        yield from counterpart.iterfind(f"{attribute_set.tag}/nvpair")

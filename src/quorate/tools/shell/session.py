@@ -164,6 +164,10 @@ class Session:
         """
         self.call.print_error(f"NOTE: {text}")
 
+    def note_kept_value(self, text: str) -> None:
+        """Report that a mask in the input was replaced with the stored value."""
+        self.note(text)
+
     def warn_stderr(self, text: str) -> None:
         """Print a warning that is not part of the result on standard error."""
         self.call.print_error(f"WARNING: {text}")

@@ -207,7 +207,7 @@ def test_fence_agent_reads_its_options(rig: AgentRig) -> None:
     )
     exited = rig.exited(effect)
     assert exited.rc == 2
-    assert exited.output == "0 log none\naction=off\nport=n1\npasswd=hunter2\nodd=two lines\n0\n"
+    assert exited.output == "0 log none\naction=off\nport=n1\npasswd=******\nodd=two lines\n0\n"
 
 
 def test_fence_agent_that_never_reads(rig: AgentRig) -> None:

@@ -41,11 +41,11 @@ def test_the_agent_gets_the_value(secretive: AgentRig) -> None:
 
 
 def test_a_fence_agent_gets_it_on_its_input(secretive: AgentRig) -> None:
-    secretive.fence("cat")
+    secretive.fence("tr a-z A-Z")
     effect = fx.RunFenceAgent(
         key="k", agent="fence_x", action="off", timeout_ms=9_000, parameters={"password": "lrm://"}, device="r"
     )
-    assert "password=hush\n" in secretive.exited(effect).output
+    assert "PASSWORD=HUSH\n" in secretive.exited(effect).output
 
 
 def test_without_it_nothing_is_started_but_everything_is_stopped(secretive: AgentRig) -> None:
@@ -89,7 +89,7 @@ def test_an_action_waits_for_a_secret_that_is_on_its_way(secretive: AgentRig, op
 
 def test_the_check_of_a_fence_device_waits_but_fencing_does_not(secretive: AgentRig) -> None:
     """Another node can fence at once."""
-    secretive.fence("cat")
+    secretive.fence("tr a-z A-Z")
     effects = [
         fx.RunFenceAgent(
             key=action,
@@ -239,3 +239,29 @@ def test_the_waits_for_the_dc_do_not_add_up(tmp_path: Path, monkeypatch: pytest.
     exchange, seconds = secret_exchange.SecretExchange(tmp_path, lambda: ("n2",), lambda: "n2"), [0, 1, 2, 60, 121]
     monkeypatch.setattr(secret_exchange, "clock", SimpleNamespace(now=lambda: seconds.pop(0) * SECOND))
     assert [exchange.awaits_dc(2) for _ in range(5)] == [True, True, False, False, True]
+
+
+@pytest.mark.parametrize("parameters", [{"password": "Tr0ub4dor"}, {"options": "user=a,password=Tr0ub4dor,ro"}])
+def test_a_password_from_the_cib_is_masked_too(rig: AgentRig, parameters: dict[str, str]) -> None:
+    rig.ocf('echo Tr0ub4dor; echo "ocf-exit-reason:cannot log in with Tr0ub4dor" >&2; exit 1')
+    exited = rig.exited(agent("start", parameters=parameters))
+    assert exited.reason == "cannot log in with ******" and "Tr0ub4dor" not in repr(exited)
+
+
+@pytest.mark.parametrize(("action", "output"), [("list", "node1\n"), ("off", "******\n")])
+def test_the_list_of_a_fence_device_stays_whole(rig: AgentRig, action: str, output: str) -> None:
+    rig.fence("echo node1; echo sent node1 >&2")
+    effect = fx.RunFenceAgent(
+        key="k", agent="fence_x", action=action, timeout_ms=9_000, parameters={"passwd": "node1"}, device="r"
+    )
+    exited = rig.exited(effect)
+    assert (exited.output, exited.errors) == (output, "sent ******\n")
+
+
+def test_a_password_in_the_journal_of_a_unit_is_masked(secretive: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def fail(_: object, effect: fx.RunAgent, *__: object) -> ev.AgentExited:
+        return ev.AgentExited(key=effect.key, rc=1, reason="hush is wrong", errors="refused hush")
+
+    monkeypatch.setattr("quorate.host.agents.unit_actions.UnitActions._run", fail)
+    exited = secretive.exited(agent("start", agent_class="systemd", provider=None, parameters={"password": "lrm://"}))
+    assert (exited.reason, exited.errors.strip()) == ("****** is wrong", "refused ******")

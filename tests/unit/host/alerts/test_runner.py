@@ -448,3 +448,9 @@ def test_a_changed_account_is_used_without_a_restart(monkeypatch: pytest.MonkeyP
         assert found == ["old", "old", "new"]
 
     asyncio.run(main())
+
+
+def test_the_passwords_that_an_agent_repeats_are_masked(rig: AlertRunnerRig):
+    path = rig.agent('echo "neither $token nor tiger works" >&2; exit 1')
+    ended = rig.call(path, event("resource", RESOURCE), "smtp://anna:tiger@mail", parameters={"token": "Tr0ub4dor"})
+    assert ended.reason == "neither ****** nor ****** works"

@@ -103,12 +103,12 @@ def path(tmp_path: Path) -> Path:
     return path
 
 
-def test_what_is_shown_loads_again_unless_the_command_was_edited(path: Path) -> None:
+def test_what_is_shown_loads_again_unless_the_program_was_changed(path: Path) -> None:
     shown = configure(path, "show db box")[1]
     assert "Tr0ub4dor" not in shown + configure(path, "show xml")[1]
-    assert configure(path, "load update -", shown.replace("image=db", "image=new"))[0] == 0
-    for word in ("mysqladmin", "--rm"):
-        assert configure(path, "load update -", shown.replace(word, "other"))[0] != 0
+    assert configure(path, "load update -", shown.replace("image=db", "image=new").replace("--rm", "--init"))[0] == 0
+    assert configure(path, "load update -", shown.replace("mysqladmin", "other"))[0] != 0
+    assert "Tr0ub4dor --init" in path.read_text()
     assert path.read_text().count("Tr0ub4dor") == 2 and 'image="new"' in path.read_text()
 
 

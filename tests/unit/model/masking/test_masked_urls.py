@@ -13,7 +13,7 @@ from quorate.model.masking.masks import SecretMasker, mask_command_line
 from quorate.model.settings import Settings, effect
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.words import in_words
-from quorate.tools.apply.settings import settings_to_propose
+from quorate.tools.apply.settings import describe_kept_secrets, settings_to_propose
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history import reader
 
@@ -112,6 +112,8 @@ def settings_with(url: str) -> Settings:
 def test_the_masked_url_of_an_arbiter_keeps_its_secret_or_is_refused() -> None:
     present = AgreedSettings.from_settings(settings_with("https://anna:tiger@example.org"))
     assert settings_to_propose(present, settings_with("https://anna:******@example.org"), ()) is None
+    (note,) = describe_kept_secrets(settings_with("https://anna:******@example.org"), present)
+    assert note.startswith("office: url keeps")
     with pytest.raises(CommandFailed, match="give the whole URL"):
         settings_to_propose(present, settings_with("https://anna:******@example.net"), ())
 

@@ -115,3 +115,14 @@ def test_the_shell_does_not_store_a_typed_mask(database: Desk, options: tuple[st
     assert database.shell.run("resource", command, "db", "set", "passwd", "real").code == 0
     done = database.shell.run(*options, "resource", command, "db", "set", "passwd", "******")
     assert done.code != 0 and "give the real value" in done.err and 'value="real"' in database.shell.path.read_text()
+
+
+def test_an_export_undoes_a_change_beside_a_password(desk: Desk) -> None:
+    good = "--ssl-key=/data/good.pem --password=tiger"
+    desk.applied(document(f'{WEB}primitive job Dummy params fake="{good}"\n'))
+    exported = desk.run(None, "--export").stdout
+    assert desk.told(exported, "--check")["warnings"] == ["job: fake keeps what is stored in place of ******"]
+    desk.command("crm_resource", "-r", "job", "-p", "fake", "-v", good.replace("good", "typo"))
+    assert desk.run(exported, "--check").return_value == 2
+    desk.applied(exported)
+    assert "tiger" not in exported and good in desk.shell.path.read_text()

@@ -31,6 +31,7 @@ from quorate.tools.history.difference import format_difference
 from quorate.tools.history.reader import OFFLINE_NOTE, OLDEST_NOTE, UNREADABLE_NOTE, ConfigurationHistory, _change_entry
 from quorate.tools.history.text import format_heading
 from quorate.tools.report import collection
+from quorate.tools.report.excerpts import log_excerpt
 from tests import build
 
 NOON = 1_795_262_400  # 2026-11-21 12:00:00 UTC
@@ -331,3 +332,26 @@ def test_an_entry_and_a_difference_are_printed_as_json_without_secrets(node: Nod
     assert json.loads(shown.stdout)["command"] == "crm configure edit"
     assert compared.return_value == 1 and any("/b" in line for line in json.loads(compared.stdout)["difference"])
     assert "hunter2" not in shown.stdout + compared.stdout
+
+
+def test_a_report_masks_the_passwords_that_agents_have_logged(tmp_path: Path) -> None:
+    node = Node(tmp_path / "state")
+    node.change(dummy("shop", passwd="Tr0ub4dor", fake="lrm://", test_passwd="shop"))
+    (node.state / "secrets/shop").mkdir(parents=True)
+    (node.state / "secrets/shop/fake").write_text("tiger")
+    log, config = tmp_path / "log", tmp_path / "quorate.toml"
+    log.write_text("2026-11-21T13:00:00Z shop refused Tr0ub4dor and tiger\n")
+    config.write_text(f'state_dir = "{node.state}"\nlog_file = "{log}"\n')
+    request = peer_requests.CollectFilesRequest(since=NOON, until=node.at, name_prefixes=("log.txt",))
+    files = collection.collect_node_report(str(config), request, pacemaker_commands.execute)
+    assert files["log.txt"].endswith(b"shop refused ****** and ******\n")
+    assert log_excerpt(str(log), NOON, node.at, node.state).lines == (files["log.txt"].decode().strip(),)
+
+
+def test_a_restore_names_the_secret_that_it_keeps_for_a_mask(tmp_path: Path) -> None:
+    node, codes = Node(tmp_path / "state"), []
+    node.change(dummy("shop", passwd="******"))
+    past = node.cib.copy()
+    node.change(dummy("shop", passwd="tiger"))
+    restored = restore.with_past_configuration(node.cib, past, report=lambda note: codes.append(note.code))
+    assert b"tiger" in restored.serialize() and codes == ["state.mask-kept"]

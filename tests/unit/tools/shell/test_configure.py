@@ -208,7 +208,7 @@ def test_values_hidden_by_show_are_restored_on_load(shell: Shell, tmp_path: Path
     )
     file = tmp_path / "shown"
     file.write_text(shell.run("configure", "show", *form, "obscure:ip").out)
-    assert file.read_text().count("******") == 5
+    assert file.read_text().count("******") == 4 and "/etc/x.key" in file.read_text()
     for method in ("update", "push", "replace"):
         done = shell.run("configure", "load", *form, method, str(file))
         assert done.code == 0, done.err

@@ -240,7 +240,7 @@ def test_passwords_are_obscured_in_both_forms() -> None:
     element = element_of("primitive f stonith:fence_x params password=secret")
     assign_ids(element, {"f"})
     config_object = ConfigObject(kind=KIND_BY_KEYWORD["primitive"], id="f", element=element)
-    how = RenderOptions(is_hidden=lambda name: name == "password")
+    how = RenderOptions(is_hidden=lambda name, _: name == "password")
     assert 'password="******"' in render(config_object, how)
     element.set("unknown", "attribute")
     assert "secret" not in render(config_object, how)

@@ -29,7 +29,7 @@ from quorate.host.services.processes import boot_ticks_before_now
 from quorate.model.agents.waits import WaitSample
 from quorate.model.cib.file_systems import FILE_SYSTEM_AGENT
 from quorate.model.ids import SECOND
-from quorate.model.masking.masks import mask_known_values, mask_secrets
+from quorate.model.masking.agent_output import mask_agent_output
 from quorate.model.return_codes import OCF_DEGRADED, OCF_ERROR, OCF_NOT_RUNNING
 from quorate.model.sentences import Sentence, say
 from quorate.model.storage.mounts import disk_mounts
@@ -99,6 +99,9 @@ class FailureFactCollector:
         run = self._runs.pop(event.key, None)
         if run is not None and run.timer is not None:
             run.timer.cancel()
+        if run is not None and run.secrets and run.action.agent_class in ("systemd", "service"):
+            reason, errors = (mask_agent_output(text, run.secrets) for text in (event.reason, event.errors))
+            event = msgspec.structs.replace(event, reason=reason, errors=errors)  # They quote the unit's journal.
         targets = None
         if run is not None and not (event.killed or event.is_refused or event.is_not_installed):
             event, targets = self._examine_result(run, event) or (event, None)
@@ -198,7 +201,7 @@ class FailureFactCollector:
             return is_new or listener.pid in self._services.main_pids(run.action.resource)
 
         def mask(text: str) -> str:
-            return mask_secrets(mask_known_values(text, run.secrets))
+            return mask_agent_output(text, run.secrets)
 
         failed_points: list[str] = []
         with contextlib.suppress(OSError):  # The other facts do not depend on this.

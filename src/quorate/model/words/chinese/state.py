@@ -6,6 +6,8 @@ from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
     "masked-value": "{owner}：{name} 含有掩码 {mask}，而这里没有对应的机密值；请填写真实的值",
+    "mask-kept": "{owner}：{name} 中的 {mask} 沿用已保存的值",
+    "mask-kept-options": "{owner}：{name} 中的 {mask} 沿用已保存的值，其中也包括并非密码的选项；如需修改或删除这些选项，请填写完整的值",
     "value-changed": "{owner}：{name} 将从 {old} 改为 {new}，但它由资源代理维护",
     "value-added": "{owner}：{name} 将被设为 {new}，但它由资源代理维护",
     "value-removed": "{owner}：{name}={old} 将被删除，但它由资源代理维护",

@@ -6,6 +6,9 @@ from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
     "masked-value": "{owner}: {name} has {mask} in place of a secret that is not known here; give the real value",
+    "mask-kept": "{owner}: {name} keeps what is stored in place of {mask}",
+    "mask-kept-options": "{owner}: {name} keeps what is stored in place of {mask}, including options that are not passwords; "
+    "to change or remove those, give the whole value",
     "value-changed": "{owner}: {name} would change from {old} to {new}, but a resource agent maintains it",
     "value-added": "{owner}: {name} would be set to {new}, but a resource agent maintains it",
     "value-removed": "{owner}: {name}={old} would be removed, but a resource agent maintains it",

@@ -61,7 +61,7 @@ def mask_secrets(root: Element, options: RenderOptions) -> None:
     """Mask the secrets under an element, in place."""
     for element in root.iter("nvpair", "recipient"):
         if (value := element.get("value")) is not None:
-            is_hidden = element.tag == "nvpair" and options.is_hidden(element.get("name") or "")
+            is_hidden = element.tag == "nvpair" and options.is_hidden(element.get("name") or "", value)
             element.set("value", HIDDEN_VALUE if is_hidden else options.display_value(value))
     for element in root.iter(*CONTAINER_ENGINES, "storage-mapping"):
         for name, text in element.items():

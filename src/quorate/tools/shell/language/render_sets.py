@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Sequence
 
 import msgspec
 
-from quorate.model.masking.masks import HIDDEN, mask_secrets
+from quorate.model.masking.masks import HIDDEN
 from quorate.model.values import is_true
 
 from .kinds import Element, has_generated_id
@@ -46,17 +46,13 @@ def style_for(display: str) -> HighlightStyle:
 class RenderOptions(msgspec.Struct, frozen=True, kw_only=True):
     """Options for rendering objects as text."""
 
-    is_hidden: Callable[[str], bool] = lambda name: False  # attribute name -> whether its value is masked
+    is_hidden: Callable[[str, str], bool] = lambda name, value: False  # whether the whole value is masked
     referenced_ids: Collection[str] = ()  # ids that something refers to
     # node names, so that a fencing topology that is the same for all nodes is shown once
     nodes: Sequence[str] = ()
     style: HighlightStyle = msgspec.field(default=PLAIN_STYLE)
     checks_round_trip: bool = True  # parse the output again and compare; off if the text is only displayed
-    masks_inner_secrets: bool = False  # whether secrets inside values, such as URLs and commands, are masked
-
-    def display_value(self, value: str) -> str:
-        """Return the display form of a value whose name does not mark it as a secret."""
-        return mask_secrets(value) if self.masks_inner_secrets else value
+    display_value: Callable[[str], str] = str  # masks the secrets inside a value that is not hidden as a whole
 
 
 def format_attribute_set(element: Element, options: RenderOptions, *, instance_keyword: str = "params") -> str:
@@ -90,7 +86,7 @@ def format_nvpair(element: Element, options: RenderOptions) -> str:
 
 
 def format_pair(name: str, value: str, options: RenderOptions) -> str:
-    value_text = _MASKED_VALUE if options.is_hidden(name) else quote_value(options.display_value(value))
+    value_text = _MASKED_VALUE if options.is_hidden(name, value) else quote_value(options.display_value(value))
     return f"{options.style.highlight('name', quote_if_needed(name))}={options.style.highlight('value', value_text)}"
 
 

@@ -20,11 +20,11 @@ from ...commands.cib import upgrade_schema
 from ...failure import CommandFailed, Exit
 from .. import completions
 from ..agent_checks import ConfigFinding
-from ..configuration import DEFAULT_HIDDEN_PATTERNS
 from ..language.kinds import objects, sort_for_listing
 from ..language.lexer import LanguageError
 from ..language.render import render
 from ..language.render_sets import RenderOptions
+from ..obscured import DEFAULT_HIDDEN_PATTERNS, with_masks
 from ..session import Session
 from ..structure import did_you_mean, find_object
 from . import Command
@@ -138,11 +138,10 @@ def _diff(session: Session, args: list[str]) -> int:
 def format_staged_diff(session: Session) -> str:
     """Return a unified diff from the cluster's configuration to the staged one, with secrets hidden."""
     staged = session.staged
-    render_options = RenderOptions(
-        is_hidden=staged.render_options(hidden_patterns=DEFAULT_HIDDEN_PATTERNS).is_hidden,
-        nodes=staged.node_names(),
-        checks_round_trip=False,
-        masks_inner_secrets=True,
+    render_options = with_masks(
+        RenderOptions(nodes=staged.node_names(), checks_round_trip=False),
+        DEFAULT_HIDDEN_PATTERNS,
+        only_passwords=staged.is_unrestricted,
     )
     cluster_lines = [
         line

@@ -15,10 +15,11 @@ import msgspec
 from lxml import etree
 
 from .. import completions
-from ..configuration import DEFAULT_HIDDEN_PATTERNS, StagedCib
+from ..configuration import StagedCib
 from ..language.kinds import CONTAINER_TAGS, RESOURCE_TAGS, ConfigObject, members
 from ..language.lexer import LanguageError, split_line
 from ..language.render import agent_name, mask_secrets
+from ..obscured import DEFAULT_HIDDEN_PATTERNS
 from ..session import Session
 from ..structure import delete, format_suggestion, refers_to, require_object
 from . import Command, configure_load
