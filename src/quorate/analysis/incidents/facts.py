@@ -33,7 +33,9 @@ from quorate.core.scheduler import unpack
 from quorate.model import entries
 from quorate.model.cib import Cib, CibError, CibVersion
 from quorate.model.cib.document import parse_fragment
+from quorate.model.cib.off_hours import CLOCK_SKEW_S, OffHours
 from quorate.model.cib.private import get_any_attribute
+from quorate.model.dates.zones import UTC, LocalTime
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.incidents import Fact as Fact
@@ -61,6 +63,8 @@ class FactReader:
         self._last_event_at = 0
         self._is_first_view = False  # The manager has started, and has had no view yet.
         self._cib: Cib | None = None
+        self._zone = UTC
+        self._rules_read_at: int | None = None  # the second at which date rules were last evaluated, if there are any
         self._envelopes = MessageCodec()  # unpacks the log entries from the messages that the engine delivers
         # (node, boot id) that a device has confirmed as fenced -> the id of the fencing
         self._confirmed_fencings: dict[tuple[str, str], str] = {}
@@ -92,14 +96,21 @@ class FactReader:
         if manager is not None:
             yield from self._on_checkpoint(manager, segment.header.wall_ns)
         for at, recorded_input in timed_events(segment):
-            if recorded_input.kind in (moments.recorded_kind(ev.FromEngine), moments.recorded_kind(ev.ManagerStarted)):
+            needs_zone = self._rules_read_at is not None and recorded_input.kind == moments.recorded_kind(ev.WallClock)
+            if needs_zone or recorded_input.kind in (
+                moments.recorded_kind(ev.FromEngine),
+                moments.recorded_kind(ev.ManagerStarted),
+            ):
                 try:
                     event = moments.unpack_event(recorded_input)
                 except moments.RecordedEventError:
                     return
                 if isinstance(event, ev.FromEngine):
                     yield from self._on_engine_event(at, recorded_input.at, event.event)
+                elif isinstance(event, ev.WallClock):
+                    self._zone = event.zone
                 elif isinstance(event, ev.ManagerStarted):
+                    self._zone = event.zone
                     yield from self._on_manager_started(at, event.boot_id)
             # `_last_event_at` marks the start of the gap in the recording if the node reboots. A wall-clock event only
             # dates the next event, which may be the first one after the reboot, so it is skipped.
@@ -121,7 +132,17 @@ class FactReader:
             yield self._configuration_fact(manager.state.cib, at, with_placements=self._cib is None)
 
     def _configuration_fact(self, cib: Cib, at: int, *, with_placements: bool) -> Fact:
-        configuration = summarize_configuration(unpack(cib.root, at // SECOND), with_placements=with_placements)
+        now = LocalTime(at // SECOND + CLOCK_SKEW_S, self._zone)
+        configuration = summarize_configuration(unpack(cib.root, now), with_placements=with_placements)
+        off_hours = OffHours(cib, now)
+        self._rules_read_at = at // SECOND if off_hours.has_rules else None
+        configuration = replace(
+            configuration,
+            enabled_primitives=frozenset(
+                name for name in configuration.enabled_primitives if not off_hours.keeps_off(name)
+            ),
+            promotable=frozenset(name for name in configuration.promotable if not off_hours.keeps_off(name, True)),
+        )
         if self._cib is None and configuration.placements is not None:
             self.starts_healthy = self.starts_healthy and configuration.enabled_primitives <= {
                 primitive_name(placement.resource) for placement in configuration.placements
@@ -203,6 +224,9 @@ class FactReader:
         else:
             if isinstance(message, entries.AttributeUpdate) and message.name == link_faults.ATTRIBUTE:
                 self._losses.mtu_history.on_attribute(message.node, message.value)
+            is_stale = self._rules_read_at not in (None, at // SECOND)
+            if is_stale and self._cib is not None and isinstance(message, entries.ActionRequest | entries.ActionResult):
+                yield self._configuration_fact(self._cib, at, with_placements=False)
             if isinstance(message, entries.ShutdownAsked):
                 self._nodes_shutting_down.add(message.node)
             if (

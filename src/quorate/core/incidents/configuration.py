@@ -13,7 +13,7 @@ from quorate.model.cib import Cib, status
 from quorate.model.cib.bundles import promoted_max
 from quorate.model.cib.document import Element, id_and_references
 from quorate.model.cib.healing import HEALING_ATTRIBUTE_PREFIX, healing_mark
-from quorate.model.cib.off_hours import is_kept_off
+from quorate.model.cib.off_hours import CLOCK_SKEW_S, is_kept_off
 from quorate.model.cib.options import options_at
 from quorate.model.cib.overlap import cached_overlap_declarations
 from quorate.model.cib.resolved import ResolvedResource, resolved
@@ -22,7 +22,6 @@ from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import INFINITY, is_true, parse_score
 
 _BUNDLE_CONTAINER = lazy_pattern(r"(.+)-(?:docker|podman)-\d+")
-_CLOCK_SKEW_S = 2  # The DC may act on a date rule this long before it applies by the clock of this node.
 _TIES_MAX = 200  # An object with more ties is taken to affect everything.
 _DETECTION_MS = 3000  # A node needs about three rounds of probes to report a stopped service or a dead port.
 
@@ -59,7 +58,7 @@ class LiveConfiguration:
         )
 
     def _is_off_by_date(self, name: str, is_promoted: bool) -> bool:
-        now = LocalTime(self.wall_time + _CLOCK_SKEW_S, zone_of(self.wall_time))
+        now = LocalTime(self.wall_time + CLOCK_SKEW_S, zone_of(self.wall_time))
         return is_kept_off(self._state.cib, now, name, is_promoted)
 
     def ignores_failure(self, name: str, operation: str) -> bool:

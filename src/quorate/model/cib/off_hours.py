@@ -20,6 +20,7 @@ from .providers import ResourceRole, read_providers
 from .resolved import ResolvedResource, Resolver, guest_node_name, resolved
 
 _SECTIONS = ("crm_config", "nodes", "resources", "constraints", "rsc_defaults", "tags")
+CLOCK_SKEW_S = 2  # The DC may act on a date rule this long before it applies by the clock of another node.
 _FIXED_ATTRIBUTES = ("#uname", "#id", "#kind", "#cluster-name", "#site-name")
 
 
@@ -79,8 +80,8 @@ class OffHours:
         return [*self._resolver.cluster_nodes(), *filter(None, others)]
 
     @cached_property
-    def _configured_attributes(self) -> set[str | None]:
-        return {*_FIXED_ATTRIBUTES, *(pair.get("name") for pair in self._cib.configuration.iterfind("nodes//nvpair"))}
+    def _configured_attributes(self) -> set[str]:
+        return {*_FIXED_ATTRIBUTES, *self._resolver.configured_attribute_names()}
 
     def _list_needs(self, resource: ResolvedResource, is_promoted: bool) -> Iterator[ResourceRole]:
         yield resource.id, False

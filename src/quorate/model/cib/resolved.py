@@ -168,6 +168,11 @@ class Resolver:
                     self.merge(self.sets(transient, PARAMETERS), values, None, True)
         return values
 
+    def configured_attribute_names(self) -> set[str]:
+        """Return the names of the permanent attributes that any node has at some time."""
+        blocks = (block for node in self._nodes() for block in self.children(node, PARAMETERS))
+        return {pair.get("name", "") for block in blocks for pair in self.children(block, "nvpair")}
+
     def rule_attributes(self, name: str) -> Mapping[str, str]:
         """Return the attributes of a node as a rule sees them, which includes built-in ones such as `#uname`."""
         if name not in self._rule_attributes:
