@@ -24,7 +24,7 @@ WATCHDOG = '[watchdog]\ndevice = "/dev/watchdog"\n'
 class Outage(Observer):
     """A cluster with a fence device and the service `web`. `tables` is appended to its quorate.toml."""
 
-    def __init__(self, size: int, *commands: str, tables: str = "") -> None:
+    def __init__(self, size: int, *commands: str, tables: str = "", keeps_record: bool = False) -> None:
         names = tuple(f"n{number + 1}" for number in range(size))
         text = format_settings(Path("/unused"), names)
         if "[[arbiters]]" in tables:
@@ -37,6 +37,8 @@ class Outage(Observer):
         self.has_run_twice = False
         self.cluster.observers.append(self)
         for node in self.nodes.values():
+            if keeps_record:
+                node.machine.disk.incidents = b""
             node.boot()
         self.wait(10)
         for command in commands:

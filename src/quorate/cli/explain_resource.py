@@ -11,6 +11,8 @@ import click
 from lxml import etree
 
 from quorate.base.locations import config_path
+from quorate.model.cib import Cib
+from quorate.model.cib.failure_digests import without_failure_digests
 from quorate.model.entries import matches_resource
 from quorate.model.ids import SECOND
 from quorate.model.sentences import say
@@ -76,6 +78,7 @@ def explain(resource: str | None, node: str | None, as_json: bool, file: str | N
         ):
             # ACLs hide the node states from this user. `say` builds a message by code, and `in_words` renders it.
             raise CommandFailed(Exit.INSUFFICIENT_PRIV, in_words(say("cluster.nodes-hidden")))
+        root = root if status is None else without_failure_digests(Cib(root)).root
         if resource is None:
             from quorate.tools.explain.overview import (
                 # imported late, because it loads the checks of `quorate doctor`, which only the overview needs

@@ -1,22 +1,32 @@
 """The lines `Now:` and `Next:` of the report on an incident.
 
 The record says what happened. Why a service is still down, and what is left to do, depends on the present state.
+The commands are those of the health summary (`diagnosis/doctor/advice.py`). This module adds where to look.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from quorate.core.scheduler import WorkingSet, schedule, unpack
 from quorate.core.scheduler.conditions import format_retry
 from quorate.core.scheduler.outcome import primitives
-from quorate.core.scheduler.working_set import Role
-from quorate.diagnosis.doctor import summarize_health
+from quorate.core.scheduler.working_set import Resource, Role
+from quorate.diagnosis.doctor import VerdictPoint, summarize_health
+from quorate.diagnosis.doctor.advice import (
+    advise_device_repair,
+    advise_longer_timeout,
+    advise_unblocking,
+    format_cleanup,
+)
+from quorate.model.cib.failure_digests import without_failure_digests
+from quorate.diagnosis.doctor.findings import AdviceKind
 from quorate.model.cib import Cib
+from quorate.model.ids import MILLISECOND
 from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, primitive_name
 from quorate.model.incidents.incident_reasons import list_started_resources
 from quorate.model.messages.protocol import StatusReply, WaitReason
-from quorate.model.sentences import Sentence, say
+from quorate.model.sentences import Sentence
 from quorate.model.words import in_words, message_or_fallback, problem_and_remedy
 from quorate.tools.explain import causes
 from quorate.tools.explain.steps import pending_actions
@@ -29,22 +39,31 @@ _WRONG_MACHINE_STEP = (
     "plugs of the fence devices"
 )
 _UNDO_STEP = "if the change was a mistake, undo it (`quorate history` shows it)"
+# What to fix, by the code of a fact that the node has observed.
+_FIXES = {
+    "failures.full": "free some space in {point}",
+    "failures.no-inodes": "delete some files in {point}",
+    "failures.read-only": "find out why {point} is read-only",
+    "failures.file-system-failed": "check the disk and the file system of {point}",
+    "failures.port-in-use": "free port {port}, which {name} uses,",
+    "failures.out-of-memory": "check the memory and its limits",
+}
+# `_format_repair` gives this advice, with the nodes and logs that the incident knows.
+_REPAIR_KINDS = (AdviceKind.CLEAN_UP, AdviceKind.REPAIR_STANDBY, AdviceKind.RAISE_AND_RETRY)
 
 
 def format_advice(incident: Incident, status: StatusReply, now_ns: int, local_time: int) -> Iterator[str]:
     """Yield the two lines. `status` includes the CIB, and `local_time` is the time in seconds for its rules."""
-    cib = Cib.parse(status.cib or b"")
+    cib = without_failure_digests(Cib.parse(status.cib or b""))
     if cib.root.find("status/node_state") is None:  # ACLs hide it, so every service would appear stopped.
         return
     wait = _relevant_wait(incident, status)
     if wait is not None:
         problem, remedy = problem_and_remedy(message_or_fallback(wait.localized_text, wait.text))
         state, step = in_words(problem), in_words(remedy) or "`quorate doctor` says what the cluster needs"
-    elif incident.is_ongoing:
-        state, step = _advise_open(incident, status, cib, now_ns, local_time)
+        step = ". ".join([step, *_format_timeouts(incident, cib)])
     else:
-        ws = unpack(cib.root, local_time)
-        state, step = _format_locations(incident, ws), _format_follow_up(incident, ws)
+        state, step = _advise(incident, status, cib, now_ns, local_time)
     if any(
         isinstance(fact.reason, Sentence) and fact.reason.code == "reasons.executor-gone" for fact in incident.facts
     ):
@@ -64,7 +83,29 @@ def _relevant_wait(incident: Incident, status: StatusReply) -> WaitReason | None
     return None
 
 
-def _advise_open(incident: Incident, status: StatusReply, cib: Cib, now_ns: int, local_time: int) -> tuple[str, str]:
+def _advise(incident: Incident, status: StatusReply, cib: Cib, now_ns: int, local_time: int) -> tuple[str, str]:
+    """Return the state and the next step if the cluster waits for nothing."""
+    all_points = summarize_health(cib, local_time, status)
+    points = [
+        point
+        for point in all_points
+        if any(map(incident.involves_resource, point.services)) or point.code in ("stopped-all", "unwatched")
+    ]
+    for point in points:
+        if point.is_crash_loop:
+            return in_words(point.cause), ". ".join(_format_steps(points, with_repairs=True))
+    is_recovering = incident.open_interruptions or incident.unfenced_nodes or incident.has_work_in_flight
+    if incident.is_ongoing and (is_recovering or incident.failed_devices):
+        state, step = _advise_open(incident, status, cib, points, now_ns, local_time)
+        return state, ". ".join([step, *_format_timeouts(incident, cib)])
+    ws = unpack(cib.root, local_time)
+    steps = [*_format_timeouts(incident, cib), _format_follow_up(incident, ws, status), *_format_steps(points)]
+    return _format_locations(incident, ws), ". ".join(filter(None, steps)) or "nothing"
+
+
+def _advise_open(
+    incident: Incident, status: StatusReply, cib: Cib, points: Sequence[VerdictPoint], now_ns: int, local_time: int
+) -> tuple[str, str]:
     """Return why an incident is not over, and what to do."""
     plan = schedule(cib.root, local_time, record_causes=True)
     ws = plan.working_set
@@ -73,6 +114,7 @@ def _advise_open(incident: Incident, status: StatusReply, cib: Cib, now_ns: int,
     failures = _uncleaned_failures(incident, ws)
     failures = [fact for fact in failures if primitive_name(fact.resource) in down_names] or failures
     repair = _format_repair(incident, failures, ws)
+    steps = _format_steps(points, with_repairs=not repair)
     patience = repair or "wait, and watch `crm status`"
     if fence_targets := [fence.target for fence in status.fences if fence.state == "pending" and fence.action != "on"]:
         return f"{format_names(fence_targets)} must be fenced first, which is in progress", patience
@@ -92,7 +134,7 @@ def _advise_open(incident: Incident, status: StatusReply, cib: Cib, now_ns: int,
         name, placement = primitive_name(part.id), causes.explain_placement(plan, part)
         if part.blocked and any(failure.task == "stop" for failure in part.failures):
             return f"{name} is blocked, because it could not be stopped and may still run", in_words(
-                say("cluster.end-it", name=name)
+                advise_unblocking(name).message
             )
         blockers = placement.blocked if part.blocked or not part.managed else []
         obstacles = blockers or placement.not_running or placement.not_promoted
@@ -102,10 +144,10 @@ def _advise_open(incident: Incident, status: StatusReply, cib: Cib, now_ns: int,
         if cause.kind in ("failed", "failure") and repair:
             return (
                 f"{name} stays down: its failures keep it off every available node until they are cleaned up or expire",
-                repair,
+                ". ".join([repair, *steps]),
             )
-        step = _format_undo(cib, local_time, status) or f"`quorate explain {name}` lists what would let it run"
-        if root_fact(incident).kind is FactKind.COMMAND:
+        step = ". ".join(steps) or f"`quorate explain {name}` lists what would let it run"
+        if root_fact(incident).kind is FactKind.COMMAND and not steps:
             step = f"{_UNDO_STEP}. {step}"
         return f"{name} stays down: {format_cause(cause)}", f"{repair}. {step}" if repair else step
     if incident.unfenced_nodes:
@@ -113,15 +155,50 @@ def _advise_open(incident: Incident, status: StatusReply, cib: Cib, now_ns: int,
             f"the cluster does not know yet whether {format_names(incident.unfenced_nodes)} still runs services",
             "run `quorate doctor`",
         )
-    return "the cluster has not finished the recovery yet", patience
+    if plan.graph.synapses:
+        return "the cluster has not finished the recovery yet", patience
+    return "the cluster plans no further action, for a reason that is not known", repair or "run `quorate doctor`"
 
 
-def _format_undo(cib: Cib, local_time: int, status: StatusReply) -> str:
-    """Return the status summary's advice on undoing a setting that keeps services down, such as standby, or ""."""
-    for point in summarize_health(cib, local_time, status):
-        if point.has_condition and point.level == "error":
-            return f"{in_words(point.next_step)} `{point.command_line}`"
-    return ""
+def _format_steps(points: Sequence[VerdictPoint], *, with_repairs: bool = False) -> list[str]:
+    """Return the health summary's advice. Unless it is about an outage, it follows the statement that it answers."""
+    steps: dict[tuple[str, ...], str] = {}
+    for point in points:
+        if point.advice is not None and (with_repairs or point.advice.kind not in _REPAIR_KINDS):
+            subject = "" if point.is_service_down else f"{in_words(point.message)}. "
+            steps.setdefault(point.advice.commands, subject + in_words(point.advice.message))
+    return list(steps.values())
+
+
+def _format_timeouts(incident: Incident, cib: Cib) -> list[str]:
+    """Return the advice for the incident's first action that timed out, unless its timeout has been raised since."""
+    for fact in incident.facts:
+        if fact.kind is FactKind.ACTION_FAILED and fact.is_timed_out and not fact.is_device:
+            name, used_ms = primitive_name(fact.resource), fact.duration_ns // MILLISECOND
+            advice = advise_longer_timeout(cib, name, fact.operation, used_ms, needs_cleanup=False)
+            return [] if advice is None else [in_words(advice.message)]
+    return []
+
+
+def _find_primitives(ws: WorkingSet, name: str) -> list[Resource]:
+    return [part for rsc in ws.resources for part in primitives(rsc) if primitive_name(part.id) == name]
+
+
+def _format_fix(failure: Fact, nodes: Sequence[str], ws: WorkingSet, default: str) -> str:
+    """Say what to fix after a failed action, and in which log to look."""
+    agents = [part.agent or "" for part in _find_primitives(ws, primitive_name(failure.resource))]
+    log = "`journalctl -u quorate` and the service's own log"
+    if agents and agents[0].startswith("systemd:"):
+        log = f"`journalctl -u {agents[0].removeprefix('systemd:')}`"
+    return f"{next(_find_fixes(failure.reason), default)} on {format_names(nodes)} (see {log} there)"
+
+
+def _find_fixes(reason: object) -> Iterator[str]:
+    if isinstance(reason, Sentence) and reason.code in _FIXES:
+        yield _FIXES[reason.code].format_map(reason.fields)
+    elif isinstance(reason, Sentence | tuple | list):
+        for part in reason.fields.values() if isinstance(reason, Sentence) else reason:
+            yield from _find_fixes(part)
 
 
 def _uncleaned_failures(incident: Incident, ws: WorkingSet) -> list[Fact]:
@@ -145,9 +222,9 @@ def _format_repair(incident: Incident, failures: list[Fact], ws: WorkingSet) -> 
         return ""
     name = primitive_name(failures[-1].resource)
     nodes = list(dict.fromkeys(fact.node for fact in failures if primitive_name(fact.resource) == name))
-    fix = f"fix the cause on {format_names(nodes)} (see `journalctl -u quorate` and the service's own log there)"
+    fix = _format_fix(failures[-1], nodes, ws, "fix the cause")
     if failures[-1].is_device:
-        fix = f"check the address and the password of the device (`stonith_admin --query {name}`)"
+        return in_words(advise_device_repair(name).message)
     change = leading_change(incident)
     if (
         incident.is_ongoing
@@ -156,14 +233,14 @@ def _format_repair(incident: Incident, failures: list[Fact], ws: WorkingSet) -> 
         and not list_started_resources(change)
     ):
         fix = f"{_UNDO_STEP}; otherwise {fix}"
-    parts = [part for rsc in ws.resources for part in primitives(rsc) if primitive_name(part.id) == name]
+    parts = _find_primitives(ws, name)
     if any(outage.is_promoted and outage.resource == name for outage in incident.interruptions):
         parts = [part for part in parts if part.role is Role.PROMOTED]
     if parts and (retry := format_retry(ws, parts[0], ws.nodes)):
         return f"{fix}; {in_words(retry)}"
     hosts = {node.name for part in parts for node in part.running_on}
     caution = ", which may move it back" if not incident.is_ongoing and hosts and not hosts.issuperset(nodes) else ""
-    return f"{fix}, then run `crm resource cleanup {name}`{caution}"
+    return f"{fix}, then run `{format_cleanup(name)}`{caution}"
 
 
 def _format_locations(incident: Incident, ws: WorkingSet) -> str:
@@ -173,7 +250,7 @@ def _format_locations(incident: Incident, ws: WorkingSet) -> str:
     nodes_by_name: dict[str, list[str]] = {}
     for part in (part for rsc in ws.resources for part in primitives(rsc) if primitive_name(part.id) in names):
         name = primitive_name(part.id)
-        is_serving = not (part.failed or part.start_pending) and (
+        is_serving = not (part.failed or part.start_pending or part.maintenance) and (
             name not in promoted_names or part.role is Role.PROMOTED
         )
         nodes_by_name.setdefault(name, []).extend(
@@ -196,30 +273,51 @@ def _offline_nodes(incident: Incident, ws: WorkingSet) -> list[str]:
     ]
 
 
-def _format_follow_up(incident: Incident, ws: WorkingSet) -> str:
-    """Return what is left to do after an incident."""
-    cause, steps = root_fact(incident), []
-    if cause.kind is FactKind.MULTIPLE_ACTIVE:
-        steps.append(f"check the data of {cause.resource}, and make sure that nothing but the cluster starts it")
-    elif cause.kind is FactKind.NODE_LOST:
-        subject = "why quorate exited" if cause.is_alive else "the power, the network and the kernel log"
-        steps.append(f"check {subject} on {cause.node} (after a reboot: `journalctl -b -1 -e`)")
-    elif incident.cause is IncidentCause.QUORUM_LOST:
-        steps.append("check the network between the nodes (`quorate links`)")
-    elif incident.cause is IncidentCause.CLUSTER_RESTARTED:
-        steps.append("check the power supply that the nodes share")
-    elif cause.kind is FactKind.ATTRIBUTE and not incident.is_harmless:
-        steps.append(f"check what the attribute {cause.operation} reports on {cause.node or 'the nodes'}")
+def _format_follow_up(incident: Incident, ws: WorkingSet, status: StatusReply) -> str:
+    """Return what is left to do after an incident, or ""."""
+    cause, steps = root_fact(incident), [_format_inquiry(incident)]
     if repair := _format_repair(incident, _uncleaned_failures(incident, ws), ws):
         steps.append(repair)
     elif cause.kind is FactKind.ACTION_FAILED:
-        steps.append(f"make sure that the cause is fixed on {cause.node} (see `journalctl -u quorate` there)")
+        steps.append(_format_fix(cause, [cause.node], ws, "make sure that the cause is fixed"))
     if any(fact.kind is FactKind.FENCING_FAILED for fact in independent_failures(incident)):
         steps.append("check the fence devices (`quorate doctor`)")
-    if offline_nodes := _offline_nodes(incident, ws):
-        may_be_cut_off = incident.cause in (IncidentCause.QUORUM_LOST, IncidentCause.FENCING) or any(
-            fact.kind is FactKind.NODE_LOST for fact in incident.facts
+    offline_nodes = _offline_nodes(incident, ws)
+    for message in status.banner_messages:
+        if "sign" in message.fields and (node := str(message.fields.get("node"))) in offline_nodes:
+            offline_nodes.remove(node)
+            steps.append(in_words(message_or_fallback(message, f"{node} is up: run `quorate doctor` there")))
+    if offline_nodes:
+        may_be_cut_off = incident.cause is IncidentCause.QUORUM_LOST or any(
+            fact.kind is FactKind.NODE_LOST and not fact.is_alive for fact in independent_failures(incident)
         )
         condition = "once the network between the nodes is known to work" if may_be_cut_off else "when you are ready"
         steps.append(f"start {format_names(offline_nodes)} again {condition}")
-    return "; ".join(steps) or "nothing"
+    return "; ".join(filter(None, steps))
+
+
+def _format_inquiry(incident: Incident) -> str:
+    """Say where to look for a cause that the cluster could not observe, or return ""."""
+    cause = root_fact(incident)
+    if cause.kind is FactKind.MULTIPLE_ACTIVE:
+        return (
+            f"check the data of {cause.resource}, and make sure that nothing but the cluster starts it "
+            "(`quorate doctor` names units that are enabled at boot)"
+        )
+    if cause.kind is FactKind.NODE_LOST and cause.actor and not cause.is_alive:  # `actor` still heard it.
+        others = format_names(cause.nodes) or "the other nodes"
+        return f"check the network and the firewalls between {cause.node} and {others} (`quorate links`)"
+    if cause.kind is FactKind.NODE_LOST:
+        subject = "why quorate exited" if cause.is_alive else "the power, the network and the kernel log"
+        return f"check {subject} on {cause.node} (after a reboot: `journalctl -b -1 -e`)"
+    if incident.cause is IncidentCause.QUORUM_LOST:
+        return "check the other nodes, and the network between the nodes (`quorate links`)"
+    if incident.cause is IncidentCause.CLUSTER_RESTARTED:
+        return "find out why the nodes went down (`journalctl -b -1 -e`; a power failure leaves no entry)"
+    if (
+        cause.kind is FactKind.ATTRIBUTE
+        and not incident.is_harmless
+        and incident.cause is not IncidentCause.USER_REQUEST
+    ):
+        return f"check what the attribute {cause.operation} reports on {cause.node or 'the nodes'}"
+    return ""

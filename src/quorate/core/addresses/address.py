@@ -251,6 +251,7 @@ class VirtualAddress:
             has_yielded=self.state is State.YIELDED,
             is_unreachable=is_unreachable,
             is_nic_gone=self._is_nic_gone,
+            is_nic_missing=self._seen.is_nic_missing,
             is_alone=self._carrier.is_lost and self._may_yield and self._nodes.online == (self._nodes.own_name,),
         )
 

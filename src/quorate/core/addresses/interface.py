@@ -64,6 +64,11 @@ class Observation(msgspec.Struct, frozen=True, kw_only=True):
     own_ip: str = ""  # an address of the interface, of the same IP version, that does not move
     path_change_count: int = 0  # grows when the interface moves to another switch port, as in the failover of a bond
 
+    @property
+    def is_nic_missing(self) -> bool:
+        """Whether the configured interface does not exist, so that nothing but its name is known."""
+        return bool(self.nic) and not (self.has_carrier or self.can_probe or self.can_add or self.macs)
+
 
 class Network(msgspec.Struct, frozen=True, kw_only=True):
     """What this machine reaches through one interface with one version of IP."""

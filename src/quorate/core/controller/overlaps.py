@@ -58,7 +58,7 @@ def trouble_report(update: entries.AttributeUpdate) -> fx.Report | None:
     if obstacle is None or obstacle.kind == "no-carrier":
         if trouble.is_unreachable:
             return fx.Report(severity="warning", code="address-no-answer", fields={**fields, "nic": trouble.nic})
-        if trouble.is_nic_gone:
+        if trouble.is_nic_gone or trouble.is_nic_missing:
             return fx.Report(severity="warning", code="address-no-carrier", fields={**fields, "nic": ""})
         if trouble.has_carrier:
             return None

@@ -11,6 +11,7 @@ earlier release publishes nothing, so only the other members' signs count then.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
+from itertools import chain
 
 import msgspec
 
@@ -124,11 +125,32 @@ class SignsOfLife:
             sign.node == name for sign in self._all_signs()
         )
 
+    def format_fenced_nodes(self) -> Iterator[Sentence]:
+        """Yield a status warning for each node that is up again after its fencing, and has not joined.
+
+        It is no wait and raises no alert, because every reboot passes through this state.
+        """
+        state, members = self._cluster.state, self._cluster.situation.online
+        for name, presence in state.presences.items():
+            if presence not in (Presence.DOWN, Presence.PRESUMED_OFF) or self.best_sign(name) is not None:
+                continue
+            signs = {member: [sign for sign in self._signs_from(member) if sign.node == name] for member in members}
+            best = min(chain(*signs.values()), key=lambda sign: SIGN_KINDS.index(sign.kind), default=None)
+            hearing = tuple(member for member in members if any(sign.kind == "heard" for sign in signs[member]))
+            if hearing and (others := tuple(member for member in members if member not in hearing)):
+                evidence = say("manager.heard-by-some", nodes=hearing, others=others)
+                remedy = say("manager.repair-path", node=name, others=others)
+                yield say("manager.up-outside", node=name, sign=evidence, remedy=remedy)
+            elif best is not None:
+                yield say("manager.up-outside", node=name, sign=best.description, remedy=best.remedy)
+
+    def _signs_from(self, member: str) -> Iterator[SignOfLife]:
+        return decode_signs(get_any_attribute(self._cluster.state.cib, member, SIGNS_OF_LIFE_ATTRIBUTE) or "")
+
     def _all_signs(self) -> Iterator[SignOfLife]:
         """Yield the signs that this node and the online members have published, and those from arbiters' grants."""
-        situation, cib = self._cluster.situation, self._cluster.state.cib
-        for member in dict.fromkeys((self._cluster.node, *situation.online)):
-            yield from decode_signs(get_any_attribute(cib, member, SIGNS_OF_LIFE_ATTRIBUTE) or "")
+        for member in dict.fromkeys((self._cluster.node, *self._cluster.situation.online)):
+            yield from self._signs_from(member)
         for arbiter_state in self._arbitration.states:
             if (
                 arbiter_state.is_voter

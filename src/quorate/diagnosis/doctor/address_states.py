@@ -197,7 +197,12 @@ def _unreachable_point(ws: WorkingSet, address: AddressState) -> VerdictPoint:
     )
     if address.agent_change and has_other_node:
         return replace(point, next_step=say("cluster.stock-stays"), commands=(address.agent_change,))
-    return replace(point, next_step=say("cluster.check-cable"), commands=(f"quorate explain {rsc.id}",))
+    return replace(point, next_step=_advise_on(address.troubles[holder]), commands=(f"quorate explain {rsc.id}",))
+
+
+def _advise_on(trouble: AddressTrouble) -> Sentence:
+    lacks_interface = trouble.is_nic_missing or trouble.is_nic_gone or not trouble.nic
+    return say("outage.check-interface") if lacks_interface else say("cluster.check-cable")
 
 
 def standby_points(addresses: Sequence[AddressState]) -> Iterator[VerdictPoint]:
@@ -209,7 +214,7 @@ def standby_points(addresses: Sequence[AddressState]) -> Iterator[VerdictPoint]:
                     make_point("warning", "next-carrier", name=address.rsc.id, ip=address.ip, node=node),
                     services=(address.rsc.top.id,),
                     reason=format_disconnection(node, address.troubles[node]),
-                    next_step=say("cluster.check-cable"),
+                    next_step=_advise_on(address.troubles[node]),
                 )
 
 

@@ -24,6 +24,7 @@ from quorate.core.scheduler.working_set import Node, Operation, Resource, Role
 from quorate.core.scheduler.working_set.reasons import Cause
 from quorate.core.scheduler.working_set.terms import MultipleActive
 from quorate.model.cib import Cib
+from quorate.model.cib.document import Element
 from quorate.model.cib.fencing_needs import fencing_needs
 from quorate.model.cib.off_hours import OffHours
 from quorate.model.cib.status_marks import exit_reason
@@ -70,6 +71,12 @@ def nodes_being_fenced(reply: StatusReply) -> tuple[str, ...]:
     messages = (wait.localized_text for wait in reply.wait_reasons if wait.code == "fencing")
     stuck_nodes = [message.fields.get("node") for message in messages if message is not None]
     return tuple(name for name in pending_fencings(reply) if name not in stuck_nodes)
+
+
+def find_living_nodes(reply: StatusReply) -> set[str]:
+    """Return the absent nodes that show a sign of life. The manager's message about each has the remedy."""
+    messages = (*reply.banner_messages, *(wait.localized_text for wait in reply.wait_reasons))
+    return {str(message.fields["node"]) for message in messages if message and {"sign", "node"} <= {*message.fields}}
 
 
 def state_of_node(node: NodeInfo, fence_targets: dict[str, FenceRecord]) -> NodeState:
@@ -186,25 +193,9 @@ class ClusterStates:
         )
 
     @property
-    def standby_or_maintenance_nodes(self) -> tuple[str, ...]:
+    def inactive_nodes(self) -> tuple[Node, ...]:
         """The online nodes that accept no services, because they are in standby or maintenance."""
-        return tuple(node.name for node in self.ws.ordered_nodes if node.online and (node.standby or node.maintenance))
-
-    def resume_commands(self) -> tuple[str, ...]:
-        """Return the commands that let the nodes in standby or maintenance accept services again."""
-        nodes = [self.ws.node_by_name[name] for name in self.standby_or_maintenance_nodes]
-        standby = " ".join(
-            node.name for node in nodes if node.standby and not (node.is_drained_for_update or node.standby_onfail)
-        )
-        commands = [f"crm node online {standby}"] if standby else []
-        commands += dict.fromkeys(  # Only a cleanup ends the standby of `on-fail=standby`.
-            f"crm resource cleanup {name.removeprefix('fail-count-').partition('#')[0]}"
-            for node in nodes
-            for name in sorted(node.attributes)
-            if node.standby_onfail and name.startswith("fail-count-")
-        )
-        commands += ["quorate update abandon"] if any(node.is_drained_for_update for node in nodes) else []
-        return (*commands, *(f"crm node ready {node.name}" for node in nodes if node.maintenance))
+        return tuple(node for node in self.ws.ordered_nodes if node.online and (node.standby or node.maintenance))
 
     def nodes_in_states(self, *states: NodeState) -> tuple[str, ...]:
         return tuple(name for name, state in self.nodes.items() if state in states)
@@ -375,15 +366,6 @@ def format_planned_start(cluster: ClusterStates, rsc: Resource) -> LocalizedText
     if not node and parts and parts[0] is not None and (service := find_awaited_service(parts[0])) is not None:
         return say("healing.awaits", resource=service.id)
     return say("cluster.starts-soon", node=node, dc=cluster.reply.dc or cluster.reply.node) if node else ""
-
-
-def timeout_advice(rsc: Resource) -> LocalizedText:
-    """Return the advice for a service whose starts have all timed out, or else ""."""
-    failures = failures_of(rsc)
-    is_slow = bool(failures) and all(
-        operation.task == "start" and operation.xml.get("op-status") == str(OP_STATUS_TIMEOUT) for operation in failures
-    )
-    return say("cluster.more-time") if is_slow else ""
 
 
 def untried_nodes(cluster: ClusterStates, rsc: Resource) -> tuple[str, ...]:

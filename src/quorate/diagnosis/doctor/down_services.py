@@ -14,9 +14,12 @@ from quorate.core.scheduler.conditions import format_retry
 from quorate.core.scheduler.working_set import Operation, Resource, ResourceVariant
 from quorate.model.ids import SECOND
 from quorate.model.incidents import Fact, FactKind, Incident, primitive_name
+from quorate.model.return_codes import OP_STATUS_TIMEOUT
 from quorate.model.sentences import Sentence, say
 from quorate.model.values import parse_digits
 
+from . import advice
+from .advice import with_advice
 from .cluster_states import (
     NO_NODE_REASONS,
     ClusterStates,
@@ -28,12 +31,13 @@ from .cluster_states import (
     placement_obstacle,
     primitives_of,
     select_failure,
-    timeout_advice,
     untried_nodes,
 )
-from .findings import UNDO_STEP, VerdictPoint, make_point
+from .findings import Advice, VerdictPoint, make_point
+from .next_loss import nodes_barred_by_failures
+from .obstacles import find_manual_bans, find_missing_dependency
 from .recorded_outages import format_cause, has_same_reason
-from .resource_state import TRANSITIONAL_STATES, enabled_members, is_serving, lacks_promoted_instance
+from .resource_state import TRANSITIONAL_STATES, enabled_members, is_disabled, is_serving, lacks_promoted_instance
 
 PLANNED_GAP_S_MAX = 30  # After this time, a move or restart is an outage like any other.
 _CLOCK_SKEW_S = 2
@@ -61,7 +65,10 @@ def down_points(cluster: ClusterStates, services: Sequence[Resource]) -> Iterato
             yield _recovery_point(cluster, group)
         elif kind == "stuck":
             point = with_details(cluster, group, make_point("error", "stuck", names=names))
-            yield replace(point, next_step=say("cluster.end-it", name=names[0]))
+            point = replace(point, commands=(f"quorate explain {_responsible_member(group[0]).history_id}",))
+            yield with_advice(point, advice.advise_unblocking(names[0]))
+        elif kind == "unmanaged":
+            yield _unmanaged_point(cluster, group)
         elif kind == "unpromoted":
             yield with_details(cluster, group, make_point("error", "unpromoted", names=names))
         elif cluster.may_start:
@@ -94,29 +101,84 @@ def with_details(cluster: ClusterStates, services: Sequence[Resource], point: Ve
     # A failed recurring monitor of an earlier incident says nothing about this one.
     failures = [failure for failure in failures_of(member) if not failure.interval_ms or _is_during(failure, incident)]
     if failures:
-        point = replace(point, reason=format_failures(failures), needs_cleanup=True)
+        point = replace(point, reason=format_failures(failures))
     else:
         obstacles = ((rsc, obstacle) for rsc in members if (obstacle := placement_obstacle(cluster, rsc)))
         member, reason = next(obstacles, (member, ""))
         point = replace(point, reason=reason)
     point = _with_incident(cluster, services, point, failures)
-    if isinstance(point.reason, Sentence) and point.reason.code in NO_NODE_REASONS:
-        if cluster.standby_or_maintenance_nodes:
-            return replace(point, next_step=UNDO_STEP, commands=cluster.resume_commands())
-    elif point.reason and len(services) > 1:
+    point = replace(point, commands=(f"quorate explain {member.history_id}",))
+    reason_code = point.reason.code if isinstance(point.reason, Sentence) else ""
+    if reason_code in NO_NODE_REASONS:
+        return with_advice(point, advice.advise_resuming(cluster.inactive_nodes)) if cluster.inactive_nodes else point
+    if point.reason and len(services) > 1:
         point = replace(point, reason=say("cluster.of-one", name=member.id, why=point.reason))
-    if failures and not timeout_advice(member) and (retry := format_retry(cluster.ws, member, cluster.ws.nodes)):
-        point = replace(point, next_step=say("healing.fix", retry=retry), needs_cleanup=False)
-    elif failures and not is_serving(member.top) and (nodes := untried_nodes(cluster, member)):
-        point = replace(point, next_step=say("cluster.not-tried", nodes=nodes))
-    elif failures and not point.cause and (advice := timeout_advice(member)):
-        point = replace(point, next_step=advice)
-    elif failures and _has_given_up(cluster, member):
-        point = replace(point, next_step=say("outage.fix-and-clean-up", name=member.history_id))
-    return replace(point, commands=(f"quorate explain {member.history_id}",))
+    if failures:
+        return _with_failure_advice(cluster, point, [rsc for rsc in members if failures_of(rsc)])
+    if reason_code in ("cluster.kept-away", "cluster.forbidden"):
+        if bans := find_manual_bans(cluster.ws, member):
+            return with_advice(point, advice.advise_clearing(bans))
+        if nodes_barred_by_failures(cluster.ws, member.top):
+            return with_advice(point, advice.advise_cleanup([member.top.id]))
+    return point if point.reason or is_serving(member.top) else _with_dependency(cluster, point, member)
+
+
+def _with_failure_advice(cluster: ClusterStates, point: VerdictPoint, members: Sequence[Resource]) -> VerdictPoint:
+    """Return the point with the advice for these failed resources. Its reason is about the first."""
+    member = members[0]
+    more_time = _advise_on_timeouts(cluster, member)
+    if more_time is None and (retry := format_retry(cluster.ws, member, cluster.ws.nodes)):
+        return replace(point, next_step=say("healing.fix", retry=retry))
+    repair = more_time or advice.advise_cleanup([rsc.history_id for rsc in members])
+    if not is_serving(member.top) and (nodes := untried_nodes(cluster, member)):
+        return replace(point, advice=repair, next_step=say("cluster.not-tried", nodes=nodes))
+    return with_advice(point, repair) if more_time or _has_given_up(cluster, member) else replace(point, advice=repair)
+
+
+def _advise_on_timeouts(cluster: ClusterStates, rsc: Resource) -> Advice | None:
+    """Return the advice for a resource whose starts or promotions have all timed out, or else None."""
+    failures = [failure for failure in failures_of(rsc) if not failure.interval_ms]
+    if not failures or any(
+        failure.task not in ("start", "promote") or failure.xml.get("op-status") != str(OP_STATUS_TIMEOUT)
+        for failure in failures
+    ):
+        return None
+    last = select_failure(failures)
+    name = primitive_name(last.history_id)
+    return advice.advise_longer_timeout(cluster.cib, name, last.task, _duration_ms(last), needs_cleanup=True)
+
+
+def _with_dependency(cluster: ClusterStates, point: VerdictPoint, rsc: Resource) -> VerdictPoint:
+    """Return the point with the resource that the service waits for, if there is one, and with the advice for that."""
+    needed = find_missing_dependency(cluster.ws, rsc)
+    if needed is None:
+        return point
+    if is_disabled(needed):
+        point = replace(point, reason=say("outage.needs-disabled", name=rsc.top.id, needed=needed.id))
+        return with_advice(point, advice.advise_enabling([needed.top.id if is_disabled(needed.top) else needed.id]))
+    point = replace(point, reason=say("outage.needs-failed", name=rsc.top.id, needed=needed.id))
+    if cluster.service_states.get(needed.top.id) == "blocked":
+        return with_advice(point, advice.advise_unblocking(needed.top.id))
+    return _with_failure_advice(cluster, point, [_responsible_member(needed.top)])
+
+
+def _advise_managing(cluster: ClusterStates, services: Sequence[Resource]) -> Advice | None:
+    parts = (part for rsc in services for part in primitives_of(rsc) if not is_serving(part))
+    return advice.advise_managing(cluster.ws, parts)
+
+
+def _unmanaged_point(cluster: ClusterStates, services: Sequence[Resource]) -> VerdictPoint:
+    """Return the point for services that the cluster has been told not to recover."""
+    point = _with_incident(cluster, services, _stopped_point(cluster, services), ())
+    repair = _advise_managing(cluster, services)
+    assert repair is not None
+    return with_advice(replace(point, reason=say("outage.not-managed", names=point.services)), repair)
 
 
 def _outage_kind(cluster: ClusterStates, rsc: Resource) -> str:
+    has_failed_stop = any(failure.task == "stop" for failure in failures_of(rsc))
+    if cluster.may_start and not has_failed_stop and _advise_managing(cluster, [rsc]) is not None:
+        return "unmanaged"
     if cluster.service_states[rsc.id] == "blocked":
         return "stuck"
     if cluster.may_start and _is_under_way(cluster, rsc):
@@ -236,9 +298,13 @@ def _is_same_failure(failure: Operation, fact: Fact | None) -> bool:
     )
 
 
+def _duration_ms(operation: Operation) -> int:
+    text = operation.xml.get("exec-time", "")
+    return parse_digits(text) if text.isdecimal() else 0
+
+
 def _end_time(operation: Operation) -> int:
-    duration_ms = operation.xml.get("exec-time", "")
-    return (operation.last_change or 0) + (parse_digits(duration_ms) // 1000 if duration_ms.isdecimal() else 0)
+    return (operation.last_change or 0) + _duration_ms(operation) // 1000
 
 
 def _responsible_member(rsc: Resource) -> Resource:

@@ -94,7 +94,17 @@ def split_remedy(text: str, names: Collection[str] = (), separators: str = ";:")
 
 
 # The message codes of a `VerdictPoint.next_step` that says when or where to run the point's commands.
-_CONDITIONAL_STEP_CODES = ("cluster.if-over", "cluster.if-unwanted", "cluster.on-other-site", "cluster.stock-stays")
+_CONDITIONAL_STEP_CODES = (
+    "cluster.if-over",
+    "cluster.if-unwanted",
+    "cluster.on-other-site",
+    "cluster.stock-stays",
+    "cluster.more-time",
+    "outage.fix-all",
+    "outage.move-away",
+    "outage.raise-timeout",
+    "outage.repair-device",
+)
 UNDO_STEP = say("cluster.if-over")  # introduces a command that undoes an operator's setting
 NO_QUORUM_CODES = ("no-quorum", "no-quorum-harmless")  # the codes of the points about a partition without quorum
 Level = Literal["ok", "notice", "warning", "error"]
@@ -106,6 +116,38 @@ class VerdictRank(enum.IntEnum):
     OUTAGE = 1
     RISK = 2  # the next node failure causes an outage
     OTHER = 3
+
+
+class AdviceKind(enum.Enum):
+    """The kinds of advice. `advice.py` has a function for each."""
+
+    CLEAN_UP = enum.auto()
+    REPAIR_STANDBY = enum.auto()
+    UNBLOCK = enum.auto()
+    REPAIR_DEVICE = enum.auto()
+    RAISE_TIMEOUT = enum.auto()
+    RAISE_AND_RETRY = enum.auto()
+    MOVE_AWAY = enum.auto()
+    CLEAR_BAN = enum.auto()
+    ENABLE = enum.auto()
+    RESET_OPTION = enum.auto()
+    RESUME_NODES = enum.auto()
+    MANAGE = enum.auto()
+
+
+class Advice(msgspec.Struct, frozen=True):
+    """What the operator should do. `text` either contains the commands or introduces them."""
+
+    kind: AdviceKind
+    text: Sentence
+    commands: tuple[str, ...]
+
+    @property
+    def message(self) -> Sentence:
+        """The text with its commands."""
+        if self.text.code in _CONDITIONAL_STEP_CODES:
+            return say("cluster.then-do", said=self.text, command="; ".join(self.commands))
+        return self.text
 
 
 class PendingAction(msgspec.Struct, frozen=True, kw_only=True):
@@ -133,7 +175,7 @@ class VerdictPoint(msgspec.Struct, frozen=True, kw_only=True):
     next_step: LocalizedText = msgspec.field(default="", name="step")
     cause: LocalizedText = ""  # what began the outage, according to the incident record
     pending_action: PendingAction | None = None  # what the services are waiting for
-    needs_cleanup: bool = False  # failures keep the services down until they are cleaned up
+    advice: Advice | None = None  # what repairs the state; `next_step` may hold it back while the cluster is at work
 
     @property
     def is_service_down(self) -> bool:
@@ -144,6 +186,10 @@ class VerdictPoint(msgspec.Struct, frozen=True, kw_only=True):
             and self.code != "found-twice"
             and (bool(self.services) or self.code == "stopped-all")
         )
+
+    @property
+    def is_crash_loop(self) -> bool:
+        return isinstance(self.cause, Sentence) and self.cause.code == "outage.crash-loop"
 
     @property
     def command_line(self) -> str:

@@ -27,7 +27,8 @@ from quorate.model.state.history import LOST_FORKS_ATTRIBUTE
 from quorate.model.state.run_directory import is_nearly_full
 from quorate.model.words import LANGUAGES, can_localize, in_words, problem_and_remedy
 
-from .cluster_states import nodes_being_fenced
+from .cluster_states import find_living_nodes, nodes_being_fenced
+from .crash_points import is_pause_of_loop
 from .facts import DoctorFacts, MachineProblem, RunningClusterFacts
 from .file_systems import find_full_file_systems
 from .findings import (
@@ -184,6 +185,8 @@ def waiting_findings(facts: DoctorFacts, points: Sequence[VerdictPoint] = ()) ->
             remedy_lines=("quorate links",),
         )
     for wait in status.wait_reasons:
+        if is_pause_of_loop(wait, points):
+            continue
         description, remedy = _split_message(wait)
         # While the scheduler fails, everything keeps running.
         is_down = (wait.blocks_all_starts and wait.code != "scheduler") or _blocks_services(wait, points)
@@ -218,7 +221,7 @@ def _causes_of_wait(wait: protocol.WaitReason, status: protocol.StatusReply) -> 
     nodes = _awaited_nodes(wait, status)
     return (
         *on_nodes(Condition.UNPLUGGED, [status.node] if nodes else ()),
-        *on_nodes(Condition.FILTERED, nodes if {*nodes} <= _living_nodes(status) else ()),
+        *on_nodes(Condition.FILTERED, nodes if {*nodes} <= find_living_nodes(status) else ()),
         *on_nodes(Condition.DEVICE_DISABLED, nodes if wait.code == "fencing" and wait.command else ()),
     )
 
@@ -230,15 +233,6 @@ def _awaited_nodes(wait: protocol.WaitReason, status: protocol.StatusReply) -> l
     if name := _awaited_node(wait):
         return [name]
     return [node.name for node in status.nodes if not node.in_view and wait.code in ("votes", "nodes")]
-
-
-def _living_nodes(status: protocol.StatusReply) -> set[str]:
-    """Return the absent nodes that show a sign of life."""
-    return {
-        _awaited_node(wait)
-        for wait in status.wait_reasons
-        if wait.localized_text is not None and "sign" in wait.localized_text.fields
-    }
 
 
 def _awaited_node(wait: protocol.WaitReason) -> str:
@@ -331,7 +325,7 @@ def _absent_nodes(
         node.presence == "lost" for node in status.nodes
     )
     description, remedy = say("doctor.node-absent", nodes=absent_nodes), say("doctor.power-node", nodes=absent_nodes)
-    are_alive = {*absent_nodes} <= _living_nodes(status)
+    are_alive = {*absent_nodes} <= find_living_nodes(status)
     if is_outvoted:
         names = tuple(str(name) for point in points if point.code == "down-unseen" for name in point.services)
         services_note: LocalizedText = say("doctor.perhaps-held", names=names) if names else ""

@@ -215,6 +215,11 @@ def _all_node_indexes(ws: WorkingSet) -> set[int]:
     return {node.index for node in ws.nodes}
 
 
+def find_allowed_nodes(ws: WorkingSet, rsc: Resource) -> set[str]:
+    """Return the names of the nodes that may run the resource now."""
+    return {ws.nodes[index].name for index in _allowed_nodes(ws, rsc, {rsc.index: _all_node_indexes(ws)})}
+
+
 def _allowed_nodes(ws: WorkingSet, rsc: Resource, cache: dict[int, set[int]] | None) -> set[int]:
     """Return the indexes of the nodes that may run the resource now.
 

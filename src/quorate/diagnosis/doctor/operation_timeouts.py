@@ -114,6 +114,18 @@ def _measured_actions(cib: Cib, durations: DurationsByAction) -> Iterator[Timeou
                 )
 
 
+def format_raise_command(cib: Cib, name: str, operation: str, used_ms: int) -> str:
+    """Return the command that gives more time to a non-recurring action that timed out after `used_ms` (0 if unknown).
+
+    Return "" if the primitive is gone, or its timeout has been raised since.
+    """
+    for primitive in all_primitives(cib):
+        for owner_id, action, interval, timeout_ms in _actions(cib, primitive) if primitive.get("id") == name else ():
+            if action == operation and not interval and not 0 < used_ms * MIN_FACTOR < timeout_ms:
+                return f"crm configure set {owner_id}.{action}.timeout {_round_up_s(timeout_ms * ADVISED_FACTOR)}s"
+    return ""
+
+
 def timeout_findings(facts: DoctorFacts) -> Iterator[Finding]:
     if facts.cib is None:
         return

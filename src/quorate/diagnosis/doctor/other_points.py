@@ -14,6 +14,7 @@ from quorate.model.messages.protocol import LinkState, StatusReply
 from quorate.model.sentences import LocalizedText, Sentence, say
 
 from . import address_states
+from .advice import advise_enabling, with_advice
 from .cluster_states import (
     ClusterStates,
     overlap_points,
@@ -21,7 +22,7 @@ from .cluster_states import (
     running_and_lost_nodes,
 )
 from .down_services import with_details
-from .findings import UNDO_STEP, VerdictPoint, make_point
+from .findings import VerdictPoint, make_point
 from .next_loss import nodes_barred_by_failures
 from .outage_points import incomplete_unique_clones, transition_point
 from .resource_state import (
@@ -124,11 +125,8 @@ def other_points(cluster: ClusterStates, earlier_points: Sequence[VerdictPoint])
         yield make_point("ok", "off-by-date", names=cluster.off_by_date_ids)
     elif cluster.disabled_service_ids:
         point = make_point("notice", "none-wanted", names=cluster.disabled_service_ids)
-        yield replace(
-            point,
-            services=cluster.disabled_service_ids,
-            next_step=UNDO_STEP,
-            commands=(f"crm resource start {cluster.disabled_service_ids[0]}",),
+        yield with_advice(
+            replace(point, services=cluster.disabled_service_ids), advise_enabling(cluster.disabled_service_ids[:1])
         )
     else:
         is_fencing_ok = not cluster.ws.fencing_enabled or bool(read_devices(cluster.cib))
@@ -186,9 +184,7 @@ def _partly_stopped_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
         )
         if stopped_members and is_serving(rsc):
             point = make_point("notice", "in-part", name=rsc.id, parts=tuple(stopped_members))
-            yield replace(
-                point, services=(rsc.id,), next_step=UNDO_STEP, commands=(f"crm resource start {stopped_members[0]}",)
-            )
+            yield with_advice(replace(point, services=(rsc.id,)), advise_enabling(stopped_members))
 
 
 def _past_failure_points(

@@ -11,14 +11,16 @@ from quorate.model.incidents import IncidentCause
 from quorate.model.sentences import LocalizedText, say
 
 from . import address_states
+from .advice import advise_resetting, with_advice
 from .cluster_states import (
     ClusterStates,
     multiple_active_points,
     primitives_of,
     running_and_lost_nodes,
 )
+from .crash_points import crash_points
 from .down_services import down_points, held_points, is_planned_gap
-from .findings import UNDO_STEP, VerdictPoint, make_point
+from .findings import VerdictPoint, make_point
 from .recorded_outages import format_cause
 from .resource_state import (
     is_serving,
@@ -36,11 +38,13 @@ def outage_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
     )
     blocked_points = [cluster_blocked_point(cluster)] if is_blocked else []
     if cluster.ws.stop_all and not cluster.off_hours.stops_all:
-        command = "crm configure property stop-all-resources=false"
-        yield replace(make_point("error", "stopped-all"), next_step=UNDO_STEP, commands=(command,))
+        yield with_advice(make_point("error", "stopped-all"), advise_resetting("stop-all-resources"))
         yield from blocked_points
         return
     idle_services = [rsc for rsc, state in cluster.services if not is_serving(rsc) and state != "unknown"]
+    loop_points = [] if is_blocked else list(crash_points(cluster))
+    looping_names = {name for point in loop_points if point.is_service_down for name in point.services}
+    idle_services = [rsc for rsc in idle_services if rsc.id not in looping_names]
     planned_names = tuple(rsc.id for rsc in idle_services if not is_blocked and is_planned_gap(cluster, rsc))
     excused_names = {*planned_names, *address_states.awaited_service_ids(cluster.addresses)}
     unknown_services = [rsc for rsc, state in cluster.services if state == "unknown"]
@@ -48,10 +52,12 @@ def outage_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
     unclean_nodes = tuple(dict.fromkeys(node.name for part in primitives for node in part.running_on if node.unclean))
     service_points = [
         *address_states.unreachable_points(cluster.ws, cluster.addresses),
+        *loop_points,
         *down_points(cluster, [rsc for rsc in idle_services if rsc.id not in excused_names]),
         *([_unknown_state_point(cluster, unknown_services, unclean_nodes)] if unknown_services else []),
-        *held_points(cluster),
+        *(point for point in held_points(cluster) if looping_names.isdisjoint(point.services)),
     ]
+    service_points.sort(key=lambda point: point.level != "error")
     for point in service_points:
         yield replace(point, reason=blocked_points[0].message) if is_blocked and not point.reason else point
     yield from blocked_points

@@ -18,10 +18,12 @@ from quorate.model.cib.copies import multiple_active_findings as copies_of
 from quorate.model.dates.time import clamp_to_calendar
 from quorate.model.sentences import LocalizedText, Sentence, say
 
-from .cluster_states import NO_NODE_REASONS, nodes_being_fenced
+from .advice import format_cleanup
+from .cluster_states import NO_NODE_REASONS, find_living_nodes, nodes_being_fenced
 from .facts import DoctorFacts
-from .findings import Condition, Finding, NodeConditions, Severity, VerdictPoint, VerdictRank, on_nodes
+from .findings import AdviceKind, Condition, Finding, NodeConditions, Severity, VerdictPoint, VerdictRank, on_nodes
 from .point_text import UNKNOWN_STATE_CODES, format_point
+from .risk_points import absent_nodes_risking_quorum
 from .summary import summarize_health
 
 # Finding codes, by the code of the summary's point. Codes that begin with "next-" say what the next node failure would
@@ -43,6 +45,8 @@ _FINDING_CODE_BY_POINT: Mapping[str, str] = {
     "next-apart": "no-other-node",  # every other node runs a service that it must not run with
     "next-configured": "no-other-node",
     "next-resting": "no-other-node",  # the other nodes are in standby or maintenance
+    "spare-inactive": "no-other-node",
+    "spare-banned": "no-other-node",
     "next-quorum": "quorum-thin",
     "next-crowded": "memory-short",
     "unmanaged": "not-managed",
@@ -76,6 +80,8 @@ _REMEDIES_BY_FINDING: Mapping[str, str] = {  # The message code of the remedy, b
 # The message code of the remedy, by the point's code. It takes precedence over `_REMEDIES_BY_FINDING`.
 _REMEDIES_BY_POINT: Mapping[str, str] = {
     "next-banned": "doctor.take-out",
+    "spare-banned": "doctor.take-out",
+    "spare-inactive": "doctor.bring-nodes-back",
     "next-unready": "doctor.see-replicas",
     "next-unhealthy": "doctor.see-health",
     "next-apart": "doctor.add-room",
@@ -84,6 +90,8 @@ _REMEDIES_BY_POINT: Mapping[str, str] = {
 }
 # The findings whose remedy is the next step of their point.
 _CODES_WITH_OWN_STEP = ("service-twice", "address-unreachable", "address-no-standby", "address-conflict", "overlap-now")
+# The doctor has its own words for this advice, because it lists the commands below the remedy.
+_REWORDED_KINDS = (AdviceKind.CLEAN_UP, AdviceKind.RESUME_NODES)
 _CLUSTER_WIDE_REASONS = (
     "",
     "cluster.no-quorum",
@@ -122,10 +130,12 @@ def outage_findings(facts: DoctorFacts, points: Sequence[VerdictPoint], waits: S
                 location=say("doctor.services", names=point.services) if point.services else say("doctor.all-nodes"),
                 remedy=say("doctor.after-fencing")
                 if _awaits_fencing(point, fence_targets)
+                else say("remedies.let-join", nodes=point.message.fields["nodes"])
+                if _are_absent_nodes_up(point, facts)
                 else say("prediction.keep-leader-rule")
                 if _is_pinned_by_leader(point, facts)
                 else _remedy(code, point),
-                remedy_lines=_commands(code, point),
+                remedy_lines=_commands(point),
                 results_from=_possible_causes(point, facts.settings.node),
             )
 
@@ -135,7 +145,7 @@ def _possible_causes(point: VerdictPoint, own_node: str) -> NodeConditions:
         return on_nodes(Condition.ABSENT, point.message.fields["nodes"])  # type: ignore[arg-type]  # names
     if point.code == "next-unhealthy":
         return on_nodes(Condition.UNHEALTHY, point.message.fields["others"])  # type: ignore[arg-type]  # names
-    has_own_reason = point.needs_cleanup or point.next_step or _reason_code(point) not in _CLUSTER_WIDE_REASONS
+    has_own_reason = point.advice or point.next_step or _reason_code(point) not in _CLUSTER_WIDE_REASONS
     return on_nodes(Condition.STARTS_NOTHING, [own_node]) if point.is_service_down and not has_own_reason else ()
 
 
@@ -158,7 +168,7 @@ def multiple_active_findings(facts: DoctorFacts, points: Sequence[VerdictPoint])
                 problem=say("cluster.was-twice", name=duplicate.resource, nodes=duplicate.nodes),
                 location=say("doctor.services", names=(duplicate.resource,)),
                 remedy=say("doctor.look-at-data", command=_INCIDENT_COMMAND),
-                remedy_lines=(_INCIDENT_COMMAND, f"crm resource cleanup {duplicate.resource}"),
+                remedy_lines=(_INCIDENT_COMMAND, format_cleanup(duplicate.resource)),
             )
 
 
@@ -176,6 +186,14 @@ def _awaits_fencing(point: VerdictPoint, fence_targets: Collection[str]) -> bool
     return point.code == "next-quorum" and any(name in fence_targets for name in point.message.fields["nodes"])  # type: ignore[union-attr]  # names
 
 
+def _are_absent_nodes_up(point: VerdictPoint, facts: DoctorFacts) -> bool:
+    """Return whether the point is about a quorum risk from nodes that all show a sign of life."""
+    if point.code != "next-quorum" or facts.running_cluster is None:
+        return False
+    status = facts.running_cluster.status
+    return find_living_nodes(status).issuperset(absent_nodes_risking_quorum(status))
+
+
 def _is_pinned_by_leader(point: VerdictPoint, facts: DoctorFacts) -> bool:
     """Return whether the point is about a service without another node that has a rule on a leader attribute."""
     state = facts.live_state if point.code == "next-configured" else None
@@ -187,6 +205,8 @@ def _remedy(code: str, point: VerdictPoint) -> LocalizedText:
         return point.next_step
     if _heals_by_itself(point):
         return point.next_step
+    if code in ("service-down", "instance-failed") and point.advice and point.advice.kind not in _REWORDED_KINDS:
+        return point.advice.text
     if point.code == "next-failed":
         return say("doctor.mend-there", command=point.command_line)
     return (
@@ -197,7 +217,7 @@ def _remedy(code: str, point: VerdictPoint) -> LocalizedText:
 
 
 def _remedy_code(code: str, point: VerdictPoint) -> str:
-    if code != "service-down" or point.needs_cleanup:
+    if code != "service-down" or (point.advice is not None and point.advice.kind is AdviceKind.CLEAN_UP):
         return _REMEDIES_BY_POINT.get(point.code) or _REMEDIES_BY_FINDING[code]
     if point.code == "down-here":
         return "doctor.starts-with-quorum"
@@ -215,25 +235,17 @@ def _reason_code(point: VerdictPoint) -> str:
     return reason.code if isinstance(reason, Sentence) else ""
 
 
-def _commands(code: str, point: VerdictPoint) -> tuple[str, ...]:
-    """Return the commands to show with a finding.
-
-    The explain command comes first, and a cleanup is offered only after a failure. A command that appears in the
-    remedy's text is not repeated.
-    """
-    if _heals_by_itself(point):
-        return point.commands
+def _commands(point: VerdictPoint) -> tuple[str, ...]:
+    """Return the commands to show with a finding: the one that explains it, and then those of its advice."""
     if point.code == "perhaps-twice":
-        return (f"crm resource cleanup {point.services[0]}",)
+        return (format_cleanup(point.services[0]),)
     if point.code == "found-twice":
         # "cluster.ended-twice" means that the cluster itself stops the duplicate instances
         is_resolved = isinstance(point.next_step, Sentence) and point.next_step.code == "cluster.ended-twice"
         return (f"crm resource stop {point.services[0]}",) if is_resolved else point.commands
-    if code == "service-blocked":
-        return (f"crm resource cleanup {point.services[0]}",)
-    if code == "instance-failed" or point.code == "next-failed" or (code == "service-down" and point.needs_cleanup):
-        explain_commands = point.commands or (f"quorate explain {point.services[0]}",)
-        return (*explain_commands, f"crm resource cleanup {point.services[0]}")
+    if point.advice is not None:
+        explain_commands = () if point.has_condition or point.code == "stuck" else point.commands
+        return (*explain_commands, *point.advice.commands)
     return point.commands
 
 

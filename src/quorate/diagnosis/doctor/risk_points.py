@@ -9,36 +9,42 @@ from msgspec.structs import replace
 from quorate.core.scheduler.conditions import format_retry
 from quorate.core.scheduler.facts.drbd import find_obstacles
 from quorate.core.scheduler.working_set import Resource
-from quorate.model.fencing.configuration import disabled_devices, read_devices
+from quorate.model.fencing.configuration import disabled_devices, nodes_running_device, read_devices
+from quorate.model.incidents import primitive_name
 from quorate.model.messages.protocol import StatusReply
-from quorate.model.sentences import LocalizedText, Sentence, say
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.words import problem_and_remedy
 
-from . import address_states
+from . import address_states, advice
+from .advice import with_advice
 from .cluster_states import (
     ClusterStates,
+    failures_of,
+    find_living_nodes,
+    format_failures,
     possibly_active_points,
     primitives_of,
 )
-from .findings import UNDO_STEP, Level, VerdictPoint, make_point
+from .findings import Level, VerdictPoint, make_point
 from .next_loss import PinnedService, find_pinned_service, memory_shortages
+from .obstacles import find_manual_bans, format_inactivity
 from .resource_state import (
     is_serving,
 )
 from .waits import is_ignoring_quorum, lost_node_step
 
-# Why a service can run on no other node, the level of the point about it, and the command to suggest.
-_PIN_REASONS: tuple[tuple[str, Level, str], ...] = (
-    ("failed", "warning", "quorate explain"),
-    ("unready", "warning", "quorate explain"),
-    ("banned", "warning", "crm resource clear"),
-    ("unhealthy", "warning", "quorate explain"),
-    ("apart", "notice", "quorate explain"),
-    ("configured", "notice", "quorate explain"),
+# Why a service can run on no other node, and the level of the point about it.
+_PIN_REASONS: tuple[tuple[str, Level], ...] = (
+    ("failed", "warning"),
+    ("unready", "warning"),
+    ("banned", "warning"),
+    ("unhealthy", "warning"),
+    ("apart", "notice"),
+    ("configured", "notice"),
 )
 
 
-def risk_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
+def risk_points(cluster: ClusterStates, outages: Sequence[VerdictPoint]) -> Iterator[VerdictPoint]:
     """Yield the points about what the next node failure would take down."""
     reply = cluster.reply
     yield from _update_points(reply)
@@ -55,17 +61,15 @@ def risk_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
         ):
             yield replace(make_point("warning", "question", nodes=nodes), next_step=lost_node_step(reply, nodes))
     if cluster.ws.maintenance_mode:
-        yield replace(
-            make_point("notice", "unwatched"),
-            next_step=UNDO_STEP,
-            commands=("crm configure property maintenance-mode=false",),
-        )
+        yield with_advice(make_point("notice", "unwatched"), advice.advise_resetting("maintenance-mode"))
         return
     if not cluster.may_start and "fence" not in reply.rights:  # with no-quorum-policy=ignore, everything continues
         return
+    yield from _startup_fencing_points(cluster)
     yield from possibly_active_points(cluster)
     # Nodes that cannot be fenced come before the quorum risk, because they remain a risk when all nodes are back.
     yield from _unfenceable_points(cluster)
+    yield from _failed_device_points(cluster)
     # With these nodes absent, any further node failure is an outage, whether or not the failed node is fenced.
     if missing_nodes := absent_nodes_risking_quorum(reply):
         yield replace(
@@ -77,7 +81,8 @@ def risk_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
         )
     yield from address_states.standby_points(cluster.addresses)
     yield from _drbd_points(cluster)
-    running_services = [rsc for rsc, state in cluster.services if is_serving(rsc) and state != "unknown"]
+    looping_names = {name for point in outages if point.is_crash_loop for name in point.services}
+    running_services = [rsc for rsc, state in cluster.services if is_serving(rsc) and state != "unknown" and rsc.id not in looping_names]
     yield from _pinned_points(
         cluster,
         [
@@ -87,14 +92,7 @@ def risk_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
         ],
     )
     yield from _memory_points(cluster)
-    if unmanaged_services := [rsc for rsc in running_services if not rsc.managed and not rsc.blocked]:
-        names = tuple(rsc.id for rsc in unmanaged_services)
-        yield replace(
-            make_point("notice", "unmanaged", names=names),
-            services=names,
-            next_step=UNDO_STEP,
-            commands=(_manage_command(unmanaged_services[0]),),
-        )
+    yield from _unmanaged_points(cluster, running_services)
     if is_ignoring_quorum(reply) and not cluster.needs.are_all_exempt:
         yield make_point("warning", "quorum-ignored")
 
@@ -109,6 +107,8 @@ def bring_back_step(cluster: ClusterStates, nodes: Collection[str]) -> Localized
     if not {*nodes} <= {*cluster.nodes_in_states("off")} or any(
         node.is_drained_for_update and node.name in nodes for node in cluster.ws.nodes
     ):
+        return ""
+    if not (nodes := [name for name in nodes if name not in find_living_nodes(cluster.reply)]):
         return ""
     if all(node.presence == "left" for node in cluster.reply.nodes if node.name in nodes):
         return say("cluster.bring-back-left", nodes=tuple(nodes))
@@ -165,12 +165,44 @@ def _describe_absence(reply: StatusReply, nodes: tuple[str, ...]) -> LocalizedTe
     return say("cluster.absent-lost", nodes=lost_nodes) if lost_nodes else say("cluster.absent-offline", nodes=nodes)
 
 
-def _manage_command(rsc: Resource) -> str:
-    """Return the command that makes the cluster manage the resource again."""
-    maintenance_nodes = [node.name for part in primitives_of(rsc) for node in part.running_on if node.maintenance]
-    if maintenance_nodes:
-        return f"crm node ready {maintenance_nodes[0]}"
-    return f"crm resource maintenance {rsc.id} off" if rsc.maintenance else f"crm resource manage {rsc.id}"
+def _unmanaged_points(cluster: ClusterStates, services: Sequence[Resource]) -> Iterator[VerdictPoint]:
+    """Yield a point for the services that were last seen running, and that the cluster has been told to leave alone."""
+    parts = [part for rsc in services for part in primitives_of(rsc) if not (part.managed or part.blocked)]
+    if (repair := advice.advise_managing(cluster.ws, parts)) is not None:
+        names = tuple(dict.fromkeys(part.top_with_bundle.id for part in parts))
+        unmonitored = tuple(dict.fromkeys(part.history_id for part in parts if part.maintenance))
+        reason = say("outage.not-monitored", names=unmonitored) if unmonitored else ""
+        yield with_advice(
+            replace(make_point("notice", "unmanaged", names=names), services=names, reason=reason), repair
+        )
+
+
+def _startup_fencing_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
+    """Yield a point for the nodes that are about to be fenced, because they have not joined since the cluster began."""
+    reply, ws = cluster.reply, cluster.ws
+    nodes = tuple(node.name for node in reply.nodes if node.presence == "unseen" and not node.in_view)
+    will_fence = (
+        ws.fencing_enabled and ws.options.startup_fencing and ws.have_fencing_device and "fence" in reply.rights
+    )
+    if nodes and will_fence and not reply.wait_reasons:
+        yield replace(make_point("warning", "unseen", nodes=nodes), next_step=say("outage.start-unseen", nodes=nodes))
+
+
+def _failed_device_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
+    """Yield a point for each fence device that has failed and runs nowhere, unless a point on its node has said so."""
+    named_devices = {device for entry in cluster.unfenceable_nodes for device in entry.stopped_devices}
+    for device in read_devices(cluster.cib) if cluster.ws.fencing_enabled else ():
+        if device.id not in named_devices and not nodes_running_device(cluster.cib, device.id):
+            point = _with_device_failure(cluster, make_point("warning", "device-failed", device=device.id), device.id)
+            if point.reason:
+                yield point
+
+
+def _with_device_failure(cluster: ClusterStates, point: VerdictPoint, device: str) -> VerdictPoint:
+    parts = (rsc for rsc in cluster.ws.all_resources if primitive_name(rsc.id) == device)
+    if failures := [failure for rsc in parts for failure in failures_of(rsc)]:
+        return with_advice(replace(point, reason=format_failures(failures)), advice.advise_device_repair(device))
+    return replace(point, commands=(f"quorate explain {device}",))
 
 
 def _unfenceable_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
@@ -185,9 +217,9 @@ def _unfenceable_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
             "warning", "next-none-fenced" if all_devices_stopped else "next-unfenced", nodes=nodes, devices=devices
         )
         if disabled_ids := [device.id for device in disabled_devices(cluster.cib) if device.id in devices]:
-            yield replace(point, next_step=UNDO_STEP, commands=(f"crm resource start {' '.join(disabled_ids)}",))
+            yield with_advice(point, advice.advise_enabling(disabled_ids))
         else:
-            yield replace(point, commands=(f"quorate explain {devices[0]}",))
+            yield _with_device_failure(cluster, point, devices[0])
     if failed_nodes := tuple(entry.node for entry in unfenceable_nodes if not entry.stopped_devices):
         yield replace(make_point("warning", "next-untried", nodes=failed_nodes), commands=("quorate doctor",))
 
@@ -195,22 +227,18 @@ def _unfenceable_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
 def _pinned_points(cluster: ClusterStates, pinned_services: Sequence[PinnedService]) -> Iterator[VerdictPoint]:
     """Yield the points about services that can run on no other node, one for each reason."""
     services_on_last_node = [pinned for pinned in pinned_services if pinned.reason == "alone"]
-    inactive_nodes, off_nodes = cluster.standby_or_maintenance_nodes, cluster.nodes_in_states("off")
+    inactive_nodes, off_nodes = cluster.inactive_nodes, cluster.nodes_in_states("off")
     if services_on_last_node and inactive_nodes:
         point = make_point(
             "warning",
             "next-resting",
             names=_service_names(services_on_last_node),
             node=services_on_last_node[0].node,
-            others=inactive_nodes,
-            how=_inactive_mode_message(cluster, inactive_nodes),
+            others=tuple(node.name for node in inactive_nodes),
+            how=format_inactivity(inactive_nodes),
         )
-        yield replace(
-            point,
-            services=_service_names(services_on_last_node),
-            next_step=UNDO_STEP,
-            commands=cluster.resume_commands(),
-        )
+        point = replace(point, services=_service_names(services_on_last_node))
+        yield with_advice(point, advice.advise_resuming(inactive_nodes))
     elif services_on_last_node and off_nodes and not cluster.nodes_in_states("absent", "fencing", "joining"):
         point = make_point(
             "warning",
@@ -222,7 +250,7 @@ def _pinned_points(cluster: ClusterStates, pinned_services: Sequence[PinnedServi
         yield replace(
             point, services=_service_names(services_on_last_node), next_step=bring_back_step(cluster, off_nodes)
         )
-    for reason, level, command in _PIN_REASONS:
+    for reason, level in _PIN_REASONS:
         if matching_services := [pinned for pinned in pinned_services if pinned.reason == reason]:
             current_nodes = tuple(dict.fromkeys(pinned.node for pinned in matching_services))
             other_nodes = tuple(dict.fromkeys(name for pinned in matching_services for name in pinned.obstacles))
@@ -243,17 +271,19 @@ def _pinned_points(cluster: ClusterStates, pinned_services: Sequence[PinnedServi
                     others=other_nodes,
                     needed=say("cluster.needed-by", names=dependents) if dependents else "",
                 )
-            step: LocalizedText = say("cluster.if-unwanted") if reason == "banned" else ""
-            step = say("cluster.mend-there", name=matching_services[0].service) if reason == "failed" else step
-            services = [cluster.ws.resource_by_id[pinned.service] for pinned in matching_services if reason == "failed"]
-            if (retries := [format_retry(cluster.ws, rsc, cluster.ws.nodes) for rsc in services]) and all(retries):
-                step = say("healing.fix", retry=retries[0] or "")
-            yield replace(
-                point,
-                services=_service_names(matching_services),
-                next_step=step,
-                commands=(f"{command} {matching_services[0].service}",),
-            )
+            yield _with_pin_advice(cluster, replace(point, services=_service_names(matching_services)))
+
+
+def _with_pin_advice(cluster: ClusterStates, point: VerdictPoint) -> VerdictPoint:
+    ws, name = cluster.ws, point.services[0]
+    point = replace(point, commands=(f"quorate explain {name}",))
+    if point.code == "next-banned":
+        return with_advice(point, advice.advise_clearing(find_manual_bans(ws, ws.resource_by_id[name]) or [name]))
+    if point.code != "next-failed":
+        return point
+    if all(retries := [format_retry(ws, ws.resource_by_id[service], ws.nodes) for service in point.services]):
+        return replace(point, next_step=say("healing.fix", retry=retries[0] or ""))
+    return with_advice(point, advice.advise_standby_repair(name))
 
 
 def _memory_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
@@ -262,14 +292,6 @@ def _memory_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
         yield VerdictPoint(
             level="warning", message=shortage.message, services=shortage.services, commands=("quorate usage",)
         )
-
-
-def _inactive_mode_message(cluster: ClusterStates, nodes: Sequence[str]) -> Sentence:
-    """Return the message that says whether these nodes are in standby, in maintenance, or some of each."""
-    standby = [cluster.ws.node_by_name[name].standby for name in nodes]
-    if all(standby):
-        return say("cluster.in-standby")
-    return say("cluster.at-rest") if any(standby) else say("cluster.in-maintenance")
 
 
 def _service_names(pinned_services: Sequence[PinnedService]) -> tuple[str, ...]:

@@ -15,12 +15,14 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from quorate.model.cib import Cib
+from quorate.model.cib.failure_digests import without_failure_digests
 from quorate.model.messages.protocol import StatusReply
 
 from .cluster_states import (
     ClusterStates,
 )
 from .findings import VerdictPoint, VerdictRank, make_point
+from .obstacles import spare_node_points
 from .other_points import other_points
 from .outage_points import outage_points
 from .risk_points import risk_points
@@ -34,6 +36,8 @@ def summarize_health(cib: Cib, now: int, reply: StatusReply) -> tuple[VerdictPoi
         return (make_point("error", "not-joined", node=reply.node),)
     if not reply.nodes or cib.root.find("status/node_state") is None:  # hidden by ACLs
         return (make_point("warning", "nodes-hidden"),)
-    cluster = ClusterStates(cib.at(now), now, reply)
-    points = [*outage_points(cluster), *(replace(point, rank=VerdictRank.RISK) for point in risk_points(cluster))]
+    cluster = ClusterStates(without_failure_digests(cib).at(now), now, reply)
+    outages = list(outage_points(cluster))
+    risks = (*spare_node_points(cluster, outages), *risk_points(cluster, outages))
+    points = [*outages, *(replace(point, rank=VerdictRank.RISK) for point in risks)]
     return (*points, *(replace(point, rank=VerdictRank.OTHER) for point in other_points(cluster, points)))

@@ -56,6 +56,7 @@ class AddressTrouble(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
     has_yielded: bool = False  # this node had the address, and has lost it to the obstacle
     is_unreachable: bool = False  # the NIC has a carrier, but gets no answer from a neighbour that another node reaches
     is_nic_gone: bool = False  # the address cannot be added until its interface is back
+    is_nic_missing: bool = False  # the node has no interface with the name `nic`
     is_alone: bool = False  # a harmless address has no carrier, and this node cannot see who else could serve it
 
     @property

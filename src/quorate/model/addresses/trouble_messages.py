@@ -23,6 +23,8 @@ def format_disconnection(node: str, trouble: AddressTrouble) -> Sentence:
     """Return why clients cannot reach `node`."""
     if trouble.is_unreachable:
         return say("address.no-answer", nic=trouble.nic, node=node)
+    if trouble.is_nic_missing:
+        return say("harmless.no-such-interface", nic=trouble.nic, node=node)
     if trouble.nic and not trouble.is_nic_gone:
         return say("harmless.no-carrier", nic=trouble.nic, node=node)
     return say("harmless.no-interface", ip=trouble.ip, node=node)

@@ -112,7 +112,7 @@ def full_reason(reason: LocalizedText, code: int | None, error_output: str) -> L
     parts = [reason] if reason else []
     if code is not None:
         parts.append(say("reasons.exit-code", code=code))
-    reason_text = in_words(reason)
+    reason_text = " ".join(in_words(reason).split())  # The lines have their spaces collapsed too.
     width = max(REASON_CHARACTERS_MAX - len("; ".join(map(in_words, parts))), EXCERPT_CHARACTERS_MIN)
     excerpt = ""
     for group in candidate_lines(error_output):

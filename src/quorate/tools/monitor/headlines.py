@@ -41,7 +41,8 @@ _COVERED_BY_MANAGER = (
     "waits-harmless",  # only harmless services are started
     "warned",  # all services run, but there are warnings
 )
-_SHOWN_NOTICES = ("served-there",)  # This one says why a service is shown as stopped.
+# These notices say why a service is shown as stopped, or why "Started" may be out of date.
+_SHOWN_NOTICES = ("served-there", "in-part", "unmanaged", "unwatched")
 
 
 def headlines(cib: etree._Element, now: int, reply: StatusReply, *, outages_only: bool = False) -> tuple[str, ...]:
@@ -72,6 +73,7 @@ def top_lines(cib: etree._Element, now: int, reply: StatusReply, extra_lines: It
 def format_top_lines(points: Sequence[VerdictPoint], now: int, reply: StatusReply) -> tuple[str, ...]:
     """Return the lines of `top_lines` for a health summary that the caller already has."""
     from quorate.diagnosis.doctor import VerdictRank
+    from quorate.diagnosis.doctor.crash_points import is_pause_of_loop
 
     outage_lines, main_lines = (
         format_points(points, now, outages_only=True),
@@ -91,7 +93,9 @@ def format_top_lines(points: Sequence[VerdictPoint], now: int, reply: StatusRepl
         for text in reply.banners
         if text not in wait_lines and not (text in thin_quorum_warnings and len(main_lines) > len(outage_lines))
     )
-    other_wait_lines = tuple(text for text in wait_lines if text not in blocking_lines)
+    other_wait_lines = tuple(
+        wait.text for wait in reply.wait_reasons if not (wait.blocks_all_starts or is_pause_of_loop(wait, points))
+    )
     return (
         *outage_lines,
         *blocking_lines,

@@ -40,7 +40,7 @@ SENTENCES: Mapping[str, str] = {
     "ends-others": "停止其他副本，只保留一份",
     "unmanaged-twice": "集群不会处理，因为 {name} 不受管理：请手动结束一份，然后检查数据",
     "left-twice": "集群不会处理（multiple-active）：请手动结束一份，然后检查数据",
-    "bring-back": "请将 {nodes:several} 开机，或在那里启动 quorate",
+    "bring-back": "如果 {nodes:several} 已关机，请将其开机。否则，在那里运行 `quorate doctor` 可查看未加入的原因",
     "bring-back-left": (
         "节点已离开集群，之后没有再加入。如果那里的工作已完成，请重新启动它。如果启动失败，在那里运行 `quorate doctor` 可查看原因"
     ),
@@ -53,7 +53,7 @@ SENTENCES: Mapping[str, str] = {
     "nothing-unfenced": "尚未配置任何服务。请先配置隔离设备：没有它，任何服务都不会启动",
     "in-part": "{name} 在运行，但缺少 {parts:listed}，因为有人停止了它",
     "failed-before": "{runs}{names:several} 以前在 {nodes:several} 上失败过{barred}",
-    "more-time": "如果只是需要更长时间，请延长其启动超时（该节点上的 `quorate doctor` 会给出方法），然后清除失败记录",
+    "more-time": "请查明它在等待什么。如果只是需要更长时间，请延长其超时并重试：",
     "barred": "。清除失败记录之前，{nodes:several} 无法接管",
     "because": "{problem}。{why:begun}",
     "since-minutes": "{problem}。开始于 {minutes} 分钟前",
@@ -172,7 +172,7 @@ SENTENCES: Mapping[str, str] = {
     "mark-attribute": "节点属性已更改：{what}",
     "mark-shutdown": "{node} 被要求关闭",
     "mark-no-quorum": "{nodes:listed} 所在的分区失去了法定人数",
-    "mark-restarted": "所有节点未正常关闭就重新启动了",
+    "mark-restarted": "本分区的所有节点都在未正常关闭的情况下重新启动了",
     "mark-refuted": "{device} 报告 {node} 已关闭，但它仍在运行",
     "mark-return": "{node} 已恢复",
     "why-nowhere": "{name} 没有运行，目前没有节点可以启动它",
@@ -195,4 +195,8 @@ SENTENCES: Mapping[str, str] = {
     "next-carrier": "故障转移后 {node} 将无法提供 {ip}（{name}）",
     "address-conflict": ("集群之外的一台机器（{macs:row}）也在应答 {ip}（{name}），客户端可能访问到错误的机器"),
     "remove-foreign": "请从那台机器上删除该地址，或改用其他地址",
+    "spare-inactive": "{names:several} 无法切换到 {nodes:several}：该节点{how}",
+    "spare-banned": "由于此前的 `crm resource move` 或 `ban`，{names:several} 无法切换到 {nodes:several}",
+    "device-failed": "隔离设备 {device} 无法工作，隔离可能会失败",
+    "unseen": "集群启动以来 {nodes:several} 一直未加入，dc-deadtime 结束后将被隔离（startup-fencing）",
 }

@@ -75,4 +75,5 @@ SENTENCES: Mapping[str, str] = {
         "不保存数据的服务（例如负载均衡器前的虚拟 IP）只需设置 overlap=harmless（docs/recipes/keepalived.md）。"
         "保存数据的服务请使用看门狗；两个节点时还需在第三台机器上运行锁服务（docs/recipes/no-fence-device.md）"
     ),
+    "no-such-interface": "{node} 上不存在网卡 {nic}",
 }

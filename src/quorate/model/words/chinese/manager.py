@@ -104,8 +104,8 @@ SENTENCES: Mapping[str, str] = {
     "scheduler-fails": "{node} 上的调度器持续失败：不会启动、迁移或恢复任何服务。\n"
     "原因可能是配置的某次更改：`quorate history` 列出所有更改。最近的错误：{error}",
     "slowed-down": (
-        "{resource} 的 {operation} 操作在{place}上反复执行（{times} 次），已放慢。"
-        "原因见 `crm resource why {resource}` 和日志，然后运行 `crm resource cleanup {resource}`"
+        "{resource} 的 {operation} 操作在{place}上反复执行（{times} 次），已放慢，每次最多间隔一分钟。\n"
+        "请用 `quorate explain {resource} --incident` 查找原因。修复后，`crm resource cleanup {resource}` 可结束等待"
     ),
     "node-after-node": "多个节点",
     "files-differ": (
@@ -201,4 +201,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "takeover-open": "{node} 已失联；等待时间到期或有人决定后才会进行故障转移",
     "takeover-denied": "{node} 已失联；有人拒绝了接管",
+    "up-outside": "{node} 已开机，但不在集群中：{sign}。\n{remedy}",
+    "heard-by-some": "它的心跳能到达 {nodes:several}，但到不了 {others:several}",
+    "repair-path": "请检查 {node} 与 {others:several} 之间的网络和防火墙（在这些节点上运行 `quorate links`）",
 }

@@ -76,7 +76,10 @@ SENTENCES: Mapping[str, str] = {
     # remedy when multiple-active leaves them running
     "left-twice": "The cluster takes no action (multiple-active): stop one instance by hand, then check the data",
     # this and the next two are remedies for an offline node
-    "bring-back": "Power on {nodes:several}, or start quorate there",
+    "bring-back": (
+        "If {nodes:several} {nodes:is|are} off, power {nodes:it|them} on. Otherwise `quorate doctor` there says why"
+        " {nodes:it does|they do} not join"
+    ),
     "bring-back-left": (  # the node has left the cluster
         "{nodes:It has|They have} left the cluster and not rejoined. If the maintenance is finished, start "
         "{nodes:it|them} again. If a start has failed, `quorate doctor` there says why"
@@ -97,10 +100,7 @@ SENTENCES: Mapping[str, str] = {
     # some members of the resource are stopped on purpose
     "in-part": "{name} runs without {parts:listed}, which an administrator has stopped",
     "failed-before": "{runs}{names:several} {names:has|have} failed before, on {nodes:several}{barred}",
-    "more-time": (  # remedy for a start that timed out
-        "If it only needs more time, give its start a longer timeout (`quorate doctor` there shows how), and clean "
-        "up the failure"
-    ),
+    "more-time": "Find out what it waits for. If it only needs more time, raise its timeout and try again:",
     # inserted into "failed-before" as {barred}
     "barred": ". Until that is cleaned up, no failover to {nodes:several} is possible",
     # This and the following entries add a cause, a duration or a command to another message ({problem}, {said}).
@@ -267,7 +267,7 @@ SENTENCES: Mapping[str, str] = {
     "mark-attribute": "A node attribute changed: {what}",
     "mark-shutdown": "{node} was asked to shut down",
     "mark-no-quorum": "The partition of {nodes:listed} lost quorum",
-    "mark-restarted": "All nodes booted without a clean shutdown",
+    "mark-restarted": "Every node of this partition booted without a clean shutdown",
     "mark-refuted": "{device} reported that {node} was off, but it kept running",
     "mark-return": "{node} is back",
     # Headlines of the explanation of a resource's placement.
@@ -305,4 +305,13 @@ SENTENCES: Mapping[str, str] = {
         "A machine that is not a node ({macs:row}) also answers for {ip} ({name}), so clients may reach the wrong one"
     ),
     "remove-foreign": "Remove the address from that machine, or choose another one",
+    "spare-inactive": "{names:several} cannot fail over to {nodes:several}, which {nodes:is|are} {how}",
+    "spare-banned": (
+        "{names:several} cannot fail over to {nodes:several}, because of an earlier `crm resource move` or `ban`"
+    ),
+    "device-failed": "The fence device {device} does not work, so a fencing may fail",
+    "unseen": (
+        "{nodes:several} {nodes:has|have} not joined since the cluster started, and WILL BE FENCED when dc-deadtime"
+        " is over (startup-fencing)"
+    ),
 }

@@ -109,4 +109,5 @@ SENTENCES: Mapping[str, str] = {
         "front of a load balancer, needs only overlap=harmless (docs/recipes/keepalived.md). For data, use watchdogs and, "
         "with two nodes, a lock service on a third machine (docs/recipes/no-fence-device.md)"
     ),
+    "no-such-interface": "the interface {nic} does not exist on {node}",
 }

@@ -161,8 +161,9 @@ SENTENCES: Mapping[str, str] = {
         "be the cause: `quorate history` lists them. The last error: {error}"
     ),
     "slowed-down": (
-        "{operation} of {resource} on {place} keeps repeating ({times} times): it is throttled; see why with `crm "
-        "resource why {resource}` and the log, then `crm resource cleanup {resource}`"
+        "{operation} of {resource} on {place} keeps repeating ({times} times): it is throttled, with pauses of up "
+        "to a minute. \nFind the cause with `quorate explain {resource} --incident`. After the repair, `crm "
+        "resource cleanup {resource}` ends the pause"
     ),
     "node-after-node": "one node after another",  # inserted into "slowed-down" as {place}
     "files-differ": (
@@ -322,4 +323,7 @@ SENTENCES: Mapping[str, str] = {
     # the failover is not decided yet
     "takeover-open": "{node} was lost; the failover is waiting for a timeout or an operator",
     "takeover-denied": "{node} was lost; an operator has declined the failover",
+    "up-outside": "{node} is up, but not in the cluster: {sign}. \n{remedy}",
+    "heard-by-some": "its heartbeats reach {nodes:several}, but not {others:several}",
+    "repair-path": "Check the network and the firewalls between {node} and {others:several} (`quorate links` there)",
 }

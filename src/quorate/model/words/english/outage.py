@@ -22,7 +22,7 @@ SENTENCES: Mapping[str, str] = {
     "daemons-exited": "The cluster software on {node} exited",
     "fencing-requested": "The fencing of {node} was requested{detail}",
     "quorum-lost": "{nodes:several} lost quorum",
-    "restarted": "All nodes went down without a clean shutdown",
+    "restarted": "Every node of this partition has booted without a clean shutdown",
     "shutdown": "{node} was asked to shut down",
     "attribute": "An attribute of {node} changed{detail}",
     "property": "A cluster property changed{detail}",
@@ -33,4 +33,24 @@ SENTENCES: Mapping[str, str] = {
     "has-used": "{action} has used {used} of {timeout_ms:seconds}{detail}",
     "let-recover": "Fix the cause if it persists, but start nothing by hand: the cluster is still trying",
     "fix-and-clean-up": "Fix the cause, then run `crm resource cleanup {name}`",
+    "fix-all": "Fix the causes, then run:",
+    "repair-device": (
+        "Check the address, the password and the network of the device until `stonith_admin --query {device}` "
+        "succeeds, then run:"
+    ),
+    "raise-timeout": "If the {operation} of {name} only needs more time, raise its timeout:",
+    "move-away": (
+        "Fix the cause on {node}. Meanwhile, move {name} to another node (`crm resource clear {name}` undoes that):"
+    ),
+    "needs-disabled": "The service {name} needs {needed}, which an administrator has stopped",
+    "needs-failed": "The service {name} needs {needed}, which has failed",
+    "not-managed": (
+        "The cluster does not recover {names:it|them}, because {names:it is|they are} unmanaged or in maintenance"
+    ),
+    "not-monitored": (
+        "No monitor runs during maintenance, so it is unknown whether {names:several} still {names:runs|run}"
+    ),
+    "start-unseen": "To avoid that, start quorate on {nodes:several} now",
+    "check-interface": "Configure the interface on that node, or correct the address's parameters `nic` and `ip`",
+    "crash-loop": "{name} keeps crashing on {node} ({count} times), and runs only briefly after each restart{detail}",
 }

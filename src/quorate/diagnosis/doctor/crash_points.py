@@ -1,0 +1,67 @@
+"""The points of the health summary about crash loops. Such a service is down even in the seconds in which it runs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from msgspec.structs import replace
+
+from quorate.core.scheduler.working_set import Resource, ResourceVariant
+from quorate.model.cib.crash_loops import CrashLoop, find_crash_loops
+from quorate.model.messages.protocol import WaitReason
+from quorate.model.sentences import Sentence, say
+
+from .advice import advise_cleanup, advise_move, with_advice
+from .cluster_states import ClusterStates, failure_reason, failures_of, primitives_of, select_failure
+from .findings import VerdictPoint, make_point
+from .next_loss import find_allowed_nodes
+from .resource_state import is_disabled
+
+
+def crash_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
+    """Yield a point for each service that the cluster keeps restarting."""
+    all_loops = find_crash_loops(cluster.cib.root, cluster.ws.now)
+    for rsc, state in cluster.services if all_loops else ():
+        parts = [part for part in primitives_of(rsc) if part.managed and not is_disabled(part)]
+        loops = [loop for loop in all_loops if any(part.history_id == loop.resource for part in parts)]
+        if not loops or state in ("blocked", "unknown"):
+            continue
+        allowed_nodes = find_allowed_nodes(cluster.ws, rsc)
+        hosts = {node.name for part in parts for node in part.running_on}
+        is_single = rsc.kind in (ResourceVariant.PRIMITIVE, ResourceVariant.GROUP)
+        current_nodes = (hosts or allowed_nodes) if is_single else hosts | allowed_nodes
+        if current_loops := [loop for loop in loops if loop.node in current_nodes]:
+            loop = max(current_loops, key=lambda loop: loop.last_at)
+            yield _crash_point(rsc, loop, loops, allowed_nodes, is_single=is_single)
+
+
+def is_pause_of_loop(wait: WaitReason, points: Sequence[VerdictPoint]) -> bool:
+    """Return whether a wait is the back-off of a crash loop for which one of the points has the advice."""
+    causes = (point.cause for point in points if point.is_crash_loop)
+    names = [cause.fields["name"] for cause in causes if isinstance(cause, Sentence)]
+    message = wait.localized_text
+    return wait.code == "slowed-down" and message is not None and message.fields.get("resource") in names
+
+
+def _crash_point(
+    rsc: Resource, latest: CrashLoop, loops: Sequence[CrashLoop], allowed_nodes: set[str], *, is_single: bool
+) -> VerdictPoint:
+    """Return the point for one service. The other instances of a clone may well serve, so it gets only a warning."""
+    names = (rsc.id,)
+    point = replace(
+        make_point("error", "down", names=names) if is_single else make_point("warning", "partly", names=names),
+        services=names,
+        since=min(loop.first_at for loop in loops),
+        cause=_format_loop(rsc, latest),
+        commands=(f"quorate explain {rsc.id} --incident",),
+    )
+    failed_nodes = {loop.node for loop in loops}
+    failed_nodes.update(failure.node.name for failure in failures_of(rsc) if failure.task == "start")
+    can_move = (is_single or rsc.promotable) and bool(allowed_nodes - failed_nodes)
+    return with_advice(point, advise_move(rsc.id, latest.node) if can_move else advise_cleanup(names))
+
+
+def _format_loop(rsc: Resource, loop: CrashLoop) -> Sentence:
+    failures = [op for op in failures_of(rsc) if (op.history_id, op.node.name) == (loop.resource, loop.node)]
+    detail = say("outage.detail", text=failure_reason(select_failure(failures))) if failures else ""
+    return say("outage.crash-loop", name=loop.resource, node=loop.node, count=loop.crash_count, detail=detail)

@@ -1,0 +1,281 @@
+"""Each kind of advice works: the commands that are printed for an outage bring the service back."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from typing import NamedTuple
+
+import pytest
+from msgspec.structs import replace
+
+from quorate.analysis.incidents.advice import format_advice
+from quorate.analysis.shell import SimulatedConnection
+from quorate.core.manager.signs_of_life import SIGNS_OF_LIFE_ATTRIBUTE, SignOfLife, encode_signs
+from quorate.diagnosis.doctor import DoctorFacts, RunningClusterFacts, VerdictPoint, summarize_health
+from quorate.diagnosis.doctor.findings import AdviceKind
+from quorate.diagnosis.doctor.outages import outage_findings
+from quorate.model.cib import Cib
+from quorate.model.cib.document import detach
+from quorate.model.ids import SECOND
+from quorate.model.incidents import select_incident
+from quorate.model.messages import protocol
+from quorate.tools.monitor.headlines import top_lines
+
+from .outages import Outage
+
+STORE = "configure primitive store ocf:simulated:Service op monitor interval=5s"
+
+
+class Site(Outage):
+    """A cluster in which `web` runs on n2. The administrator works on n1."""
+
+    def __init__(self, size: int = 2) -> None:
+        super().__init__(size, keeps_record=True)
+        assert self.owners == ["n2"]
+        self.agents = self.cluster.agents
+
+    @property
+    def now(self) -> int:
+        return self.nodes["n1"].wall_time
+
+    def run(self, *lines: str) -> None:
+        for line in lines:
+            code, output = self.crm(line)
+            assert code == 0, output
+            self.wait(4)
+
+    def crash(self, name: str = "web") -> None:
+        self.cluster.crash_service(self.cluster.owners(name)[0], name)
+        self.wait(14)
+
+    def break_starts(self, name: str = "web", nodes: tuple[str, ...] = ("n1", "n2")) -> None:
+        self.agents.failing_actions.update((node, name, "start") for node in nodes)
+        self.crash(name)
+
+    def slow_down(self, operation: str) -> None:
+        self.run(f"configure set web.{operation}.timeout 4s")
+        self.agents.duration_override = lambda _, action: (
+            6 * SECOND if (action.resource, action.operation) == ("web", operation) else None
+        )
+
+    def read_points(self) -> tuple[VerdictPoint, ...]:
+        status = self.status()
+        return summarize_health(Cib.parse(status.cib), self.now, status)
+
+    def read_status(self) -> str:
+        return "\n".join(line for line in self.crm("status")[1].splitlines() if line.startswith("!!"))
+
+    def read_incident(self) -> str:
+        query = protocol.StatusQuery(serial=1, all_incidents=True)
+        status = SimulatedConnection(self.cluster, "n1").ask(query, protocol.StatusReply)
+        return "\n".join(format_advice(select_incident(status.incidents, None), status, self.now * SECOND, self.now))
+
+    def read_doctor(self) -> str:
+        status = self.status()
+        running = RunningClusterFacts(status=status)
+        facts = DoctorFacts(settings=self.settings, cib=Cib.parse(status.cib), now=self.now, running_cluster=running)
+        findings = outage_findings(facts, self.read_points(), ())
+        return " ".join(f"`{line}`" for finding in findings for line in finding.remedy_lines)
+
+
+def find_commands(text: str) -> list[str]:
+    """Return the crm commands in a text. Those in parentheses only explain or undo, and two words only name a command."""
+    quotes = re.findall(r"(?<!\()`(crm [^`]*)`", text)
+    commands = (command.removeprefix("crm ") for quote in quotes for command in quote.split("; "))
+    return list(dict.fromkeys(command for command in commands if len(command.split()) > 2))
+
+
+def fail_everywhere(site: Site) -> None:
+    site.break_starts()
+    site.agents.failing_actions.clear()
+
+
+def fail_a_dependency(site: Site) -> None:
+    site.run(STORE, "configure colocation together inf: web store")
+    site.break_starts("store")
+    site.agents.failing_actions.clear()
+
+
+def fail_on_the_standby(site: Site) -> None:
+    site.break_starts(nodes=("n2",))
+    site.agents.failing_actions.clear()
+
+
+def fail_a_stop(site: Site) -> None:
+    site.run("configure set web.stop.on-fail block")
+    site.agents.failing_actions.add(("n2", "web", "stop"))
+    site.crash()
+    site.agents.failing_actions.clear()
+
+
+def fail_the_device(site: Site) -> None:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(site.cluster, "fence", lambda _, __, on_exit: site.cluster.world.after(1000, lambda: on_exit(1)))
+        device = Cib.parse(site.status().cib).root.find(".//primitive[@class='stonith']").get("id")
+        site.run(f"resource stop {device}", f"resource start {device}")
+        site.wait(5)
+
+
+def start_slowly(site: Site) -> None:
+    site.slow_down("start")
+    site.crash()
+    site.wait(10)
+
+
+def stop_slowly(site: Site) -> None:
+    site.slow_down("stop")
+    site.crash()
+    site.wait(60)
+    assert site.fenced == ["n2"]
+
+
+def crash_again_and_again(site: Site) -> None:
+    def crash() -> None:
+        site.cluster.crash_service("n2", "web")
+        site.cluster.world.after(4 * SECOND, crash)
+
+    began_at = site.now
+    crash()
+    site.wait(45)
+    seen_running = set()
+    while len(seen_running) < 2 or site.owners:
+        assert site.now < began_at + 200
+        site.wait(1)
+        point = site.read_points()[0]
+        assert point.is_service_down and point.since <= began_at + 11
+        seen_running.add(bool(site.owners))
+
+
+def stop_a_dependency(site: Site) -> None:
+    site.run(STORE, "configure order first Mandatory: store web", "resource stop store")
+
+
+def crash_while_unmanaged(site: Site) -> None:
+    site.run("resource unmanage web")
+    site.crash()
+
+
+def crash_in_maintenance(site: Site) -> None:
+    site.run("resource maintenance web on")
+    site.crash()
+    assert "it is unknown whether web still runs" in site.read_status()
+
+
+def fail_after(command: str) -> Callable[[Site], None]:
+    def fail(site: Site) -> None:
+        site.run(command)
+        site.break_starts(nodes=("n2",))
+
+    return fail
+
+
+def leave_the_node(site: Site) -> None:
+    site.run(f"node standby {site.owners[0]}")
+    site.wait(10)
+
+
+def lose_the_node(site: Site) -> None:
+    assert site.read_points()[0].code == "well"  # The cluster's own retry would come later.
+    site.power_off("n2")
+    site.wait(30)
+
+
+class Case(NamedTuple):
+    kind: AdviceKind
+    fault: Callable[[Site], None]
+    readers: tuple[Callable[[Site], str], ...] = (Site.read_status, Site.read_doctor, Site.read_incident)
+    next_fault: Callable[[Site], None] | None = None  # If the service still runs, the advice must prepare it for this.
+
+
+CASES = {
+    "failed starts": Case(AdviceKind.CLEAN_UP, fail_everywhere),
+    "a failed dependency": Case(AdviceKind.CLEAN_UP, fail_a_dependency),
+    "a failed standby": Case(AdviceKind.REPAIR_STANDBY, fail_on_the_standby, next_fault=leave_the_node),
+    "a failed stop": Case(AdviceKind.UNBLOCK, fail_a_stop),
+    "a failed device": Case(
+        AdviceKind.REPAIR_DEVICE, fail_the_device, (Site.read_status, Site.read_incident), lose_the_node
+    ),
+    "a slow start": Case(AdviceKind.RAISE_AND_RETRY, start_slowly),
+    "a slow stop": Case(AdviceKind.RAISE_TIMEOUT, stop_slowly, (Site.read_incident,), leave_the_node),
+    "a crash loop": Case(AdviceKind.MOVE_AWAY, crash_again_and_again),
+    "bans": Case(AdviceKind.CLEAR_BAN, lambda site: site.run("resource ban web n1", "resource ban web n2")),
+    "a forgotten ban": Case(AdviceKind.CLEAR_BAN, fail_after("resource ban web n1")),
+    "a stopped dependency": Case(AdviceKind.ENABLE, stop_a_dependency),
+    "all stopped": Case(AdviceKind.RESET_OPTION, lambda site: site.run("configure property stop-all-resources=true")),
+    "standbys": Case(AdviceKind.RESUME_NODES, lambda site: site.run("node standby n1", "node standby n2")),
+    "a forgotten standby": Case(AdviceKind.RESUME_NODES, fail_after("node standby n1")),
+    "unmanaged": Case(AdviceKind.MANAGE, crash_while_unmanaged),
+    "maintenance": Case(AdviceKind.MANAGE, crash_in_maintenance, (Site.read_status, Site.read_doctor)),
+}
+
+
+def test_each_kind_of_advice_has_a_case() -> None:
+    assert {case.kind for case in CASES.values()} == set(AdviceKind)
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_the_printed_commands_bring_the_service_back(name: str) -> None:
+    case, site = CASES[name], Site()
+    case.fault(site)
+    assert bool(site.owners) == bool(case.next_fault)
+    if Site.read_status in case.readers:
+        assert case.kind in {point.advice.kind for point in site.read_points() if point.advice}
+    texts = [read(site) for read in case.readers]
+    print(*texts, sep="\n")
+    commands = find_commands(texts[0])
+    assert commands and all({*find_commands(text)} == {*commands} for text in texts), texts
+    site.run(*commands)
+    if case.next_fault is not None:
+        owners, site.fenced = site.owners, []
+        case.next_fault(site)
+        assert site.owners != owners and (case.next_fault is lose_the_node or not site.fenced)
+    site.wait(14)
+    assert len(site.owners) == 1 and not site.has_run_twice
+    assert not any(point.is_service_down for point in site.read_points())
+
+
+def test_a_hidden_parameter_does_not_promise_a_recovery() -> None:
+    site = Site()
+    site.run("resource param web set setting secret")
+    fail_everywhere(site)
+    status = site.status()
+    cib = Cib.parse(status.cib)
+    detach(cib.root.find(".//nvpair[@name='setting']"))
+    incident = select_incident(status.incidents, None)
+    state, _ = format_advice(incident, replace(status, cib=cib.serialize()), site.now * SECOND, site.now)
+    assert "stays down" in state
+    assert find_commands(top_lines(cib.root, site.now, status)[0]) == ["resource cleanup web"]
+
+
+def test_a_failed_device_is_shown_even_if_no_service_runs() -> None:
+    site = Site()
+    site.run("resource stop web")
+    fail_the_device(site)
+    assert "does not work" in site.read_status() and "password" in site.read_status()
+
+
+def test_the_status_warns_before_startup_fencing() -> None:
+    site = Site(3)
+    site.run("configure property dc-deadtime=20s")
+    site.power_off("n1", "n2", "n3")
+    for name in ("n1", "n2"):
+        site.nodes[name].boot()
+    site.wait(8)
+    print(site.read_status())
+    assert "n3 has not joined since the cluster started, and WILL BE FENCED" in site.read_status()
+    site.wait(30)
+    assert "WILL BE FENCED" not in site.read_status() and site.owners
+
+
+@pytest.mark.parametrize(("kind", "step"), [("heard", "between n2 and n3"), ("answers", "firewalls of both nodes")])
+def test_a_fenced_node_that_is_up_is_not_to_be_powered_on(kind: str, step: str) -> None:
+    site = Site(3)
+    site.cut("n2")
+    site.wait(30)
+    assert "If n2 is off, power it on" in site.read_status()
+    signs = encode_signs([SignOfLife(kind=kind, node="n2", link="net0")])
+    site.nodes["n1"].set_attribute("signs", SIGNS_OF_LIFE_ATTRIBUTE, signs)
+    site.wait(1)
+    for text in (site.read_status(), site.read_incident()):
+        assert step in text and "power it on" not in text and "start n2" not in text
