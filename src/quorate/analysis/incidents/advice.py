@@ -19,9 +19,9 @@ from quorate.diagnosis.doctor.advice import (
     advise_unblocking,
     format_cleanup,
 )
-from quorate.model.cib.failure_digests import without_failure_digests
 from quorate.diagnosis.doctor.findings import AdviceKind
 from quorate.model.cib import Cib
+from quorate.model.cib.failure_digests import without_failure_digests
 from quorate.model.ids import MILLISECOND
 from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, primitive_name
 from quorate.model.incidents.incident_reasons import list_started_resources

@@ -24,7 +24,6 @@ from quorate.core.scheduler.working_set import Node, Operation, Resource, Role
 from quorate.core.scheduler.working_set.reasons import Cause
 from quorate.core.scheduler.working_set.terms import MultipleActive
 from quorate.model.cib import Cib
-from quorate.model.cib.document import Element
 from quorate.model.cib.fencing_needs import fencing_needs
 from quorate.model.cib.off_hours import OffHours
 from quorate.model.cib.status_marks import exit_reason

@@ -82,7 +82,9 @@ def risk_points(cluster: ClusterStates, outages: Sequence[VerdictPoint]) -> Iter
     yield from address_states.standby_points(cluster.addresses)
     yield from _drbd_points(cluster)
     looping_names = {name for point in outages if point.is_crash_loop for name in point.services}
-    running_services = [rsc for rsc, state in cluster.services if is_serving(rsc) and state != "unknown" and rsc.id not in looping_names]
+    running_services = [
+        rsc for rsc, state in cluster.services if is_serving(rsc) and state != "unknown" and rsc.id not in looping_names
+    ]
     yield from _pinned_points(
         cluster,
         [

@@ -24,5 +24,3 @@ def _failure_digests(cib: Cib) -> Iterator[tuple[Element, str]]:
     for record in cib.root.iter("lrm_rsc_op"):
         if record.get("id", "").endswith("_last_failure_0"):
             yield from ((record, name) for name in ("op-digest", "op-restart-digest") if name in record.attrib)
-
-
