@@ -20,6 +20,7 @@ from quorate.model.cib.document import detach
 from quorate.model.ids import SECOND
 from quorate.model.incidents import select_incident
 from quorate.model.messages import protocol
+from quorate.tools.explain.overview import format_next_steps
 from quorate.tools.monitor.headlines import top_lines
 
 from .outages import Outage
@@ -125,7 +126,7 @@ def start_slowly(site: Site) -> None:
 
 def stop_slowly(site: Site) -> None:
     site.slow_down("stop")
-    site.crash()
+    site.run("resource ban web n2", "resource clear web")
     site.wait(60)
     assert site.fenced == ["n2"]
 
@@ -202,7 +203,11 @@ CASES = {
     "bans": Case(AdviceKind.CLEAR_BAN, lambda site: site.run("resource ban web n1", "resource ban web n2")),
     "a forgotten ban": Case(AdviceKind.CLEAR_BAN, fail_after("resource ban web n1")),
     "a stopped dependency": Case(AdviceKind.ENABLE, stop_a_dependency),
-    "all stopped": Case(AdviceKind.RESET_OPTION, lambda site: site.run("configure property stop-all-resources=true")),
+    "all stopped": Case(
+        AdviceKind.RESET_OPTION,
+        lambda site: site.run("configure property stop-all-resources=true"),
+        (Site.read_status, Site.read_doctor),
+    ),
     "standbys": Case(AdviceKind.RESUME_NODES, lambda site: site.run("node standby n1", "node standby n2")),
     "a forgotten standby": Case(AdviceKind.RESUME_NODES, fail_after("node standby n1")),
     "unmanaged": Case(AdviceKind.MANAGE, crash_while_unmanaged),
@@ -222,9 +227,12 @@ def test_the_printed_commands_bring_the_service_back(name: str) -> None:
     if Site.read_status in case.readers:
         assert case.kind in {point.advice.kind for point in site.read_points() if point.advice}
     texts = [read(site) for read in case.readers]
-    print(*texts, sep="\n")
     commands = find_commands(texts[0])
     assert commands and all({*find_commands(text)} == {*commands} for text in texts), texts
+    status = site.status()
+    if Site.read_incident in case.readers and not site.owners:
+        (explained,) = format_next_steps(Cib.parse(status.cib).root, site.now, status, "web")
+        assert find_commands(explained)[0] == commands[0]
     site.run(*commands)
     if case.next_fault is not None:
         owners, site.fenced = site.owners, []
@@ -262,7 +270,7 @@ def test_the_status_warns_before_startup_fencing() -> None:
     for name in ("n1", "n2"):
         site.nodes[name].boot()
     site.wait(8)
-    print(site.read_status())
+    assert "Nothing prevents" not in site.read_status()
     assert "n3 has not joined since the cluster started, and WILL BE FENCED" in site.read_status()
     site.wait(30)
     assert "WILL BE FENCED" not in site.read_status() and site.owners

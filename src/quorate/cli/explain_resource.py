@@ -95,6 +95,10 @@ def explain(resource: str | None, node: str | None, as_json: bool, file: str | N
                 names, now_ns = _resource_and_member_names(root, resource), int(invocation.wall_clock() * SECOND)
                 for line in format_open_incidents(status.incidents, names, now_ns):
                     click.echo(escape_one_line(line))
+                if any(incident.is_ongoing and not incident.is_planned for incident in status.incidents):
+                    from quorate.tools.explain.overview import format_next_steps
+
+                    explanation = "\n".join([explanation, *format_next_steps(root, now, status, resource)])
             click.echo(explanation)
             for name, message in status.slow_actions if status is not None and not as_json else ():
                 if matches_resource(resource, name):

@@ -48,6 +48,8 @@ _FIXES = {
     "failures.port-in-use": "free port {port}, which {name} uses,",
     "failures.out-of-memory": "check the memory and its limits",
 }
+# The points about settings that can keep a service down without any incident.
+_FORGOTTEN_SETTING_CODES = ("stopped-all", "unwatched", "unmanaged", "in-part", "none-wanted")
 # `_format_repair` gives this advice, with the nodes and logs that the incident knows.
 _REPAIR_KINDS = (AdviceKind.CLEAN_UP, AdviceKind.REPAIR_STANDBY, AdviceKind.RAISE_AND_RETRY)
 
@@ -89,7 +91,8 @@ def _advise(incident: Incident, status: StatusReply, cib: Cib, now_ns: int, loca
     points = [
         point
         for point in all_points
-        if any(map(incident.involves_resource, point.services)) or point.code in ("stopped-all", "unwatched")
+        if any(map(incident.involves_resource, point.services))
+        or (point.code in _FORGOTTEN_SETTING_CODES and not (incident.is_ongoing and point.services))
     ]
     for point in points:
         if point.is_crash_loop:
@@ -246,6 +249,7 @@ def _format_repair(incident: Incident, failures: list[Fact], ws: WorkingSet) -> 
 def _format_locations(incident: Incident, ws: WorkingSet) -> str:
     """Say where the incident's services are at present, and which of its nodes are offline."""
     names = {outage.resource for outage in incident.interruptions}
+    names = names or {primitive_name(fact.resource) for fact in incident.facts if fact.kind is FactKind.ACTION_FAILED}
     promoted_names = {outage.resource for outage in incident.interruptions if outage.is_promoted}
     nodes_by_name: dict[str, list[str]] = {}
     for part in (part for rsc in ws.resources for part in primitives(rsc) if primitive_name(part.id) in names):

@@ -348,6 +348,8 @@ def format_planned_start(cluster: ClusterStates, rsc: Resource) -> LocalizedText
         return ""  # The failover is postponed. The status does not show that, so the plan would be wrong.
     if cluster.ws.fencing_enabled and any(node.is_remote and node.unclean for node in cluster.ws.ordered_nodes):
         return ""  # The plan assumes that the remote node gets fenced.
+    if not cluster.needs.exempt_ids and any(node.presence == "unseen" for node in cluster.reply.nodes):
+        return ""  # That node must join or be fenced first.
     messages = (wait.localized_text for wait in cluster.reply.wait_reasons)
     if any(message is not None and message.code == "manager.unprobed-remote" for message in messages):
         return ""

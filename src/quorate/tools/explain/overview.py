@@ -85,6 +85,17 @@ def format_overview(root: etree._Element, now: int, status: StatusReply | None, 
     return "\n".join(map(escape_one_line, (*_format_lines(points, lines, now), *left_running_notes)))
 
 
+def format_next_steps(root: etree._Element, now: int, status: StatusReply, resource: str) -> Iterator[str]:
+    """Yield the health summary's advice for the service of a resource that is down."""
+    cib = Cib(root)
+    element = cib.find_id(resource)
+    names = {resource, *(parent.get("id") for parent in (() if element is None else element.iterancestors()))}
+    for point in summarize_health(cib, now, status):
+        if point.is_service_down and point.advice is not None and not names.isdisjoint(point.services):
+            loop = f"{in_words(point.cause)}. " if point.is_crash_loop else ""
+            yield escape_one_line(f"! {loop}{in_words(point.advice.message)}")
+
+
 def _are_nodes_hidden(points: tuple[VerdictPoint, ...]) -> bool:
     """Return whether ACLs hide the node states from this user. All resources would then wrongly appear stopped."""
     return any(point.code == "nodes-hidden" for point in points)

@@ -490,4 +490,8 @@ def format_simple_status(status: ClusterStatus) -> str:
     parts += [format_count(standby_count, "standby node")] * bool(standby_count)
     parts += [format_count(maintenance_count, "maintenance node")] * bool(maintenance_count)
     parts.append(f"{format_count(summarize_cluster(status).instance_count, 'resource instance')} configured")
+    # Maintenance is no warning in Pacemaker either, but the line must not vouch for what nobody checks.
+    unmonitored_count = sum(rsc.maintenance and bool(rsc.running_on) and not rsc.children for rsc in ws.all_resources)
+    if unmonitored_count and status.reply is not None:
+        parts.append(f"{unmonitored_count} not monitored (maintenance)")
     return f"CLUSTER OK: {', '.join(parts)}\n"
