@@ -17,11 +17,14 @@ from quorate.diagnosis.doctor.findings import AdviceKind
 from quorate.diagnosis.doctor.outages import outage_findings
 from quorate.model.cib import Cib
 from quorate.model.cib.document import detach
+from quorate.model.dates.zones import UTC, LocalTime
 from quorate.model.ids import SECOND
 from quorate.model.incidents import select_incident
 from quorate.model.messages import protocol
 from quorate.tools.explain.overview import format_next_steps
 from quorate.tools.monitor.headlines import top_lines
+from quorate.tools.monitor.status import build_status
+from quorate.tools.monitor.text import format_simple_status
 
 from .outages import Outage
 
@@ -66,6 +69,11 @@ class Site(Outage):
 
     def read_status(self) -> str:
         return "\n".join(line for line in self.crm("status")[1].splitlines() if line.startswith("!!"))
+
+    def read_check(self) -> str:
+        """Return the output of `crm_mon -s`."""
+        status = self.status()
+        return format_simple_status(build_status(Cib.parse(status.cib).root, LocalTime(self.now, UTC), reply=status))
 
     def read_incident(self) -> str:
         query = protocol.StatusQuery(serial=1, all_incidents=True)
@@ -145,6 +153,7 @@ def crash_again_and_again(site: Site) -> None:
         site.wait(1)
         point = site.read_points()[0]
         assert point.is_service_down and point.since <= began_at + 11
+        assert site.read_check().startswith("CLUSTER WARN")
         seen_running.add(bool(site.owners))
 
 
@@ -161,6 +170,7 @@ def crash_in_maintenance(site: Site) -> None:
     site.run("resource maintenance web on")
     site.crash()
     assert "it is unknown whether web still runs" in site.read_status()
+    assert site.read_check().startswith("CLUSTER OK") and "1 not monitored" in site.read_check()
 
 
 def fail_after(command: str) -> Callable[[Site], None]:
@@ -287,3 +297,14 @@ def test_a_fenced_node_that_is_up_is_not_to_be_powered_on(kind: str, step: str) 
     site.wait(1)
     for text in (site.read_status(), site.read_incident()):
         assert step in text and "power it on" not in text and "start n2" not in text
+
+
+def test_the_advice_for_a_disabled_device_completes_the_failover() -> None:
+    site = Site()
+    site.run("resource stop power")
+    site.power_off("n2")
+    site.wait(30)
+    assert not site.owners and find_commands(site.read_status()) == find_commands(site.read_incident())
+    site.run(*find_commands(site.read_status()))
+    site.wait(60)
+    assert site.owners == ["n1"]

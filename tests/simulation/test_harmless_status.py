@@ -63,7 +63,10 @@ def test_the_status_follows_a_failover(fencing: str) -> None:
     else:
         assert (codes, lines) == (
             ["next-alone"],
-            ("front runs on n1 alone: n2 is not in the cluster. Power on n2, or start quorate there",),
+            (
+                "front runs on n1 alone: n2 is not in the cluster. "
+                "If n2 is off, power it on. Otherwise `quorate doctor` there says why it does not join",
+            ),
         )
     code, output = run_crm(day.cluster, "n1", "resource meta front set priority 1")
     assert (code, "provisional" in output) == (0, fencing == "true")

@@ -43,7 +43,9 @@ from .fake_manager import CIB, FakeManager
         (
             "the fence device is dead",
             (
-                "No node can be fenced: power does not run. If n1 is lost, its services stay down (`quorate explain power`)",
+                "No node can be fenced: power does not run. If n1 is lost, its services stay down. Start failed on "
+                "n1, n2 and n3: exit code 1. Check the address, the password and the network of the device until "
+                "`stonith_admin --query power` succeeds, then run: `crm resource cleanup power`",
             ),
         ),
         ("it is configured for one node", ()),

@@ -202,7 +202,7 @@ def _failed_device_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
 
 def _with_device_failure(cluster: ClusterStates, point: VerdictPoint, device: str) -> VerdictPoint:
     parts = (rsc for rsc in cluster.ws.all_resources if primitive_name(rsc.id) == device)
-    if failures := [failure for rsc in parts for failure in failures_of(rsc)]:
+    if failures := [failure for rsc in parts for failure in failures_of(rsc) if not failure.interval_ms]:
         return with_advice(replace(point, reason=format_failures(failures)), advice.advise_device_repair(device))
     return replace(point, commands=(f"quorate explain {device}",))
 

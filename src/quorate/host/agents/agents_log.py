@@ -91,16 +91,16 @@ class AgentsLog:
         except OSError:
             return False
 
-    def logged_errors(self, offset: int, resource: str, *, timed_out: bool) -> str:
+    def logged_errors(self, offset: int, resource: str, *, with_last_line: bool) -> str:
         """Return the errors and warnings that the resource's agent has logged since `offset`, one per line as "ERROR:
         text".
 
-        If there are none and the action timed out, return the last line of any level, which shows what the agent was
-        waiting for.
+        If there are none and `with_last_line` is set, return the last line of any level, which shows how far the
+        agent got.
         """
         entries = [(level, text) for name, level, text in _entries(self._read_since(offset)) if name == resource]
         errors = [f"{_LEVELS[level]}: {text}" for level, text in entries if level in _LEVELS]
-        return "".join(f"{line}\n" for line in errors or [text for _, text in entries if timed_out][-1:])
+        return "".join(f"{line}\n" for line in errors or [text for _, text in entries if with_last_line][-1:])
 
     def _read_since(self, offset: int) -> str:
         try:

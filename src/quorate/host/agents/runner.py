@@ -331,7 +331,9 @@ class AgentRunner:
         is_probe = effect.operation == "monitor" and not effect.interval_ms
         if exit.killed or exit.code in _SUCCESS_CODES or is_probe and exit.code == OCF_NOT_RUNNING:
             return ""
-        return self._log.logged_errors(log_offset, effect.resource, timed_out=exit.timed_out)
+        # Agents such as mysql give up a stop just before its timeout, and log that only as information.
+        has_given_up = exit.timed_out or (effect.operation == "stop" and not exit.reason)
+        return self._log.logged_errors(log_offset, effect.resource, with_last_line=has_given_up)
 
     def _reload(self, effect: fx.RunAgent) -> None:
         """Pass changed parameters to a running resource, using the reload action that the agent's metadata names."""

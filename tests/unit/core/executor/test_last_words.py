@@ -282,3 +282,9 @@ def test_a_path_between_two_error_words_stays_whole():
         " file) nginx: configuration file /etc/nginx/nginx.conf test failed"
     )
     assert shorten(line, 200).startswith(line[:140])
+
+
+def test_a_reason_with_double_spaces_is_not_repeated() -> None:
+    reason = "command 'ip route replace  10.77.0.0/24 dev eth0 proto kernel  src 10.77.0.100 ' failed"
+    output = f"Error: Invalid prefsrc address.\nocf-exit-reason:{reason}\nERROR: {reason}\n"
+    assert full_reason(reason, None, output) == f"{reason}; Error: Invalid prefsrc address."

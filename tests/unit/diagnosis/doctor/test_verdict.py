@@ -285,7 +285,10 @@ def test_the_condition_for_a_command_comes_before_it(name: str, step: str, comma
             "It has left the cluster and not rejoined. If the maintenance is finished, start it again. "
             "If a start has failed, `quorate doctor` there says why",
         ),
-        ("one of two nodes is off", "Power on n2, or start quorate there"),
+        (
+            "one of two nodes is off",
+            "If n2 is off, power it on. Otherwise `quorate doctor` there says why it does not join",
+        ),
         (
             "no quorum, and the policy is to go on",
             "First check that the network of n1 works: a node that starts and does not see n1 may fence "
@@ -381,6 +384,8 @@ def test_a_failure_that_bans_a_service_from_a_node_says_so() -> None:
 def test_a_start_that_timed_out_gets_the_advice_of_a_longer_timeout(status: int, is_advised: bool) -> None:
     failed = history("app", ran("app", "start", 1, status=status), ran("app", "stop", at=AT + 1))
     state = cluster(failed, failed, failed, **ONE)
+    for record in state.cib.root.iterfind(".//lrm_rsc_op[@op-status='2']"):
+        record.set("exec-time", "20000")
     assert (
         has_message(
             in_words(format_point(summarize_health(state.cib, NOW, state.reply())[0], NOW)), "cluster.more-time"

@@ -277,7 +277,7 @@ MATRIX: dict[str, Row] = {
     "the fence device is dead, and a node is lost": (
         cluster("", up("ip", "server"), fails={"power": (1, 3)}, away={2: "lost"}),
         UNFENCED,
-        "down-unseen next-quorum",
+        "down-unseen device-failed next-quorum",
     ),
     "the fence device is dead, and a node is off": (
         cluster(up("ip", "server"), fails={"power": EVERYWHERE}, away={3: "down"}),

@@ -49,6 +49,12 @@ def test_each_resource_has_its_own_lines_and_each_action_too(rig: AgentRig) -> N
     assert {answer.key: answer.errors for answer in rig.run(first, second)} == errors  # type: ignore[union-attr]
 
 
+def test_a_stop_that_fails_silently_reports_its_last_line(rig: AgentRig) -> None:
+    rig.ocf(f'{LOG}log INFO begun; log INFO "still up after 15s, sending SIGKILL"; exit 1')
+    assert rig.exited(agent("stop")).errors == "still up after 15s, sending SIGKILL\n"
+    assert rig.exited(agent("start")).errors == ""
+
+
 def test_at_a_timeout_the_last_line_says_what_it_waited_for(rig: AgentRig) -> None:
     rig.ocf(f'{LOG}log INFO begun; log INFO "waiting for the disk"; sleep 60')
     for timeout_ms in growing(300):
@@ -63,13 +69,13 @@ def test_no_line_holds_up_the_manager(tmp_path: Path, line: str) -> None:
     log = AgentsLog(tmp_path / "agents.log")
     log.path.write_text(f"{line}\nx(r)[1]:\tDec 23 00:23:17 ERROR: gone\n")
     started_at = time.process_time()
-    assert log.logged_errors(0, "r", timed_out=False) == "ERROR: gone\n"
+    assert log.logged_errors(0, "r", with_last_line=False) == "ERROR: gone\n"
     assert time.process_time() - started_at < 0.5
 
 
 def test_the_file_stays_small_and_nothing_depends_on_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     log = AgentsLog(tmp_path / "agents.log")
-    assert log.end_offset() == 0 and log.logged_errors(0, "r", timed_out=True) == ""
+    assert log.end_offset() == 0 and log.logged_errors(0, "r", with_last_line=True) == ""
     log.prepare()
     assert log.path.stat().st_mode & 0o777 == 0o600
     line = "x(r)[1]:\tDec 23 00:23:17 ERROR: full\n"
@@ -77,9 +83,11 @@ def test_the_file_stays_small_and_nothing_depends_on_it(tmp_path: Path, monkeypa
     monkeypatch.setattr(agents_log, "LOG_BYTES_MAX", 100)
     assert log.end_offset() == 0 and log.path.stat().st_size == 0
     log.path.write_text(line)
-    assert log.logged_errors(500, "r", timed_out=False) == "ERROR: full\n"  # the log was truncated while the action ran
+    assert (
+        log.logged_errors(500, "r", with_last_line=False) == "ERROR: full\n"
+    )  # the log was truncated while the action ran
     log.path.write_text(line.replace("\n", "\n  and more\n") + "garbage\n" + line.replace("(r)", "(s)"))
-    assert log.logged_errors(0, "r", timed_out=False) == "ERROR: full and more garbage\n"
+    assert log.logged_errors(0, "r", with_last_line=False) == "ERROR: full and more garbage\n"
 
 
 @pytest.mark.skipif(not STOCK.exists(), reason="the package resource-agents is not installed")
