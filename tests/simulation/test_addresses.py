@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from quorate.analysis.shell import run_crm
 from quorate.campaigns.addresses.campaign import run_seed
 from quorate.campaigns.addresses.checkers import AddressChecker
 from quorate.campaigns.addresses.cluster import AddressCluster
@@ -21,7 +22,7 @@ from quorate.campaigns.addresses.plan import (
 from quorate.campaigns.addresses.scenarios import SCENARIOS
 from quorate.model.ids import SECOND
 from quorate.simulation.addresses.lan import Proxy
-from quorate.simulation.faults.lans import NicDown
+from quorate.simulation.faults.lans import NicDown, NicRemoval
 
 from . import regressions
 from .address_helpers import assert_undisturbed, crm, formed, inject
@@ -375,3 +376,13 @@ def test_an_address_that_was_deleted_is_not_taken_back_from_its_new_owner():
     crm(cluster, f"configure primitive {ADDRESS} ocf:quorate:address params ip={IP} meta overlap=harmless")
     assert cluster.holders == []
     assert "address-foreign" in cluster.report_codes
+
+
+@pytest.mark.parametrize("fault", [NicDown, NicRemoval])
+def test_the_status_tells_a_missing_interface_from_a_missing_carrier(fault):
+    cluster = formed()
+    (standby,) = {*cluster.nodes} - {cluster.serving_node}
+    fault(node=standby, network=NETWORK).inject(cluster)
+    cluster.wait(10)
+    _, status = run_crm(cluster, standby, "status")
+    assert ("Check the cable" in status, "does not exist" in status) == (fault is NicDown, fault is NicRemoval)
