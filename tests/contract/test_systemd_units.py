@@ -47,7 +47,7 @@ class SystemdRig:
 
         asyncio.run(asyncio.wait_for(main(), 120))
 
-    def begin(self, operation: str, name: str = "web", timeout_ms: int = 60_000) -> None:
+    def begin(self, operation: str, name: str = "web", timeout_ms: int = 60_000, **meta: str) -> None:
         self.runner.perform(
             fx.RunAgent(
                 key=f"{name}-{operation}",
@@ -59,7 +59,7 @@ class SystemdRig:
                 interval_ms=0,
                 timeout_ms=timeout_ms,
                 parameters={},
-                meta={},
+                meta=meta,
             )
         )
 
@@ -275,5 +275,19 @@ def test_a_unit_that_exits_is_reported_unless_the_cluster_stopped_it(rig: System
         assert (await rig.run("stop")).rc == 0
         rig.web.emit_properties_changed({"ActiveState": "inactive"})
         assert (await rig.run("monitor")).rc == 7  # no hint came before this answer
+
+    rig.play(story)
+
+
+@pytest.mark.parametrize(("state", "rc"), [("active", 0), ("failed", 1), ("inactive", 1)])
+def test_a_watched_start_succeeds_at_once_and_gets_a_verdict(rig, monkeypatch, state, rc):
+    monkeypatch.setattr("quorate.host.agents.unit_actions.WATCH_S", 0.05)
+
+    async def story(rig):
+        result = await rig.run("start", watch_start="true")
+        rig.web.active = state
+        verdict = await rig.end()
+        assert (result.rc, result.is_watched) == (0, True)
+        assert (verdict.key, verdict.rc, verdict.is_watched) == (result.key, rc, False)
 
     rig.play(story)

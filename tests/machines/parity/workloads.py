@@ -62,9 +62,9 @@ _UNIT_PROGRAM = f"""record_call nginx $1
 [ $1 = start ] || exec sleep "$(cat {STOP_DELAY})"
 nginx -tq || {{ sleep 0.7; exit 1; }}
 exec nginx -g 'daemon off;'"""
-_JOURNALD_CONF = "[Journal]\nStorage=volatile\nReadKMsg=no\nAudit=\nForwardToSyslog=yes\n"
+JOURNALD_CONF = "[Journal]\nStorage=volatile\nReadKMsg=no\nAudit=\nForwardToSyslog=yes\n"
 # This systemd reads only /run, so it starts none of the host's units. journald recognizes a unit only below a slice.
-_BOOT_SYSTEMD = f"""wants=/etc/systemd/system/multi-user.target.wants
+BOOT_SYSTEMD = f"""wants=/etc/systemd/system/multi-user.target.wants
 mkdir -p $wants /run/systemd/system/default.target.wants /run/systemd/journal /run/log/journal
 [ -e /etc/has-booted ] || tr -d - </proc/sys/kernel/random/uuid >/etc/machine-id
 ln -s /dev/log /run/systemd/journal/syslog
@@ -209,11 +209,11 @@ def _unit_services(scenario: Scenario) -> Services:
     services = _web_services(scenario, "systemd:shop", timeouts)
     files = {
         "/etc/systemd/system/shop.service": (_UNIT, 0o644),
-        "/etc/systemd/journald.conf": (_JOURNALD_CONF, 0o644),
+        "/etc/systemd/journald.conf": (JOURNALD_CONF, 0o644),
         "/etc/shop": script_file(_UNIT_PROGRAM),
         STOP_DELAY: (f"{scenario.workload.stop}\n", 0o644),
     }
-    return msgspec.structs.replace(services, files=services.files | files, boot_script=_BOOT_SYSTEMD)
+    return msgspec.structs.replace(services, files=services.files | files, boot_script=BOOT_SYSTEMD)
 
 
 def _web_services(

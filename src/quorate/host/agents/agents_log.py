@@ -10,22 +10,13 @@ Source: `__ha_log` in `ocf-shellfuncs`, and `ocf.py`, both of resource-agents 4.
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import ctypes
 import errno
 import os
 import re
-import shutil
 from collections.abc import Iterator, Mapping
-from functools import partial
 from pathlib import Path
-
-from quorate.base.shortages import TryAgain
-from quorate.host.event_loop.disk_threads import read_in_thread
-from quorate.host.event_loop.retries import wait_until_possible
-
-from .process import Exit, SpawnError, start_when_possible
 
 DEBUG_LOG_VARIABLE = "HA_DEBUGLOG"
 LOG_BYTES_MAX = 1024 * 1024  # The file's size limit, checked before each action.
@@ -127,50 +118,3 @@ def _entries(text: str) -> Iterator[tuple[str, str, str]]:
         entry = [header["resource"], header["level"], header["text"]]
     if entry:
         yield entry[0], entry[1], entry[2]
-
-
-# Reads what a systemd unit logged before its start failed. systemd itself reports only that the unit has failed.
-
-
-JOURNAL_LINES_MAX = 5
-JOURNAL_TIMEOUT_S = 1.0  # This delays the start on another node. A journal in memory answers within milliseconds.
-
-
-async def journal_lines(environment: Mapping[str, str], unit: str, since: int) -> str:
-    """Return the last lines that the unit's own processes logged since the wall-clock time `since`.
-
-    Return "" if the journal has none or does not answer in time.
-    """
-    find_program = partial(read_in_thread, shutil.which, "journalctl", os.X_OK, environment.get("PATH"))
-    try:
-        program = await wait_until_possible(find_program, JOURNAL_TIMEOUT_S)
-    except TryAgain:
-        return ""
-    if program is None:
-        return ""
-    exit_future: asyncio.Future[Exit] = asyncio.get_running_loop().create_future()
-    argv = (
-        program,
-        "--quiet",
-        "--no-pager",
-        "--output=cat",
-        f"--lines={JOURNAL_LINES_MAX}",
-        f"--since=@{since}",
-        f"_SYSTEMD_UNIT={unit}",
-    )
-    try:
-        process = await start_when_possible(
-            argv,
-            environment,
-            directory=Path("/"),
-            timeout_s=JOURNAL_TIMEOUT_S,
-            on_exit=lambda exit: None if exit_future.done() else exit_future.set_result(exit),
-        )
-    except SpawnError:
-        return ""
-    try:
-        exit = await exit_future
-    except asyncio.CancelledError:
-        process.kill()
-        raise
-    return exit.output.decode("utf-8", "replace") if exit.code == 0 else ""

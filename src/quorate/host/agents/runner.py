@@ -250,8 +250,9 @@ class AgentRunner:
                 effect, self.settings.bundle_key_provider, run_directory=self.settings.run_directory
             )
             if agent_class == "systemd":
-                self._failure_facts.on_action_started(requested_effect, secrets)
-                self._unit_actions.start(effect)
+                self._unit_actions.start(
+                    effect, partial(self._failure_facts.on_action_started, requested_effect, secrets)
+                )
                 return
             if agent_class == "lsb":
                 command = lsb_command(self.settings, self._shared_environment, effect)

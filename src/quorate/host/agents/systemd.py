@@ -66,6 +66,7 @@ Restart=no
 _STOPPED_STATES, _TRANSITIONAL_STATES = ("inactive", "failed", "maintenance"), ("activating", "deactivating")
 # Errors that mean that systemd has unloaded the unit since `LoadUnit`.
 _UNIT_UNLOADED_ERRORS = (".UnknownObject", ".UnknownInterface")
+_REQUIREMENTS = ("Requires", "Requisite", "BindsTo")
 _ABANDONED_REASON = "systemd has given up stopping {unit}, whose processes still run"
 
 UnitResult = tuple[int, str, bool]  # OCF code, reason, whether the unit is missing
@@ -92,6 +93,9 @@ class UnitState(msgspec.Struct, frozen=True, kw_only=True):
     job_id: int  # The ID of the unit's queued or running job, or 0.
     is_outdated: bool  # its file has changed since systemd read it
     description: str
+    required_units: tuple[str, ...]
+    activated_at: float  # The wall-clock time at which its last start began, or 0.
+    deactivated_at: float  # The same for its last stop or crash.
     finished_job_count: int  # The number of finished jobs that were known when the state was requested.
 
     @property
@@ -224,6 +228,8 @@ class UnitOperation:
         self.agent, self.unit = agent, unit_name(agent)
         self.wait_reason = ""  # What the operation is waiting for, to be reported at a timeout.
         self.path = ""  # The unit's D-Bus object path, set by `query_state`.
+        self.state: UnitState | None = None  # The last result of `query_state`.
+        self.failed_unit = self.unit  # The unit whose journal explains a failure.
         self._systemd, self._operation = systemd, operation
         self._override = systemd.settings.systemd_directory / f"{self.unit}.d" / OVERRIDE_NAME
 
@@ -278,14 +284,24 @@ class UnitOperation:
             # The unit was never started, or this version of systemd does not know it.
             self.wait_reason = str(error)
         job = str(await self.call_manager("StartUnit", self.unit, "replace"))
-        state = await self.query_state()
-        while not (state.is_settled or state.awaits_restart):
-            state = await self._poll_state(state)
+        state = await self.wait_for_start()
         if is_override_new:
             self._systemd.reload_daemon_later(self)
         if not (state.is_stopped or state.awaits_restart):
             return OCF_OK, "", False
-        return OCF_ERROR, self._format_start_failure(state, self._systemd.bus.job_result(job)), False
+        job_result = self._systemd.bus.job_result(job)
+        for unit in state.required_units if job_result == "dependency" else ():
+            if (await self._systemd.operation(unit, "monitor").query_state()).is_stopped:
+                self.failed_unit = unit
+                return OCF_ERROR, f"{self.unit} needs {unit}, which did not start", False
+        return OCF_ERROR, self._format_start_failure(state, job_result), False
+
+    async def wait_for_start(self) -> UnitState:
+        """Return the unit's state once it runs or has exited."""
+        state = await self.query_state()
+        while not (state.is_settled or state.awaits_restart):
+            state = await self._poll_state(state)
+        return state
 
     def _write_override(self) -> bool:
         """Write the unit's override file. Return False if it already exists or cannot be written."""
@@ -398,7 +414,9 @@ class UnitOperation:
         return OCF_NOT_INSTALLED, f"systemd knows no unit {self.unit}", True
 
     def _format_stop_reason(self, state: UnitState) -> str:
-        return f"{self.unit} has failed: see `journalctl -u {self.unit}`" if state.active_state == "failed" else ""
+        if self._systemd.bus.was_stopped_on_request(self.path):
+            return f"systemd was asked to stop {self.unit}, by a command or through another unit"
+        return f"{self.unit} has failed" if state.active_state == "failed" else ""
 
     def _format_start_failure(self, state: UnitState, job_result: str) -> str:
         if state.active_state == "failed" or state.awaits_restart:
@@ -428,15 +446,19 @@ class UnitOperation:
                 await asyncio.sleep(POLL_S_FIRST)
                 continue
             values = {name: variant.value for name, variant in properties.items()}
-            return UnitState(
+            self.state = UnitState(
                 load_state=values["LoadState"],
                 active_state=values["ActiveState"],
                 sub_state=values.get("SubState", ""),
                 job_id=values["Job"][0],
                 is_outdated=values.get("NeedDaemonReload", False),
                 description=values.get("Description", ""),
+                required_units=tuple(unit for kind in _REQUIREMENTS for unit in values.get(kind, ())),
+                activated_at=values.get("InactiveExitTimestamp", 0) / 1e6,
+                deactivated_at=values.get("ActiveExitTimestamp", 0) / 1e6,
                 finished_job_count=finished_job_count,
             )
+            return self.state
 
     async def cgroup(self) -> str:
         """Return the service's cgroup, or "" for other unit types or if systemd does not answer promptly. Call

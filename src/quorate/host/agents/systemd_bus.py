@@ -80,6 +80,7 @@ class SystemdBus:
         self._job_results: OrderedDict[str, str] = OrderedDict()
         self._job_waiters: set[asyncio.Future[None]] = set()
         self._stop_callbacks: dict[str, Callable[[str], None]] = {}  # by the unit's object path
+        self._had_job_at_stop: dict[str, bool] = {}  # for the watched units that are not active
 
     async def call(self, path: str, interface: str, member: str, signature: str, arguments: list[str]) -> Any:
         """Call a method of systemd. Raises SystemdError or NoSystemdReply."""
@@ -130,8 +131,13 @@ class SystemdBus:
 
     def unwatch(self, unit: str) -> None:
         """Stop watching the unit with this object path."""
+        self._had_job_at_stop.pop(unit, None)
         if self._stop_callbacks.pop(unit, None) is not None:
             self._update_match(self._bus, "RemoveMatch", unit)
+
+    def was_stopped_on_request(self, unit: str) -> bool:
+        """Return whether the watched unit with this object path was seen to stop because of a job."""
+        return self._had_job_at_stop.get(unit, False)
 
     async def wait_for_job(self, known_count: int, seconds: float) -> None:
         """Wait until `finished_job_count` differs from `known_count`, for at most `seconds`."""
@@ -229,11 +235,20 @@ class SystemdBus:
         )
         bus.send(message).add_done_callback(_ignore_result)
 
+    def _on_unit_state(self, unit: str, state: str, *, has_job: bool) -> None:
+        if state in _STOPPED_STATES:
+            self._had_job_at_stop.setdefault(unit, has_job)
+            self._stop_callbacks[unit](state)
+        elif state == "activating":  # If it stops now, its start job has failed.
+            self._had_job_at_stop[unit] = False
+        else:
+            self._had_job_at_stop.pop(unit, None)
+
     def _on_message(self, message: Any) -> None:
         if message.member == "PropertiesChanged" and message.path in self._stop_callbacks and len(message.body) == 3:
-            state = message.body[1].get("ActiveState")
-            if message.body[0] == UNIT_INTERFACE and state is not None and state.value in _STOPPED_STATES:
-                self._stop_callbacks[message.path](state.value)
+            state, job = message.body[1].get("ActiveState"), message.body[1].get("Job")
+            if message.body[0] == UNIT_INTERFACE and state is not None:
+                self._on_unit_state(message.path, state.value, has_job=job is not None and job.value[0] != 0)
             return
         if message.member != "JobRemoved" or message.interface != MANAGER_INTERFACE or len(message.body) != 4:
             return

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Coroutine, Mapping
 from functools import partial
 
 import msgspec
@@ -12,19 +13,27 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.services.lifecycle import ServiceTracker
+from quorate.model.agents.programs import SERVICE_SUFFIX
+from quorate.model.cib.crash_loops import WATCH_START_META
 from quorate.model.masking.masks import mask_secrets
 from quorate.model.return_codes import OCF_ERROR, OCF_NOT_RUNNING, OCF_OK
 
-from . import agents_log
-from .failures.process_exits import describe_unit_exit
-from .systemd import SystemdClient, UnitOperation
+from . import unit_journal
+from .failures.process_exits import describe_unit_exit, was_unit_killed
+from .systemd import SystemdClient, UnitOperation, UnitState
 from .systemd_bus import SystemdError
+
+WATCH_S = 2.0  # A service that dies this soon has failed to start. Pacemaker 2 looks at a unit after the same time.
+LAST_WORDS_S = 5.0  # What a running unit has logged this long before its end may be the cause.
+
+_Step = Callable[[fx.RunAgent, UnitOperation, float], Coroutine[None, None, ev.AgentExited]]
 
 
 class UnitActions:
     """The actions on systemd units that are in flight.
 
-    `on_result` is called with each action and its result. `on_service_event` is called when a running unit stops.
+    `on_result` is called with each action and its result, and once more for a start that is watched
+    (`core/executor/watched_starts`). `on_service_event` is called when a running unit stops.
     """
 
     def __init__(
@@ -39,6 +48,7 @@ class UnitActions:
         self._services = services
         self._shared_environment = shared_environment
         self._on_result = on_result
+        self._stop_signals: dict[str, asyncio.Event] = {}  # by the resource whose start is being watched
         self._on_service_event = on_service_event
         self._tasks: dict[str, asyncio.Task[ev.AgentExited]] = {}
 
@@ -46,9 +56,14 @@ class UnitActions:
     def running_count(self) -> int:
         return len(self._tasks)
 
-    def start(self, effect: fx.RunAgent) -> None:
-        start_time, started_at = time.clock_gettime(time.CLOCK_BOOTTIME), int(time.time())
+    def start(self, effect: fx.RunAgent, on_begin: Callable[[], None]) -> None:
+        """Begin the action. `on_begin` is called ahead of each of its results."""
+        self._begin_task(effect, self._run, on_begin)
+
+    def _begin_task(self, effect: fx.RunAgent, run: _Step, on_begin: Callable[[], None]) -> None:
+        start_time, started_at = time.clock_gettime(time.CLOCK_BOOTTIME), time.time()
         operation = self._systemd.operation(effect.agent, effect.operation)
+        on_begin()
 
         def on_task_done(task: asyncio.Task[ev.AgentExited]) -> None:
             """Report the task's result. This also covers a task that was cancelled before `_run` began."""
@@ -57,10 +72,12 @@ class UnitActions:
                 ev.AgentExited(key=effect.key, rc=OCF_ERROR, killed=True) if task.cancelled() else task.result()
             )
             elapsed_ms = int((time.clock_gettime(time.CLOCK_BOOTTIME) - start_time) * 1000)
-            exit_event = msgspec.structs.replace(exit_event, started_at=started_at, execution_ms=elapsed_ms)
+            exit_event = msgspec.structs.replace(exit_event, started_at=int(started_at), execution_ms=elapsed_ms)
             self._on_result(effect, exit_event)
+            if exit_event.is_watched:
+                self._begin_task(effect, self._watch_start, on_begin)
 
-        task = self._tasks[effect.key] = asyncio.ensure_future(self._run(effect, operation, started_at))
+        task = self._tasks[effect.key] = asyncio.ensure_future(run(effect, operation, started_at))
         task.add_done_callback(on_task_done)
 
     def kill(self, key: str) -> None:
@@ -71,14 +88,17 @@ class UnitActions:
         for task in self._tasks.values():
             task.cancel()
 
-    async def _run(self, effect: fx.RunAgent, operation: UnitOperation, started_at: int) -> ev.AgentExited:
+    async def _run(self, effect: fx.RunAgent, operation: UnitOperation, started_at: float) -> ev.AgentExited:
         if effect.operation == "monitor":
             await self._systemd.wait_for_reload()
         try:
             async with asyncio.timeout(effect.timeout_ms / 1000):
                 rc, reason, missing = await operation.run()
         except TimeoutError:
-            return ev.AgentExited(key=effect.key, rc=OCF_ERROR, timed_out=True, reason=operation.wait_reason)
+            errors = await self._read_errors(operation, started_at) if effect.operation == "start" else ""
+            return ev.AgentExited(
+                key=effect.key, rc=OCF_ERROR, timed_out=True, reason=operation.wait_reason, errors=errors
+            )
         except SystemdError as error:
             return ev.AgentExited(key=effect.key, rc=OCF_ERROR, reason=str(error))
         if effect.operation in ("start", "monitor") and rc == OCF_OK:
@@ -87,28 +107,77 @@ class UnitActions:
                 self._services.set_unit_cgroup(effect.resource, await operation.cgroup())
         elif effect.operation == "stop" and rc == OCF_OK:
             self._services.set_unit_cgroup(effect.resource, "")
-        is_failed_start = effect.operation == "start" and rc != OCF_OK and not missing
-        journal_text = (
-            await agents_log.journal_lines(self._shared_environment, operation.unit, started_at)
-            if is_failed_start
-            else ""
-        )
-        if is_failed_start and not journal_text:
-            reason = f"{reason}: see `journalctl -u {operation.unit}`"
-        has_failed = is_failed_start or (effect.interval_ms and rc == OCF_NOT_RUNNING and reason)
-        facts = describe_unit_exit(operation.unit, await operation.query_service_properties()) if has_failed else ()
-        return ev.AgentExited(
-            key=effect.key,
-            rc=rc,
-            is_not_installed=missing,
-            reason=reason,
-            errors=mask_secrets(journal_text),
-            facts=facts,
-        )
+            self._stop_signals.pop(effect.resource, None)
+        result = ev.AgentExited(key=effect.key, rc=rc, is_not_installed=missing, reason=reason)
+        if effect.operation == "start" and rc == OCF_OK:
+            is_watched = WATCH_START_META in effect.meta and operation.unit.endswith(SERVICE_SUFFIX)
+            return msgspec.structs.replace(result, is_watched=is_watched)
+        if effect.operation == "start" and not missing:
+            return await self._add_cause(result, operation, await operation.query_service_properties(), started_at)
+        is_unexpected = rc == OCF_NOT_RUNNING and effect.interval_ms and effect.meta.get("op_target_rc") != str(rc)
+        if not is_unexpected or self._systemd.bus.was_stopped_on_request(operation.path):
+            return result
+        since = _find_start_of_last_words(operation, started_at - effect.interval_ms / 1000)
+        return await self._add_cause(result, operation, await operation.query_service_properties(), since)
+
+    async def _watch_start(self, effect: fx.RunAgent, operation: UnitOperation, started_at: float) -> ev.AgentExited:
+        """Return a failure if the service dies by itself within `WATCH_S`. Anything else is for its monitor to judge."""
+        success = ev.AgentExited(key=effect.key, rc=OCF_OK)
+        try:
+            async with asyncio.timeout(WATCH_S + effect.timeout_ms / 1000):
+                state = await self._wait_for_exit(effect.resource, operation)
+        except (TimeoutError, SystemdError):
+            return success
+        if state is None or self._systemd.bus.was_stopped_on_request(operation.path):
+            return success
+        properties = await operation.query_service_properties()
+        if was_unit_killed(properties):
+            return success
+        failure = ev.AgentExited(key=effect.key, rc=OCF_ERROR, reason=f"{operation.unit} exited right after its start")
+        return await self._add_cause(failure, operation, properties, state.activated_at or started_at - WATCH_S)
+
+    async def _wait_for_exit(self, resource: str, operation: UnitOperation) -> UnitState | None:
+        """Return the unit's state if it exits within `WATCH_S`. systemd restarts it until it has read the override."""
+        loop = asyncio.get_running_loop()
+        deadline = loop.time() + WATCH_S
+        while True:
+            stop_signal = self._stop_signals[resource] = asyncio.Event()
+            state = await operation.wait_for_start()
+            if state.is_stopped or state.awaits_restart:
+                return state
+            if loop.time() >= deadline:
+                return None
+            with contextlib.suppress(TimeoutError):
+                await asyncio.wait_for(stop_signal.wait(), deadline - loop.time())
+
+    async def _add_cause(
+        self, failure: ev.AgentExited, operation: UnitOperation, properties: Mapping[str, object], since: float
+    ) -> ev.AgentExited:
+        """Add how the unit has exited, and its error. What it logged does not explain a kill from outside."""
+        is_own_failure = operation.failed_unit == operation.unit
+        facts = describe_unit_exit(operation.unit, properties) if is_own_failure else ()
+        errors = "" if is_own_failure and was_unit_killed(properties) else await self._read_errors(operation, since)
+        reason = "" if facts else failure.reason  # It would repeat the fact, and take room from the error.
+        if failure.reason and not errors:
+            reason = ": ".join(filter(None, (reason, f"see `journalctl -u {operation.failed_unit}`")))
+        return msgspec.structs.replace(failure, reason=reason, errors=errors, facts=facts)
+
+    async def _read_errors(self, operation: UnitOperation, since: float) -> str:
+        return mask_secrets(await unit_journal.read_errors(self._shared_environment, operation.failed_unit, since))
 
     def _on_unit_stopping(self, service: str, state: str) -> None:
+        if (stop_signal := self._stop_signals.pop(service, None)) is not None:
+            stop_signal.set()
         self._on_service_event(
             ev.ServiceStopHint(
                 subject_kind="service", name=service, has_crashed=state == "failed", was_stopped=state == "inactive"
             )
         )
+
+
+def _find_start_of_last_words(operation: UnitOperation, last_seen_at: float) -> float:
+    """Return from when on the journal may explain the unit's end. systemd forgets the times of an inactive unit."""
+    state = operation.state
+    if state is None or not state.deactivated_at:
+        return last_seen_at - LAST_WORDS_S
+    return max(state.activated_at, state.deactivated_at - LAST_WORDS_S)

@@ -47,6 +47,10 @@ _ERROR_WORDS = lazy_pattern(
 _CONTEXT_CHARACTERS = 40  # The characters around such a word that show what it refers to.
 
 
+def reports_error(line: str) -> bool:
+    return _ERROR_WORDS.search(line) is not None
+
+
 def printable_lines(error_output: str) -> list[str]:
     """Return the non-empty lines of an agent's error output, with control characters replaced by question marks."""
     collapsed_lines = (" ".join(line.split()) for line in error_output.splitlines())

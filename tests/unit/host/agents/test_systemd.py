@@ -242,7 +242,7 @@ def test_a_failed_start_includes_the_journal_of_the_unit(
     rig: SystemdRig, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, journal: str, reason: str, errors: str
 ) -> None:
     monkeypatch.setattr(
-        "quorate.host.agents.agents_log.JOURNAL_TIMEOUT_S", 3 if "sleep" in journal else PATIENCE_SECONDS
+        "quorate.host.agents.unit_journal.JOURNAL_TIMEOUT_S", 3 if "sleep" in journal else PATIENCE_SECONDS
     )
     program = tmp_path / "bin" / "journalctl"
     program.parent.mkdir()
@@ -252,7 +252,7 @@ def test_a_failed_start_includes_the_journal_of_the_unit(
     answer = rig.run("start", after={"StartUnit": ["activating", "failed"]})[0]
     assert (answer.rc, answer.reason, answer.errors) == (1, reason, errors)
     arguments = (tmp_path / "asked").read_text()
-    assert "--lines=5 --since=@" in arguments and arguments.endswith("_SYSTEMD_UNIT=web.service\n")
+    assert "--reverse --lines=300 --since=@" in arguments and arguments.endswith("--unit=web.service\n")
 
 
 def test_units_in_transition_are_waited_for_until_the_timeout(rig: SystemdRig) -> None:

@@ -64,5 +64,11 @@ def describe_unit_exit(unit: str, properties: Mapping[str, object]) -> tuple[Sen
             return ()
 
 
+def was_unit_killed(properties: Mapping[str, object]) -> bool:
+    """Return whether somebody else than systemd or the OOM killer has ended the unit's main process with a signal."""
+    is_signalled = properties.get("Result") in ("signal", "success") and properties.get("ExecMainCode") == os.CLD_KILLED
+    return is_signalled and properties.get("ExecMainStatus") in (signal.SIGKILL, signal.SIGTERM)
+
+
 def _describe_signal(process: LocalizedText, number: int) -> Sentence:
     return say("failures.killed", process=process, number=number, signal=_SIGNAL_NAMES.get(number, "SIGRT"))
