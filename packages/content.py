@@ -17,7 +17,6 @@ from __future__ import annotations
 
 import gzip
 import os
-import re
 import shutil
 import subprocess
 import sys
@@ -28,6 +27,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from quorate import __version__
+from quorate.base.own_programs import with_interpreter
 from quorate.cli.setup import Installer
 from quorate.tools.installation.layout import (
     DEBIAN_DAEMON_DIR,
@@ -158,14 +158,9 @@ def install_own_wheel(packages: Path, prefix: Path) -> None:
 
 
 def use_package_python(agents: Path) -> None:
-    """Make the agents below a directory run with the package's Python, because the system's `python3` may be too old.
-
-    An agent names its interpreter in its first line, or in an `exec` line if it begins as a shell script.
-    """
-    interpreter = os.fsencode(PREFIX / "bin/python3")
-    for file in sorted(agents.rglob("*")):
-        if file.is_file() and (text := file.read_bytes()).startswith(b"#!"):
-            file.write_bytes(re.sub(rb"(?m)^(#!|exec )/usr/bin/python3(?=\s)", rb"\g<1>" + interpreter, text))
+    """Make the agents below a directory run with the package's Python, because the system's `python3` may be too old."""
+    for file in filter(Path.is_file, sorted(agents.rglob("*"))):
+        file.write_bytes(with_interpreter(file.read_bytes(), "/usr/bin/python3", str(PREFIX / "bin/python3")))
 
 
 def create_environment(prefix: Path, reinstall_command: str) -> None:

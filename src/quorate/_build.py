@@ -1,24 +1,45 @@
-"""Finds the directory from which this process imports quorate.
+"""Finds the files from which this process runs quorate.
 
-That is either the installed package or a copy of it, which a package upgrade leaves untouched. `host/process/builds.py`
-makes one such copy per build, with this layout:
+They are either the installed ones or a copy of them, which an upgrade leaves untouched. `host/process/builds.py` makes
+one such copy per build. It is a virtual environment with this layout:
 
-    site-packages/.quorate-builds/ID/quorate/       the package
-                                    /quorate/COMMIT the commit that the package was made from (see `_commit`)
-                                    /__main__.py    runs a module of this copy: python .quorate-builds/ID MODULE
-                                    /origin         the path of the installed package that was copied
-                                    /lock           every user of the copy holds a shared lock on this file
+    ID/bin/                          Python and the commands
+      /sbin/                         the commands alone, for the PATH of agents
+      /share/quorate/                the agents
+      /lib/python3/site-packages/    the package and its libraries, and:
+          quorate/COMMIT             the commit that the package was made from (see `_commit`)
+          quorate-origin             the fields of `Origin`, separated by NUL
+          __main__.py                runs a module of this copy, whatever PYTHONPATH says
+      /lock                          every user of the copy holds a shared lock on this file
 
 Every command loads this module, so it imports little.
 """
 
 import os
+import sys
 
 import quorate
 
 COPIES_DIRECTORY = ".quorate-builds"  # in site-packages
-ORIGIN_FILE = "origin"
+SITE_PACKAGES = "lib/python3/site-packages"
+INTERPRETER = "bin/python3"
+SHARE = "share/quorate"
+ORIGIN_FILE = "quorate-origin"
 LOCK_FILE = "lock"
+
+
+class Origin:
+    """The installation that a copy was made from."""
+
+    def __init__(self, package_dir: str, prefix: str, interpreter: str, base_interpreter: str, share_dir: str) -> None:
+        self.package_dir = package_dir
+        self.prefix = prefix  # Its `sys.prefix`.
+        self.interpreter = interpreter  # Its `sys.executable`.
+        self.base_interpreter = base_interpreter  # The same Python, by a path that no installer of quorate deletes.
+        self.share_dir = share_dir  # The real path of its agents, or "".
+
+    def encode(self) -> bytes:
+        return os.fsencode("\0".join(vars(self).values()))
 
 
 def package_directory() -> str:
@@ -28,13 +49,45 @@ def package_directory() -> str:
 
 def pinned_copy() -> str | None:
     """Return the directory of the copy that this process runs from, or None if it runs from the installed package."""
-    copy = os.path.dirname(package_directory())
-    return copy if os.path.basename(os.path.dirname(copy)) == COPIES_DIRECTORY else None
+    return package_directory().rsplit("/", SITE_PACKAGES.count("/") + 2)[0] if _origin else None
 
 
 def installed_directory() -> str:
     """Return the directory of the installed package. After an upgrade it holds another build than this process runs."""
     return _installed_directory
+
+
+def installed_prefix() -> str:
+    return _origin.prefix if _origin else sys.prefix
+
+
+def installed_interpreter() -> str:
+    """Return the Python that imports the installed build."""
+    return _origin.interpreter if _origin else sys.executable
+
+
+def own_interpreter() -> str:
+    """Return the Python that imports the build of this process."""
+    return f"{pinned_copy()}/{INTERPRETER}" if _origin else sys.executable
+
+
+def base_interpreter() -> str:
+    """Return the Python for programs that need only the standard library. They may outlive the copy."""
+    return _origin.base_interpreter if _origin else sys.executable
+
+
+def pinned_path(path: str) -> str:
+    """Return the copy's file if `path` leads to one of the installed agents, even a deleted one. Else return `path`."""
+    if not _origin or not _origin.share_dir or "\0" in path:
+        return path
+    try:
+        real_path = os.path.realpath(path)
+    except OSError:  # A link was deleted while it was being followed.
+        return path
+    if not real_path.startswith(f"{_origin.share_dir}/"):
+        return path
+    copied_path = f"{pinned_copy()}/{SHARE}{real_path.removeprefix(_origin.share_dir)}"
+    return copied_path if os.path.exists(copied_path) else path
 
 
 def lock_copy(copy: str) -> None:
@@ -52,12 +105,22 @@ def lock_copy(copy: str) -> None:
         raise
 
 
-def _find_installed_directory() -> str:
-    copy = pinned_copy()
-    if copy is None:
-        return package_directory()
-    with open(os.path.join(copy, ORIGIN_FILE), "rb") as file:
-        return os.fsdecode(file.read())
+def mark_pinned(origin: Origin) -> None:
+    """Record that this process has changed to a copy."""
+    global _origin
+    _origin = origin
 
 
-_installed_directory = _find_installed_directory()
+def _read_origin() -> Origin | None:
+    try:
+        with open(os.path.join(os.path.dirname(package_directory()), ORIGIN_FILE), "rb") as file:
+            return Origin(*os.fsdecode(file.read()).split("\0"))
+    except (FileNotFoundError, NotADirectoryError):
+        return None
+
+
+_origin = _read_origin()
+_installed_directory = _origin.package_dir if _origin else package_directory()
+# An unprivileged process cannot open the lock, and relies on its parent's.
+if (_copy := pinned_copy()) and os.access(os.path.join(_copy, LOCK_FILE), os.R_OK):
+    lock_copy(_copy)

@@ -19,13 +19,16 @@ PINNING_MODULES = (
     "_build.py",
     "_commit.py",
     "_former_names.py",
+    "base/locations.py",
+    "base/own_programs.py",
+    "host/process/build_content.py",
     "host/process/builds.py",
     "model/python.py",
 )
 PROCESS = """
 import importlib, subprocess, sys
 from quorate import _build
-from quorate.host.process import builds
+from quorate.host.process import build_content, builds
 from quorate.model import python
 
 exec(sys.argv[1])
@@ -74,7 +77,7 @@ class Installation:
 
     def install(self, build: str) -> None:
         """Write the files in place, as the least careful installer would."""
-        for name in ("host", "host/process", "model"):
+        for name in ("base", "host", "host/process", "model"):
             (self.package / name).mkdir(parents=True, exist_ok=True)
             (self.package / name / "__init__.py").touch()
         for name in PINNING_MODULES:
@@ -136,7 +139,7 @@ def test_a_copy_is_deleted_only_after_its_last_program_has_exited(installation: 
 def test_the_remains_of_a_crash_are_not_used(installation: Installation) -> None:
     installation.start().kill()
     (copy,) = installation.copies()
-    for name in (_build.LOCK_FILE, "quorate/host/late.py"):  # a deletion was interrupted
+    for name in (_build.LOCK_FILE, f"{_build.SITE_PACKAGES}/quorate/host/late.py"):  # a deletion was interrupted
         (copy / name).unlink()
     (copy.with_name("unfinished") / "quorate").mkdir(parents=True)
     assert installation.start().evaluate(IMPORT_LATE) == "old"
@@ -151,7 +154,7 @@ def test_on_a_full_disk_a_process_warns_and_runs_from_the_installed_files(instal
 
 def test_a_build_that_changes_during_the_copy_is_not_kept(installation: Installation) -> None:
     late = installation.package / "host/late.py"
-    upgrade = f"builds._copy_owner = lambda *_: open({str(late)!r}, 'a').write('#')"
+    upgrade = f"build_content.copy_owner = lambda *_: open({str(late)!r}, 'a').write('#')"
     assert installation.start(upgrade).warning and installation.copies() == set()
 
 
@@ -161,4 +164,6 @@ def test_others_can_read_a_copy_but_neither_write_nor_lock_it(installation: Inst
     installation.start("import os; os.umask(0o077)")
     copies = installation.package.parent / _build.COPIES_DIRECTORY
     for path in (copies, *copies.rglob("*")):
-        assert path.stat().st_mode & 0o066 == (0 if path.name == _build.LOCK_FILE else 0o044), path
+        assert path.stat().st_mode & 0o066 == (
+            0 if path.name == _build.LOCK_FILE and copies in path.parents[:2] else 0o044
+        ), path

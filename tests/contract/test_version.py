@@ -12,14 +12,24 @@ from pathlib import Path
 
 import pytest
 
-from quorate import __version__
+from quorate import __version__, _build
 from quorate._commit import read_commit
 from quorate._version import FULL_VERSION
 from tests import REPO_ROOT
 
 needs_git = pytest.mark.skipif(shutil.which("git") is None, reason="git is not installed")
 BUILD_FILES = ("pyproject.toml", "hatch_build.py", "packages/forwarding_pages.py", "README.md", "LICENSE", "NOTICE")
-MODULES = ("__init__.py", "_build.py", "_commit.py", "_former_names.py", "_version.py", "host/process/builds.py")
+MODULES = (
+    "__init__.py",
+    "_build.py",
+    "_commit.py",
+    "_former_names.py",
+    "_version.py",
+    "base/locations.py",
+    "base/own_programs.py",
+    "host/process/build_content.py",
+    "host/process/builds.py",
+)
 
 
 def run(directory: Path, *argv: str, **environment: str) -> str:
@@ -146,9 +156,9 @@ def test_an_sdist_passes_the_commit_on(checkout: Path, tmp_path: Path) -> None:
 def test_the_copy_of_a_checkout_keeps_its_commit(checkout: Path, tmp_path: Path) -> None:
     program = (
         "import sys, pathlib; from quorate.host.process import builds; "
-        "print(builds._acquire_copy(pathlib.Path('quorate').resolve(), pathlib.Path(sys.argv[1])))"
+        "print(builds._acquire_copy(builds.Build(pathlib.Path('quorate').resolve()), pathlib.Path(sys.argv[1])))"
     )
     for _ in range(2):  # The second commit changes no file of the package.
         head = commit(checkout)
         copy = run(checkout / "src", sys.executable, "-BSc", program, str(tmp_path / "copies"))
-        assert read_commit(f"{copy}/quorate") == head
+        assert read_commit(f"{copy}/{_build.SITE_PACKAGES}/quorate") == head

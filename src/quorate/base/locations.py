@@ -7,7 +7,6 @@ Every command loads this module, so it imports large modules only where they are
 from __future__ import annotations
 
 import os
-import sys
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
@@ -18,6 +17,7 @@ if TYPE_CHECKING:
 
 CONFIG_FILE_DEFAULT = "/etc/quorate/quorate.toml"
 LAST_EXIT_FILE = "last-exit"  # In the run directory. It says why quorate is not running (host/state/last_exit.py).
+PACKAGE_PREFIX = "/usr/lib/quorate"  # The Python environment of the .deb and .rpm packages.
 _COROSYNC_PATH = "/usr/sbin:/usr/local/sbin:/sbin:/usr/bin"
 
 
@@ -46,7 +46,7 @@ def installation_prefixes() -> tuple[Path, ...]:
     install_prefixes = (
         path.parents[min(3, len(path.parents) - 1)] for path in (package_directory.resolve(), package_directory)
     )  # A directory in the path may be a symlink.
-    return tuple(dict.fromkeys((Path(sys.prefix), *install_prefixes)))
+    return tuple(dict.fromkeys((Path(_build.installed_prefix()), *install_prefixes)))
 
 
 def corosync_conf_path() -> Path:

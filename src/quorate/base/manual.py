@@ -11,10 +11,9 @@ from functools import cache
 
 from quorate import _build
 
-from .locations import installation_prefixes
+from .locations import PACKAGE_PREFIX, installation_prefixes
 
 _PAGE_PATTERN = r"(?<![\w/.-])docs/((?:start|recipes|setup|operate|troubleshoot|concepts|reference|dev)/[\w.-]+\.md)\b"
-_PACKAGE_PREFIX = "/usr/lib/quorate"  # the Python environment of the .deb and .rpm packages
 _PACKAGE_MANUAL = "/usr/share/doc/quorate"
 
 
@@ -39,6 +38,6 @@ def _manual_directory() -> str:
         return "docs"  # a checkout
     for prefix in reversed(installation_prefixes()):  # Those of the package come before that of Python.
         directory = prefix / "share/doc/quorate"
-        if not prefix.is_relative_to(_PACKAGE_PREFIX) and directory.is_dir():
+        if not prefix.is_relative_to(PACKAGE_PREFIX) and directory.is_dir():
             return str(directory)
     return _PACKAGE_MANUAL

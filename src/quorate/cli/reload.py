@@ -8,12 +8,12 @@ module `reload_lock`). It then asks the supervisor, the parent of the node's oth
 from __future__ import annotations
 
 import os
-import sys
 import time
 from pathlib import Path
 
 import click
 
+from quorate import _build
 from quorate._version import FULL_VERSION
 from quorate.host import clock, places
 from quorate.host.state import last_exit
@@ -126,7 +126,9 @@ def _request_reload(run_dir: Path, pid: int) -> tuple[str, ...]:
 
     request_id = os.urandom(8).hex()
     try:
-        reloading.request_reload(run_dir, reloading.ReloadRequest(request_id, sys.executable, inherits_sockets=True))
+        reloading.request_reload(
+            run_dir, reloading.ReloadRequest(request_id, _build.installed_interpreter(), inherits_sockets=True)
+        )
     except OSError as error:
         remedy = "run as root" if isinstance(error, PermissionError) else "nothing has changed; free some space there"
         raise ReloadFailed(f"{run_dir}: cannot be written: {error.strerror}; {remedy}") from None

@@ -34,7 +34,9 @@ def without_python_variables(environment: Mapping[str, str]) -> dict[str, str]:
 
 def module(name: str, *arguments: str) -> list[str]:
     """Return the command line that runs a module from the same build as this process, even after an upgrade."""
-    return [sys.executable, interpreter_options(), _build.pinned_copy() or "-m", name, *arguments]
+    copy = _build.pinned_copy()
+    runner = f"{copy}/{_build.SITE_PACKAGES}" if copy else "-m"
+    return [_build.own_interpreter(), interpreter_options(), runner, name, *arguments]
 
 
 def command_argv(*arguments: str) -> list[str]:
@@ -47,9 +49,9 @@ def command_argv(*arguments: str) -> list[str]:
 
 def installed_command_argv(*arguments: str) -> list[str]:
     """Return the command line that runs `quorate ARGUMENTS` from the build that is installed now."""
-    return [sys.executable, interpreter_options(), "-m", _COMMAND_MODULE, *arguments]
+    return [_build.installed_interpreter(), interpreter_options(), "-m", _COMMAND_MODULE, *arguments]
 
 
 def script_argv(path: str, *arguments: str) -> list[str]:
     """Return the command line that runs a script that needs only the standard library. It starts in half the time."""
-    return [sys.executable, "-IBS", path, *arguments]
+    return [_build.base_interpreter(), "-IBS", path, *arguments]

@@ -19,8 +19,10 @@ from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec
 
+from quorate import _build
 from quorate.base.checks.trusted_paths import foreign_writer, with_interpreter
 from quorate.base.kernel import decode_name
+from quorate.model import python
 from quorate.model.encoding.untrusted import decode_json
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
@@ -90,7 +92,7 @@ def run(
     if program is None:
         return ProgramResult(code=-1, errors="No such file or directory")
     # The Python interpreter that runs this code is trusted already.
-    executables = () if program == sys.executable else with_interpreter(program)
+    executables = () if program in (sys.executable, _build.own_interpreter()) else with_interpreter(program)
     require_trusted(program, (*executables, *loads), sandbox.user if sandbox is not None else "")
     if sandbox is None:
         return _execute([program, *argv[1:]], variables, stdin, seconds, bytes_max, pass_fds)
@@ -104,7 +106,7 @@ def run(
         "--mount-proc",
         *(("--net",) if sandbox.has_own_network else ()),
     ]
-    command = ["unshare", *namespaces, "--propagation", "private", "--", sys.executable, "-IBS", sandbox_init.__file__]
+    command = ["unshare", *namespaces, "--propagation", "private", "--", *python.script_argv(sandbox_init.__file__)]
     with contextlib.ExitStack() as stack:
         held_descriptors = []
         for mount_point in filter(os.path.isdir, sandbox.held_mounts):

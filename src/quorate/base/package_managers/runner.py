@@ -15,6 +15,7 @@ from pathlib import Path
 
 import msgspec
 
+from quorate import _build
 from quorate.base.checks.programs import NotChecked, require_trusted
 from quorate.base.checks.trusted_paths import command_paths
 from quorate.base.timestamps import timestamp
@@ -93,7 +94,7 @@ class UpdateProgramRunner:
         With `no_timeout` it is never killed, because a killed package manager does more harm than one that hangs. The
         output goes to a file, because a daemon that a package starts would hold a pipe open.
         """
-        if argv[0] != sys.executable:
+        if argv[0] not in (sys.executable, _build.own_interpreter()):
             _require_trusted(argv)
         try:
             with tempfile.TemporaryFile(dir=self.log.parent) as file:

@@ -12,6 +12,7 @@ from quorate.model import python
 from quorate.model.cib.status import FEATURE_SET
 
 from .agents_log import DEBUG_LOG_VARIABLE as LOG_VARIABLE
+from .commands import search_path
 from .settings import AgentSettings
 
 _SHARED_VARIABLES = {
@@ -40,10 +41,8 @@ def shared_environment(settings: AgentSettings, inherited: Mapping[str, str]) ->
         name: value for name, value in python.without_python_variables(inherited).items() if name not in _NOT_INHERITED
     }
     environment |= _SHARED_VARIABLES
-    command_directory = str(settings.command_directory)
-    path = [part for part in environment.get("PATH", PATH_DEFAULT).split(":") if part and part != command_directory]
-    environment["PATH"] = ":".join((command_directory, *path))
-    environment["HA_SBIN_DIR"] = command_directory
+    environment["PATH"] = search_path(settings.command_directory, environment.get("PATH", PATH_DEFAULT))
+    environment["HA_SBIN_DIR"] = str(settings.command_directory)
     environment["PWD"] = str(settings.working_directory)
     return environment | settings.variables
 

@@ -14,10 +14,11 @@ from pathlib import Path
 
 import msgspec
 
+from quorate._build import pinned_path
 from quorate.core.effects import RunAgent
 from quorate.host.event_loop.disk_threads import read_in_thread
 from quorate.model.agents import format_fence_agent_input
-from quorate.model.agents.programs import find_program, find_script, is_script_path
+from quorate.model.agents.programs import AgentDirectories, find_program, find_script, is_script_path
 from quorate.model.return_codes import OCF_ERROR, OCF_NOT_INSTALLED, OCF_NOT_RUNNING, OCF_OK, OCF_PERMISSION
 from quorate.model.sentences import say
 from quorate.model.text.escaping import escape_markup
@@ -62,8 +63,14 @@ def find(settings: AgentSettings, agent_class: str, provider: str | None, agent:
     if is_script_path(agent_class, agent):
         script = (settings.agent_directories(), agent, os.path.isfile, os.readlink)
         return read_in_thread(find_script, *script) if settings.searches_in_thread else find_script(*script)
-    arguments = (settings.agent_directories(), agent_class, provider, agent, os.path.isfile)
-    return read_in_thread(find_program, *arguments) if settings.searches_in_thread else find_program(*arguments)
+    arguments = (settings.agent_directories(), agent_class, provider, agent)
+    return read_in_thread(_find_pinned, *arguments) if settings.searches_in_thread else _find_pinned(*arguments)
+
+
+def _find_pinned(directories: AgentDirectories, agent_class: str, provider: str | None, agent: str) -> str:
+    """Find an agent. A link to one of quorate's installed agents stands for that agent in the node's own build."""
+    path = find_program(directories, agent_class, provider, agent, lambda path: os.path.isfile(pinned_path(path)))
+    return pinned_path(path)
 
 
 def ocf_command(settings: AgentSettings, shared_variables: Mapping[str, str], effect: RunAgent) -> AgentCommand:

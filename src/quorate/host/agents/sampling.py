@@ -10,13 +10,13 @@ from __future__ import annotations
 import contextlib
 import os
 import signal
-import sys
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
 import msgspec
 
 import quorate
+from quorate import _build
 from quorate.base.shortages import TryAgain
 from quorate.host.event_loop.timers import Loop, Timer
 from quorate.model import python
@@ -63,7 +63,7 @@ def sampler_argv(target: SampleTarget, window_s: float) -> list[str]:
     # "kept" tells the sampler that the PID is the supervisor's.
     supervised_flag = "kept" if target.is_supervised else ""
     return [
-        sys.executable,
+        _build.base_interpreter(),
         "-IBS",
         "-c",
         _PROGRAM,

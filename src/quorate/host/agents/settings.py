@@ -5,43 +5,18 @@ one machine.
 from __future__ import annotations
 
 import os
-import sys
 from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 
 import msgspec
 
-from quorate import _build
-from quorate.base.locations import installation_prefixes
+from quorate.base.own_programs import command_directory, shipped_agents_directory
 from quorate.model.agents.programs import INIT_DIRECTORY, OCF_ROOT, AgentDirectories
 
 from .bundle_keys import KeyProvider
 
 FENCE_PATH_VARIABLE = "QUORATE_FENCE_PATH"
 FENCE_DIRECTORIES = ("/usr/sbin",)
-
-
-def shipped_agents_directory(kind: str) -> Path:
-    """Return the directory of quorate's own agents of this kind: in the installed package data, or else in the source
-    checkout.
-    """
-    directories = {"resource": "ocf/resource.d", "fence": "fence", "alert": "alerts"}
-    for prefix in installation_prefixes():
-        if (installed := prefix / "share" / "quorate" / directories[kind]).is_dir():
-            return installed
-    return Path(_build.installed_directory()).parents[1] / "agents" / kind
-
-
-def command_directory() -> Path:
-    """Return the directory in which agents find crm_attribute and the other commands.
-
-    The Debian package keeps them in a directory without a Python interpreter, because one there would shadow the
-    system's in PATH.
-    """
-    candidates = (prefix / name for prefix in installation_prefixes() for name in ("sbin", "bin"))
-    return next(
-        (candidate for candidate in candidates if (candidate / "crm_master").exists()), Path(sys.executable).parent
-    )
 
 
 class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):

@@ -26,13 +26,15 @@ from pathlib import Path
 
 import msgspec
 
+from quorate import _build
+from quorate.base.own_programs import shipped_agents_directory
 from quorate.base.shortages import TryAgain
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.host.agents.commands import search_path
 from quorate.host.agents.environment import PATH_DEFAULT
 from quorate.host.agents.ledger import ACTION_MARK_VARIABLE, ActionLedger
 from quorate.host.agents.process import Exit, RunningProcess, SpawnError
-from quorate.host.agents.settings import shipped_agents_directory
 from quorate.host.event_loop.disk_threads import read_in_thread
 from quorate.host.event_loop.retries import call_when_possible, start_thread_when_possible
 from quorate.host.event_loop.timers import Loop, Timer
@@ -216,7 +218,7 @@ class AlertRunner:
         """
         if not path.startswith("/") and not is_plain_file_name(path):
             raise SpawnError(say("reasons.whole-path"), missing=True)
-        executable = Path(path) if path.startswith("/") else self._settings.agents_directory / path
+        executable = Path(_build.pinned_path(path)) if path.startswith("/") else self._settings.agents_directory / path
         if not executable.is_file():
             raise SpawnError(say("reasons.no-file"), missing=True)
         if not os.access(executable, os.X_OK):
@@ -285,7 +287,7 @@ class AlertRunner:
         settings, recipient = self._settings, effect.recipient
         environment = {name: os.environ[name] for name in _INHERITED_VARIABLES if name in os.environ}
         path = environment.get("PATH", PATH_DEFAULT)
-        environment["PATH"] = f"{settings.command_directory}:{path}" if settings.command_directory else path
+        environment["PATH"] = search_path(settings.command_directory, path) if settings.command_directory else path
         environment |= settings.variables
         environment |= pacemaker_variables(event, recipient)
         environment |= {

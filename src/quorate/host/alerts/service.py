@@ -13,7 +13,7 @@ from pathlib import Path
 from quorate.core import effects, events
 from quorate.core.manager.clients.answers import reply_to_request
 from quorate.host import clock
-from quorate.host.agents.settings import command_directory
+from quorate.host.agents.commands import link_commands
 from quorate.host.event_loop.optional_parts import GuardedLoop, OptionalPartGuard, guarded
 from quorate.host.event_loop.timers import Loop
 from quorate.host.places import Places
@@ -65,7 +65,7 @@ class AlertService:
             node=node_settings.node,
             cluster=node_settings.cluster,
             user=node_settings.alerts.user,
-            command_directory=command_directory(),
+            command_directory=link_commands(paths.run),
             variables={"QUORATE_CONFIG": node_settings.source, "QUORATE_RUN": str(paths.run)},
         )
         self._runner = AlertRunner(GuardedLoop(loop, self.guard), post, alert_settings, self._links, report)

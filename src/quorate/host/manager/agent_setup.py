@@ -10,6 +10,7 @@ from quorate.core import effects, events
 from quorate.core.manager import Manager
 from quorate.core.quorum.conditions import Presence
 from quorate.host import places
+from quorate.host.agents.commands import link_commands
 from quorate.host.event_loop.optional_parts import OptionalPartGuards
 from quorate.host.log import Log
 from quorate.model import settings
@@ -65,6 +66,7 @@ def agent_runner_factory(
     variables = {"QUORATE_CONFIG": local_settings.source, "QUORATE_RUN": str(paths.run)}
     agent_settings = AgentSettings(
         run_directory=paths.run,
+        command_directory=link_commands(paths.run),
         variables=variables,
         secrets=paths.secrets_dir,
         peers=list_peers,

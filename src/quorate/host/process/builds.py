@@ -1,8 +1,8 @@
-"""Makes a long-running process import quorate from a private copy of the installed package.
+"""Makes a long-running process run from a private copy of the installed files.
 
-Python loads some modules only when they are first needed. If the package were upgraded under a running daemon, such an
-import would mix new code with old. The copy does not change, so the process stays on one *build* (one installed state
-of the package's files).
+An installer deletes and replaces files under a running node. An agent or a command would then be missing for a moment,
+and a late import would mix new code with old. The copy does not change, so the process stays on one *build* (one
+installed state of the files, see `build_content`).
 
 Each build is copied once, by the first process that needs it, and deleted when a later build is copied and no process
 uses it any more. A process marks the copy that it uses with a file lock. `quorate._build` defines the directory layout,
@@ -15,10 +15,8 @@ import contextlib
 import ctypes
 import errno
 import fcntl
-import hashlib
 import os
 import shutil
-import stat
 import sys
 import sysconfig
 from collections.abc import Iterator
@@ -26,97 +24,89 @@ from pathlib import Path
 from types import ModuleType
 
 from quorate import _build
-from quorate._commit import COMMIT_FILE, read_commit
+from quorate.base.own_programs import is_replaceable_environment
 
-FREE_BYTES_MIN = 256 * 1024 * 1024  # a copy takes about 30 MB, and must not take the last space from the node's state
-_BYTECODE_DIRECTORY = "__pycache__"
+from .build_content import FAPOLICYD_DIRECTORY, Build, copy_owner, is_editable
+
+FREE_BYTES_MIN = 256 * 1024 * 1024  # a copy must not take the last space from the node's state
+# These are for a virtual environment, which pipx and uv delete as a whole. The second serves where /usr is read-only.
+OUTSIDE_DIRECTORIES = (Path("/usr/local/lib/quorate/builds"), Path("/var/lib/quorate-builds"))
 _STAGING_DIRECTORY = "unfinished"  # the name of a copy's directory while it is being written
 # These errors mean a read-only installation, a user who may not write there, or no site-packages. None of them deserves
 # a warning.
 _NOT_WRITABLE_ERRORS = (errno.EROFS, errno.EACCES, errno.EPERM, errno.ENOTDIR)
-_MAIN_SCRIPT = """\
-import os, runpy, sys
-from quorate import _build
-
-if os.access(os.path.join(sys.path[0], _build.LOCK_FILE), os.R_OK):  # An unprivileged process relies on its parent's lock.
-    _build.lock_copy(sys.path[0])
-runpy.run_module(sys.argv.pop(1), run_name="__main__", alter_sys=True)
-"""
 
 
 def pin_to_copy() -> str:
-    """Make this process import quorate only from a copy of the installed build from now on.
+    """Make this process use only a copy of the installed build from now on.
 
-    This also applies to its forks, and to programs started by `python.module`. If no copy can be made, the process
-    continues on the installed files. Return a warning for the log, or "".
+    This also applies to its forks, its agents, and programs started by `python.module`. If no copy can be made, the
+    process continues on the installed files. Return a warning for the log, or "".
     """
     if _build.pinned_copy() is not None:
         return ""
-    package_dir = Path(_build.installed_directory())
-    try:
-        copy = _acquire_copy(package_dir, _copies_directory(package_dir))
-    except OSError as error:
-        if error.errno in _NOT_WRITABLE_ERRORS:
-            return ""
-        return (
-            f"{package_dir} cannot be copied ({error.strerror or error}), so this process runs from the installed files; "
-            "after an upgrade, reload or restart it at once"
-        )
-    _redirect_modules(str(package_dir), str(copy / "quorate"))
-    return ""
+    package_dir, reason = Path(_build.installed_directory()), ""
+    for copies_dir in _copies_directories(package_dir):
+        try:
+            build = Build(package_dir)
+            copy = _acquire_copy(build, copies_dir)
+        except OSError as error:
+            if error.errno not in _NOT_WRITABLE_ERRORS:
+                reason = reason or error.strerror or str(error)
+            continue
+        _redirect_modules(build, copy)
+        _build.mark_pinned(build.origin)
+        return ""
+    return reason and (
+        f"{package_dir} cannot be copied ({reason}), so this process runs from the installed files; "
+        "upgrade this node only in maintenance"
+    )
 
 
-def _copies_directory(package_dir: Path) -> Path:
-    """Return the directory for the copies.
+def delete_unused_copies() -> None:
+    """Delete the unused copies that would outlast the removal of this installation. Raises OSError."""
+    for copies_dir in _copies_directories(Path(_build.installed_directory())):
+        if copies_dir in OUTSIDE_DIRECTORIES and os.access(copies_dir, os.W_OK):
+            with _lock_copies_directory(copies_dir):
+                _delete_unused(copies_dir)
 
-    It lies in a site-packages directory on Python's path. That adds no risk, because whoever can write there can
-    already run code in this process.
+
+def _copies_directories(package_dir: Path) -> Iterator[Path]:
+    """Yield the directories that can hold the copies, the best first.
+
+    Whoever can write to one of them can already run code in this process.
     """
-    if package_dir.parent.name in ("site-packages", "dist-packages"):
-        return package_dir.parent / _build.COPIES_DIRECTORY
-    site_packages = sysconfig.get_path("purelib")  # an editable installation, or PYTHONPATH
-    if site_packages not in sys.path:
-        raise NotADirectoryError(errno.ENOTDIR, "Python does not use this directory", site_packages)
-    return Path(site_packages, _build.COPIES_DIRECTORY)
+    if is_editable(package_dir):
+        if (site_packages := sysconfig.get_path("purelib")) in sys.path:
+            yield Path(site_packages, _build.COPIES_DIRECTORY)
+        return
+    if is_replaceable_environment() and package_dir.is_relative_to(sys.prefix):
+        yield from filter(_can_hold_programs, OUTSIDE_DIRECTORIES)
+    yield package_dir.parent / _build.COPIES_DIRECTORY
 
 
-def _acquire_copy(package_dir: Path, copies_dir: Path) -> Path:
+def _can_hold_programs(directory: Path) -> bool:
+    """Return whether programs can be executed in a directory that may not exist yet, and no other user can change them."""
+    existing = next(filter(os.path.exists, (directory, *directory.parents)))
+    if os.statvfs(existing).f_flag & os.ST_NOEXEC or os.path.isdir(FAPOLICYD_DIRECTORY):
+        return False
+    from quorate.base.checks import trusted_paths  # Only installations in a virtual environment need to load it.
+
+    return trusted_paths.foreign_writer([str(existing)]) is None
+
+
+def _acquire_copy(build: Build, copies_dir: Path) -> Path:
     """Return the copy of the installed build, locked for this process. Create it if it is missing. Raises OSError."""
-    copy = copies_dir / _build_id(package_dir)
+    copy = copies_dir / build.read_id()
     with contextlib.suppress(FileNotFoundError, BlockingIOError):
         _build.lock_copy(str(copy))
         return copy
     with _lock_copies_directory(copies_dir):
         if not (copy / _build.LOCK_FILE).exists():  # otherwise another process has just created it
             _delete_unused(copies_dir)
-            _make_copy(package_dir, copy)
+            _make_copy(build, copy)
         _build.lock_copy(str(copy))
     return copy
-
-
-def _build_id(package_dir: Path) -> str:
-    """Return a name that changes with the commit, and whenever a file of the package is written or replaced. Hashing the
-    contents would take too long.
-    """
-    digest = hashlib.sha256(os.fsencode(f"{package_dir}\0{read_commit(str(package_dir))}"))
-    for name, status in _source_files(str(package_dir), ""):
-        digest.update(os.fsencode(f"\0{name} {status.st_size} {status.st_mtime_ns} {status.st_ctime_ns}"))
-    return digest.hexdigest()[:16]
-
-
-def _source_files(directory: str, prefix: str) -> Iterator[tuple[str, os.stat_result]]:
-    for entry in sorted(os.scandir(directory), key=lambda entry: entry.name):
-        if _is_ignored(entry.name) or entry.name == _BYTECODE_DIRECTORY:
-            continue
-        if entry.is_dir():
-            yield from _source_files(entry.path, f"{prefix}{entry.name}/")
-        else:
-            yield prefix + entry.name, entry.stat()
-
-
-def _is_ignored(name: str) -> bool:
-    """Return whether a file is hidden (such as an editor's swap file), or is bytecode that Python is still writing."""
-    return name.startswith(".") or ".pyc." in name
 
 
 @contextlib.contextmanager
@@ -124,13 +114,14 @@ def _lock_copies_directory(copies_dir: Path) -> Iterator[None]:
     """Hold the lock that allows one process at a time to create or delete copies. Other users cannot open the lock
     file, so they cannot delay a node's start.
     """
-    with contextlib.suppress(FileExistsError):
-        copies_dir.mkdir(mode=0o755)
-        copies_dir.chmod(0o755)
-        _copy_owner(copies_dir.parent.stat(), copies_dir)
+    for directory in (copies_dir.parent, copies_dir):
+        with contextlib.suppress(FileExistsError):
+            directory.mkdir(mode=0o755)
+            directory.chmod(0o755)
+            copy_owner(directory.parent.stat(), directory)
     descriptor = os.open(copies_dir / _build.LOCK_FILE, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
     try:
-        _copy_owner(copies_dir.stat(), copies_dir / _build.LOCK_FILE)
+        copy_owner(copies_dir.stat(), copies_dir / _build.LOCK_FILE)
         fcntl.flock(descriptor, fcntl.LOCK_EX)
         yield
     finally:
@@ -151,27 +142,19 @@ def _delete_unused(copies_dir: Path) -> None:
         shutil.rmtree(copy)
 
 
-def _make_copy(package_dir: Path, copy: Path) -> None:
-    """Copy the package completely or not at all, even if the node is fenced meanwhile. Raises OSError."""
+def _make_copy(build: Build, copy: Path) -> None:
+    """Copy the build completely or not at all, even if the node is fenced meanwhile. Raises OSError."""
     if shutil.disk_usage(copy.parent).free < FREE_BYTES_MIN:
         raise OSError(errno.ENOSPC, f"less than {FREE_BYTES_MIN // 1024**2} MB are free in {copy.parent}")
     staging_dir = copy.with_name(_STAGING_DIRECTORY)
     try:
         staging_dir.mkdir(mode=0o700)
-        _copy_tree(str(package_dir), str(staging_dir / "quorate"))
-        commit = read_commit(str(package_dir))  # The copy of a checkout has no `.git` to read it from.
-        if _build_id(package_dir) != copy.name:
+        build.write(staging_dir, copy)
+        if Build(build.package_dir).read_id() != copy.name:
             raise OSError(errno.EBUSY, "its files changed meanwhile")
-        for name, content, mode in (
-            ("__main__.py", _MAIN_SCRIPT.encode(), 0o644),
-            (_build.ORIGIN_FILE, os.fsencode(package_dir), 0o644),
-            (f"quorate/{COMMIT_FILE}", f"{commit}\n".encode(), 0o644),
-            (_build.LOCK_FILE, b"", 0o600),
-        ):
-            (staging_dir / name).write_bytes(content)
-            (staging_dir / name).chmod(mode)
-        _copy_owner(copy.parent.stat(), staging_dir)
-        _copy_owner(copy.parent.stat(), staging_dir / _build.LOCK_FILE)
+        (staging_dir / _build.LOCK_FILE).touch(0o600)
+        copy_owner(copy.parent.stat(), staging_dir)
+        copy_owner(copy.parent.stat(), staging_dir / _build.LOCK_FILE)
         staging_dir.chmod(0o755)
         _sync_file_system(staging_dir)
         staging_dir.rename(copy)
@@ -181,35 +164,8 @@ def _make_copy(package_dir: Path, copy: Path) -> None:
         raise
 
 
-def _copy_tree(source: str, target: str) -> None:
-    """Copy a directory tree, so that only the owner may write to the copy.
-
-    Owners and modification times are preserved. Python would otherwise discard the cached bytecode.
-    """
-    status = os.stat(source)
-    if stat.S_ISDIR(status.st_mode):
-        os.mkdir(target, 0o700)
-        for name in os.listdir(source):
-            if not _is_ignored(name):
-                _copy_tree(f"{source}/{name}", f"{target}/{name}")
-    else:
-        shutil.copyfile(source, target)
-        os.utime(target, ns=(status.st_atime_ns, status.st_mtime_ns))
-    os.chmod(target, status.st_mode & 0o755)
-    _copy_owner(status, target)
-
-
-def _copy_owner(original: os.stat_result, path: str | Path) -> None:
-    """Give `path` the owner of `original`, if this process is root and `original` belongs to another user.
-
-    That user could otherwise not delete their installation after root has run from it.
-    """
-    if os.geteuid() == 0 != original.st_uid:
-        os.chown(path, original.st_uid, original.st_gid, follow_symlinks=False)
-
-
 def _sync_file_system(path: Path) -> None:
-    """Flush the file system of `path`, and no other. One call is much faster than an fsync for each of 2,500 files."""
+    """Flush the file system of `path`, and no other. One call is much faster than an fsync for each of its files."""
     descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         if ctypes.CDLL(None, use_errno=True).syncfs(descriptor):
@@ -218,12 +174,21 @@ def _sync_file_system(path: Path) -> None:
         os.close(descriptor)
 
 
-def _redirect_modules(package_dir: str, copy_dir: str) -> None:
-    """Point the modules that are loaded already at the copy. Python looks for a submodule in its package's `__path__`."""
+def _redirect_modules(build: Build, copy: Path) -> None:
+    """Make imports use the copy, also below loaded packages. Python looks for a submodule in its package's `__path__`."""
+    site_packages = copy / _build.SITE_PACKAGES
+    sys.path.insert(0, str(site_packages))
+    # One directory may be on the path under several names, such as lib and lib64.
+    copied_dirs = {
+        f"{os.path.abspath(entry)}/{source.name}/": f"{copy / name}/"
+        for name, source in build.parts.items()
+        for entry in (str(source.parent), *sys.path)
+        if (copy / name).parent == site_packages and os.path.realpath(entry) == os.path.realpath(source.parent)
+    }
     for module in list(sys.modules.values()):
         file = vars(module).get("__file__") if isinstance(module, ModuleType) else None
-        if not file or not os.path.abspath(file).startswith(f"{package_dir}/"):
-            continue
-        module.__file__ = copy_dir + os.path.abspath(file).removeprefix(package_dir)
-        if "__path__" in vars(module):
-            module.__path__[:] = [os.path.dirname(module.__file__)]
+        path = os.path.abspath(file) if file else ""
+        if source_dir := next(filter(path.startswith, copied_dirs), None):
+            module.__file__ = copied_dirs[source_dir] + path.removeprefix(source_dir)
+            if "__path__" in vars(module):
+                module.__path__[:] = [os.path.dirname(module.__file__)]

@@ -32,6 +32,7 @@ from quorate.core.remotes.hosts import parse_port
 from quorate.core.remotes.node import AllowDaemonExit, RemoteOutput, SendToHost
 from quorate.host import clock, places, run_reserve
 from quorate.host.agents import AgentRunner, AgentSettings, bundle_keys
+from quorate.host.agents.commands import link_commands
 from quorate.host.event_loop.disk_threads import WriteQueue, read_in_thread
 from quorate.host.event_loop.optional_parts import OptionalPartGuards
 from quorate.host.event_loop.retries import PatientExecutor, wait_until_possible
@@ -121,6 +122,7 @@ class RemoteNodeDaemon:
         variables = {"QUORATE_RUN": str(run_dir)}
         settings = AgentSettings(
             run_directory=run_dir,
+            command_directory=link_commands(run_dir),
             variables=variables,
             secrets=self._secrets.directory,
             bundle_key_provider=lambda container, node: self._secrets.get(container, bundle_keys.SECRET),

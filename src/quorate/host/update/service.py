@@ -444,5 +444,5 @@ def run_updater(config: str | None, key_file: str) -> int:
     if warning := builds.pin_to_copy():
         log.write("warning", "settings", {"advice": warning})
     if UpdaterService(local_node, log).serve():
-        os.execv(sys.executable, python.installed_command_argv(*sys.argv[1:]))
+        os.execv(_build.installed_interpreter(), python.installed_command_argv(*sys.argv[1:]))
     return 0

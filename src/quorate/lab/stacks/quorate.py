@@ -13,7 +13,7 @@ import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
-from quorate.host.agents.settings import command_directory
+from quorate.base.own_programs import command_directory
 from quorate.model import python
 from quorate.model.settings import Settings
 from quorate.model.settings import corosync as corosync_conf

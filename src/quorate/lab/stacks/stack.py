@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from typing import TypeVar
 from xml.etree import ElementTree
 
-from quorate.host.agents.settings import shipped_agents_directory
+from quorate.base.own_programs import shipped_agents_directory
 
 from ..kernel import boottime_ns
 from ..lab import MIN_TIMEOUT_SECONDS, Laboratory

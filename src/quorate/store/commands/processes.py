@@ -124,9 +124,8 @@ def is_guardian(process: Process) -> bool:
     The guardian forks the job's main process, which has the same command line until it executes the command. Only the
     guardian is a process group leader.
     """
-    return process.group_id == process.pid and read_proc_file(process.pid, "cmdline").split(b"\0")[2:4] == [
-        b"-m",
-        GUARDIAN_MODULE.encode(),
+    return process.group_id == process.pid and read_proc_file(process.pid, "cmdline").split(b"\0")[3:4] == [
+        GUARDIAN_MODULE.encode()
     ]
 
 

@@ -9,11 +9,10 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping
-from pathlib import Path
 
 from quorate import _build
 from quorate.base.checks.programs import NotChecked, run
-from quorate.base.locations import installation_prefixes
+from quorate.base.own_programs import shipped_agents_directory
 from quorate.model.agents import programs
 from quorate.model.agents.programs import (
     INIT_DIRECTORY,
@@ -48,10 +47,10 @@ def agent_directories(environ: Mapping[str, str]) -> AgentDirectories:
     fence agents come before the system's.
     """
     root = ocf_root(environ)
-    shipped_dirs = (_shipped_directory("resource"),) if root == OCF_ROOT else ()
+    shipped_dirs = (str(shipped_agents_directory("resource")),) if root == OCF_ROOT else ()
     return AgentDirectories(
         ocf=(f"{root}/resource.d", *shipped_dirs),
-        fence=(_shipped_directory("fence"), *FENCE_DIRECTORIES),
+        fence=(str(shipped_agents_directory("fence")), *FENCE_DIRECTORIES),
         lsb=INIT_DIRECTORY,
     )
 
@@ -60,25 +59,12 @@ def ocf_root(environ: Mapping[str, str]) -> str:
     return environ.get("OCF_ROOT") or OCF_ROOT
 
 
-def _shipped_directory(agent_kind: str) -> str:
-    """Return the directory of the agents that quorate ships: the installed one, or else that of the source checkout."""
-    subdirectory = {"resource": "ocf/resource.d", "fence": "fence"}[agent_kind]
-    installed_dirs = [
-        directory
-        for prefix in installation_prefixes()
-        if (directory := prefix / "share" / "quorate" / subdirectory).is_dir()
-    ]
-    return str(
-        installed_dirs[0] if installed_dirs else Path(_build.installed_directory()).parents[1] / "agents" / agent_kind
-    )
-
-
 def find_agent_path(environ: Mapping[str, str], standard: str, provider: str | None, agent_type: str) -> str | None:
     """Return the path of an agent's executable, or None if there is none, as for a systemd unit."""
     try:
         if programs.is_script_path(standard, agent_type):
             return programs.find_script(agent_directories(environ), agent_type, _is_program, os.readlink)
-        return find_program(agent_directories(environ), standard, provider, agent_type, _is_program)
+        return _build.pinned_path(find_program(agent_directories(environ), standard, provider, agent_type, _is_program))
     except NoSuchAgent:
         return None
 

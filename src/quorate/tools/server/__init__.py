@@ -9,7 +9,7 @@ the command itself:
 
 - The caller is not root. This ensures that no file is opened with privileges that the caller lacks.
 - The command cannot run on behalf of another process, because it refreshes a screen or starts an editor.
-- quorate was upgraded while the node was running. Modules imported now would not match those already loaded.
+- quorate was upgraded under a node that has no copy of its build. Modules imported now would not match the loaded ones.
 - Too many calls wait for a piped CIB. The `cibadmin` at the other end of each pipe needs this server too.
 
 In both directions, a frame is a one-character kind, a 4-byte big-endian length, and the data. The client sends `C` (the
@@ -364,7 +364,7 @@ class ToolServer:
         call = parse_call(body)
         if (
             not self._is_allowed(uid)
-            or installed_code_fingerprint() != _LOADED_CODE_FINGERPRINT
+            or (_build.pinned_copy() is None and installed_code_fingerprint() != _LOADED_CODE_FINGERPRINT)
             or self._needs_client(call)
         ):
             channel.send_run_locally()

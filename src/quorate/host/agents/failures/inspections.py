@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import contextlib
-import sys
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
 import msgspec
 
 import quorate
+from quorate import _build
 from quorate.base.shortages import RETRY_SECONDS, TryAgain
 from quorate.host.agents.process import Exit, RunningProcess, SpawnError
 from quorate.host.event_loop.timers import Loop
@@ -77,7 +77,7 @@ class Inspections:
     ) -> RunningProcess:
         return RunningProcess(
             self._loop,
-            [sys.executable, "-IBS", "-c", _PROGRAM, str(Path(quorate.__file__).parents[1])],
+            [_build.base_interpreter(), "-IBS", "-c", _PROGRAM, str(Path(quorate.__file__).parents[1])],
             self._environment,
             directory=Path("/"),
             timeout_s=DEADLINE_S,
