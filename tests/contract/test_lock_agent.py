@@ -9,7 +9,6 @@ import signal
 import socket
 import ssl
 import subprocess
-import sys
 import threading
 import time
 import urllib.request
@@ -225,7 +224,7 @@ def test_a_monitor_finds_the_lock_lost_early_enough_for_the_stops(
     assert configuration.give_up_ms == GIVE_UP_MS
     codes = []
     for after_ms in (GIVE_UP_MS - 1, GIVE_UP_MS):
-        monkeypatch.setattr("lease_state.now", lambda ms=after_ms: int(str(state["asked_at"])) + ms * 1_000_000)
+        monkeypatch.setattr(module, "now", lambda ms=after_ms: int(str(state["asked_at"])) + ms * 1_000_000)
         codes.append(module.problem_of(state, configuration)[0])
     assert codes == [SUCCESS, GENERIC]
 
@@ -328,9 +327,7 @@ def test_the_lock_survives_a_name_server_that_hangs_after_the_start(
     configuration = agent.Configuration()
     results: queue.Queue[tuple[int, str]] = queue.Queue()
     state = agent.State(configuration.state_path())
-    keeper = sys.modules["lease_keeper"].Keeper(
-        configuration, agent.Service(configuration), state, lambda *said: results.put(said)
-    )
+    keeper = agent.Keeper(configuration, agent.Service(configuration), state, lambda *said: results.put(said))
     running_keeper = threading.Thread(target=keeper.run, args=(clock.now() + int(PATIENCE_SECONDS * 1e9),))
     running_keeper.start()
     try:

@@ -64,7 +64,7 @@ def test_the_kernel_ends_the_node_at_once_and_no_disk_is_waited_for(
 
 
 def test_the_lock_agent_self_fences_in_the_same_way() -> None:
-    agent = (REPO_ROOT / "agents/resource/quorate/lease_keeper.py").read_text()
+    agent = (REPO_ROOT / "agents/resource/quorate/lock").read_text()
     assert 'file.write("b")' in agent and '"o"' not in agent and '"poweroff", "-f"' not in agent
 
 
