@@ -90,6 +90,7 @@ QUICK = {
     "cluster/test_faults.py": r"(?:active_node_is_killed|services_are_adopted|cut_and_healed)\[heartbeat-1\]",
     "conformance/test_shell_corpus.py": ALL,
     "contract/test_builds.py": ALL,
+    "contract/test_requirements.py": ALL,
     "contract/test_deleted_environment.py": ALL,
     "contract/test_lock_service.py": ALL,
     "contract/test_refusals.py": ALL,

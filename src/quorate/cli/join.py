@@ -22,12 +22,14 @@ import msgspec
 
 from quorate.base.handshake import AuthenticationError
 from quorate.base.locations import config_path
+from quorate.base.requirements import find_unmet_requirement
 from quorate.host.state.removal_mark import REMOVAL_MARK_FILE, set_removal_mark
 from quorate.model.cib import Cib, CibError
 from quorate.model.messages import enrolment
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.options import TOKEN_MS_FORMER_DEFAULT
 from quorate.model.settings.text import with_named_token
+from quorate.model.words import in_words
 from quorate.tools.cluster.clock_skew import CLOCK_SKEW_MS_MAX, format_duration
 from quorate.tools.enrolment.channel import TIMEOUT_SECONDS, ChannelError, EnrolmentChannel, VersionMismatchError
 from quorate.tools.enrolment.keys import engine_files, installed_fingerprints, key_path
@@ -411,6 +413,8 @@ def join(
             raise CommandFailed(
                 Exit.USAGE, "`quorate invite`, on a node that is already set up, prints the line to type here"
             )
+        if unmet := find_unmet_requirement():
+            raise CommandFailed(Exit.CONFIG, in_words(unmet))
         if start:
             _check_start(options.settings_path)
         if code:

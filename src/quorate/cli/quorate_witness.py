@@ -19,6 +19,7 @@ from quorate._version import FULL_VERSION
 from quorate.arbiter_servers.lock_service import access
 from quorate.arbiter_servers.witness import config
 from quorate.arbiter_servers.witness.config import WitnessConfig
+from quorate.base.requirements import find_unmet_requirement
 from quorate.host.arbiters import tls
 from quorate.host.process import confinement
 from quorate.model.encoding.untrusted import decode_json
@@ -26,6 +27,7 @@ from quorate.model.files.toml import FILE_BYTES_MAX
 from quorate.model.reports import ExitCode
 from quorate.model.settings import Mistake, SettingsError
 from quorate.model.text.escaping import escape_one_line
+from quorate.model.words import in_words
 
 from .wrapper import load_or_exit, make_server_config_option, run_and_exit
 
@@ -63,6 +65,9 @@ def run(path: Path) -> int:
     from quorate.arbiter_servers.witness import server
     from quorate.arbiter_servers.witness.power import ForkedAgentRunner
 
+    if unmet := find_unmet_requirement():
+        click.echo(f"error: {in_words(unmet)}", err=True)
+        return ExitCode.CONFIG
     try:
         forked_runner = ForkedAgentRunner(configuration) if confinement.is_wanted() else None
         return asyncio.run(server.serve(configuration, forked_runner=forked_runner))
@@ -81,7 +86,7 @@ def run(path: Path) -> int:
 def check(path: Path) -> int:
     """Explain what is wrong with the configuration file on this machine."""
     configuration = load_or_exit(load_config, path)
-    errors = list(_config_errors(configuration))
+    errors = [in_words(unmet)] if (unmet := find_unmet_requirement()) else list(_config_errors(configuration))
     for text in errors:
         click.echo(f"error: {path}: {text}", err=True)
     if errors:

@@ -132,6 +132,14 @@ def _run(command: click.Command, arguments: Sequence[str] | None) -> NoReturn:
     except click.Abort:
         click.echo("interrupted", err=True)
         sys.exit(EXIT_INTERRUPTED)
+    except ModuleNotFoundError as error:
+        if error.name not in sys.stdlib_module_names:
+            raise
+        from quorate.base.requirements import describe_incomplete_python
+        from quorate.model.words import in_words
+
+        click.echo(f"error: {in_words(describe_incomplete_python(str(error.name)))}", err=True)
+        sys.exit(os.EX_CONFIG)
     sys.exit(result if isinstance(result, int) else 0)
 
 

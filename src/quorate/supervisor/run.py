@@ -13,6 +13,7 @@ from pathlib import Path
 import click
 
 from quorate.base.locations import CONFIG_FILE_DEFAULT
+from quorate.base.requirements import find_unmet_requirement
 from quorate.host import keys, places
 from quorate.host.engine import corosync_process
 from quorate.host.engine.adapters import LinkError
@@ -22,6 +23,7 @@ from quorate.host.process import builds, realtime
 from quorate.host.state import kept_settings, last_exit, removal_mark, state_format
 from quorate.model import settings
 from quorate.model.files import authkey
+from quorate.model.words import in_words
 
 from . import engine_switch, preloading
 from .adoption import find_survivors
@@ -100,6 +102,8 @@ def run_node(config: str | None) -> int:
             paths = places.places(node_settings)
             state_format.check_format(paths.state_dir)
             places.make_places(paths)
+            if unmet := find_unmet_requirement():
+                raise places.PlaceError(in_words(unmet))
             if node_settings.engine == "heartbeat":  # Corosync has its own key.
                 _check_keys(Path(node_settings.key_file))
             else:

@@ -13,6 +13,7 @@ import sys
 from pathlib import Path
 
 from quorate._version import FULL_VERSION
+from quorate.base.requirements import find_unmet_requirement
 from quorate.core.replication.stored import replay_journal
 from quorate.host import keys, places
 from quorate.host.engine import corosync_process
@@ -22,6 +23,7 @@ from quorate.model import settings
 from quorate.model.cib import CibError
 from quorate.model.files import authkey
 from quorate.model.state.files import GENERATION_NAME, decode_generation
+from quorate.model.words import in_words
 
 from . import preloading, reloading
 
@@ -40,6 +42,8 @@ def check_can_take_over(config: Path, format: int) -> settings.Settings:
     """
     if sys.version_info < _OLDEST_PYTHON:
         raise TrialError(f"quorate needs Python 3.11 or later, and {sys.executable} is {sys.version.split()[0]}")
+    if unmet := find_unmet_requirement():
+        raise TrialError(in_words(unmet))
     if format != reloading.HANDOVER_FORMAT:
         raise TrialError(
             f"The running quorate cannot be replaced by version {FULL_VERSION} while it runs: their handover formats "

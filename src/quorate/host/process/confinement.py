@@ -142,6 +142,8 @@ def _record_reason(reason: Unconfined) -> None:
 
     The reason is kept in a memfd for the life of the process, so no writable directory is needed.
     """
+    if not hasattr(os, "memfd_create"):  # This Python was built with a glibc before 2.27.
+        return
     with contextlib.suppress(OSError):  # `quorate doctor` then reports the process without the reason
         os.write(os.memfd_create(confinement.NOTE_NAME), msgspec.json.encode(reason))
 

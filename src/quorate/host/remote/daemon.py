@@ -23,6 +23,7 @@ import msgspec
 
 from quorate._version import FULL_VERSION
 from quorate.base import atomic_file, directories
+from quorate.base.requirements import find_unmet_requirement
 from quorate.base.shortages import (
     TryAgain,
 )
@@ -53,6 +54,7 @@ from quorate.model.messages import protocol, remote
 from quorate.model.messages.reply_codes import RC_DISCONNECTED
 from quorate.model.sentences import say
 from quorate.model.state import left_running, optional_parts
+from quorate.model.words import in_words
 
 from . import container
 from .link import GREETING_BYTES_MAX, GREETING_S, LinkBroken, RemoteLink, answer
@@ -414,6 +416,9 @@ def load_remote_key(path: Path) -> remote_key.RemoteKey:
 def run_remote_node(key_file: str, address: str | None, port: int, run_dir: str, log_file: str) -> int:
     """Serve the cluster as a remote node until the daemon is stopped, and return the exit code."""
     os.umask(places.UMASK)
+    if unmet := find_unmet_requirement():
+        click.echo(f"error: {in_words(unmet)}", err=True)
+        return 78
     bundle_key_file = os.environ.pop(bundles.KEY_ENVIRONMENT_VARIABLE, "")  # set in the container of a bundle
     if bundle_key_file:
         container.fork_from_pid_one()

@@ -30,6 +30,7 @@ from msgspec.structs import replace
 
 from quorate.base import locations, softdog, watchdog_sysfs
 from quorate.base.checks.programs import NotChecked, run
+from quorate.base.requirements import find_unmet_requirement
 from quorate.model import python
 from quorate.model.alerts.answers import USER as ANSWERS
 from quorate.model.arbiters import Nature
@@ -68,6 +69,9 @@ def examine_machine_and_settings(settings: Settings) -> Iterator[MachineProblem]
 
 def examine_machine(settings: Settings) -> Iterator[MachineProblem]:
     """Yield the problems of this machine, without the warnings that follow from the file alone."""
+    if unmet := find_unmet_requirement():
+        yield MachineProblem(is_fatal=True, place=settings.node, localized_message=unmet)
+        return  # The other checks may need what is missing.
     node_checks = (
         _examine_permissions,
         _examine_accounts,

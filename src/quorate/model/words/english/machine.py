@@ -32,6 +32,10 @@ SENTENCES: Mapping[str, str] = {
         "others may survive a stop"
     ),
     "mount-groups": "mount cgroup2 writable (in Docker: --cgroupns=private and a writable /sys/fs/cgroup), and restart quorate",
+    "kernel-lacks": "Linux {release} refuses the system call {call} ({error}), which quorate needs",
+    "use-newer-kernel": "use Linux 5.3 or later, and allow this call if a container or a unit filters it",
+    "python-lacks": "{path} was built without {names}, which quorate needs",
+    "use-other-python": "install quorate with a complete Python that was built for Linux 5.3 or later, such as the distribution's",
     "make-accounts": "create them: `quorate setup`",
     "other-name": (
         "this machine's host name is {here}, but the file says {node}; agents that use the host name may be confused"
