@@ -163,3 +163,23 @@ def test_the_latest_incident_names_a_fencing_at_startup() -> None:
         story.nodes[name].boot()
     story.run(60)
     assert "Then: n3 was fenced for being absent" in explain(story, "n1")
+
+
+def test_a_change_that_monitors_have_passed_is_not_named() -> None:
+    story = Story()
+    story.set("mail", "meta_attributes", "note", "innocent")
+    story.run(20)
+    story.crash()
+    assert story.agree()[0].change is None
+
+
+def test_an_isolated_node_blames_no_single_peer_and_later_tells_that_it_was_up() -> None:
+    story = Story()
+    story.cluster.devices[DEVICE] = FenceDevice(duration_range_ns=(6 * SECOND, 7 * SECOND))
+    story.cut("n1")
+    story.run(4)
+    text = explain(story, "n1")
+    assert "contact with n2, n3 was lost at the same moment" in text and "Then: n1 lost quorum" in text
+    story.run(20)
+    story.heal()
+    assert "neither crashed nor lost power" in explain(story, "n2")

@@ -27,6 +27,7 @@ from quorate.tools.explain.steps import (
 NAMES_MAX = 4  # Further services in one line are only counted.
 OUTPUT_LINES_MAX, OUTPUT_LINE_LENGTH_MAX = 3, 160
 OUTAGE_TOLERANCE_NS = 200 * MILLISECOND  # Two estimates of an outage that differ by no more than this are shown as one.
+_UNKNOWN_LOSS = "Cause unknown: a power loss, a crash, a hang and a network fault at either end look the same from here"
 _EXIT_CODES = ("failures.killed", "failures.exited", "failures.gone", "failures.out-of-memory")
 
 
@@ -39,14 +40,34 @@ def format_summary(incident: Incident, now: int | None) -> Iterator[str]:
     if (change := leading_change(incident)) is not None and change != cause:
         text = format_step(change, is_fence_target=False, is_cause=True)
         yield f"Change: {format_duration(max(0, cause.at - change.at))} earlier, {text}"
-    failures, fencing = independent_failures(incident), _format_fencing(incident)
+    joint_losses = _list_joint_losses(cause, incident)
+    failures = [fact for fact in independent_failures(incident) if fact not in joint_losses]
+    outcome = ". ".join(filter(None, (_format_quorum_loss(incident), _format_fencing(incident))))
     if later_failures := [fact for fact in failures if _failure_key(fact) != _failure_key(cause)]:
         text = _format_failure(later_failures[-1], incident, format_reason(cause))
-        yield f"Then: {text.removesuffix('.')}. {fencing}" if fencing else f"Then: {text}"
+        yield f"Then: {text.removesuffix('.')}. {outcome}" if outcome else f"Then: {text}"
         if later_failures[-1].agent_output != cause.agent_output:
             yield from _format_output(later_failures[-1])
-    elif fencing:
-        yield f"Then: {fencing}"
+    elif outcome:
+        yield f"Then: {outcome}"
+
+
+def _format_quorum_loss(incident: Incident) -> str:
+    """Name a loss of quorum that followed from the cause."""
+    losses = (fact for fact in incident.facts if fact.kind is FactKind.QUORUM_LOST and fact is not incident.cause_fact)
+    return next((f"{format_names(loss.nodes)} lost quorum" for loss in losses if loss.nodes), "")
+
+
+def _list_joint_losses(loss: Fact, incident: Incident) -> list[Fact]:
+    """Return the unexplained losses that were noticed at the same moment as this one, including itself."""
+    losses = [
+        fact
+        for fact in incident.facts
+        if fact.kind is FactKind.NODE_LOST
+        and fact.at == loss.at
+        and not (fact.is_alive or fact.has_rebooted or fact.actor or fact.reason_text)
+    ]
+    return losses if loss in losses else []
 
 
 def _format_fencing(incident: Incident) -> str:
@@ -153,6 +174,10 @@ def _format_failure(fact: Fact, incident: Incident, earlier_reason: str = "") ->
         return f"{fact.node} is missing. {fact.reason_text}"
     if fact.kind is FactKind.NODE_LOST and not fact.is_alive:
         detail = fact.reason_text or _format_loss_cause(fact, incident)
+        if len(losses := _list_joint_losses(fact, incident)) > 1:
+            names = format_names([loss.node for loss in losses])
+            detail = detail if detail == _UNKNOWN_LOSS else f"{fact.node}: {detail}"
+            return f"contact with {names} was lost at the same moment, on all heartbeat links{during}. {detail}"
         return f"{fact.node} stopped answering on all heartbeat links{during}. {detail}"
     if fact.kind is FactKind.FENCING_REQUESTED:
         return f"the fencing of {fact.node} was requested: {format_reason(fact)}"
@@ -185,7 +210,7 @@ def _format_loss_cause(loss: Fact, incident: Incident) -> str:
     returns = (fact for fact in incident.facts if fact.kind is FactKind.NODE_REJOINED and fact.node == loss.node)
     if (back := next((fact for fact in returns if fact.at >= loss.at), None)) is not None and not back.has_rebooted:
         return "It came back without a reboot. Cause unknown: a hang and a network fault look the same from here"
-    return "Cause unknown: a power loss, a crash, a hang and a network fault look the same from here"
+    return _UNKNOWN_LOSS
 
 
 def _format_output(fact: Fact) -> Iterator[str]:

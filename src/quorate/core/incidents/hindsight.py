@@ -92,7 +92,9 @@ def _retell_loss(
     incident: Incident, stored: StoredRecord, state: ReplicatedState, own_boot: tuple[str, str]
 ) -> Incident:
     (node, boot_id), loss = own_boot, incident.cause_fact
-    reason = f"It was running and did not hear {loss.node} either, so the path between them was broken"
+    reason = (
+        f"It had neither crashed nor lost power, because it has itself recorded that it lost contact with {loss.node}"
+    )
     facts = [replace(loss, node=node, boot_id=boot_id, reason_text=reason, actor="", nodes=())]
     for fence in state.fences.values():
         if (result := fence.result) is not None and (result.target, result.boot_id) == own_boot:

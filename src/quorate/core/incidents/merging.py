@@ -57,11 +57,11 @@ def merge_shares(shares: Iterable[Share], at: int) -> StoredRecord:
 
 
 def _add_witness(incident: Incident, seen: Fact) -> Incident:
-    """Add to a loss that another member still heard the node. The member at the broken path cannot know that."""
+    """Add to a loss what only another node can know, such as that it still heard the lost node."""
     loss = incident.cause_fact
-    if not (seen.kind is loss.kind is FactKind.NODE_LOST and seen.node == loss.node and seen.actor) or loss.actor:
+    if not (seen.kind is loss.kind is FactKind.NODE_LOST and seen.node == loss.node) or loss.actor:
         return incident
-    witnessed = replace(loss, actor=seen.actor, nodes=seen.nodes)
+    witnessed = replace(loss, actor=seen.actor, nodes=seen.nodes, reason_text=loss.reason_text or seen.reason_text)
     return replace(incident, facts=tuple(witnessed if fact is loss else fact for fact in incident.facts))
 
 

@@ -45,11 +45,10 @@ from .grouping import (
     find_start_time,
     is_external,
 )
-from .triggers import list_possible_causes
+from .triggers import is_untested, list_possible_causes
 
 DRAFTS_MAX = 32  # With so many open incidents, a further failure joins the latest one.
 STALL_NS = 10 * SECOND  # A planned move is an outage once a service is down and nothing was done for this long.
-CHANGE_WINDOW_NS = 300 * SECOND  # An older change is not blamed for a failure.
 CHANGES_MAX = 64
 RETRIED_INCIDENTS = 4  # The failed start of a fence device is no news if one of so many latest incidents has it.
 _PROGRESS_KINDS = (FactKind.FENCED, FactKind.CONFIRMED_OFF, FactKind.WAIT_EXPIRED)
@@ -306,7 +305,7 @@ class IncidentRecord(IncidentBuilder):
             index, cause = find_first_cause(candidates)
         first = candidates[index]
         change = self._untested_changes.get(primitive_name(last.resource))
-        if change is None or not is_problem(last) or last.at - change.at > CHANGE_WINDOW_NS:
+        if change is None or not is_problem(last) or not is_untested(change, facts):
             change = first if first.kind is FactKind.COMMAND else None
         is_return = cause is IncidentCause.ATTRIBUTE_CHANGED and first.node not in ("", last.node)
         is_requested = cause in (IncidentCause.USER_REQUEST, IncidentCause.NODE_REJOINED)

@@ -6,11 +6,12 @@ from collections.abc import Sequence
 
 from quorate.model.ids import SECOND
 from quorate.model.incidents import LEAVING_OPERATIONS, Fact, FactKind, is_problem, primitive_name
-from quorate.model.incidents.incident_reasons import is_control_change
+from quorate.model.incidents.incident_reasons import is_control_change, was_unmonitored
 
 from .configuration import LiveConfiguration
 from .entries import is_operator_request
 
+CHANGE_WINDOW_NS = 300 * SECOND  # An older change is not blamed for a failure.
 PROMPT_NS = 3 * SECOND  # The cluster begins to act on an event within this time.
 
 
@@ -32,6 +33,19 @@ def list_possible_causes(facts: Sequence[Fact], configuration: LiveConfiguration
         or last.at - causes[-1].at > PROMPT_NS
         or any(step.resource and event.at <= step.at < causes[-1].at for step in earlier)
     ]
+
+
+def is_untested(change: Fact, facts: Sequence[Fact]) -> bool:
+    """Return whether no monitor can have succeeded between a change and the last fact, which is a failure.
+
+    The log has only the first success of a recurring monitor, so the later ones follow from its interval.
+    """
+    failure = facts[-1]
+    age_ns = failure.at - change.at
+    has_just_started = any((step.operation, step.resource) == ("start", failure.resource) for step in facts)
+    if failure.interval_ns and not (has_just_started or was_unmonitored(failure)):
+        return age_ns <= min(CHANGE_WINDOW_NS, failure.interval_ns + failure.duration_ns + PROMPT_NS)
+    return age_ns <= CHANGE_WINDOW_NS
 
 
 def _may_explain_failure(event: Fact, failure: Fact, configuration: LiveConfiguration) -> bool:

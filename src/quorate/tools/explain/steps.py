@@ -116,7 +116,7 @@ def format_step(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str:
         case FactKind.QUORUM_LOST:
             return f"the partition of {', '.join(fact.nodes) or fact.node} LOST QUORUM, and may not keep its services"
         case FactKind.CLUSTER_RESTARTED:
-            return f"{', '.join(fact.nodes)} BOOTED WITHOUT A CLEAN SHUTDOWN, and found no node that had kept running"
+            return f"{', '.join(fact.nodes)} BOOTED WITHOUT A CLEAN SHUTDOWN, and reached no node that had kept running"
         case FactKind.ATTRIBUTE if is_cause:
             return format_attribute(fact) + (f", by {fact.actor}" if fact.actor else "")
         case FactKind.RECORDING_GAP:
