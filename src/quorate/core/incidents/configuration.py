@@ -111,8 +111,9 @@ class LiveConfiguration:
         """Return whether a placement can depend on a node attribute. `name` may be an id that ends with the name."""
         if "#" in name or "master-" in name or name.endswith(("site-name", "resource-discovery-enabled")):
             return True
-        configuration = self._state.cib.configuration
-        used_names = {pair.get("name") for pair in configuration.iterfind(".//utilization/nvpair")} | {
+        configuration, resolver = self._state.cib.configuration, resolved(self._state.cib, self.wall_time)
+        owners = configuration.iterfind(".//utilization/..")
+        used_names = {key for owner in owners for key in resolver.values(owner, "utilization")} | {
             element.get(key)
             for element in configuration.iter("expression", "rule", "rsc_colocation")
             for key in ("attribute", "score-attribute", "node-attribute")
