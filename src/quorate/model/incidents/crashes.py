@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from ..agents.error_output import reports_error
 from ..cib.crash_loops import CRASH_GAP_S_MAX, LOOP_CRASHES, CrashLoop
 from ..ids import SECOND
 from ..text.patterns import lazy_pattern
@@ -25,7 +26,7 @@ def is_same_crash(earlier: Fact, later: Fact) -> bool:
         and is_crash(later)
         and (earlier.resource, earlier.node, earlier.rc) == (later.resource, later.node, later.rc)
         and later.at - earlier.at <= CRASH_GAP_NS_MAX
-        and _list_reason_words(earlier) == _list_reason_words(later)
+        and _has_same_reason(earlier, later)
     )
 
 
@@ -56,5 +57,11 @@ def find_loop_end(facts: Sequence[Fact]) -> int:
     return min(loop.ends_at * SECOND, last.at + CRASH_GAP_NS_MAX)
 
 
-def _list_reason_words(fact: Fact) -> list[str]:
-    return _WORD.findall(list_clause_keys(fact.reason_text)[0])
+def _has_same_reason(earlier: Fact, later: Fact) -> bool:
+    """Compare the first clauses, and the first errors that follow them if both reasons have one."""
+    return all(first == second for first, second in zip(_list_key_words(earlier), _list_key_words(later), strict=False))
+
+
+def _list_key_words(fact: Fact) -> list[list[str]]:
+    first, *others = list_clause_keys(fact.reason_text)
+    return [_WORD.findall(clause) for clause in [first, *filter(reports_error, others)][:2]]

@@ -128,10 +128,12 @@ def test_a_start_that_fails_afterwards_has_not_ended_the_outage() -> None:
     assert [(gap.detected_at, gap.until) for gap in incident.interruptions] == [(100 * SECOND, None)]
 
 
-@pytest.mark.parametrize(("reason", "count"), [("12:01 no space", 1), ("12:01 killed", 2)])
+@pytest.mark.parametrize(
+    ("reason", "count"), [("exited; 12:01 error: full", 1), ("exited", 1), ("exited; error: typo", 2), ("killed", 2)]
+)
 def test_a_crash_for_another_reason_is_another_incident(reason: str, count: int) -> None:
     record = make_record()
-    for second, text in ((100, "12:00 no space"), (160, reason)):
+    for second, text in ((100, "exited; 12:00 error: full"), (160, reason)):
         for step in (replace(dies(second, "n1", "r0"), reason_text=text), *done(second, "start", "n1", "r0")):
             record.add(step, str(second))
     assert len(record.list_incidents(170 * SECOND)) == count
