@@ -38,6 +38,7 @@ FILES_BY_REASON = {
         cli/import_.py console/reading/definitions.py core/access/changes.py core/scheduler/facts/configuration.py
         core/scheduler/facts/resources.py model/cib/grammar.py model/options/lookup.py
         tools/commands/retired.py tools/pacemaker_commands/crm_verify.py tools/pacemaker_commands/resource_lists.py
+        model/cib/stored_secrets.py tools/report/logged_secrets.py
         tools/report/recordings.py tools/shell/advice.py tools/shell/agent_checks.py tools/shell/checks.py
         tools/shell/levels/configure.py tools/shell/obscured.py core/incidents/changes.py
     """,
