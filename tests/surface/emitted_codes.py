@@ -39,6 +39,8 @@ def list_situations() -> Iterator[tuple[str, Any]]:
     ):  # fmt: skip
         interval_ms, count = (9000, "2") if task == "monitor" else (0, "INFINITY")
         record = states.ran("app", task, rc, status=status, reason=reason, interval_ms=interval_ms)
+        if status:  # An action that timed out has used all its time.
+            record = record.replace('exec-time="7"', 'exec-time="20000"')
         state = states.cluster(
             states.up("power") + states.history("app", record),
             resources=states.resource("app", migration_threshold="2") + states.resource("next") + states.POWER,
