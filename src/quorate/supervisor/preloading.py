@@ -38,7 +38,7 @@ _SHARED_MODULES = (
     "quorate.core.scheduler.facts.status",
     "quorate.core.scheduler.graph.futility",
     "quorate.core.scheduler.pipeline",
-    "quorate.core.scheduler.placement.failed_disks",
+    "quorate.core.scheduler.placement.waived_bans",
     "quorate.peer_requests.service",
     "quorate.host.addresses.renewal",
     "quorate.host.agents",

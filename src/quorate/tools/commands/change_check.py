@@ -6,6 +6,7 @@ validated by its agent, on the node where it runs. docs/decisions/0785-mistakes-
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
@@ -56,7 +57,9 @@ def check_change(call: Invocation, current: Cib, target: Cib, *, is_forced: bool
     is_live = is_real and not is_offline(call)
     proposals = find_proposals(current, target, now) if is_live and call.may_run_agents and not is_forced else ()
     verdicts = ask_agents(call.environ, proposals)
-    settings, is_at_terminal = _readable_settings(call) if is_real else None, call.stdin_is_tty and call.out_is_tty
+    settings = _readable_settings(call) if is_real else None
+    # An interactive shell gives each command a process group of its own. The commands of a script stay in the script's.
+    is_at_terminal = call.stdin_is_tty and call.out_is_tty and os.getpgrp() == os.getpid()
     objections = find_objections(current, target, now, settings, verdicts, is_at_terminal=is_at_terminal)
     return [Objection(objection.message, objection.is_refusal and is_live) for objection in objections]
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+
 import msgspec
 import pytest
 
@@ -148,7 +150,9 @@ def test_the_agent_is_asked_about_a_mistyped_user(monkeypatch: pytest.MonkeyPatc
     ("has_input", "has_output", "is_refusal"),
     [(True, False, False), (False, True, False), (False, False, False), (True, True, True)],
 )
-def test_a_rejection_refuses_only_at_a_terminal(has_input, has_output, is_refusal, monkeypatch) -> None:
+@pytest.mark.parametrize("is_typed", [True, False])
+def test_a_rejection_refuses_only_at_a_terminal(has_input, has_output, is_refusal, is_typed, monkeypatch) -> None:
+    monkeypatch.setattr(os, "getpgrp", os.getpid if is_typed else os.getppid)
     verdict = AgentVerdict(resource="db", node="n1", rejection="no directory", is_local=False)
     monkeypatch.setattr(change_check, "ask_agents", lambda *_: [verdict])
     call = msgspec.structs.replace(
@@ -156,4 +160,4 @@ def test_a_rejection_refuses_only_at_a_terminal(has_input, has_output, is_refusa
     )
     current, target = running_db(primitive("db")), running_db(primitive("db", PORT))
     (objection,) = change_check.check_change(call, current, target, is_forced=False)
-    assert objection.is_refusal == is_refusal
+    assert objection.is_refusal == (is_refusal and is_typed)
