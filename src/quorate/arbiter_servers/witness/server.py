@@ -18,6 +18,7 @@ from quorate.arbiter_servers.lock_service.sqlite_store import SqliteStore
 from quorate.arbiter_servers.lock_service.store import StoreError, run_directory
 from quorate.host.process import confinement
 from quorate.host.web.server import SHUTDOWN_SECONDS, bind
+from quorate.model import words
 
 from .api import WitnessApi
 from .config import WitnessConfig
@@ -36,6 +37,7 @@ async def serve(
     fence agents in a separate process, the witness is confined by SELinux or AppArmor. Raises `StoreError`, `OSError`
     and `tls.TlsError` if it cannot start.
     """
+    words.table("english", "witness")  # At the first split, an installer may just be replacing this module.
     context = server_tls_context(configuration.listen)
     lock_service_config = configuration.as_lock_service()
     listener = bind(configuration.listen.address, configuration.listen.port, lock_service_config.connections_max)
