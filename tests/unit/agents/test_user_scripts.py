@@ -77,7 +77,7 @@ def test_a_check_can_begin_as_failed(node: Node) -> None:
 
 
 def test_a_check_fails_with_its_reason(node: Node) -> None:
-    assert node.verdict(script="sleep 60", timeout="1") == "0" and "no answer in 1 s" in node.log
+    assert node.verdict(script="sleep 60", timeout="0.5") == "0" and "no answer in 0.5 s" in node.log
     assert node.verdict(script="/no/such/script") == "0" and "is missing" in node.log
     assert node.verdict(script="true", user="no-such-user") == "0" and "no user" in node.log
     assert node.verdict(process="no-such-process") == "0"

@@ -50,7 +50,7 @@ SPELLINGS = [
     (script("alive") + instance(100, "track_script { alive too }"), PLAIN, "ignored"),
     (script("alive", command="[[ -f /down ]] && exit 1") + TRACKING, PLAIN, "no-program"),
     (script("alive", "init_fail", "rise 9") + TRACKING, script("alive", "rise 9") + TRACKING, ""),
-    (script("alive", "interval 2.5") + TRACKING, script("alive", "interval 2") + TRACKING, "replaced"),
+    (script("alive", "interval 2s") + TRACKING, script("alive", "interval 2") + TRACKING, "replaced"),
     (
         script("alive", command="echo a|b") + TRACKING,
         script("alive", command="echo 'a|b'") + TRACKING,
@@ -113,6 +113,22 @@ def test_an_odd_spelling_means_what_it_means_to_keepalived(odd: str, plain: str,
 def test_the_token_timeout_follows_advert_int(lines: str, priority: int, token_ms: int, is_listed: bool) -> None:
     conversion = conversion_of(instance(254, lines), instance(priority, lines))
     assert (conversion.token_ms, bool(grades_of(conversion, "other-silence"))) == (token_ms, is_listed)
+
+
+@pytest.mark.parametrize(
+    ("options", "interval", "timeout"),
+    [
+        ("interval 2.5", "2500ms", "2.5"),
+        ("interval .5", "500ms", "1"),
+        ("interval 0.001\ntimeout 0.25", "100ms", "0.25"),
+    ],
+)
+def test_a_script_keeps_fractions_of_seconds(options: str, interval: str, timeout: str) -> None:
+    """Unlike 2.2.7, the keepalived of 2026 obeys them."""
+    conversion = conversion_of(script("alive", options) + TRACKING, BACKUP)
+    (check,) = cib_of(conversion).root.xpath("//primitive[@type='check']")
+    assert check.xpath(".//op[@name='monitor']/@interval") == [interval]
+    assert check.xpath(".//nvpair[@name='timeout']/@value") == [timeout] and grades_of(conversion, "fraction")
 
 
 def test_the_slowest_instance_decides_and_the_others_are_listed() -> None:

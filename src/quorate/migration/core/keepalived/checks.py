@@ -6,6 +6,7 @@ import math
 
 from quorate.model.files.keepalived import Statement
 from quorate.model.sentences import say
+from quorate.model.text.patterns import lazy_pattern
 
 from .commands import split_command
 from .defaults import Defaults
@@ -13,6 +14,9 @@ from .differences import Grade
 from .keywords import TRACK_KEYWORDS
 from .roles import WATCH_INTERVAL_S, Check, Command, Track
 from .statements import SECONDS_MAX, Remarks, argument, children, entries, last_child, milliseconds, whole_number
+
+_FRACTION = lazy_pattern(r"[0-9]{0,3}\.0*[1-9][0-9]*")
+_SCRIPT_SECONDS_MIN = 0.1  # The agent needs about this long to start a script.
 
 # The list that can refer to each kind of definition.
 DEFINITIONS = {
@@ -89,12 +93,12 @@ class Definitions:
             return None
         if rest:
             self._remarks.add(script, say("conversion.unquoted", words=" ".join(rest)))
-        interval_s = self._count(section, "interval", 1)
+        interval_s = self._seconds(section, "interval", 1)
         return Check(
             name=section.words[1],
             command=Command(words=words, user=self._defaults.user(section)),
             interval_s=interval_s,
-            timeout_s=self._count(section, "timeout", interval_s),
+            timeout_s=self._seconds(section, "timeout", max(1, interval_s)),
             rise=self._count(section, "rise", 1),
             fall=self._count(section, "fall", 1),
             is_secure=self._defaults.is_secure,
@@ -132,6 +136,17 @@ class Definitions:
             weight=whole_number(statement, words[0], valid, track.weight, self._remarks),
             is_reversed=track.is_reversed if direction is None else direction,
         )
+
+    def _seconds(self, section: Statement, keyword: str, default: float) -> float:
+        """Return a time of a script. Only recent versions of keepalived obey a fraction, so it gets a remark."""
+        option = last_child(section, keyword)
+        if option is None:
+            return default
+        if not _FRACTION.fullmatch(argument(option)):
+            return self._count(section, keyword, math.ceil(default))
+        seconds = max(_SCRIPT_SECONDS_MIN, round(float(argument(option)), 3))
+        self._remarks.add(option, say("conversion.fraction", seconds=f"{seconds:g}"))
+        return seconds
 
     def _count(self, section: Statement, keyword: str, default: int) -> int:
         option = last_child(section, keyword)

@@ -78,6 +78,6 @@ def _check_parameters(check: Check) -> dict[str, str]:
     counts = {"rise": str(check.rise), "fall": str(check.fall)}
     if check.command is None:
         return {"process": check.process, **counts}
-    limits = {"timeout": str(check.timeout_s), **counts}
+    limits = {"timeout": f"{check.timeout_s:g}", **counts}
     security = {"secure": "true"} if check.is_secure else {}
     return {**command_parameters(check.command, "script", "user"), **limits, **security}

@@ -27,7 +27,7 @@ class Check(msgspec.Struct, frozen=True, kw_only=True):
     process: str = ""
     interface: str = ""
     interval_s: float = WATCH_INTERVAL_S
-    timeout_s: int = 1
+    timeout_s: float = 1
     rise: int = 1
     fall: int = 1
     is_secure: bool = False  # enable_script_security

@@ -70,6 +70,7 @@ SENTENCES: Mapping[str, str] = {
     "long-line": "keepalived 每行只读取 {most} 个字符；请缩短这一行",
     "hidden-instance": "该实例位于另一个块中或名称不是恰好一个，keepalived 看不到它；请更正它的名称或前面的花括号",
     "ignored": "此处的 {words!r} 无效或重复，keepalived 会忽略它；导入时同样忽略",
+    "fraction": "导入时使用 {seconds} 秒；旧版 keepalived 在此只使用整数秒，且至少为 1",
     "replaced": "keepalived 把 {text!r} 当作 {value}；导入时同样处理",
     "no-program": (
         "第 {line} 行的命令没有指定程序或引号不成对，keepalived 2 从不运行它，因此不会导入；"

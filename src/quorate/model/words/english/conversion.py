@@ -164,6 +164,7 @@ SENTENCES: Mapping[str, str] = {
         " correct its name or the braces before it"
     ),
     "ignored": "keepalived ignores {words!r} here, as invalid or repeated; so does the import",
+    "fraction": "the import uses {seconds} s; older versions of keepalived use whole seconds here, and at least 1",
     "replaced": "keepalived takes {text!r} as {value}; so does the import",
     "no-program": (
         "the command in line {line} names no program or has an open quote, so keepalived 2 never runs it, and it is "
