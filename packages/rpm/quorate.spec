@@ -61,7 +61,9 @@ Group: System/Daemons
 BuildArch: noarch
 AutoReqProv: no
 # pcs reads the schemas. The agents need the shell functions of resource-agents, and ps and top.
-Requires: quorate, pacemaker-schemas, resource-agents, (procps-ng or procps)
+Requires: quorate, (pacemaker-schemas if pcs), resource-agents, (procps-ng or procps)
+# SUSE has no such package before Pacemaker 3.
+Recommends: pacemaker-schemas
 # The newest pcs requires version 3.0.0, and that of RHEL 9 a lower one. No minimum within 2.1 excludes 2.1.99.
 # Release 0 satisfies no package that requires one exact build of Pacemaker.
 Provides: pacemaker = 2.1.99-0, pacemaker-cli = 2.1.99-0, pcmk-cluster-manager = 2.1.99-0

@@ -6,7 +6,7 @@ set -eu
 folder=$1
 shift
 root=$folder/root
-packages='user-mode-linux kmod python3 passwd iproute2 nftables procps psmisc resource-agents apparmor selinux-policy-default policycoreutils'
+packages='user-mode-linux kmod dbus python3 passwd iproute2 nftables procps psmisc resource-agents apparmor selinux-policy-default policycoreutils'
 inside() { unshare --mount sh -c 'mount -t proc proc "$0/proc" && exec chroot "$0" "$@"' "$root" "$@"; }
 
 mkdir -p "$folder"
