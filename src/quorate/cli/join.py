@@ -279,7 +279,8 @@ async def _connect_and_fetch(
             except OSError as error:
                 raise CommandFailed(
                     Exit.DISCONNECT,
-                    f"{endpoint} cannot be reached ({error.strerror or error}); check that `quorate invite` still runs there",
+                    f"{endpoint} cannot be reached ({error.strerror or error}); check that `quorate invite` still runs there, "
+                    f"and that its firewall allows TCP port {port}",
                 ) from None
             try:
                 return await _run_exchange(EnrolmentChannel(reader, writer), endpoint, code, make_plan, settings_path)

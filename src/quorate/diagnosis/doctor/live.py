@@ -106,11 +106,16 @@ def machine_findings(facts: DoctorFacts, points: Sequence[VerdictPoint] = ()) ->
             yield replace(_problem_finding(problem, name), explains=_filtered_peers(problem, [name]))
 
 
-def _filtered_peers(problem: MachineProblem, peers: Sequence[str]) -> NodeConditions:
-    """Return the condition of these peers if the problem is a firewall that drops heartbeats."""
+def _port_purpose(problem: MachineProblem) -> str:
+    """Return the message code that says what a closed port is for, or "" for another problem."""
     description, _ = unpack_remedy(problem.localized_message)
     purpose = description.fields.get("purpose") if isinstance(description, Sentence) else None
-    is_link_closed = isinstance(purpose, Sentence) and purpose.code == "confinement.for-link"
+    return purpose.code if isinstance(purpose, Sentence) else ""
+
+
+def _filtered_peers(problem: MachineProblem, peers: Sequence[str]) -> NodeConditions:
+    """Return the condition of these peers if the problem is a firewall that drops heartbeats."""
+    is_link_closed = _port_purpose(problem) == "confinement.for-link"
     return on_nodes(Condition.FILTERED, peers) if is_link_closed else ()
 
 
@@ -130,7 +135,7 @@ def _problem_finding(problem: MachineProblem, node: str) -> Finding:
         remedy = remedy or say("doctor.see-arbiter-file")
     severity = (
         Severity.ADVICE
-        if problem.code in _ADVICE_CODES
+        if problem.code in _ADVICE_CODES or _port_purpose(problem) == "confinement.for-invitations"
         else Severity.UNSAFE
         if problem.code in _UNSAFE_CODES
         else Severity.WARNING

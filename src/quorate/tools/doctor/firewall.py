@@ -19,6 +19,7 @@ import msgspec
 
 from quorate.diagnosis.doctor import MachineProblem, NetworkInterface
 from quorate.model.encoding.untrusted import decode_json
+from quorate.model.messages import enrolment
 from quorate.model.sentences import LocalizedText, say, with_remedy
 from quorate.model.settings import SerialLink, Settings
 from quorate.model.storage import dlm
@@ -321,11 +322,7 @@ def _iptables_match(option: str, value: str, packet: Packet) -> MatchResult:
 
 PROBLEM_CODE = "port-closed"
 FIREWALL_SERVICE_BY_PORT = {(5405, "udp"): "quorate", (7480, "tcp"): "quorate-console"}  # as in packages/firewall
-# pip does not install them
-_SERVICE_FILES = {
-    "firewalld": "/usr/lib/firewalld/services/quorate.xml",
-    "ufw": "/etc/ufw/applications.d/quorate",
-}
+_UFW_SERVICE_FILE = "/etc/ufw/applications.d/quorate"  # pip does not install it
 _PROGRAM_SEARCH_PATH = "/usr/sbin:/sbin:/usr/bin:/bin"
 _TIMEOUT_SECONDS = 5
 
@@ -351,9 +348,11 @@ def firewall_problems(
     has_dlm: bool = False,
 ) -> Iterator[MachineProblem]:
     """Yield one problem for each port that the firewall blocks. `run` runs a program and returns its output."""
-    run, reported_ports = cache(run), set()
+    run = cache(run)
+    reported_ports: set[tuple[str, int]] = set()
     for purpose, packet in _expected_packets(settings, interfaces, has_dlm):
-        if (packet.protocol, packet.port) in reported_ports:
+        # A port that is closed for heartbeats is not reported again for invitations.
+        if {(packet.protocol, packet.port), ("udp", packet.port)} & reported_ports:
             continue
         try:
             fix = _fix_for_blocked_port(packet, run)
@@ -408,6 +407,8 @@ def _expected_packets(
                 )
                 for peer_address in peer_addresses
             )
+            for address in peer_addresses if link.number == 0 else ():
+                yield say("confinement.for-invitations"), make_packet("tcp", local_address, enrolment.PORT, address)
     listeners = (
         (say("confinement.for-console"), settings.console.listen),
         (say("confinement.for-metrics"), settings.console.metrics_listen),
@@ -431,12 +432,12 @@ def _fix_for_blocked_port(packet: Packet, run: RunProgram) -> tuple[LocalizedTex
     port, service = f"{packet.port}/{packet.protocol}", FIREWALL_SERVICE_BY_PORT.get((packet.port, packet.protocol))
     if is_closed_by_iptables and ":ufw" in saved_rules:
         return say("confinement.open-port"), (
-            f"ufw allow {service if service and os.path.exists(_SERVICE_FILES['ufw']) else port}",
+            f"ufw allow {service if service and os.path.exists(_UFW_SERVICE_FILE) else port}",
         )
     if (chain is not None and chain[1] == "firewalld") or (is_closed_by_iptables and ":INPUT_ZONES" in saved_rules):
         option = (
             f"--add-service={service}"
-            if service and os.path.exists(_SERVICE_FILES["firewalld"])
+            if service in run("firewall-cmd", "--get-services").split()  # it knows a new one only after a reload
             else f"--add-port={port}"
         )
         # no --reload, which would discard the rules that are not permanent

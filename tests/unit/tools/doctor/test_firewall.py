@@ -9,7 +9,7 @@ from collections.abc import Mapping
 
 import pytest
 
-from quorate.diagnosis.doctor import MachineProblem, NetworkInterface
+from quorate.diagnosis.doctor import MachineProblem, NetworkInterface, Severity, live
 from quorate.model.settings import Settings
 from quorate.model.words import in_words
 from quorate.tools.doctor import firewall
@@ -46,8 +46,15 @@ OWN = """table inet filter {
 
 
 def found(answers: Mapping[str, str], head: str = "") -> list[MachineProblem]:
+    """Return the problems of the ports that a running cluster needs."""
+    return [problem for problem in all_problems(answers, head) if "invite" not in in_words(problem.localized_message)]
+
+
+def all_problems(answers: Mapping[str, str], head: str = "") -> list[MachineProblem]:
     settings = Settings.parse_bytes(build.settings_toml(head).encode(), "quorate.toml")
-    return list(firewall.firewall_problems(settings, CARDS, lambda name, *_: answers.get(name, "")))
+    return list(
+        firewall.firewall_problems(settings, CARDS, lambda name, first, *_: answers.get(first, answers.get(name, "")))
+    )
 
 
 def listed(rules: str, *commands: str) -> dict[str, str]:
@@ -60,7 +67,7 @@ def listed(rules: str, *commands: str) -> dict[str, str]:
 
 @pytest.fixture(autouse=True)
 def with_services(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(firewall, "_SERVICE_FILES", {"ufw": __file__, "firewalld": __file__})
+    monkeypatch.setattr(firewall, "_UFW_SERVICE_FILE", __file__)
 
 
 def test_ufw_gets_the_name_of_a_default_port_and_the_number_of_another() -> None:
@@ -93,12 +100,26 @@ def test_a_port_closed_by_iptables_is_found(rule: str, is_closed: bool) -> None:
 
 
 def test_firewalld_gets_the_zone_of_the_interface() -> None:
-    zones = {"firewall-cmd": "internal\n  interfaces: eth0\npublic (default)\n  interfaces: eth1\n"}
+    zones = {
+        "firewall-cmd": "internal\n  interfaces: eth0\npublic (default)\n  interfaces: eth1\n",
+        "--get-services": "quorate ssh",
+    }
     (problem,) = found(listed(ZONES % "tcp dport 5405 accept") | zones)
     assert problem.lines == tuple(
         f"firewall-cmd {option}--zone=internal --add-service=quorate" for option in ("", "--permanent ")
     )
     assert not found(listed(ZONES % "udp dport 5404-5412 accept") | zones)
+
+
+def test_a_service_that_firewalld_has_not_loaded_is_not_advised() -> None:
+    problems = all_problems(listed(ZONES % "tcp dport 22 accept") | {"--get-services": "ssh"})
+    assert [problem.lines[0] for problem in problems] == ["firewall-cmd --add-port=5405/udp"]
+
+
+def test_a_closed_port_for_invitations_is_only_advice() -> None:
+    (problem,) = all_problems(listed(ZONES % "udp dport 5404-5412 accept"))  # as in the service `high-availability`
+    assert problem.lines[0] == "firewall-cmd --add-port=5405/tcp"
+    assert live._problem_finding(problem, "").severity is Severity.ADVICE
 
 
 @pytest.mark.parametrize(

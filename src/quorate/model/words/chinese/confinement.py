@@ -21,6 +21,7 @@ SENTENCES: Mapping[str, str] = {
     "open-and-keep-port": "请开放它，并把规则写入本机加载规则所用的文件",
     "firewall": "防火墙",
     "for-link": "链路 {name} 的心跳",
+    "for-invitations": "通过 `quorate invite` 加入的新节点",
     "for-console": "控制台",
     "for-metrics": "指标",
     "for-answers": "告警的答复",

@@ -26,6 +26,7 @@ SENTENCES: Mapping[str, str] = {
     "firewall": "firewall",
     # Inserted into "port-closed" as {purpose}.
     "for-link": "the heartbeats of link {name}",
+    "for-invitations": "new nodes that join through `quorate invite`",
     "for-console": "the console",
     "for-metrics": "the metrics",
     "for-answers": "answers to alerts",
