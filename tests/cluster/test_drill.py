@@ -75,6 +75,21 @@ def test_a_defect_of_the_standby_is_named_while_the_service_runs(site: Site) -> 
     assert site.place() == home
 
 
+def test_the_doctor_reports_a_defect_only_while_it_exists(site: Site) -> None:
+    def is_reported(*options: str) -> bool:
+        output = site.lab.run("n1", ["quorate", "doctor", *options], check=False, timeout=300).stdout
+        assert "fencing-untested" in output
+        return "cannot-take-over" in output
+
+    _, other = site.settle()
+    breaks, fix_command, _ = DEFECTS[0]
+    site.lab.run(other, ["sh", "-c", breaks])
+    assert is_reported()
+    assert site.check()["exit_code"] == 2 and is_reported("--brief")
+    site.lab.run(other, ["sh", "-c", fix_command])
+    assert not is_reported("--brief")
+
+
 def test_the_service_moves_to_the_other_node_and_back(site: Site) -> None:
     home, _ = site.settle()
     output = site.lab.run(

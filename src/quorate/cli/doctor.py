@@ -9,7 +9,9 @@ import os
 import shutil
 
 import click
+import msgspec
 
+from quorate.analysis.drill.for_doctor import with_node_comparison
 from quorate.base.locations import config_path
 from quorate.diagnosis.doctor import FINDING_CODES, examine_cluster, explanation_of
 from quorate.model.cib import Cib, CibError
@@ -19,6 +21,7 @@ from quorate.model.words import in_words
 from quorate.tools.command_line.staging import CONFIG_HELP
 from quorate.tools.command_line.terminal import colourize
 from quorate.tools.doctor import text
+from quorate.tools.doctor.console_report import build_report
 from quorate.tools.doctor.gathering import gather_facts
 from quorate.tools.invocation import invocation_from_process
 
@@ -38,7 +41,8 @@ from quorate.tools.invocation import invocation_from_process
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @click.option("--brief", is_flag=True, help="Print the result and the codes in one line, for monitoring.")
 @click.option("--codes", is_flag=True, help="List all possible findings.")
-def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, codes: bool) -> int:
+@click.option("--for-console", is_flag=True, hidden=True, help="Print the report for the web console.")
+def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, codes: bool, for_console: bool) -> int:
     """Show what this cluster needs to be safe, and what to do.
 
     You can run it before the first start, too. If you decide to live with a finding, write its code and your reason under
@@ -47,6 +51,8 @@ def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, cod
         width = max(map(len, FINDING_CODES))
         click.echo("\n".join(f"{code:<{width}}  {in_words(explanation_of(code))}" for code in FINDING_CODES))
         return 0
+    if for_console:
+        os.nice(10)
     try:
         collected_data = gather_facts(config_path(config), None if file is None else _read_cib(file), os.environ)
     except SettingsError as error:
@@ -63,7 +69,11 @@ def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, cod
         )
         click.echo("UNKNOWN: there is no configuration to check")
         return text.EXIT_UNKNOWN
+    collected_data = with_node_comparison(collected_data, os.environ, is_polled=brief or for_console)
     diagnosis = examine_cluster(collected_data.facts)
+    if for_console:
+        click.echo(msgspec.json.encode(build_report(diagnosis, collected_data)))
+        return 0
     if as_json:
         click.echo(text.format_json(diagnosis, collected_data))
     elif brief:

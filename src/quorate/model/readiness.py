@@ -11,6 +11,7 @@ from typing import Final
 
 import msgspec
 
+from quorate.model.boot import BootFacts
 from quorate.model.encoding.decoding import decoded
 from quorate.model.sentences import LocalizedText, say
 
@@ -62,6 +63,7 @@ class CouldStart(msgspec.Struct, frozen=True, kw_only=True, tag="could-start"):
     with_agents: bool = True
     # If this is set, the receiver only validates the proposals that name it. An earlier release gives no verdicts.
     proposals: tuple[ParameterProposal, ...] = ()
+    is_boot_only: bool = False  # The receiver only reports what it starts at boot.
 
 
 class PrimitiveReport(msgspec.Struct, frozen=True, kw_only=True):
@@ -83,6 +85,7 @@ class Readiness(msgspec.Struct, frozen=True, kw_only=True):
     took_ms: int = 0
     addresses: tuple[str, ...] = ()  # the node's own IP addresses, without the virtual IPs
     verdicts: tuple[AgentVerdict, ...] = ()
+    boot: BootFacts | None = None  # the answer to `is_boot_only`, which an earlier release does not give
 
 
 class _ReplyFields(msgspec.Struct, frozen=True):

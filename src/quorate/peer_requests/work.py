@@ -23,7 +23,7 @@ from quorate.model.messages.peer_requests import (
     RemoveNodeRequest,
     RewriteSettingsFileRequest,
 )
-from quorate.model.readiness import CouldStart
+from quorate.model.readiness import CouldStart, Readiness
 from quorate.model.sentences import say
 from quorate.model.settings import SettingsError
 from quorate.model.settings.agreed import AgreedSettings
@@ -33,6 +33,7 @@ from quorate.model.words import error_message
 from quorate.tools.cluster import drills
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history.reader import read_fork_and_mark_seen
+from quorate.tools.node.boot_units import read_boot_facts
 from quorate.tools.node.node_files import read_settings
 from quorate.tools.pacemaker_commands import execute
 
@@ -106,6 +107,8 @@ class PeerRequestExecutor:
                 return True
             case RewriteSettingsFileRequest():  # rewrite quorate.toml to the agreed settings
                 return update_config_file(self._config, request.agreed)
+            case CouldStart(is_boot_only=True):
+                return Readiness(node=read_settings(self._config).node, boot=read_boot_facts())
             # check whether this node could start the services, for `quorate drill` (a failover rehearsal)
             case CouldStart():
                 from .readiness import could_start  # Imported late, because it loads the scheduler.

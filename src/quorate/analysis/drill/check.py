@@ -14,15 +14,20 @@ from collections.abc import Iterator, Mapping
 import msgspec
 
 from quorate.core.readiness import find_problems, follow_up_requests
+from quorate.diagnosis.doctor import format_point, summarize_health
+from quorate.diagnosis.doctor.boot import find_boot_conflicts, managed_units
+from quorate.model.boot import UNIT_CLASSES
 from quorate.model.cib import Cib
+from quorate.model.cib.resolved import resolved
 from quorate.model.messages.peer_requests import PIECE_BYTES
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.readiness import CouldStart, Readiness, decode_readiness
-from quorate.model.sentences import Sentence
+from quorate.model.sentences import Sentence, say
 from quorate.model.state.drills import DrillRecord, ReadinessProblem, ServiceReadinessCheck
 from quorate.model.words import in_words
 from quorate.tools.cluster import drills
 from quorate.tools.cluster.peer_requests import ask_peers
+from quorate.tools.commands.boot_check import ask_boot_facts
 
 from .services import DrilledService, find_services
 
@@ -48,6 +53,7 @@ class ReadinessCheckResult(msgspec.Struct, frozen=True, kw_only=True):
     took_s: float
     notes: tuple[str, ...] = ()  # things that cannot be compared, because their disk is in use on another node
     ports: tuple[int, ...] = ()  # the TCP ports on which the services listen
+    outages: tuple[str, ...] = ()  # a description of each current outage of these services
 
     @property
     def nodes_differ(self) -> bool:
@@ -71,6 +77,44 @@ class ReadinessCheckResult(msgspec.Struct, frozen=True, kw_only=True):
 def check_readiness(
     environ: Mapping[str, str], status: StatusReply, cib: Cib, service_names: tuple[str, ...] = ()
 ) -> ReadinessCheckResult:
+    """Compare the nodes, and add what they start at boot and what is down. Raises CommandFailed."""
+    result = compare_nodes(environ, status, cib, service_names)
+    ids = {name.partition(":")[0] for service in result.services for name in (service.id, *service.primitive_ids)}
+    has_units = any(unit.id in ids for unit in managed_units(cib, result.at))
+    boot_by_node = ask_boot_facts(environ, result.nodes) if has_units and result.nodes else {}
+    boot_problems = (
+        ReadinessProblem(
+            node=node,
+            services=(conflict.resource,),
+            severity="warning",
+            localized_message=say("drill.at-boot", name=conflict.unit)
+            if conflict.command == f"systemctl disable {conflict.unit}"
+            else conflict.message,
+        )
+        for conflict in find_boot_conflicts(cib, result.at, boot_by_node)
+        if conflict.resource in ids
+        for node in conflict.nodes
+    )
+    unknown_boots = (f"{node}, units at boot: {boot.problem}" for node, boot in boot_by_node.items() if boot.problem)
+    return msgspec.structs.replace(
+        result,
+        problems=(*result.problems, *boot_problems),
+        unchecked=(*result.unchecked, *unknown_boots),
+        outages=tuple(
+            in_words(format_point(point, result.at))
+            for point in summarize_health(cib, result.at, status)
+            if point.is_service_down and ids.intersection(point.services or ids)
+        ),
+    )
+
+
+def compare_nodes(
+    environ: Mapping[str, str],
+    status: StatusReply,
+    cib: Cib,
+    service_names: tuple[str, ...],
+    timeout_s: float = INSPECT_TIMEOUT_S,
+) -> ReadinessCheckResult:
     """Ask the nodes whether they could start the services. Raises CommandFailed."""
     started_at, now = _now(), int(time.time())
     services = find_services(cib, now, service_names)
@@ -89,7 +133,7 @@ def check_readiness(
         _ask_nodes(
             environ,
             {node: CouldStart(services=primitive_ids, salt=salt) for node in nodes},
-            INSPECT_TIMEOUT_S,
+            timeout_s,
             unchecked,
         )
         if primitive_ids
@@ -100,7 +144,7 @@ def check_readiness(
     follow_ups = {
         node: CouldStart(services=(), salt=salt, also=paths) for node, paths in follow_up_requests(answers).items()
     }
-    follow_up_answers = _ask_nodes(environ, follow_ups, FOLLOW_UP_TIMEOUT_S, unchecked)
+    follow_up_answers = _ask_nodes(environ, follow_ups, min(timeout_s, FOLLOW_UP_TIMEOUT_S), unchecked)
     notes: list[str] = []
     for node, answer in answers.items():
         for message in dict.fromkeys(
@@ -112,13 +156,23 @@ def check_readiness(
     return ReadinessCheckResult(
         services=services,
         nodes=tuple(answers),
-        problems=find_problems(answers, follow_up_answers, now),
+        problems=tuple(_without_guessed_units(find_problems(answers, follow_up_answers, now), cib)),
         unchecked=tuple(unchecked),
         at=now,
         took_s=_now() - started_at,
         ports=tuple(dict.fromkeys(_listening_ports(answers))),
         notes=tuple(notes),
     )
+
+
+def _without_guessed_units(problems: tuple[ReadinessProblem, ...], cib: Cib) -> Iterator[ReadinessProblem]:
+    """Yield the problems, without units that merely share a program with a resource that names its own unit."""
+    unit_ids = {resource.id for resource in resolved(cib).primitives() if resource.agent_class in UNIT_CLASSES}
+    for problem in problems:
+        if problem.localized_message.code != "drill.at-boot":
+            yield problem
+        elif services := tuple(name for name in problem.services if name.partition(":")[0] not in unit_ids):
+            yield msgspec.structs.replace(problem, services=services)
 
 
 def _listening_ports(answers: Mapping[str, Readiness]) -> Iterator[int]:
@@ -173,7 +227,7 @@ def _ask_nodes(
 
 
 def store_result(environ: Mapping[str, str], result: ReadinessCheckResult) -> tuple[str, ...]:
-    """Store the result of a check on all nodes, for `quorate doctor`. Return the nodes that could not store it."""
+    """Store the result of a check on all nodes, for `for_doctor`. Return the nodes that could not store it."""
     checks = tuple(
         ServiceReadinessCheck(
             service=primitive_id,

@@ -31,7 +31,7 @@ def exit_code(result: ReadinessCheckResult) -> int:
     severities = {problem.severity for problem in result.problems}
     return (
         EXIT_NOT_READY
-        if "error" in severities
+        if "error" in severities or result.outages
         else EXIT_UNCHECKED
         if result.unchecked
         else EXIT_WARNING
@@ -41,6 +41,7 @@ def exit_code(result: ReadinessCheckResult) -> int:
 
 
 def format_check(result: ReadinessCheckResult) -> Iterator[str]:
+    yield from (f"{'DOWN':<13} {outage}" for outage in result.outages)
     for node in dict.fromkeys(problem.node for problem in result.problems):
         for severity, label in SEVERITY_LABELS.items():
             for problem in result.problems:
@@ -66,12 +67,16 @@ def format_summary(result: ReadinessCheckResult) -> str:
             if any(problem.severity == "error" for problem in result.problems_of(service))
         ]
         return f"NOT READY: {' and '.join(failing_nodes)} could not start {', '.join(failing_services)}. Nothing was started or stopped"
+    if result.outages:
+        return "NOT READY: a service is down; `quorate doctor` says what to do. Nothing was started or stopped"
     if len(result.nodes) < 2:
         return f"UNKNOWN: {f'only {result.nodes[0]}' if result.nodes else 'no node'} answered, so nothing was compared"
     node_names = " and ".join(result.nodes)
     if result.problems:
         cause = "differ" if result.nodes_differ else "have the same weakness"
         return f"AT RISK: {node_names} {cause}, so a failover may fail. Nothing was started or stopped"
+    if result.unchecked:
+        return f"UNKNOWN: nothing was found on {node_names}, but not everything could be checked"
     return f"READY: nothing was found that would keep {node_names} from starting {len(names)} service{plural} ({result.took_s:.0f} s)"
 
 
@@ -92,6 +97,7 @@ def format_json(result: ReadinessCheckResult) -> str:
                 }
                 for problem in result.problems
             ],
+            "down": result.outages,
             "not_checked": result.unchecked,
             "notes": result.notes,
         },

@@ -19,9 +19,11 @@ from quorate.model.words import RETIRED_CODES, in_words
 
 from . import (
     addresses,
+    boot,
     dependencies,
     dlm,
     drbd,
+    drills,
     fencing,
     harmless,
     live,
@@ -135,7 +137,8 @@ __all__ = [
 
 FINDING_CODES = (
     *outages.CODES,
-    *outages.DRILL_CODES,
+    *drills.CODES,
+    *boot.CODES,
     "cannot-run",  # `quorate check` finds an error
     "machine",  # `quorate check` has a warning about a machine
     live.DISK_FULL_CODE,
@@ -283,7 +286,8 @@ def examine_cluster(facts: DoctorFacts) -> DoctorDiagnosis:
         *dlm.findings(facts, protection),
         *drbd.findings(facts),
         *services.placement_findings(facts),
-        *outages.drill_findings(facts),
+        *boot.findings(facts),
+        *drills.findings(facts),
         *storage.findings(facts),
         *storage.nfs_export_findings(facts),
         *live.running_cluster_findings(facts),

@@ -14,6 +14,7 @@ from quorate.core.promises.choice import assumed_promise, desired_promise, limit
 from quorate.core.promises.times import PromiseTiming
 from quorate.diagnosis.prediction import LiveState
 from quorate.model.arbiters import Nature
+from quorate.model.boot import BootFacts
 from quorate.model.cib import Cib, options_at
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.fencing.devices import FenceDevice
@@ -23,7 +24,7 @@ from quorate.model.options import DEFAULT_CLUSTER_OPTIONS, ClusterOptions
 from quorate.model.self_fencing.promises import COMPATIBLE, has_feeder
 from quorate.model.settings import Settings
 from quorate.model.settings.patience import pace_limit_ms
-from quorate.model.state.drills import DrillRecord
+from quorate.model.state.drills import DrillRecord, ReadinessProblem
 from quorate.model.state.durations import DurationsByAction
 from quorate.model.state.fencings import FencingAttempts
 from quorate.model.storage.drbd import DrbdReport
@@ -93,6 +94,10 @@ class DoctorFacts(msgspec.Struct, frozen=True, kw_only=True):
     # results of failover checks and drills (trial failovers); None if unknown
     drills: DrillRecord | None = None
     durations: DurationsByAction = {}  # how long agent operations have taken
+    readiness_problems: tuple[ReadinessProblem, ...] = ()  # what a comparison of the nodes has just found
+    boot_by_node: Mapping[str, BootFacts] = {}  # what the nodes that answered start at boot
+    advised_stop_ms: Mapping[str, int] = {}  # the stop timeout that each agent advises, by its full name
+    unasked_nodes: tuple[str, ...] = ()  # the nodes whose facts and records are missing
 
     @property
     def live_state(self) -> LiveState | None:

@@ -499,7 +499,16 @@ def _check_fence_history(
             remedy_lines=_query_commands(facts, node),
             results_from=on_nodes(Condition.UNFENCED, [node]),
         )
-    if untested_nodes:
+    if any({*facts.unasked_nodes} - {node} for node in untested_nodes):  # Only the survivors record a fencing.
+        yield Finding(
+            code="fencing-untested",
+            severity=Severity.WARNING,
+            problem=say("doctor.fencing-unknown", nodes=tuple(untested_nodes), others=facts.unasked_nodes),
+            location=say("doctor.nodes", nodes=tuple(untested_nodes)),
+            remedy=say("doctor.ask-all-nodes"),
+            remedy_lines=() if is_degraded else _test_commands(untested_nodes),
+        )
+    elif untested_nodes:
         yield Finding(
             code="fencing-untested",
             severity=Severity.WARNING,

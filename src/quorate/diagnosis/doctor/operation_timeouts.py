@@ -7,17 +7,20 @@ the agent hung, and does not make the timeout too short.
 A timeout is far too long if it is a hundred times the longest run, and long enough for users to notice the outage. The
 cluster waits that long when the agent hangs. A start or promotion may have to repair a database, so up to two hours are
 accepted for it.
+
+A stop timeout is also compared with the agent's advice, because the first slow stop already gets a node fenced.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 import msgspec
 
 from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
-from quorate.model.cib.resolved import ResolvedOperation, resolved
+from quorate.model.cib.resolved import ResolvedOperation, ResolvedResource, resolved
+from quorate.model.cib.stop_timeouts import format_stop_timeout_command, resources_that_must_stop
 from quorate.model.dates.time import parse_interval_ms
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.durations import ActionStats, DurationsByAction, action_key
@@ -27,7 +30,8 @@ from .findings import CONFIGURATION_LOCATION, Finding, Severity
 from .primitives import agent_spec_of, all_primitives
 
 TOO_SHORT_CODE, TOO_LONG_CODE = "timeout-short", "timeout-long"
-CODES = (TOO_SHORT_CODE, TOO_LONG_CODE)
+BELOW_ADVICE_CODE = "stop-timeout-short"
+CODES = (TOO_SHORT_CODE, TOO_LONG_CODE, BELOW_ADVICE_CODE)
 NON_RECURRING_OPERATIONS = ("start", "stop", "promote", "demote", "migrate_to", "migrate_from")
 MIN_FACTOR = 2  # a timeout must be at least this multiple of the longest run
 ADVISED_FACTOR = 3  # the advised timeout, as a multiple of the longest run
@@ -129,11 +133,47 @@ def format_raise_command(cib: Cib, name: str, operation: str, used_ms: int) -> s
 def timeout_findings(facts: DoctorFacts) -> Iterator[Finding]:
     if facts.cib is None:
         return
-    mismatches = list(timeout_mismatches(facts.cib, facts.durations))
+    resources = list(resources_that_must_stop(facts.cib, facts.now)) if facts.advised_stop_ms else []
+    advised_ms = {resource.id: facts.advised_stop_ms.get(resource.agent, 0) for resource in resources}
+    mismatches = list(_with_agents_advice(timeout_mismatches(facts.cib, facts.durations), advised_ms))
+    measured_ids = {mismatch.resource for mismatch in mismatches if mismatch.operation == "stop"}
+    if below_advice := [
+        resource
+        for resource in resources
+        if resource.timeout_ms("stop") < advised_ms[resource.id] and resource.id not in measured_ids
+    ]:
+        yield _below_advice_finding(below_advice, advised_ms)
     if too_short := [mismatch for mismatch in mismatches if mismatch.is_too_short]:
         yield _finding(too_short, TOO_SHORT_CODE, Severity.WARNING)
     if too_long := [mismatch for mismatch in mismatches if not mismatch.is_too_short]:
         yield _finding(too_long, TOO_LONG_CODE, Severity.ADVICE)
+
+
+def _with_agents_advice(mismatches: list[TimeoutMismatch], advised_ms: Mapping[str, int]) -> Iterator[TimeoutMismatch]:
+    """Yield the mismatches, so that no stop timeout is advised that is below the agent's own advice."""
+    for mismatch in mismatches:
+        least_ms = advised_ms.get(mismatch.resource, 0) if mismatch.operation == "stop" else 0
+        if mismatch.is_too_short or least_ms < mismatch.timeout_ms:
+            yield msgspec.structs.replace(mismatch, advised_s=max(mismatch.advised_s, -(-least_ms // 1000)))
+
+
+def _below_advice_finding(resources: list[ResolvedResource], advised_ms: Mapping[str, int]) -> Finding:
+    first = resources[0]
+    commands = (format_stop_timeout_command(resource, advised_ms[resource.id]) for resource in resources)
+    return Finding(
+        code=BELOW_ADVICE_CODE,
+        severity=Severity.WARNING,
+        problem=say(
+            "doctor.stop-timeout-short",
+            names=tuple(resource.id for resource in resources),
+            resource=first.id,
+            may_ms=first.timeout_ms("stop"),
+            advised_ms=advised_ms[first.id],
+        ),
+        location=CONFIGURATION_LOCATION,
+        remedy=say("doctor.raise-stop-timeout"),
+        remedy_lines=tuple(dict.fromkeys(commands)),
+    )
 
 
 def _finding(mismatches: list[TimeoutMismatch], code: str, severity: Severity) -> Finding:

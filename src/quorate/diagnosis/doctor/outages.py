@@ -1,6 +1,6 @@
 """The findings of `quorate doctor` about the services of a running cluster.
 
-They say what is down, what the next node failure would take down, and what trial failovers (`quorate drill`) found.
+They say what is down, and what the next node failure would take down.
 
 The outage findings are converted from the cluster's health summary (`summarize_health`). A *point* (`VerdictPoint`) is
 one statement of that summary, such as "web is down". Its code names a message in `quorate.model.words.english.cluster`.
@@ -9,13 +9,11 @@ one statement of that summary, such as "web is down". Its code names a message i
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from datetime import UTC, datetime
 
 from msgspec.structs import replace
 
 from quorate.diagnosis.prediction import leader_keys, resources_following
 from quorate.model.cib.copies import multiple_active_findings as copies_of
-from quorate.model.dates.time import clamp_to_calendar
 from quorate.model.sentences import LocalizedText, Sentence, say
 
 from .advice import format_cleanup
@@ -247,61 +245,3 @@ def _commands(point: VerdictPoint) -> tuple[str, ...]:
         explain_commands = () if point.has_condition or point.code == "stuck" else point.commands
         return (*explain_commands, *point.advice.commands)
     return point.commands
-
-
-# Findings about failovers: what the last `quorate drill --check` found, and how long ago a failover was really tested.
-
-DRILL_CODES = ("cannot-take-over", "drill-old")
-DRILL_AGE_DAYS_MAX = 400  # once a year, plus some weeks to schedule it
-CHECK_AGE_DAYS_MAX = 30  # an older check may no longer be true
-_DAY_S = 86_400
-
-
-def drill_findings(facts: DoctorFacts) -> Iterator[Finding]:
-    """Yield the findings from recorded drills and `quorate drill --check` runs, for services that still exist."""
-    if facts.cib is None or facts.drills is None or facts.is_planned:
-        return
-    for check in facts.drills.checks:
-        is_configured = facts.cib.find_id(check.service) is not None
-        if not is_configured or facts.now - check.checked_at > CHECK_AGE_DAYS_MAX * _DAY_S:
-            continue
-        for node in dict.fromkeys(
-            shortcoming.node for shortcoming in check.problems if shortcoming.severity == "error"
-        ):
-            shortcomings = [
-                shortcoming.localized_message
-                for shortcoming in check.problems
-                if shortcoming.node == node and shortcoming.severity == "error"
-            ]
-            yield Finding(
-                code="cannot-take-over",
-                severity=Severity.WARNING,
-                problem=say(
-                    "doctor.cannot-take-over",
-                    service=check.service,
-                    node=node,
-                    lack=shortcomings[0],
-                    day=_format_day(check.checked_at),
-                ),
-                location=say("doctor.services", names=(check.service,)),
-                remedy=say("doctor.check-again"),
-                remedy_lines=(f"quorate drill --check {check.service}",),
-            )
-    last_drill_at: dict[str, int] = {}
-    for drill in facts.drills.drills:
-        if drill.is_done and facts.cib.find_id(drill.service) is not None:
-            last_drill_at[drill.service] = max(drill.at, last_drill_at.get(drill.service, 0))
-    for service, at in sorted(last_drill_at.items()):
-        if facts.now - at > DRILL_AGE_DAYS_MAX * _DAY_S:
-            yield Finding(
-                code="drill-old",
-                severity=Severity.ADVICE,
-                problem=say("doctor.drill-old", service=service, day=_format_day(at)),
-                location=say("doctor.services", names=(service,)),
-                remedy=say("doctor.drill-again"),
-                remedy_lines=(f"quorate drill {service}",),
-            )
-
-
-def _format_day(at: int) -> str:
-    return f"{datetime.fromtimestamp(clamp_to_calendar(at), UTC):%F}"

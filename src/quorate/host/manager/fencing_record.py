@@ -74,4 +74,4 @@ class FencingRecordFile:
             return {}
 
     def _write(self, data: bytes) -> None:
-        atomic_file.write(self._file, data, 0o644, durable=False)  # no decision depends on this file
+        atomic_file.write(self._file, data, 0o644, durable=True)  # A power cut often follows a fencing.

@@ -210,7 +210,8 @@ _INTERPRETER = re.compile(r"(?:ba|da|k|z)?sh|env|true|java|node|perl[\d.]*|php[\
 def started_at_boot_facts(programs: Iterable[str]) -> Iterator[ReadinessFact]:
     """Yield the units that start one of these programs at boot, outside the cluster.
 
-    Interpreters are ignored, because their name does not show what they run.
+    This counts only for OCF agents, which name no unit. Interpreters are ignored, because their name does not show
+    what they run.
     """
     binaries = {program for program in programs if not _INTERPRETER.fullmatch(os.path.basename(program))}
     for link in sorted(Path("/etc/systemd/system").glob("*.wants/*.service")):

@@ -15,6 +15,7 @@ from typing import Annotated, Final, Union
 
 import msgspec
 
+from quorate.model.boot import BootFacts
 from quorate.model.encoding.decoding import decoded
 from quorate.model.readiness import CouldStart
 from quorate.model.secrets import Secret
@@ -138,6 +139,7 @@ class NodeExamination(msgspec.Struct, frozen=True, kw_only=True):
     renewal_gap_ms: int = 0
     # None if unknown, as from an earlier release, and empty if the node does not have DRBD.
     drbd: tuple[DrbdReport, ...] | None = None
+    boot: BootFacts | None = None  # None from an earlier release.
 
 
 class CheckSettingsRequest(msgspec.Struct, frozen=True, kw_only=True, tag="fit"):

@@ -44,6 +44,7 @@ RETIRED_CODES = (
     "conversion.shell",
     "conversion.track-file",
     "conversion.unknown-block",
+    "doctor.cannot-take-over",
     "doctor.lengthen-lead-not-delays",
     "doctor.or-without-device",
     "doctor.watchdog-wait-short",

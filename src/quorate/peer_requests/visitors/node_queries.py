@@ -82,7 +82,7 @@ class NodeQueries:
         if query.subject == "configuration":
             return await self._past_configuration(query.number)
         if query.subject == "doctor":
-            argv = python.module(_EXCERPTS_MODULE, "doctor", str(self._config))
+            argv = python.command_argv("doctor", "--for-console", "--config", str(self._config))
             async with self._doctor_lock:
                 return await asyncio.to_thread(_run_program, *argv, environ=os.environ)
         if query.subject == "durations":

@@ -30,6 +30,7 @@ from ..cluster.peer_requests import ask_peers
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..node.node_files import read_settings
+from .boot_check import boot_warnings
 
 _ANSWER_SECONDS = VALIDATION_SECONDS + 5
 _CLONE_OPTIONS = ("notify", "globally-unique", "clone-max", "clone-node-max", "promoted-max", "promoted-node-max")
@@ -61,6 +62,8 @@ def check_change(call: Invocation, current: Cib, target: Cib, *, is_forced: bool
     # An interactive shell gives each command a process group of its own. The commands of a script stay in the script's.
     is_at_terminal = call.stdin_is_tty and call.out_is_tty and os.getpgrp() == os.getpid()
     objections = find_objections(current, target, now, settings, verdicts, is_at_terminal=is_at_terminal)
+    if is_live:
+        objections += (Objection(warning, False) for warning in boot_warnings(call.environ, current, target, now))
     return [Objection(objection.message, objection.is_refusal and is_live) for objection in objections]
 
 

@@ -20,7 +20,7 @@ def build_report(diagnosis: DoctorDiagnosis, gathered: GatheredFacts) -> DoctorR
         findings=tuple(map(_reported_finding, diagnosis.findings)),
         accepted=tuple((finding.code, mask_secrets(reason)) for finding, reason in diagnosis.accepted_findings),
         uninspected=tuple(map(mask_secrets, gathered.uninspected)),
-        unmeasured=tuple(format_unmeasured(gathered.unmeasured)),
+        unmeasured=(*map(mask_secrets, gathered.unchecked), *format_unmeasured(gathered.unmeasured)),
     )
 
 

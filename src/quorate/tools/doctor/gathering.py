@@ -27,7 +27,9 @@ from quorate.diagnosis.doctor import (
     has_expiring_address,
     run_directory_problem,
 )
+from quorate.model.agents import AgentError, parse_metadata
 from quorate.model.cib import Cib, CibError
+from quorate.model.cib.stop_timeouts import resources_that_must_stop
 from quorate.model.messages import peer_requests, protocol
 from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings, SettingsError
@@ -40,8 +42,10 @@ from quorate.model.words import in_words
 from ..client import Connection
 from ..cluster.drills import read_drill_record as read_drills
 from ..cluster.peer_requests import ask_peers
+from ..commands import agents
 from ..confinement import problems as confinement
 from ..failure import CommandFailed
+from ..node.boot_units import read_boot_facts
 from ..node.node_files import is_manager_running, read_settings
 from ..setup.check import examine_machine, relax_for_startup
 from ..setup.networkd import examine_networkd_for_lifetimes
@@ -60,6 +64,7 @@ class GatheredFacts(msgspec.Struct, frozen=True, kw_only=True):
     facts: DoctorFacts
     sources: str  # The sources of the facts, as text for the user.
     uninspected: tuple[str, ...] = ()  # What could not be inspected, each with its remedy.
+    unchecked: tuple[str, ...] = ()  # What was left out for a known reason, which does not change the exit code.
     is_stopped: bool = False  # The manager (quorate's main daemon) does not answer on this node.
     unmeasured: Unmeasured = Unmeasured()  # What the check of the memory had to leave out.
 
@@ -103,6 +108,8 @@ def gather_facts(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> G
         ),
         fencing_attempts=_read_fencing_record(settings, uninspected),
         drills=_read_drill_record(settings),
+        boot_by_node={settings.node: read_boot_facts()},
+        unasked_nodes=tuple(node.name for node in settings.nodes if node.name != settings.node),
         durations=stored.read_durations(Path(settings.state_dir)),
     )
     is_stopped = cib is None and not is_manager_running(settings)
@@ -116,14 +123,43 @@ def gather_facts(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> G
     if facts.cib is not None and has_expiring_address(facts.cib):
         problems = (*problems, *examine_networkd_for_lifetimes())
     machine_facts = msgspec.structs.replace(facts.machine, problems=problems, drbd=drbd.read_reports(facts.cib))
-    facts = msgspec.structs.replace(facts, machine=machine_facts)
+    unchecked = list(_unchecked_nodes(facts))
+    uninspected += (f"{node}: {boot.problem}" for node, boot in facts.boot_by_node.items() if boot.problem)
+    advised_stop_ms = _read_advised_stop_ms(facts, environ, unchecked)
+    facts = msgspec.structs.replace(facts, machine=machine_facts, advised_stop_ms=advised_stop_ms)
     return GatheredFacts(
         facts=facts,
         sources=sources,
         uninspected=tuple(uninspected),
+        unchecked=tuple(unchecked),
         is_stopped=is_stopped,
         unmeasured=_unmeasured_memory(facts),
     )
+
+
+def _unchecked_nodes(facts: DoctorFacts) -> Iterator[str]:
+    """Yield the nodes of a running cluster that are offline or too old for a check. A finding reports each cause."""
+    if facts.running_cluster is None:
+        return
+    for node in facts.running_cluster.status.nodes:
+        if node.name in facts.unasked_nodes and not (node.in_view and node.has_manager):
+            yield f"{node.name}: it is not in the cluster"
+        elif node.name in facts.running_cluster.peers and node.name not in facts.boot_by_node:
+            yield f"{node.name}: {in_words(say('boot.older-release'))}"
+
+
+def _read_advised_stop_ms(facts: DoctorFacts, environ: Mapping[str, str], unchecked: list[str]) -> dict[str, int]:
+    """Return the stop timeout that each agent advises. Agents without metadata are added to `unchecked`."""
+    resources = resources_that_must_stop(facts.cib, facts.now) if facts.cib is not None else ()
+    advised_ms = {}
+    for agent in dict.fromkeys(resource.agent for resource in resources):
+        try:
+            stop = parse_metadata(agents.metadata(environ, agent).encode(errors="replace"), agent).action("stop")
+        except (CommandFailed, AgentError, OSError):
+            unchecked.append(f"the stop timeout for {agent}: its metadata cannot be read on this node")
+        else:
+            advised_ms[agent] = (stop.timeout_ms or 0) if stop is not None else 0
+    return advised_ms
 
 
 def _unmeasured_memory(facts: DoctorFacts) -> Unmeasured:
@@ -249,13 +285,19 @@ def _add_cluster_facts(
     peers, answers = _query_peers(facts.settings, status, environ, uninspected)
     fencing_attempts = facts.fencing_attempts
     action_durations = facts.durations
-    for answer in answers:
+    for answer in answers.values():
         action_durations = durations.merge_durations(action_durations, answer.action_stats)
         for node, attempt in answer.fencing_attempts.items() if fencing_attempts is not None else ():
             fencing_attempts = fencing_record.merge_attempts(fencing_attempts or {}, node, attempt)
     running_facts = RunningClusterFacts(status=status, network_problems=network_problems, peers=peers)
     cluster_facts = msgspec.structs.replace(
-        facts, cib=cib, running_cluster=running_facts, fencing_attempts=fencing_attempts, durations=action_durations
+        facts,
+        cib=cib,
+        running_cluster=running_facts,
+        fencing_attempts=fencing_attempts,
+        durations=action_durations,
+        boot_by_node={**facts.boot_by_node, **{node: answer.boot for node, answer in answers.items() if answer.boot}},
+        unasked_nodes=tuple(node for node in facts.unasked_nodes if node not in peers),
     )
     return cluster_facts, "quorate.toml, this machine and the running cluster"
 
@@ -275,11 +317,11 @@ def _query_network_problems(settings: Settings, uninspected: list[str]) -> tuple
 
 def _query_peers(
     settings: Settings, status: protocol.StatusReply, environ: Mapping[str, str], uninspected: list[str]
-) -> tuple[dict[str, PeerFacts], list[peer_requests.NodeExamination]]:
-    """Ask the other online nodes to examine themselves. Return the facts by node name, and the raw reports."""
+) -> tuple[dict[str, PeerFacts], dict[str, peer_requests.NodeExamination]]:
+    """Ask the other online nodes to examine themselves. Return the facts and the raw reports, by node."""
     names = tuple(node.name for node in status.nodes if node.in_view and node.has_manager and node.name != status.node)
     if not names:
-        return {}, []
+        return {}, {}
     start_time = time.time()
     try:
         outcome = ask_peers(
@@ -290,10 +332,10 @@ def _query_peers(
         )
     except CommandFailed as failure:
         uninspected.append(f"the other nodes: {failure.message}")
-        return {}, []
+        return {}, {}
     end_time = time.time()
     peers: dict[str, PeerFacts] = {}
-    reports: list[peer_requests.NodeExamination] = []
+    reports: dict[str, peer_requests.NodeExamination] = {}
     for name, answer in outcome.answers.items():
         if answer.problem:
             uninspected.append(f"{name}: {answer.problem}")
@@ -320,13 +362,14 @@ def _query_peers(
             renewal_gap_ms=report.renewal_gap_ms,
             drbd=report.drbd,
         )
-        reports.append(report)
+        reports[name] = report
     return peers, reports
 
 
 def examine_for_peer(config: Path) -> peer_requests.NodeExamination:
     """Examine this node, and return the report for a doctor that runs on another node."""
     start_time = time.time()
+    boot = read_boot_facts()
     digest, fencing_attempts, action_durations = "", None, {}
     identity, status, drbd_reports = "", protocol.StatusReply(serial=0), None
     try:
@@ -374,6 +417,7 @@ def examine_for_peer(config: Path) -> peer_requests.NodeExamination:
         renewal_gap_ms=status.renewal_gap_ms,
         remote_versions=status.remote_versions,
         drbd=drbd_reports,
+        boot=boot,
         **local_zone_facts(os.environ.get("TZ")),
     )
 

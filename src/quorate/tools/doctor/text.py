@@ -17,6 +17,7 @@ from quorate.diagnosis.doctor import (
     format_unmeasured,
 )
 from quorate.model.masking.masks import mask_commands
+from quorate.model.text.escaping import escape_one_line
 from quorate.model.words import in_words
 from quorate.model.words.english import format_short_list
 
@@ -104,6 +105,8 @@ def format_verdict(diagnosis: DoctorDiagnosis, gathered: GatheredFacts) -> str:
         parts.append(f"{len(diagnosis.accepted_findings)} accepted")
     if gathered.uninspected:
         parts.append("not everything could be inspected")
+    if gathered.unchecked:
+        parts.append(f"{_format_count(len(gathered.unchecked), 'thing was', 'things were')} not checked")
     if gathered.unmeasured:
         names = (*gathered.unmeasured.service_names, *gathered.unmeasured.nodes)
         parts.append(f"the memory of {format_short_list(names)} is not measured")
@@ -134,8 +137,9 @@ def format_report(diagnosis: DoctorDiagnosis, gathered: GatheredFacts, width: in
     for finding, reason in diagnosis.accepted_findings:
         lines.append(f"accepted  {finding.code} ({in_words(finding.location)}): {reason}")
     lines += [f"not seen  {item}" for item in gathered.uninspected]
+    lines += [f"not checked  {escape_one_line(item)}" for item in gathered.unchecked]
     lines += [f"not measured  {item}" for item in format_unmeasured(gathered.unmeasured)]
-    if diagnosis.accepted_findings or gathered.uninspected or gathered.unmeasured:
+    if diagnosis.accepted_findings or gathered.uninspected or gathered.unchecked or gathered.unmeasured:
         lines.append("")
     if any(not finding.is_intended for finding in diagnosis.findings):
         lines.append(_next_step(diagnosis, gathered))
@@ -186,6 +190,7 @@ def format_json(diagnosis: DoctorDiagnosis, gathered: GatheredFacts) -> str:
             for finding, reason in diagnosis.accepted_findings
         ],
         "unseen": list(map(mask_commands, gathered.uninspected)),
+        "not_checked": list(map(mask_commands, gathered.unchecked)),
         "not_measured": gathered.unmeasured.to_dict(),
     }
     return json.dumps(report, indent=2)

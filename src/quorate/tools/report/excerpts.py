@@ -1,8 +1,8 @@
 """Prints an excerpt of this node's configuration history or log as JSON, with secrets masked, for the web console.
 
 Usage: `python -m quorate.tools.report.excerpts history DIRECTORY`, or `... log FILE SINCE UNTIL`. An empty FILE means
-the journal. `... doctor CONFIG` prints the doctor's report. `... configuration DIRECTORY NUMBER` prints a past CIB for
-a restore, and therefore with its secrets.
+the journal. `... doctor CONFIG` prints the doctor's report for a service of 0.3.0 that awaits its reload.
+`... configuration DIRECTORY NUMBER` prints a past CIB for a restore, and therefore with its secrets.
 """
 
 from __future__ import annotations

@@ -7,12 +7,14 @@ The module also defines `ConfigFinding`, the result type of all configuration ch
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 
 import msgspec
 
 from quorate.model.agents import AgentMetadata
+from quorate.model.cib import Cib
 from quorate.model.cib.resolved import META, ResolvedResource, Resolver
+from quorate.model.cib.stop_timeouts import format_stop_timeout_command, resources_that_must_stop
 from quorate.model.dates.time import format_interval, parse_interval_ms
 from quorate.model.options import FENCING_OPTIONS_BY_NAME
 from quorate.model.values import is_true
@@ -175,7 +177,7 @@ def _check_operations(
     for op in resource.operations:
         if obj.element in op.xml.iterancestors():  # An inherited operation is checked where it is written.
             timeout = op.xml.get("timeout") or _own_timeout(resource, op.name, op.interval_ms)
-            yield from _check_operation(obj, op.xml, timeout, metadata, seen_monitors)
+            yield from _check_operation(resource, op.xml, timeout, metadata, seen_monitors)
     for name in _ACTIONS_WITH_CHECKED_DEFAULT_TIMEOUT:
         advised_action = metadata.action(name)
         if advised_action is None or advised_action.timeout_ms is None or _own_timeout(resource, name, 0) is not None:
@@ -183,9 +185,38 @@ def _check_operations(
         default_timeout = resource.operation_meta(name).get("timeout")
         if default_timeout is not None and (_milliseconds(default_timeout) or 0) < advised_action.timeout_ms:
             yield warning_finding(
-                f"{obj.id}: {name} inherits a timeout of only {default_timeout}; the agent recommends "
-                f"{format_interval(advised_action.timeout_ms)}"
+                f"{obj.id}: {name} inherits a timeout of only {default_timeout}; "
+                f"{_format_advice(resource, name, advised_action.timeout_ms)}"
             )
+
+
+def check_default_stop_timeouts(
+    cib: Cib, changed_objects: Collection[ConfigObject], registry: AgentRegistry, now: int
+) -> Iterator[ConfigFinding]:
+    """Yield a note for each stop timeout below the agent's advice that `check_against_agent` does not report.
+
+    That is the built-in default of a changed primitive, and whatever other primitives get from changed defaults.
+    """
+    changed_ids = {obj.id for obj in changed_objects}
+    has_new_defaults = any(obj.keyword == "op_defaults" for obj in changed_objects)
+    for resource in resources_that_must_stop(cib, now):
+        if resource.id in changed_ids or resource.xml.get("template") in changed_ids:
+            is_affected = "timeout" not in resource.operation_meta("stop")
+        else:
+            is_affected = has_new_defaults and _own_timeout(resource, "stop", 0) is None
+        metadata = registry.metadata(resource.agent) if is_affected else None
+        stop = metadata.action("stop") if metadata is not None else None
+        if stop is not None and stop.timeout_ms and (timeout_ms := resource.timeout_ms("stop")) < stop.timeout_ms:
+            text = (
+                f"{resource.id}: stop has the default timeout of only {format_interval(timeout_ms)}, and a slower stop "
+                f"can get the node fenced; {_format_advice(resource, 'stop', stop.timeout_ms)}"
+            )
+            yield ConfigFinding(is_error=False, text=text, source_id=resource.id, is_note=True)
+
+
+def _format_advice(resource: ResolvedResource, operation: str, advised_ms: int) -> str:
+    command = f" (`{format_stop_timeout_command(resource, advised_ms)}`)" if operation == "stop" else ""
+    return f"the agent recommends {format_interval(advised_ms)}{command}"
 
 
 def _own_timeout(resource: ResolvedResource, name: str, interval_ms: int) -> str | None:
@@ -193,7 +224,7 @@ def _own_timeout(resource: ResolvedResource, name: str, interval_ms: int) -> str
 
 
 def _check_operation(
-    obj: ConfigObject,
+    resource: ResolvedResource,
     op: Element,
     timeout: str | None,
     metadata: AgentMetadata,
@@ -204,20 +235,20 @@ def _check_operation(
         value = op.get(attribute)
         if value and _milliseconds(value) is None:
             yield warning_finding(
-                f"{obj.id}: {attribute}={value} of {name} is not a valid time, so the cluster ignores it; write it like 10s"
+                f"{resource.id}: {attribute}={value} of {name} is not a valid time, so the cluster ignores it; write it like 10s"
             )
     advised_action = metadata.action(name, op.get("role"))
     if advised_action is None and name not in _OPERATION_NAMES and not metadata.has_action(name):
         hint = did_you_mean(name, sorted({*_OPERATION_NAMES, *(action.name for action in metadata.actions)}))
         if name in _OPTIONAL_ACTIONS:
-            yield warning_finding(f"{obj.id}: the agent does not declare the operation '{name}'")
+            yield warning_finding(f"{resource.id}: the agent does not declare the operation '{name}'")
         else:
-            yield error_finding(f"{obj.id}: the agent has no operation {name!r}{hint}")
+            yield error_finding(f"{resource.id}: the agent has no operation {name!r}{hint}")
         return
     for pair in op.iterfind("instance_attributes/nvpair"):
         if hint := did_you_mean(pair.get("name") or "", _OPERATION_OPTIONS):
             yield unknown_name_warning(
-                f"{obj.id}: {pair.get('name')} of {name} is given to the agent and is not an option of the operation",
+                f"{resource.id}: {pair.get('name')} of {name} is given to the agent and is not an option of the operation",
                 hint,
             )
     if name == "monitor":
@@ -229,17 +260,17 @@ def _check_operation(
         )
         if interval_ms == 0:
             yield warning_finding(
-                f"{obj.id}: a monitor with interval 0 does not recur, so failures go unnoticed{advice}"
+                f"{resource.id}: a monitor with interval 0 does not recur, so failures go unnoticed{advice}"
             )
         key = (name, str(interval_ms), "")
         if key in seen_monitors:
-            yield warning_finding(f"{obj.id}: two monitors have the interval {interval}; give each its own")
+            yield warning_finding(f"{resource.id}: two monitors have the interval {interval}; give each its own")
         seen_monitors.add(key)
     if timeout is not None and advised_action is not None and advised_action.timeout_ms is not None:
         if (_milliseconds(timeout) or 0) < advised_action.timeout_ms:
             yield warning_finding(
-                f"{obj.id}: {name} has a timeout of only {timeout}; the agent recommends "
-                f"{format_interval(advised_action.timeout_ms)}"
+                f"{resource.id}: {name} has a timeout of only {timeout}; "
+                f"{_format_advice(resource, name, advised_action.timeout_ms)}"
             )
 
 

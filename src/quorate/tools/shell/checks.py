@@ -43,6 +43,7 @@ from .address_parameters import parameter_problems
 from .agent_checks import (
     ConfigFinding,
     check_against_agent,
+    check_default_stop_timeouts,
     check_unique_parameters,
     error_finding,
     missing_capability_messages,
@@ -97,6 +98,7 @@ def check_configuration(
         )
         findings += _check_dangerous_settings(cib, now)
         findings += _check_unmonitored(cib, changed_objects)
+        findings += check_default_stop_timeouts(cib, changed_objects, registry, int(now))
         findings += _check_database_storage(cib, changed_objects)
     objects_by_id = {obj.id: obj for obj in objects(configuration) if obj.keyword != "node"}
     nodes = {obj.id for obj in objects(configuration) if obj.keyword == "node"} | set(

@@ -1,7 +1,10 @@
-"""Tests that the doctor reports on the last check and the last drill, and is silent if they were never used."""
+"""Tests that the doctor reports the present comparison of the nodes and the last drill, and no stored check."""
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
+from quorate.model.boot import BootFacts, BootUnit
 from quorate.model.sentences import say
 from quorate.model.state.drills import Drill, DrillRecord, ReadinessProblem, ServiceReadinessCheck
 from quorate.model.words import in_words
@@ -24,13 +27,24 @@ def record(*, checked_at: int = NOW, drilled_at: int = NOW, service: str = "web"
     )
 
 
-def test_the_result_of_a_check_is_reported_for_a_month() -> None:
-    (finding,) = diagnosed(facts(drills=record())).findings
+def test_only_a_present_problem_is_reported() -> None:
+    (finding,) = diagnosed(facts(readiness_problems=(LACK,))).findings
     assert finding.code == "cannot-take-over"
-    assert has_message(in_words(finding.problem), "doctor.cannot-take-over", service="web", node="n1") and has_message(
+    assert has_message(in_words(finding.problem), "readiness.cannot-start", node="n1") and has_message(
         in_words(finding.problem), "drill.no-user", name="www"
     )
-    assert codes(facts(drills=record(checked_at=NOW - 31 * DAY))) == []
+    assert codes(facts(drills=record())) == []
+
+
+def test_a_difference_is_advice() -> None:
+    assert codes(facts(readiness_problems=(replace(LACK, severity="warning"),))) == ["failover-may-fail"]
+
+
+def test_a_unit_with_the_same_program_counts_only_if_systemd_starts_it() -> None:
+    guess = replace(LACK, severity="warning", localized_message=say("drill.at-boot", name="nginx.service"))
+    boot = BootFacts(units={"nginx.service": BootUnit(is_enabled=True)})
+    assert codes(facts(readiness_problems=(guess,), boot_by_node={"n1": boot})) == ["enabled-at-boot"]
+    assert codes(facts(readiness_problems=(guess,), boot_by_node={"n1": BootFacts()})) == []
 
 
 def test_an_old_drill_is_reported() -> None:

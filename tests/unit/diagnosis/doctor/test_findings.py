@@ -17,9 +17,11 @@ from quorate.diagnosis.doctor import (
     RunningClusterFacts,
     Severity,
     addresses,
+    boot,
     dependencies,
     disk_space_problem,
     drbd,
+    drills,
     examine_cluster,
     harmless,
     live,
@@ -437,7 +439,8 @@ def test_every_finding_has_a_case() -> None:
         *storage.CODES,
         *outages.CODES,
         *dependencies.CODES,
-        *outages.DRILL_CODES,
+        *drills.CODES,
+        *boot.CODES,
         dependencies.LOCAL_DATA_CODE,
     }  # these have their own test files
     elsewhere |= {

@@ -5,6 +5,7 @@ from __future__ import annotations
 from unittest.mock import Mock
 
 from quorate.base.inherited_token import PATIENT_MARK_FILE
+from quorate.host.manager.fencing_record import FencingRecordFile
 from quorate.host.places import PlaceError
 from quorate.host.state import kept_settings, removal_mark, state_format
 from quorate.model.settings.options import ENGINES
@@ -67,3 +68,12 @@ def test_the_settings_file_is_replaced_only_after_its_backup(tmp_path, monkeypat
         return read_file(root / "quorate.toml"), read_file(root / "quorate.toml.old")
 
     assert_durable("host/state/kept_settings.py", tmp_path, write, read, interim=((b"old", b"old"),))
+
+
+def test_a_successful_fencing_is_remembered_after_a_power_cut(tmp_path):
+    def write(root):
+        yield []
+        FencingRecordFile(root).on_report("fenced", {"target": "n2", "action": "reboot", "device": "bmc"}, 100)
+        yield ["n2"]
+
+    assert_durable("host/manager/fencing_record.py", tmp_path, write, lambda root: [*FencingRecordFile(root)._read()])

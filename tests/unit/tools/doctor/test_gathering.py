@@ -13,6 +13,7 @@ from quorate.diagnosis.doctor import MachineProblem, NetworkInterface
 from quorate.host.manager.storage import StateStorage
 from quorate.host.state import last_exit
 from quorate.model import entries
+from quorate.model.boot import BootFacts
 from quorate.model.entries import Position
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
@@ -41,6 +42,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setattr(os, "uname", lambda: type("Name", (), {"nodename": "n1"}))
     monkeypatch.setattr(accounts, "missing_accounts", lambda: [])  # whichever accounts this machine has
     monkeypatch.setattr(gathering, "local_interfaces", dict)
+    monkeypatch.setattr(gathering, "read_boot_facts", BootFacts)
     monkeypatch.setattr(gathering, "disk_space_problem", lambda *_: None)
     monkeypatch.setattr(gathering.machine, "cgroup_problems", lambda: ())
     return tmp_path

@@ -77,6 +77,8 @@ SENTENCES: Mapping[str, str] = {
     "fencing-failed-why": "上一次隔离 {node} 失败（{why}）",
     "mend-device": "设备修复后，在空闲时从另一个节点测试：`crm node standby {node}` 移走服务，"
     "`stonith_admin --reboot {node}` 关闭并重新启动 {node}，`crm node online {node}` 使它重新提供服务。请立即查询设备（不会关闭任何节点）",
+    "fencing-unknown": "不知道是否测试过对 {nodes:listed} 的隔离，因为未读取 {others:listed} 的记录",
+    "ask-all-nodes": "请在所有节点都在线时以 root 身份运行 `quorate doctor`。如果仍没有测试记录，请在空闲时测试",
     "fencing-untested": _UNTESTED,
     "fencing-untested-race": _UNTESTED + "；而且两个节点可能互相隔离时，只有测试才能表明隔离延迟对该设备是否足够长",
     "try-fencing-later": "等所有节点重新在线后，在空闲时试一次：节点会被关闭并重新启动",
@@ -184,6 +186,9 @@ SENTENCES: Mapping[str, str] = {
     "node-unhealthy-left": "{node} 的健康状态不佳（{names:row}）",
     "mend-node": "请在该节点的日志中查找原因并修复",
     "mend-or-leave": "请在该节点的日志中查找原因并修复。若要让服务离开这样的节点",
+    "stop-timeout-short": "{names:several} 的停止超时低于资源代理的建议值：{resource} 为 {may_ms:seconds}，建议值为 {advised_ms:seconds}。"
+    "停止一旦超时即告失败，节点会被隔离，或服务被阻塞",
+    "raise-stop-timeout": "请调高它；如果服务需要更长时间，请设得更高。这不会重启任何服务",
     "timeout-short": "{names:several} 的超时时间太短：{resource} 的 {operation} 最长用了 {took_ms:seconds}，而限制是 {may_ms:seconds}。"
     "磁盘繁忙时它会失败",
     "timeout-never": "{names:several} 的超时时间太短：{resource} 的 {operation} 从未在 {may_ms:seconds} 内结束",

@@ -152,6 +152,10 @@ SENTENCES: Mapping[str, str] = {
         "Fencing of {nodes:listed} has never been tested: a wrong password or host name would show only when it is "
         "too late; and only a test shows whether the fencing delay is long enough for the device"
     ),
+    "fencing-unknown": (
+        "It is not known whether fencing of {nodes:listed} was tested, because the records of {others:listed} were not read"
+    ),
+    "ask-all-nodes": "Run `quorate doctor` as root while all nodes are online. If it finds no test, make one at a quiet time",
     "try-fencing-later": "Test it when all nodes are online again, at a quiet time: the node is power-cycled",
     "mend-device-later": (
         "Fix the device now, and test the fencing when all nodes are online again. To query the device, which "
@@ -344,6 +348,11 @@ SENTENCES: Mapping[str, str] = {
     "node-unhealthy-left": "{node} is not healthy ({names:row})",
     "mend-node": "Check the node's log for the reason, and fix it",
     "mend-or-leave": "Check the node's log for the reason, and fix it. To move services off such a node",
+    "stop-timeout-short": (
+        "The stop timeout of {names:several} is below the agent's advice: {resource} has {may_ms:seconds} instead of "
+        "{advised_ms:seconds}. A stop that takes longer fails, which gets the node fenced or blocks the service"
+    ),
+    "raise-stop-timeout": "Raise it, further if the service needs longer. This restarts nothing",
     "timeout-short": (  # {may_ms} is the configured timeout
         "{names:several} {names:has|have} a short timeout: {operation} of {resource} took up to {took_ms:seconds}, "
         "and the timeout is {may_ms:seconds}. With a busy disk it would fail"

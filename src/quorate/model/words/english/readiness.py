@@ -12,6 +12,8 @@ SENTENCES: Mapping[str, str] = {
     "older-release": (
         "its release does not check listening addresses, empty directories or every unit that starts at boot; upgrade it"
     ),
+    "cannot-start": "{node} could not start {names:several}: {lack}",
+    "may-fail": "{names:several} may fail on {node}: {lack}",
     "unread-directory": "{path} is unreadable or has too many directories, so it is not known whether it has files",
     "empty-directory": "{path} has no files, but it has on {reference}: copy them, or put them on shared storage",
 }

@@ -1,0 +1,74 @@
+"""Adds the comparison of the nodes (`quorate drill --check`) to the doctor's facts.
+
+The comparison takes seconds of CPU time on each node, and runs the services' own tests. So a caller that polls compares
+only the services in which the last `quorate drill --check` found an error.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from msgspec.structs import replace
+
+from quorate.core.scheduler import unpack
+from quorate.model.cib import Cib
+from quorate.model.messages.protocol import StatusReply
+from quorate.tools.doctor.gathering import GatheredFacts
+from quorate.tools.failure import CommandFailed
+
+from .check import compare_nodes
+from .services import find_services
+
+CHECK_AGE_S_MAX = 30 * 86_400  # For this long, pollers repeat a check that has failed.
+_TIMEOUT_S, _POLLED_TIMEOUT_S = 60.0, 15.0
+_NOT_COMPARED = "whether every node could start the services"
+
+
+def with_node_comparison(gathered: GatheredFacts, environ: Mapping[str, str], *, is_polled: bool) -> GatheredFacts:
+    """Return the facts with what would keep a node from starting a service now."""
+    facts = gathered.facts
+    if facts.cib is None or facts.running_cluster is None or not facts.running_cluster.peers:
+        return gathered  # The other nodes are listed as not checked already.
+    status, names = facts.running_cluster.status, _services_to_compare(gathered, facts.cib, is_polled)
+    if not names:
+        return gathered
+    # The sandbox of a test keeps the file systems busy, and could delay a stop.
+    if _is_busy(facts.cib, status, facts.now):
+        return replace(gathered, unchecked=(*gathered.unchecked, f"{_NOT_COMPARED}: actions are in progress"))
+    responders = {status.node, *facts.running_cluster.peers}
+    try:
+        result = compare_nodes(
+            {**environ, "QUORATE_RUN": facts.settings.run_dir},
+            replace(status, nodes=tuple(node for node in status.nodes if node.name in responders)),
+            facts.cib,
+            names,
+            timeout_s=_POLLED_TIMEOUT_S if is_polled else _TIMEOUT_S,
+        )
+    except CommandFailed as failure:
+        return replace(gathered, uninspected=(*gathered.uninspected, f"{_NOT_COMPARED}: {failure.message}"))
+    silent_nodes = sorted(responders - {*result.nodes})
+    return replace(
+        gathered,
+        facts=replace(facts, readiness_problems=result.problems),
+        uninspected=(*gathered.uninspected, *(f"{node}: whether it could start the services" for node in silent_nodes)),
+        unchecked=(*gathered.unchecked, *result.unchecked),
+    )
+
+
+def _services_to_compare(gathered: GatheredFacts, cib: Cib, is_polled: bool) -> tuple[str, ...]:
+    facts = gathered.facts
+    failed_ids = {
+        check.service
+        for check in (facts.drills.checks if facts.drills is not None else ())
+        if check.problems and facts.now - check.checked_at <= CHECK_AGE_S_MAX
+    }
+    if is_polled and not failed_ids:
+        return ()
+    services = find_services(cib, facts.now)
+    return tuple(service.id for service in services if not is_polled or failed_ids & {*service.primitive_ids})
+
+
+def _is_busy(cib: Cib, status: StatusReply, now: int) -> bool:
+    return any(
+        resource.pending_task not in (None, "Monitoring") for resource in unpack(cib.root, now).all_resources
+    ) or any(fence.state == "pending" for fence in status.fences)
