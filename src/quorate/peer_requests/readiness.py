@@ -36,7 +36,6 @@ from quorate.model import python
 from quorate.model.agents import AgentError, parse_metadata
 from quorate.model.agents.programs import NoSuchAgent
 from quorate.model.cib import Cib
-from quorate.model.masking.agent_output import collect_secrets
 from quorate.model.messages import protocol
 from quorate.model.readiness import Candidate, CouldStart, Look, Readiness, decode_readiness
 from quorate.model.settings import Settings
@@ -130,6 +129,9 @@ def _describe_primitive(
     cgroups: Groups,
     changes: Mapping[str, str | None] | None = None,
 ) -> Candidate:
+    # A process of 0.1.0 must be able to load this file, and cannot load that one.
+    from quorate.model.masking.agent_output import collect_secrets
+
     node = working_set.node_by_name.get(node_name)
     values = {**parameters(working_set, rsc, node), **(changes or {})}
     params, missing_secret_reason = {name: value for name, value in values.items() if value is not None}, ""
