@@ -244,6 +244,7 @@ def test_the_printed_commands_bring_the_service_back(name: str) -> None:
         (explained,) = format_next_steps(Cib.parse(status.cib).root, site.now, status, "web")
         assert find_commands(explained)[0] == commands[0]
     site.run(*commands)
+    assert Site.read_incident not in case.readers or "raise its timeout" not in site.read_incident()
     if case.next_fault is not None:
         owners, site.fenced = site.owners, []
         case.next_fault(site)

@@ -43,6 +43,7 @@ _ALWAYS_ACCEPTED_MS_DEFAULT = 2 * 3600_000
 # Customary timeout values, to which the advice is rounded up.
 _CUSTOMARY_TIMEOUTS_S = (10, 20, 30, 40, 60, 90, 120, 180, 240, 300, 450, 600, 900, 1200, 1800, 2700, 3600)
 SHORTENED_S_MIN = 60  # the lowest value to which a timeout is advised to be shortened
+_TIMEOUT_MS_MIN = 1000  # a shorter duration of an action that timed out does not show what its timeout was
 SHOWN_COMMANDS_MAX = 6
 
 
@@ -125,7 +126,7 @@ def format_raise_command(cib: Cib, name: str, operation: str, used_ms: int) -> s
     """
     for primitive in all_primitives(cib):
         for owner_id, action, interval, timeout_ms in _actions(cib, primitive) if primitive.get("id") == name else ():
-            if action == operation and not interval and not 0 < used_ms * MIN_FACTOR < timeout_ms:
+            if action == operation and not interval and not _TIMEOUT_MS_MIN <= used_ms < timeout_ms / MIN_FACTOR:
                 return f"crm configure set {owner_id}.{action}.timeout {_round_up_s(timeout_ms * ADVISED_FACTOR)}s"
     return ""
 

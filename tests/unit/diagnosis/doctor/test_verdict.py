@@ -384,8 +384,6 @@ def test_a_failure_that_bans_a_service_from_a_node_says_so() -> None:
 def test_a_start_that_timed_out_gets_the_advice_of_a_longer_timeout(status: int, is_advised: bool) -> None:
     failed = history("app", ran("app", "start", 1, status=status), ran("app", "stop", at=AT + 1))
     state = cluster(failed, failed, failed, **ONE)
-    for record in state.cib.root.iterfind(".//lrm_rsc_op[@op-status='2']"):
-        record.set("exec-time", "20000")
     assert (
         has_message(
             in_words(format_point(summarize_health(state.cib, NOW, state.reply())[0], NOW)), "cluster.more-time"
