@@ -254,6 +254,17 @@ def test_the_printed_commands_bring_the_service_back(name: str) -> None:
     assert not any(point.is_service_down for point in site.read_points())
 
 
+def test_a_crash_loop_goes_on_with_the_first_crash_on_the_next_node() -> None:
+    site = Site()
+    crash_again_and_again(site)
+    since = site.read_points()[0].since
+    site.run("resource ban web n2")
+    site.cluster.crash_service("n1", "web")
+    site.wait(10)
+    point = site.read_points()[0]
+    assert site.owners == ["n1"] and point.is_service_down and point.since == since
+
+
 def test_a_hidden_parameter_does_not_promise_a_recovery() -> None:
     site = Site()
     site.run("resource param web set setting secret")

@@ -102,12 +102,11 @@ def _advise(incident: Incident, status: StatusReply, cib: Cib, now_ns: int, loca
         state, step = _advise_open(incident, status, cib, points, now_ns, local_time)
         return state, ". ".join([step, *_format_timeouts(incident, cib)])
     ws = unpack(cib.root, local_time)
-    steps = [
-        *_format_steps([point for point in points if point.code in _FORGOTTEN_SETTING_CODES]),
-        *_format_timeouts(incident, cib),
-        _format_follow_up(incident, ws, status),
-        *_format_steps([point for point in points if point.code not in _FORGOTTEN_SETTING_CODES]),
-    ]
+    steps = _format_steps([point for point in points if point.code in _FORGOTTEN_SETTING_CODES])
+    steps += _format_timeouts(incident, cib)
+    follow_up = _format_follow_up(incident, ws, status)
+    steps.append(f"Also {follow_up}" if steps and follow_up else follow_up)
+    steps += _format_steps([point for point in points if point.code not in _FORGOTTEN_SETTING_CODES])
     return _format_locations(incident, ws), ". ".join(filter(None, steps)) or "nothing"
 
 

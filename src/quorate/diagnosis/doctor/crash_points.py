@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from quorate.core.scheduler.working_set import Resource, ResourceVariant
-from quorate.model.cib.crash_loops import CrashLoop, find_crash_loops
+from quorate.model.cib.crash_loops import CrashLoop, find_crash_loops, find_crashes
 from quorate.model.messages.protocol import WaitReason
 from quorate.model.sentences import Sentence, say
 
@@ -26,13 +26,23 @@ def crash_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
         loops = [loop for loop in all_loops if any(part.history_id == loop.resource for part in parts)]
         if not loops or state in ("blocked", "unknown"):
             continue
+        loops += _find_sequels(cluster, loops)
         allowed_nodes = find_allowed_nodes(cluster.ws, rsc)
         hosts = {node.name for part in parts for node in part.running_on}
         is_single = rsc.kind in (ResourceVariant.PRIMITIVE, ResourceVariant.GROUP)
         current_nodes = (hosts or allowed_nodes) if is_single else hosts | allowed_nodes
         if current_loops := [loop for loop in loops if loop.node in current_nodes]:
             loop = max(current_loops, key=lambda loop: loop.last_at)
-            yield _crash_point(rsc, loop, loops, allowed_nodes, is_single=is_single)
+            point = _crash_point(rsc, loop, loops, allowed_nodes, is_single=is_single)
+            outage = cluster.outages.get(rsc.id)
+            yield point if outage is None else replace(point, since=min(outage.since, point.since or outage.since))
+
+
+def _find_sequels(cluster: ClusterStates, loops: Sequence[CrashLoop]) -> list[CrashLoop]:
+    """Return the first crashes on the node to which a looping resource has moved. They continue the loop."""
+    names = dict.fromkeys(loop.resource for loop in loops)
+    all_series = (find_crashes(cluster.cib, node.name, name) for node in cluster.ws.nodes for name in names)
+    return [series for series in all_series if series and series not in loops and cluster.ws.now <= series.ends_at]
 
 
 def is_pause_of_loop(wait: WaitReason, points: Sequence[VerdictPoint]) -> bool:
