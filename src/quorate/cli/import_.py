@@ -350,6 +350,7 @@ def _other_settings(
     """Yield a note on the settings that neither quorate.toml nor the CIB takes over."""
     if has_systemd() and boot_start.is_disabled(switch.ROOT, "pacemaker"):
         yield BehaviourDifference(place="pacemaker.service", consequence=say("migration.not-at-boot"))
+    yield BehaviourDifference(place="pacemakerd", consequence=say("migration.process-names"))
     units = ["pacemaker", "sbd"] if has_sbd else ["pacemaker"]
     if engine != "corosync":  # Otherwise Corosync keeps its settings.
         units += ["corosync", "corosync-qdevice"]

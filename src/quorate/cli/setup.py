@@ -17,7 +17,7 @@ import click
 import msgspec
 
 from quorate.tools.failure import Exit, print_error_and_return
-from quorate.tools.installation import diversions, installation_prefix
+from quorate.tools.installation import diversions, installation_prefix, stand_ins
 from quorate.tools.installation.accounts import create_account, missing_accounts
 from quorate.tools.installation.layout import (
     GENERATED_HEADER,
@@ -158,6 +158,8 @@ def setup(dry_run: bool, remove: bool, quiet: bool, root: Path) -> int:
         if not dry_run and _is_read_only(root, symlinks, remove):
             return print_error_and_return(Exit.ERROR, READ_ONLY_MESSAGE.format(program=install_prefix / "bin/quorate"))
         result = installer.remove(symlinks, systemd_units) if remove else installer.install(symlinks, systemd_units)
+        if remove and not dry_run:
+            result.changed_paths += stand_ins.remove(root.absolute())
         if remove and not dry_run and diversions.restore(root.absolute()):
             click.echo(
                 "note: Pacemaker has its commands back. To start it again, run `systemctl unmask pacemaker corosync`, and "

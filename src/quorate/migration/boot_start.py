@@ -8,17 +8,18 @@ from __future__ import annotations
 from pathlib import Path
 
 from quorate.model.settings import Settings
-from quorate.tools.installation.layout import LOCAL_UNIT_DIR, has_packaged_unit, is_masked, path_in_root
+from quorate.tools.installation.layout import LOCAL_UNIT_DIR, path_in_root
+from quorate.tools.installation.stand_ins import can_start_old_unit
 from quorate.tools.node.node_files import write_atomically
 
 _STATE_FILE = "imported-disabled-units"  # In the state directory. A switch by an earlier release has left none.
 
 
 def is_disabled(root: Path, unit: str) -> bool:
-    """Return whether a service is installed, and neither it nor its timer is enabled. Of a masked one, that is unknown."""
+    """Return whether a service is installed, and neither it nor its timer is enabled. After a switch, that is unknown."""
     links = path_in_root(root, LOCAL_UNIT_DIR).glob(f"*/{unit}.*")
     is_enabled = any(link.suffix in (".service", ".timer") for link in links)
-    return has_packaged_unit(root, unit) and not is_masked(root, unit) and not is_enabled
+    return can_start_old_unit(root, unit) and not is_enabled
 
 
 def save_disabled_units(settings: Settings, root: Path) -> None:

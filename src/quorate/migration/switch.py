@@ -1,6 +1,6 @@
 """The step `quorate import switch`, which hands one machine from Corosync and Pacemaker to quorate, or back.
 
-The switch stops and masks the old units, takes over the names of their commands, carries over what was tied to
+The switch stops the old units, takes over their names and those of their commands, carries over what was tied to
 pacemaker.service, and starts quorate. Everything that can be checked is checked before anything is stopped. Each part
 can be repeated, so running the command again resumes an interrupted switch. On a node where quorate already runs, it
 completes a switch that an earlier release made.
@@ -24,17 +24,18 @@ from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.model.words import in_words
 from quorate.tools.backends import open_backend
+from quorate.tools.client import SOCKET_NAME
 from quorate.tools.cluster.group_facts import REAL_COMMAND_DIRECTORIES, real_command_path
-from quorate.tools.doctor.old_stack import replaces_corosync
+from quorate.tools.doctor.old_stack import old_unit_names, replaces_corosync, stand_in_names
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.installation import diversions, installation_prefix
+from quorate.tools.installation import diversions, installation_prefix, stand_ins
 from quorate.tools.installation.layout import (
     LOCAL_UNIT_DIR,
     Symlink,
     has_packaged_unit,
     has_systemd,
     is_installed_by_rpm,
-    is_masked,
+    is_unit_running,
     path_in_root,
 )
 from quorate.tools.node.node_files import is_manager_running, write_atomically
@@ -81,16 +82,20 @@ def _switch(settings: Settings, boot_id: str) -> list[str]:
     if settings.engine != "corosync" and (cause := resets.find_reset_cause(cib or earlier_cib, running_sbd)):
         _stop_pacemaker_first(cause, is_running_here=cib is not None)
     if not has_systemd():
-        return _manual_steps(_old_units(settings), ["quorate"])
+        return _manual_steps(old_unit_names(settings), ["quorate"])
     boot_start.save_disabled_units(settings, ROOT)
     # An unpackaged pacemaker.service may be quorate's own alias.
-    units = [unit for unit in _old_units(settings) if has_packaged_unit(ROOT, unit)]
+    units = [
+        unit
+        for unit in old_unit_names(settings)
+        if has_packaged_unit(ROOT, unit) and not stand_ins.has_stand_in(ROOT, unit)
+    ]
     lines = [_systemctl("disable", "--now", *units)] if units else []
     lines += _retire_old_stack(settings)
     if settings.engine == "corosync" and running_sbd is not None:
         sbd.end_daemon()
         lines.append("Done: sbd has ended")
-    return [*lines, _systemctl(*boot_start.start_arguments(settings), "quorate")]
+    return [*lines, *_install_stand_ins(settings), _systemctl(*boot_start.start_arguments(settings), "quorate")]
 
 
 def _copy_configuration(settings: Settings, cib: Cib, boot_id: str) -> None:
@@ -144,7 +149,7 @@ def _complete_switch(settings: Settings) -> list[str]:
         _check_old_stack_can_be_retired(settings)
         if rpm_swap.prepare(settings, ROOT):
             _check_maintenance_mode(settings, "would miss agents while the packages are swapped")
-        if lines := list(_retire_old_stack(settings)):
+        if lines := [*_retire_old_stack(settings), *_install_stand_ins(settings)]:
             return lines
     raise CommandFailed(Exit.EXISTS, "quorate runs on this node already; there is nothing to switch")
 
@@ -154,7 +159,7 @@ def _retire_old_stack(settings: Settings) -> Iterator[str]:
     if any(path_in_root(ROOT, LOCAL_UNIT_DIR).glob("*.requires/sbd.service")):
         write_atomically(Path(settings.state_dir) / _SBD_MARKER, "", 0o600)
         yield _systemctl("disable", "sbd")
-    units = [unit for unit in _old_units(settings) if has_packaged_unit(ROOT, unit) and not is_masked(ROOT, unit)]
+    units = [unit for unit in old_unit_names(settings) if stand_ins.can_start_old_unit(ROOT, unit)]
     if units:
         _systemctl("disable", *units)
         yield _systemctl("mask", *units)
@@ -169,14 +174,38 @@ def _retire_old_stack(settings: Settings) -> Iterator[str]:
     yield from rpm_swap.swap(settings, ROOT)  # last, because it removes files that the ties are read from
 
 
+def _install_stand_ins(settings: Settings) -> Iterator[str]:
+    """Make the old unit names control quorate. Yield a line if that changes anything."""
+    names = stand_in_names(settings, ROOT)
+    if not names:
+        return
+    changed_paths = stand_ins.install(ROOT, names, Path(settings.run_dir, SOCKET_NAME))
+    _systemctl("daemon-reload")
+    if is_unit_running(ROOT):
+        _systemctl("start", *names)
+    if changed_paths:
+        yield f"Done: starting or stopping {' or '.join(names)} now starts or stops quorate"
+
+
+def _remove_stand_ins(units: list[str]) -> None:
+    """Mask the old units again, so that installing their packages starts nothing."""
+    if names := [name for name in stand_ins.NAMES if stand_ins.has_stand_in(ROOT, name)]:
+        _systemctl("stop", *names)  # systemd would not start a real unit that it takes for active.
+    if stand_ins.remove(ROOT):
+        _systemctl("mask", *units)
+
+
 def _switch_back(settings: Settings, disks: DiskHandover) -> list[str]:
     _check_maintenance_mode(settings)
-    units = _old_units(settings)[::-1]
+    # Corosync has a stand-in also if the engine was changed after the switch.
+    units = ["corosync", "pacemaker"] if stand_ins.has_stand_in(ROOT, "corosync") else old_unit_names(settings)[::-1]
     if not has_systemd():
         return [*disks.restore(), *_manual_steps(["quorate"], units)]
     if not rpm_swap.prepare(settings, ROOT, undo=True):
         _check_old_stack_is_installed(units)
-    lines = [*disks.restore(), _systemctl("disable", "--now", "quorate"), *rpm_swap.swap(settings, ROOT, undo=True)]
+    lines = [*disks.restore(), _systemctl("disable", "--now", "quorate")]
+    _remove_stand_ins(units)
+    lines += rpm_swap.swap(settings, ROOT, undo=True)
     if paths := diversions.restore(ROOT):
         lines.append(f"Done: {len(paths)} names, such as {paths[0]}, are the old stack's again")
     unit_ties.remove_ties(ROOT)
@@ -192,11 +221,6 @@ def _switch_back(settings: Settings, disks: DiskHandover) -> list[str]:
         lines.append(_systemctl("start", "corosync-qdevice"))  # it stopped with Corosync, but does not start with it
     boot_start.forget_disabled_units(settings)
     return lines
-
-
-def _old_units(settings: Settings) -> list[str]:
-    """Return the units that quorate replaces, in the order in which they stop."""
-    return ["pacemaker", "corosync"] if replaces_corosync(settings) else ["pacemaker"]
 
 
 def _divertible_links(settings: Settings) -> list[Symlink]:
@@ -242,9 +266,9 @@ def _check_old_stack_can_be_retired(settings: Settings) -> None:
         raise CommandFailed(
             Exit.CONFIG, f"{paths[0]} is diverted already (see `dpkg-divert --list`); remove that diversion first"
         )
-    for unit in _old_units(settings):
+    for unit in old_unit_names(settings):
         path = LOCAL_UNIT_DIR / f"{unit}.service"
-        if path_in_root(ROOT, path).is_file():
+        if path_in_root(ROOT, path).is_file() and not stand_ins.has_stand_in(ROOT, unit):
             raise CommandFailed(
                 Exit.CONFIG,
                 f"{path} keeps this unit from being masked; move its changes into a drop-in in {path}.d, and delete it",

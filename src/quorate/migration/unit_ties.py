@@ -22,6 +22,7 @@ from quorate.tools.installation.layout import (
     UNIT_NAME,
     path_in_root,
 )
+from quorate.tools.installation.stand_ins import is_own_file
 from quorate.tools.node.node_files import write_atomically
 
 from .small_files import load_small_text
@@ -140,6 +141,7 @@ def find_in_effect(root: Path, pattern: str) -> list[Path]:
         path.relative_to(directory): path
         for directory in (*PACKAGE_UNIT_DIRS, LOCAL_UNIT_DIR)
         for path in _find(root, directory, pattern)
+        if not is_own_file(path_in_root(root, path))
     }
     return [path for _, path in sorted(paths.items())]
 

@@ -23,6 +23,7 @@ from .client import Client
 from .containers import PACKAGES, Containers
 from .packages import DIST
 from .pair import ADDRESS, Pair, until
+from .unit_names import check_unit_names
 
 NODES = ("c1", "c2", "c3")
 _SBD_TIMEOUT_SECONDS = 10
@@ -103,7 +104,7 @@ class Migration:
         self._expect_refusal("c1", "quorate import manage", "cannot fence")
         self._shell.type("c1", f"{_FENCE_DEVICE} && quorate import manage")
         self._type_on_all(
-            f"{_REACHES_QUORATE} && ! systemctl start pacemaker && ! quorate doctor --json | grep old-stack"
+            f"{_REACHES_QUORATE} && systemctl is-active pacemaker && ! quorate doctor --json | grep -E 'old-(stack|unit)'"
         )
         self._type_on_all(_HAS_TIES)
 
@@ -111,7 +112,9 @@ class Migration:
         """Leave a node as earlier releases did, with Pacemaker's commands and units in place, and repair it."""
         self._shell.type(
             node,
-            "set -e; systemctl unmask pacemaker corosync; for name in cibadmin crm_mon; do rm /usr/sbin/$name; "
+            "set -e; cd /etc/systemd/system; : >quorate.service.d/stand-in.sh; systemctl stop pacemaker corosync; "
+            "rm -r pacemaker.service corosync.service quorate.service.wants *.d/*stand-in*; systemctl daemon-reload; "
+            "for name in cibadmin crm_mon; do rm /usr/sbin/$name; "
             "dpkg-divert --package quorate --rename --remove /usr/sbin/$name; done",
         )
         self._expect_refusal("c1", "quorate doctor", "quorate import switch")
@@ -185,28 +188,36 @@ class Migration:
             raise Trouble(f"`{command}` on {node} should have failed with {text!r}, but exited with {code}: {output}")
 
 
-def _collect_packages(directory: Path) -> None:
+def _collect_packages(directory: Path, names: tuple[str, ...]) -> None:
     """Copy quorate's packages to `directory`, and download what the lab's image lacks for Pacemaker into `old`."""
     (directory / "old/partial").mkdir(parents=True)
     options = [f"-oDir::State::status={built()}/root/var/lib/dpkg/status", f"-oDir::Cache::archives={directory}/old"]
-    argv = ["apt-get", "-y", "-qq", "--download-only", "--no-install-recommends", *options, "install", *_OLD_PACKAGES]
+    argv = ["apt-get", "-y", "-qq", "--download-only", "--no-install-recommends", *options, "install", *names]
     subprocess.run(argv, check=True)
     for package in DIST.glob("quorate*.deb"):
         shutil.copy(package, directory)
     (directory / "authkey").write_bytes(os.urandom(256))
 
 
+@contextmanager
+def _containers(*old_packages: str) -> Iterator[Containers]:
+    with tempfile.TemporaryDirectory(dir="/var/tmp") as directory:  # holds the machines' disks
+        packages = Path(directory) / "packages"
+        _collect_packages(packages, old_packages)
+        machines = Containers(f"migration-{os.getpid()}", packages, Path(directory))
+        try:
+            yield machines
+        finally:
+            machines.order("down")
+
+
 def main() -> int:
     try:
         make_ready()
-        with tempfile.TemporaryDirectory(dir="/var/tmp") as directory:  # holds the machines' disks
-            packages = Path(directory) / "packages"
-            _collect_packages(packages)
-            machines = Containers(f"migration-{os.getpid()}", packages, Path(directory))
-            try:
-                Migration(machines).run()
-            finally:
-                machines.order("down")
+        with _containers(*_OLD_PACKAGES) as machines:
+            Migration(machines).run()
+        with _containers("pacemaker", "pacemaker-cli-utils", "corosync", "pcs") as machines:
+            check_unit_names(machines)
     except (Trouble, ValueError, subprocess.SubprocessError) as error:
         print(f"migration: {error}", file=sys.stderr)
         return 1

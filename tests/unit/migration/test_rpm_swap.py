@@ -83,6 +83,7 @@ class Machine(PackageRoot):
             self.commands.append(f"{' '.join(command[1:])}: {self.owner()}")
         for unit in command[2:]:
             if command[1] == "mask":
+                (self.root / f"etc/systemd/system/{unit}.service").unlink(missing_ok=True)
                 (self.root / f"etc/systemd/system/{unit}.service").symlink_to(os.devnull)
             elif command[1] == "unmask":
                 (self.root / f"etc/systemd/system/{unit}.service").unlink(missing_ok=True)

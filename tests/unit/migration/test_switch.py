@@ -19,6 +19,8 @@ from quorate.model.cib.holdings import holder_boot_ids
 from quorate.model.state.files import decode_generation
 from quorate.tools.doctor.old_stack import old_stack_problems
 from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.installation import stand_ins
+from quorate.tools.installation.layout import can_create_alias, is_masked
 from tests.unit.diagnosis.doctor.departure_helpers import running
 
 from .import_helpers import Place
@@ -60,7 +62,7 @@ class Machine:
             raise CommandFailed(1, "it failed")
         self.commands.append(line)
         for unit in command[2:]:
-            if command[1] == "mask":
+            if command[1] == "mask" and not is_masked(self.root, unit):
                 (self.root / UNITS / f"{unit}.service").symlink_to(os.devnull)
             elif command[1] == "unmask":
                 (self.root / UNITS / f"{unit}.service").unlink(missing_ok=True)
@@ -115,7 +117,11 @@ def test_the_switch_takes_the_names_and_the_undo_gives_them_back(machine):
         "crm": "",
     }
     assert machine.commands[1:3] == ["systemctl disable --now pacemaker corosync", "systemctl disable sbd"]
-    assert machine.commands[-2:] == ["systemctl mask pacemaker corosync", "systemctl enable --now quorate"]
+    assert machine.commands[-3:] == [
+        "systemctl mask pacemaker corosync",
+        "systemctl daemon-reload",
+        "systemctl enable --now quorate",
+    ]
     assert machine.switch("--undo").return_value == 0
     assert machine.commands[-2:] == ["systemctl enable sbd", "systemctl enable --now corosync pacemaker"]
     assert before.items() <= machine.programs().items()
@@ -273,7 +279,11 @@ def test_sbd_is_ended_although_corosync_stays(machine):
     machine.write("etc/default/sbd", "SBD_DEVICE=/dev/sdb\n")
     machine.processes = {"sbd", "corosync"}
     assert machine.switch().return_value == 0
-    assert machine.commands[-2:] == ["systemctl kill --kill-who=main sbd", "systemctl enable --now quorate"]
+    assert machine.commands[-3:] == [
+        "systemctl kill --kill-who=main sbd",
+        "systemctl daemon-reload",
+        "systemctl enable --now quorate",
+    ]
 
 
 def test_the_suicide_policy_needs_pacemaker_stopped_on_all_nodes(machine):
@@ -335,6 +345,59 @@ def test_removing_quorate_gives_the_names_back(machine):
         CliRunner().invoke(setup.setup, [f"--root={machine.root}", "--remove"], standalone_mode=False).return_value == 0
     )
     assert machine.programs() == before
+    assert is_masked(machine.root, "pacemaker") and not any(map(stand_ins.is_own_file, machine.root.rglob("*")))
+
+
+def test_the_stand_ins_leave_the_administrators_files_as_they_were(machine):
+    machine.write(f"{UNITS}/corosync.service.d/site.conf", "[Unit]\nFailureAction=reboot\n")
+    machine.write(f"{UNITS}/corosync-notifyd.service", "[Service]\n")
+    for name in ("sbd", "corosync-notifyd"):
+        machine.write(f"lib/systemd/system/{name}.service", "")
+    (machine.root / BOOT_LINK).unlink()
+
+    def read_files():
+        return {path: path.read_text() for path in machine.root.glob("etc/systemd/**/*") if not path.is_dir()}
+
+    before = read_files()
+    assert machine.switch().return_value == 0 and not can_create_alias(machine.root)
+    assert all(stand_ins.has_stand_in(machine.root, name) for name in ("pacemaker", "corosync", "sbd"))
+    assert (machine.root / f"{UNITS}.control/corosync.service.d/site.conf").exists()
+    assert not unit_ties.find_ties(machine.root).differences
+    assert machine.switch("--undo").return_value == 0 and read_files() == before
+
+
+@pytest.mark.parametrize("is_enabled", [False, True])
+def test_masked_units_get_stand_ins_only_by_the_doctors_command(machine, is_enabled):
+    assert machine.switch().return_value == 0
+    stand_ins.remove(machine.root)  # This leaves the masks, as 0.3.0's switch did.
+    if is_enabled:
+        machine.write(f"{UNITS}/multi-user.target.wants/quorate.service", "")
+    machine.is_quorate_running = True
+    (problem,) = old_stack_problems(machine.place.settings(), machine.root)
+    assert (problem.code, problem.lines) == ("old-unit-names", ("quorate import switch",))
+    machine.commands.clear()
+    assert machine.switch().return_value == 0 and machine.problem_codes() == []
+    assert machine.commands == ["systemctl daemon-reload"]  # This quorate was not started by systemd.
+    assert (machine.root / UNITS / "quorate.service.wants/pacemaker.service").is_symlink() is is_enabled
+
+
+def test_an_alias_is_not_replaced(machine):
+    (machine.root / "lib/systemd/system/pacemaker.service").unlink()
+    machine.write("usr/lib/systemd/system/quorate.service", "")
+    (machine.root / "usr/lib/systemd/system/pacemaker.service").symlink_to("quorate.service")
+    assert machine.switch().return_value == 0 and machine.problem_codes() == []
+    assert not stand_ins.has_stand_in(machine.root, "pacemaker")
+
+
+def test_the_mask_stays_while_rpm_could_disable_quorate_through_the_name(machine):
+    (machine.root / "etc/debian_version").unlink()
+    assert machine.switch().return_value == 0 and is_masked(machine.root, "pacemaker")
+    (machine.root / "lib/systemd/system/pacemaker.service").unlink()
+    assert "machine.old-unit-names" in machine.problem_codes()
+
+
+def test_the_preview_says_what_monitoring_needs(machine):
+    assert "Checkmk" in machine.place.run("--dry-run").output
 
 
 def add_diversion(machine, *options):

@@ -147,6 +147,7 @@ FINDING_CODES = (
     "unconfined",  # a process is not confined by SELinux or AppArmor
     "denied",  # SELinux or AppArmor has denied access
     "old-stack",  # commands or units still lead to Pacemaker
+    "old-unit-names",  # stopping pacemaker.service does not stop quorate
     "import-lost-failover",
     "watchdog-missing",
     "watchdog-unfit",  # the watchdog's driver does not support the configured timeout

@@ -16,10 +16,21 @@ from quorate.model.settings import Settings
 
 from ..cluster.group_facts import real_command_path
 from ..installation.diversions import can_divert
-from ..installation.layout import SBIN, has_packaged_unit, is_installed_by_rpm, is_masked, path_in_root
+from ..installation.layout import (
+    PACEMAKER_UNIT_ALIAS,
+    PACKAGE_UNIT_DIRS,
+    SBIN,
+    has_packaged_unit,
+    is_debian,
+    is_installed_by_rpm,
+    is_masked,
+    path_in_root,
+)
+from ..installation.stand_ins import can_start_old_unit, has_stand_in
 from ..invocation import COMPAT_COMMANDS
 
 CODE = "old-stack"
+UNIT_NAMES_CODE = "old-unit-names"
 IMPORTED_CIB_FILE = "imported.xml"  # Pacemaker's CIB as `quorate import` read it, in the state directory
 _REPAIR_COMMAND = "quorate import switch"
 
@@ -31,12 +42,26 @@ def replaces_corosync(settings: Settings) -> bool:
     return _is_imported(settings) and settings.engine != "corosync"
 
 
+def old_unit_names(settings: Settings) -> list[str]:
+    """Return the units that quorate replaces, in the order in which they stop."""
+    return ["pacemaker", "corosync"] if replaces_corosync(settings) else ["pacemaker"]
+
+
+def stand_in_names(settings: Settings, root: Path) -> list[str]:
+    """Return the old units that have a stand-in, or can get one now."""
+    if has_packaged_unit(root, "pacemaker") and not is_debian(root):
+        return []  # rpm disables the unit when it removes the package, which would disable quorate.
+    is_retired = is_masked(root, "pacemaker") or has_stand_in(root, "pacemaker")
+    has_alias = path_in_root(root, PACKAGE_UNIT_DIRS[-1] / PACEMAKER_UNIT_ALIAS).is_symlink()
+    return old_unit_names(settings) if is_retired or (_is_imported(settings) and not has_alias) else []
+
+
 def _is_imported(settings: Settings) -> bool:
     return os.path.exists(Path(settings.state_dir) / IMPORTED_CIB_FILE)
 
 
 def old_stack_problems(settings: Settings, root: Path = Path("/")) -> Iterator[MachineProblem]:
-    """Yield a problem for commands that do not reach quorate, and one for units that could start the old stack."""
+    """Yield a problem for commands that do not reach quorate, and one for units that do not."""
     is_imported = _is_imported(settings)
     if not is_imported and not (root / "run/systemd/system").is_dir():
         return  # a test cluster in namespaces sees the commands of its host
@@ -58,17 +83,22 @@ def old_stack_problems(settings: Settings, root: Path = Path("/")) -> Iterator[M
             yield _problem(str(SBIN), problem, say("machine.remove-old-packages"), "quorate setup")
     elif is_imported and not os.path.lexists(directory / "cibadmin"):
         yield _problem(str(SBIN), say("machine.no-commands"), say("machine.link-commands"), "quorate setup")
-    units = tuple(
-        unit
-        for unit in (("pacemaker", "corosync") if with_corosync else ("pacemaker",))
-        if has_packaged_unit(root, unit) and not is_masked(root, unit)
-    )
-    if units and (root / "run/systemd/system").is_dir():
+    if (root / "run/systemd/system").is_dir():
+        yield from _unit_problems(settings, root)
+
+
+def _unit_problems(settings: Settings, root: Path) -> Iterator[MachineProblem]:
+    if units := tuple(unit for unit in old_unit_names(settings) if can_start_old_unit(root, unit)):
         yield _problem(
-            "systemd", say("machine.old-units", names=units), say("machine.complete-switch"), _REPAIR_COMMAND
+            "systemd", say("machine.old-units", names=units), say("machine.take-unit-names"), _REPAIR_COMMAND
         )
+    elif units := tuple(unit for unit in stand_in_names(settings, root) if not has_stand_in(root, unit)):
+        problem = say("machine.old-unit-names", names=units)
+        yield _problem("systemd", problem, say("machine.take-unit-names"), _REPAIR_COMMAND, UNIT_NAMES_CODE)
 
 
-def _problem(place: str, problem: LocalizedText, remedy: LocalizedText, command: str) -> MachineProblem:
+def _problem(
+    place: str, problem: LocalizedText, remedy: LocalizedText, command: str, code: str = CODE
+) -> MachineProblem:
     message = with_remedy(problem, remedy)
-    return MachineProblem(code=CODE, is_fatal=False, place=place, localized_message=message, lines=(command,))
+    return MachineProblem(code=code, is_fatal=False, place=place, localized_message=message, lines=(command,))

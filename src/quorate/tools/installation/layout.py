@@ -250,15 +250,19 @@ def is_masked(root: Path, service: str) -> bool:
     return path.is_symlink() and os.readlink(path) == os.devnull
 
 
+def is_unit_running(root: Path) -> bool:
+    """Return whether systemd runs quorate.service."""
+    return path_in_root(root, Path(f"/run/systemd/units/invocation:{UNIT_NAME}")).is_symlink()
+
+
 def can_create_alias(root: Path) -> bool:
     """Return whether pacemaker.service may become an alias of quorate.service now.
 
     systemd can lose a running unit that gets a second name, and later abort. Removing a mask from an alias has the same
     effect. Through the alias, quorate would also inherit Pacemaker's drop-ins and dependencies, such as that on sbd.
     """
-    is_running = path_in_root(root, Path(f"/run/systemd/units/invocation:{UNIT_NAME}")).is_symlink()
     has_ties = any(path_in_root(root, LOCAL_UNIT_DIR).glob(f"{PACEMAKER_UNIT_ALIAS}.*/*"))
-    return not (is_running or has_ties or is_masked(root, "pacemaker"))
+    return not (is_unit_running(root) or has_ties or is_masked(root, "pacemaker"))
 
 
 def start_command() -> str:

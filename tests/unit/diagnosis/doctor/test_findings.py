@@ -445,6 +445,7 @@ def test_every_finding_has_a_case() -> None:
     }  # these have their own test files
     elsewhere |= {
         "old-stack",
+        "old-unit-names",
         "import-lost-failover",
         "port-closed",
         "unconfined",

@@ -140,6 +140,7 @@ SENTENCES: Mapping[str, str] = {
     "zones-differ": "各节点的时区不同",
     "accepted-unknown": "quorate.toml 的 [doctor.accepted] 中有不存在的代码",
     "import-lost-failover": "从 keepalived 导入后丢失了某种故障转移，例如脚本仍在停止 keepalived",
+    "old-unit-names": "在已迁移的节点上，`pcs cluster stop` 和 `systemctl stop pacemaker` 不会停止 quorate",
     "old-stack": "节点上已运行 quorate，但仍有命令或 systemd 单元指向 Pacemaker 或 Corosync",
     "address-unreachable": "虚拟 IP 位于没有载波的网卡上",
     "address-no-standby": "某个节点的网卡没有载波，无法提供虚拟 IP",

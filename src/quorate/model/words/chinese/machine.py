@@ -94,6 +94,11 @@ SENTENCES: Mapping[str, str] = {
     "old-commands": "{names:several} 仍属于原来的集群软件，因此 DRBD 的隔离脚本和监控检查访问不到 quorate",
     "no-commands": "缺少 cibadmin，因此 DRBD 的隔离脚本和监控检查访问不到 quorate",
     "old-units": "{names:several} 未被屏蔽，可能在 quorate 之外再启动一套集群软件",
+    "old-unit-names": "停止或禁用 {names:several} 可能报告成功，但对 quorate 没有任何作用",
+    "take-unit-names": (
+        "请在该节点上让旧的单元名控制 quorate。这不会停止任何服务，"
+        "但请先移除让这些单元保持停止或禁用的自动化配置，否则它会停止或禁用 quorate"
+    ),
     "complete-switch": "请在该节点上完成切换，这不会停止任何服务",
     "remove-corosync": "请卸载软件包 corosync，然后链接 quorate 的命令",
     "remove-old-packages": "请卸载 Pacemaker 的软件包，然后链接 quorate 的命令",

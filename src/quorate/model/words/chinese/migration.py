@@ -69,7 +69,7 @@ SENTENCES: Mapping[str, str] = {
     "tie-copied": "`switch` 会把 {names:and} 沿用到 quorate.service",
     "tie-dropped": "{names:and} 不会被沿用；如果 quorate 需要，请使用 `systemctl edit quorate`",
     "tie-to-corosync": "在 {names:and} 中引用了 corosync.service，因此该单元会随 Corosync 停止；请先删除该引用",
-    "tie-of-other-unit": "在 {names:and} 中引用了 pacemaker.service，而 `switch` 会屏蔽它；切换时请改为 quorate.service",
+    "tie-of-other-unit": "在 {names:and} 中引用了 pacemaker.service，而它将变为替身单元；切换时请改为 quorate.service",
     "sbd-reset": (
         "使用无盘 SBD 时，仍运行 Pacemaker 的节点失去法定票数后会被重启；"
         "因此 `switch` 先只停止 Pacemaker。在所有节点上都运行过之后，请在它提示的节点上再运行一次"
@@ -96,6 +96,11 @@ SENTENCES: Mapping[str, str] = {
     "script-path": "除非其脚本位于 /etc/init.d，否则无法在此运行；切换之前请在每个节点上将它链接到该目录",
     "fixed-tie": "打破平局的节点丢失后，没有其他节点接替它，除非设置 last_man_standing",
     "unknown-property": "保留在配置中供代理和工具使用，但 quorate 不读取它",
+    "process-names": (
+        "将不再有使用 Pacemaker 名称的进程，因此 `pcs cluster kill` 不会停止节点，按进程名进行的检查须改用 `crmadmin --pacemakerd`。"
+        "Checkmk 的代理通过套接字 /run/crm/cib_ro 发现集群，在 systemd 下由 `switch` 提供；其他情况下，请在每次开机时运行 "
+        "`mkdir -p /run/crm && ln -s /run/quorate/manager.sock /run/crm/cib_ro`"
+    ),
     "not-at-boot": "不随开机启动，因此 quorate 也不会；如需更改，请在 `switch` 之后运行 `systemctl enable quorate`",
     "not-inspected": "无法读取或解析，因此未列出其中的设置；请以 root 身份检查",
     "not-imported": "{names:and} 不会导入；{consequence}",

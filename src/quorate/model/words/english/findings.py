@@ -169,6 +169,7 @@ SENTENCES: Mapping[str, str] = {
     "zones-differ": "the nodes have different time zones",
     "accepted-unknown": "[doctor.accepted] in quorate.toml has a code that does not exist",
     "import-lost-failover": "an import from keepalived has lost a failover, for example because a script still stops keepalived",
+    "old-unit-names": "on a migrated node, `pcs cluster stop` and `systemctl stop pacemaker` do not stop quorate",
     "old-stack": "commands or systemd units of a node still lead to Pacemaker or Corosync, although quorate runs there",
     "address-unreachable": "a virtual IP is on a NIC that has no carrier",
     "address-no-standby": "a node could not serve a virtual IP, because its NIC has no carrier",

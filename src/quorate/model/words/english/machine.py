@@ -129,6 +129,11 @@ SENTENCES: Mapping[str, str] = {
     ),
     "no-commands": "cibadmin is missing, so DRBD's fence handler and monitoring checks do not reach quorate",
     "old-units": "{names:several} {names:is|are} not masked, and could start a second cluster stack beside quorate",
+    "old-unit-names": "stopping or disabling {names:several} can report success, but has no effect on quorate",
+    "take-unit-names": (
+        "let the old unit names control quorate on that node. This stops nothing, but first remove any automation that "
+        "keeps those units stopped or disabled, because it would then stop or disable quorate"
+    ),
     "complete-switch": "complete the switch on that node, which stops nothing",
     "remove-corosync": "remove the package corosync, then link quorate's commands",
     "remove-old-packages": "remove Pacemaker's packages, then link quorate's commands",

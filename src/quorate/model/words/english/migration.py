@@ -95,7 +95,7 @@ SENTENCES: Mapping[str, str] = {
     "tie-copied": "`switch` carries {names:and} over to quorate.service",
     "tie-dropped": "{names:and} {names:is|are} not carried over; if quorate needs {names:it|them}, use `systemctl edit quorate`",
     "tie-to-corosync": "has corosync.service in {names:and}, so this unit stops with Corosync; remove that first",
-    "tie-of-other-unit": "has pacemaker.service in {names:and}, which `switch` masks; write quorate.service there when you switch",
+    "tie-of-other-unit": "has pacemaker.service in {names:and}, which becomes a stand-in; write quorate.service there when you switch",
     "sbd-reset": (
         "with diskless SBD, a node that still runs Pacemaker is reset when it loses quorum; "
         "so `switch` first stops only Pacemaker. When it has run on every node, run it again where it says so"
@@ -125,6 +125,12 @@ SENTENCES: Mapping[str, str] = {
     "script-path": "cannot run here unless its script is in /etc/init.d; link it there on each node before you switch",
     "fixed-tie": "when the tie-breaking node is lost, no other takes its role, unless you set last_man_standing",
     "unknown-property": "stays in the configuration for agents and tools, but quorate does not read it",
+    "process-names": (
+        "no process will have Pacemaker's names, so `pcs cluster kill` will not stop the node, and checks by process "
+        "name must use `crmadmin --pacemakerd` instead. Checkmk's agent finds the cluster by the socket /run/crm/cib_ro, "
+        "which `switch` provides under systemd; elsewhere, run "
+        "`mkdir -p /run/crm && ln -s /run/quorate/manager.sock /run/crm/cib_ro` at each boot"
+    ),
     "not-at-boot": (
         "does not start at boot, so quorate will not either; to change that, run `systemctl enable quorate` after "
         "`switch`"

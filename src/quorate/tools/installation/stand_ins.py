@@ -1,0 +1,163 @@
+"""Writes and removes the stand-ins: units with the old stack's names that start, stop and report quorate.service.
+
+A stand-in is a unit of its own without a process, so it can be added while quorate runs, and needrestart ignores it. It
+overrides the packaged unit, which `systemctl unmask` does not change. `stand_in.sh` forwards its starts and stops.
+Decision 0972 says why systemd's dependencies cannot do that. The callers reload systemd.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from ..node.node_files import write_atomically
+from .layout import LOCAL_UNIT_DIR, PACKAGE_UNIT_DIRS, UNIT_NAME, has_packaged_unit, is_masked, path_in_root
+
+NAMES = ("pacemaker", "corosync")
+_HEADER = "# Part of quorate's stand-ins for the old stack's units; `quorate import switch --undo` deletes it.\n"
+# The script is copied, so that it works during an upgrade and after a downgrade.
+_SCRIPT = LOCAL_UNIT_DIR / f"{UNIT_NAME}.d/stand-in.sh"
+_DROP_IN_NAME = "zz-stand-in.conf"  # The last drop-in wins.
+_OVERRIDING_DIR = Path("/etc/systemd/system.control")  # A drop-in here hides all others of its name.
+# Once enabled, sbd would start with a stand-in. The others would start a stand-in, and so quorate, at boot.
+_COMPANIONS = {"pacemaker": ("sbd",), "corosync": ("corosync-qdevice", "corosync-notifyd")}
+
+_UNIT = """\
+[Unit]
+Description=Stand-in for quorate.service
+Documentation=man:quorate(8)
+StopWhenUnneeded=yes
+StartLimitIntervalSec=0
+"""
+# The empty values undo drop-ins that are added later. [Install] is not in the unit file, where deb-systemd-helper would
+# read it, and would disable quorate when the old package is purged.
+_DROP_IN = """\
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+Restart=no
+TimeoutSec=infinity
+SuccessExitStatus=SIGTERM
+ExecStartPre=
+ExecStart=
+ExecStartPost=
+ExecStop=
+ExecStopPost=
+ExecStart=/bin/sh {script} start %n
+ExecStopPost=/bin/sh {script} stop %n
+[Install]
+WantedBy=quorate.service
+"""
+# As in the old stack, only pacemaker.service decides whether services start at boot.
+_PACEMAKER_LINES = """\
+Also=quorate.service
+[Service]
+# Checkmk's agent runs crm_mon only if it finds this socket, or a process of Pacemaker.
+RuntimeDirectory=crm
+ExecStartPost=-/bin/ln -sfn "{socket}" /run/crm/cib_ro
+"""
+_QUORATE_DROP_IN = """\
+[Unit]
+Wants={units}
+[Service]
+ExecStopPost=-/bin/sh {script} release {units}
+[Install]
+Also={units}
+"""
+_COMPANION_UNIT = """\
+[Unit]
+Description=Replaced by quorate.service
+AssertPathExists=!/
+[Service]
+ExecStart=/bin/false
+[Install]
+WantedBy=multi-user.target
+"""
+
+
+def is_own_file(file: Path) -> bool:
+    """Return whether this module has written a file. Raises OSError."""
+    if file.is_symlink() or not file.is_file() or not os.access(file, os.R_OK):
+        return False
+    with file.open("rb") as stream:
+        return stream.read(len(_HEADER)) == _HEADER.encode()
+
+
+def has_stand_in(root: Path, name: str) -> bool:
+    return is_own_file(path_in_root(root, _unit_path(name)))
+
+
+def can_start_old_unit(root: Path, name: str) -> bool:
+    """Return whether this name still leads to the packaged unit."""
+    return has_packaged_unit(root, name) and not is_masked(root, name) and not has_stand_in(root, name)
+
+
+def install(root: Path, names: Sequence[str], manager_socket: Path) -> list[Path]:
+    """Put stand-ins in place of these units or their masks, and return the files that changed. Raises OSError."""
+    if any(path_in_root(root, LOCAL_UNIT_DIR).glob(f"*.wants/{UNIT_NAME}")):
+        for name in names:
+            link = _enablement_link(root, name)
+            if not has_stand_in(root, name) and not link.is_symlink():
+                link.parent.mkdir(exist_ok=True)
+                link.symlink_to(_unit_path(name))
+    changed_paths = []
+    for path, text in _files(root, names, manager_socket):
+        file = path_in_root(root, path)
+        if not is_own_file(file) or file.read_text(errors="replace") != _HEADER + text:
+            write_atomically(file, _HEADER + text, 0o644)
+            changed_paths.append(path)
+    return changed_paths
+
+
+def remove(root: Path) -> list[Path]:
+    """Remove the stand-ins, which must be stopped, and return their files. Raises OSError.
+
+    A packaged unit is masked again, because it would start with an outdated configuration.
+    """
+    files = [
+        file
+        for directory in (LOCAL_UNIT_DIR, _OVERRIDING_DIR)
+        for pattern in ("*.service", "*.service.d/*")
+        for file in sorted(path_in_root(root, directory).glob(pattern))
+        if is_own_file(file)
+    ]
+    for file in files:
+        is_stand_in = file.suffix == ".service" and file.stem in NAMES
+        if is_stand_in:
+            _enablement_link(root, file.stem).unlink(missing_ok=True)
+        file.unlink()
+        if is_stand_in and has_packaged_unit(root, file.stem):
+            file.symlink_to(os.devnull)
+        if file.parent.suffix == ".d" and not any(file.parent.iterdir()):
+            file.parent.rmdir()
+    return [Path("/") / file.relative_to(root) for file in files]
+
+
+def _files(root: Path, names: Sequence[str], manager_socket: Path) -> Iterator[tuple[Path, str]]:
+    """Yield the path and text of each file. The unit files come last, so that a stand-in exists only as a whole."""
+    yield _SCRIPT, Path(__file__).with_name("stand_in.sh").read_text()
+    units = " ".join(f"{name}.service" for name in NAMES if name in names or has_stand_in(root, name))
+    yield _SCRIPT.with_name(_DROP_IN_NAME), _QUORATE_DROP_IN.format(script=_SCRIPT, units=units)
+    for name in names:
+        directory = f"{name}.service.d"
+        text = _DROP_IN + (_PACEMAKER_LINES if name == "pacemaker" else "")
+        yield LOCAL_UNIT_DIR / directory / _DROP_IN_NAME, text.format(script=_SCRIPT, socket=manager_socket)
+        for parent in (LOCAL_UNIT_DIR, *PACKAGE_UNIT_DIRS):
+            for file in sorted(path_in_root(root, parent / directory).glob("*.conf")):
+                if file.name != _DROP_IN_NAME:
+                    yield _OVERRIDING_DIR / directory / file.name, "# This hides a drop-in of the old unit.\n"
+        for companion in _COMPANIONS[name]:
+            if has_packaged_unit(root, companion) and not os.path.lexists(path_in_root(root, _unit_path(companion))):
+                yield _unit_path(companion), _COMPANION_UNIT
+    for name in names:
+        yield _unit_path(name), _UNIT
+
+
+def _unit_path(name: str) -> Path:
+    return LOCAL_UNIT_DIR / f"{name}.service"
+
+
+def _enablement_link(root: Path, name: str) -> Path:
+    """Return the link by which `systemctl is-enabled` answers for a stand-in. It has no other effect."""
+    return path_in_root(root, LOCAL_UNIT_DIR / f"{UNIT_NAME}.wants/{name}.service")
