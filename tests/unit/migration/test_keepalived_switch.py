@@ -67,6 +67,7 @@ class Machine:
                 return msgspec.structs.replace(inspect_unit(), program=startup.program, arguments=startup.arguments)
 
         monkeypatch.setattr(daemon, "inspect_startup", inspect_startup)
+        monkeypatch.setattr(daemon, "ROOT", directory)
         monkeypatch.setenv("HA_RSCTMP", str(directory))
 
     def _advance_peer(self, _: float) -> None:
@@ -106,6 +107,18 @@ class Machine:
 @pytest.fixture
 def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Machine:
     return Machine(tmp_path, monkeypatch)
+
+
+def test_the_masked_unit_refuses_a_stop_until_the_undo(machine: Machine, tmp_path: Path) -> None:
+    units = tmp_path / "etc/systemd/system"
+    units.mkdir(parents=True)
+    (units / daemon.UNIT).symlink_to("/dev/null")
+    machine.holds = False
+    machine.switch()
+    (drop_in,) = units.glob(f"{daemon.UNIT}.d/*")
+    assert "RefuseManualStop=yes" in drop_in.read_text()
+    daemon.restore_unit(daemon.inspect_startup())
+    assert not drop_in.exists()
 
 
 def test_keepalived_stays_if_another_import_has_won(machine: Machine, tmp_path: Path) -> None:

@@ -20,11 +20,13 @@ import msgspec
 from quorate.base.checks import programs
 from quorate.migration.old_cluster import COMMAND_TIMEOUT_SECONDS
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.installation.layout import LOCAL_UNIT_DIR, has_systemd
+from quorate.tools.installation import stand_ins
+from quorate.tools.installation.layout import LOCAL_UNIT_DIR, has_systemd, is_masked
 from quorate.tools.installation.programs import run_command
 
 from .files import CONF_NAME, DIRECTORY
 
+ROOT = Path("/")
 PROGRAM = "keepalived"
 UNIT = "keepalived.service"
 _DIRECTOR_ARGUMENT = b"--pid=/run/keepalived-ipvs.pid"
@@ -187,6 +189,13 @@ def kill_processes(startup: Startup) -> bool:
     return bool(processes)
 
 
+def refuse_unit_commands(startup: Startup) -> None:
+    """Make `systemctl stop keepalived` fail, because it no longer moves the addresses. Raises CommandFailed, OSError."""
+    if startup.has_unit and is_masked(ROOT, PROGRAM):
+        stand_ins.add_refusal(ROOT, PROGRAM)
+        systemctl("daemon-reload")
+
+
 def remove_firewall_rules(ips: Collection[str]) -> Iterator[str]:
     """Remove the nftables tables that a killed keepalived leaves behind, and warn about its rules in iptables."""
     if shutil.which("nft") is not None:
@@ -232,9 +241,10 @@ def _conf_argument(arguments: tuple[str, ...]) -> str:
 
 
 def restore_unit(startup: Startup) -> list[str]:
-    """Undo `mask_unit`."""
+    """Undo `mask_unit` and `refuse_unit_commands`."""
     if not startup.has_unit:
         return []
+    stand_ins.remove_refusal(ROOT, PROGRAM)
     systemctl("unmask", UNIT)
     if startup.is_unit_enabled:
         systemctl("enable", UNIT)

@@ -106,6 +106,7 @@ def _switch(settings: Settings, report: Callable[[str], None], force: bool) -> l
     routes.adopt_routes(cib, settings.node)
     _publish(settings, ENDED)
     lines += director.start_director(settings)
+    daemon.refuse_unit_commands(startup)
     if startup.program and not startup.is_unit_active:
         lines.append(
             "warning: systemd did not start this keepalived; make sure that it does not start at the next boot"

@@ -15,7 +15,9 @@ from ..node.node_files import write_atomically
 from .layout import LOCAL_UNIT_DIR, PACKAGE_UNIT_DIRS, UNIT_NAME, has_packaged_unit, is_masked, path_in_root
 
 NAMES = ("pacemaker", "corosync")
-_HEADER = "# Part of quorate's stand-ins for the old stack's units; `quorate import switch --undo` deletes it.\n"
+_HEADER = (
+    "# Part of quorate's stand-ins for the old stack's units. Undoing the switch, or removing quorate, deletes it.\n"
+)
 # The script is copied, so that it works during an upgrade and after a downgrade.
 _SCRIPT = LOCAL_UNIT_DIR / f"{UNIT_NAME}.d/stand-in.sh"
 _DROP_IN_NAME = "zz-stand-in.conf"  # The last drop-in wins.
@@ -73,6 +75,13 @@ AssertPathExists=!/
 ExecStart=/bin/false
 [Install]
 WantedBy=multi-user.target
+"""
+_REFUSAL = """\
+[Unit]
+Description=Replaced by quorate: use `systemctl stop quorate` or `systemctl start quorate`
+RefuseManualStart=yes
+RefuseManualStop=yes
+AssertPathExists=!/
 """
 
 
@@ -132,6 +141,21 @@ def remove(root: Path) -> list[Path]:
         if file.parent.suffix == ".d" and not any(file.parent.iterdir()):
             file.parent.rmdir()
     return [Path("/") / file.relative_to(root) for file in files]
+
+
+def add_refusal(root: Path, name: str) -> None:
+    """Make a stop of a masked unit fail, which would succeed without effect. It also outlasts the mask. Raises OSError."""
+    write_atomically(_drop_in_file(root, name), _HEADER + _REFUSAL, 0o644)
+
+
+def remove_refusal(root: Path, name: str) -> None:
+    """Undo `add_refusal`. Raises OSError."""
+    if is_own_file(file := _drop_in_file(root, name)):
+        file.unlink()
+
+
+def _drop_in_file(root: Path, name: str) -> Path:
+    return path_in_root(root, LOCAL_UNIT_DIR / f"{name}.service.d" / _DROP_IN_NAME)
 
 
 def _files(root: Path, names: Sequence[str], manager_socket: Path) -> Iterator[tuple[Path, str]]:
