@@ -89,6 +89,25 @@ _STEPS = {
         undisturbed apt remove pacemaker corosync; undisturbed apt purge pacemaker corosync
         pcs cluster stop --force; stopped; systemctl start pacemaker; runs
         undisturbed apt install $old/{pacemaker,corosync}_*.deb; cp -a corosync /etc""",
+    "a stop waits for a slow unit that Pacemaker had started": """
+        printf '[Service]\\nExecStart=/bin/sleep 1h\\nExecStop=/bin/sleep 3\\n' >/run/systemd/system/web.service
+        mkdir /run/systemd/system/web.service.d
+        printf '[Unit]\\nBefore=pacemaker.service\\n' >/run/systemd/system/web.service.d/50-pacemaker.conf
+        systemctl daemon-reload; systemctl start web; pcs resource create web systemd:web; crm_resource --wait
+        timeout 30 systemctl stop pacemaker; fails pgrep -xf '/bin/sleep 1h'; stopped
+        systemctl start pacemaker; runs; pcs resource delete web""",
+    "a stop ends a start that still waits": """
+        systemctl stop quorate; mkdir /run/systemd/system/quorate.service.d
+        printf '[Service]\\nExecStartPre=/bin/sleep 1h\\n' >/run/systemd/system/quorate.service.d/slow.conf
+        systemctl daemon-reload
+        for name in pacemaker corosync quorate; do
+            systemctl --no-block start quorate; await pgrep -xf '/bin/sleep 1h'; sleep 1
+            systemctl stop $name; sleep 3; fails pgrep -xf '/bin/sleep 1h'
+        done
+        rm -r /run/systemd/system/quorate.service.d; systemctl daemon-reload; systemctl start pacemaker; runs""",
+    "a script that is named like rpm's scriptlets stops nothing": """
+        echo 'systemctl try-restart corosync; systemctl --no-reload disable --now corosync; systemctl enable corosync; :' >rpm-tmp.a1
+        undisturbed /bin/sh $PWD/rpm-tmp.a1""",
     "the way back": """
         echo kept >/run/db.state; go_back; crm_resource --wait; grep kept /run/db.state
         pgrep -x pacemakerd; systemctl is-enabled pacemaker; fails systemctl is-enabled quorate

@@ -117,7 +117,7 @@ def test_the_masked_unit_refuses_a_stop_until_the_undo(machine: Machine, tmp_pat
     machine.switch()
     (drop_in,) = units.glob(f"{daemon.UNIT}.d/*")
     assert "RefuseManualStop=yes" in drop_in.read_text()
-    daemon.restore_unit(daemon.inspect_startup())
+    daemon.restore_unit(daemon.Startup(has_unit=True))
     assert not drop_in.exists()
 
 
