@@ -88,7 +88,7 @@ _STEPS = {
         cp -a /etc/corosync .
         undisturbed apt remove pacemaker corosync; undisturbed apt purge pacemaker corosync
         pcs cluster stop --force; stopped; systemctl start pacemaker; runs
-        undisturbed apt install $old/{pacemaker,corosync}_*.deb; cp -a corosync /etc""",
+        undisturbed apt install $old/{pacemaker,corosync}*.deb; cp -a corosync /etc""",
     "a stop waits for a slow unit that Pacemaker had started": """
         printf '[Service]\\nExecStart=/bin/sleep 1h\\nExecStop=/bin/sleep 3\\n' >/run/systemd/system/web.service
         mkdir /run/systemd/system/web.service.d
