@@ -12,7 +12,7 @@ from quorate.model.secrets import MARK, MASKED
 from quorate.model.text.patterns import lazy_pattern
 
 # Such a password can be a part of another word, a path or a number by chance, as "mysql" or "1234" can.
-_WORDLIKE = lazy_pattern(r"[A-Za-z][a-z]{0,10}|[A-Z]{1,7}|\d{1,7}|\S{1,5}")
+_WORDLIKE = lazy_pattern(r"\S{1,5}|(?i:password|passwd|secret|postgres|mariadb|oracle|hacluster)")
 # A mask for each "1" or "on" would garble the message, and tell the reader the password.
 _TRIVIAL = lazy_pattern(r"[A-Za-z]{0,2}|\d{1,2}|\W{1,2}")
 _PATH = r"(?<![\w:/])/[\w.-]++/[\w./-]*+"

@@ -11,6 +11,7 @@ from quorate.model.masking.agent_output import collect_secrets, mask_agent_outpu
     ("parameters", "message", "masked"),
     [
         ({"passwd": "Tr0ub4dor"}, "got xTr0ub4dorx", "got x******x"),
+        ({"passwd": "swordfish"}, "GET /login/anna-swordfish", "GET /login/anna-******"),
         (
             {"passwd": "abc"},
             "abcd: tool -pabc as a/abc@db refused abc.",
