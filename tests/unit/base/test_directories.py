@@ -20,6 +20,7 @@ OTHERS = {  # these files create directories that are not the product's own
     "host/agents/systemd.py": "systemd's directory for a unit",
     "storage/volume_export/system.py": "objects of the kernel",
     "host/process/builds.py": "copies of the installed package, which take the owners and modes of their source",
+    "host/process/build_content.py": "the content of those copies",
     "base/checks/sandbox_init.py": "covers of the system's folders, in a mount namespace of their own",
     "lab": "the disks of its nodes, in a directory of its own",
     "tools/pacemaker_commands/crm_shadow.py": "shadow configurations of who types: in the home, or where Pacemaker has root's",

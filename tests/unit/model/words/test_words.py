@@ -71,6 +71,7 @@ PARTS = {
     ),
     "leases": ("model/arbiters",),
     "machine": (
+        "base/requirements.py",
         "tools/setup",
         "tools/node/node_files.py",
         "tools/doctor/old_stack.py",
