@@ -167,3 +167,13 @@ def test_others_can_read_a_copy_but_neither_write_nor_lock_it(installation: Inst
         assert path.stat().st_mode & 0o066 == (
             0 if path.name == _build.LOCK_FILE and copies in path.parents[:2] else 0o044
         ), path
+
+
+def test_an_uninstallation_deletes_only_the_unused_copies(installation: Installation) -> None:
+    old = installation.start()
+    installation.install("new")
+    directory = installation.package.parent / _build.COPIES_DIRECTORY
+    new = installation.start(f"builds.OUTSIDE_DIRECTORIES = (builds.Path({str(directory)!r}),)")
+    old.kill()
+    assert new.evaluate("builds.delete_unused_copies()") == "None"
+    assert installation.copies() == {Path(new.evaluate("_build.pinned_copy()"))}

@@ -16,6 +16,9 @@ from pathlib import Path
 import click
 import msgspec
 
+from quorate.base import atomic_file
+from quorate.base.own_programs import adapted_agents, find_base_interpreter
+from quorate.host.process import builds
 from quorate.tools.failure import Exit, print_error_and_return
 from quorate.tools.installation import diversions, installation_prefix, stand_ins
 from quorate.tools.installation.accounts import create_account, missing_accounts
@@ -160,6 +163,10 @@ def setup(dry_run: bool, remove: bool, quiet: bool, root: Path) -> int:
         result = installer.remove(symlinks, systemd_units) if remove else installer.install(symlinks, systemd_units)
         if remove and not dry_run:
             result.changed_paths += stand_ins.remove(root.absolute())
+            if root == Path("/"):
+                builds.delete_unused_copies()
+        elif not dry_run:
+            _give_agents_own_python(path_in_root(root, install_prefix))
         if remove and not dry_run and diversions.restore(root.absolute()):
             click.echo(
                 "note: Pacemaker has its commands back. To start it again, run `systemctl unmask pacemaker corosync`, and "
@@ -192,6 +199,12 @@ def setup(dry_run: bool, remove: bool, quiet: bool, root: Path) -> int:
             err=True,
         )
     return Exit.OK
+
+
+def _give_agents_own_python(prefix: Path) -> None:
+    """Make the installed agents run with this Python also outside a node, as for `crm ra info`. Raises OSError."""
+    for agent, script in adapted_agents(prefix / "share/quorate", find_base_interpreter()):
+        atomic_file.write(agent, script, 0o755)  # A new file, because uv links the installed ones to its cache.
 
 
 def _is_read_only(root: Path, symlinks: list[Symlink], remove: bool) -> bool:

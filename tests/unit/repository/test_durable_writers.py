@@ -15,6 +15,7 @@ TESTED_WITH_MOUNT = {"host/process/builds.py"}  # Its rename may be lost, so it 
 WHOLE_FILE_WRITERS = {
     "base/package_managers/rpm.py": 1,
     "cli/quorate_arbiter.py": 3,
+    "cli/setup.py": 1,
     "migration/rpm_swap.py": 2,
     "peer_requests/console.py": 2,
     "peer_requests/visitors/sessions.py": 1,

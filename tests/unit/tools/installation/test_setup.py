@@ -286,3 +286,17 @@ def test_the_alias_is_not_created_where_it_would_do_harm(machine: Path, obstacle
     (machine / obstacle).symlink_to(os.devnull)
     setup(machine)
     assert "/usr/lib/systemd/system/pacemaker.service" not in placed(machine)
+
+
+def test_the_agents_get_the_python_of_the_installation(machine: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (python := machine / "python3.12").touch(0o700)
+    monkeypatch.setattr(command, "find_base_interpreter", lambda: str(python))
+    fence_agent, alert_agent = (
+        machine / "opt/quorate/share/quorate" / name for name in ("fence/fence_serial", "alerts/mail")
+    )
+    alert_agent.parent.mkdir()
+    for agent in (fence_agent, alert_agent):
+        agent.write_text("#!/usr/bin/python3 -I\n")
+    setup(machine)
+    assert fence_agent.read_text() == f"#!{python} -I\n" and os.access(fence_agent, os.X_OK)
+    assert alert_agent.read_text() == "#!/usr/bin/python3 -I\n"  # Its user could not execute that Python.
