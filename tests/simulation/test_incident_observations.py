@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from pathlib import Path
 from unittest import mock
 
 import pytest
@@ -19,7 +20,7 @@ from quorate.model.incidents import IncidentCause, select_incident
 from quorate.simulation.cluster import FenceDevice
 from tests.simulation.regressions import assert_catches
 
-from .incident_stories import Story, start_cluster
+from .incident_stories import Story, account_of, start_cluster
 from .incident_truth import DEVICE, NODES, wall
 
 
@@ -183,3 +184,14 @@ def test_an_isolated_node_blames_no_single_peer_and_later_tells_that_it_was_up()
     story.run(20)
     story.heal()
     assert "neither crashed nor lost power" in explain(story, "n2")
+
+
+def test_a_recording_gives_no_last_contact_for_a_node_that_went_unobserved(tmp_path: Path) -> None:
+    story = Story()
+    story.nodes["n1"].is_unplugged = True
+    story.nodes["n1"].power_off()
+    story.nodes["n3"].kill_manager()
+    story.run(15)
+    story.tapes.write(tmp_path)
+    text = "\n".join(format_incident(account_of(tmp_path, "n3")[-1]))
+    assert "n1 is missing" in text and "heard for the last time" not in text, text
