@@ -29,13 +29,18 @@ _CREDENTIAL_NAME = lazy_pattern(
     r"|(?:api|app|auth|access|account|secret|priv|private|shared|master|license|encrypt|encryption) ?key)[ \d]*$"
     r"|\bpassw(?:or)?ds?$|\bpassw(?:or)?d (?!min|max|len|expir|reuse|require|column|field|attr)|secret key base$"
 )
-_KEY_VARIABLE = lazy_pattern(r"[A-Z\d_]+(?<!PUBLIC)(?<!ROUTING)(?<!SORT)(?<!PARTITION)(?<!PRIMARY)(?<!CACHE)_KEY")
+# An environment variable may end in what its secret is for, as DB_PASS_PROD does.
+_SECRET_VARIABLE = lazy_pattern(
+    r"[A-Z\d_]+(?<!PUBLIC)(?<!ROUTING)(?<!SORT)(?<!PARTITION)(?<!PRIMARY)(?<!CACHE)_KEY"
+    r"|(?:[A-Z\d]+_)*(?:PASS|PWD|SECRET|TOKEN|API_?KEY)_(?!MIN|MAX|EXPIR)[A-Z\d_]+"
+)
 # These names say something about a secret, such as where it is or whether there is one.
 _DESCRIBING_NAME = lazy_pattern(
     r"(?:file|path|dir|directory|script|command|cmd|size|length|timeout|lifetime|ttl|interval|type|format|method|mode"
     r"|algorithm|encryption|authentication|policy|plugin|provider|backend|store|name|url|stdin|fd|env|prompt"
     r"|prompts|count|history|errors|check|\bms)$|^(?:no|skip|ask|connect expired) pass(?:word)?$"
 )
+_COMMAND_WORDS = ("script", "command", "cmd")
 _SWITCH_NAME = lazy_pattern(r"\b(?:no|skip|ask|use|empty|expired|random|onetime|validate|require|enable|disable)\b")
 _FILE = lazy_pattern(
     r"(?:file:/{0,2}|~|\.{1,2}|\$\{?\w+\}?)?/[a-z.][a-z\d_.-]*+(?:/.*)?|/[A-Za-z]{1,12}/[\w./-]{0,16}"
@@ -75,7 +80,7 @@ def is_secret_parameter(name: str, value: str) -> bool:
     words = _words(name)
     if _PASSWORD_NAME.search(words):
         return not (_SWITCH_NAME.search(words) and value.lower() in _SWITCH_VALUES)
-    if words.endswith(("script", "command", "cmd")):  # It can be "echo PASSWORD".
+    if words.endswith(_COMMAND_WORDS):  # It can be "echo PASSWORD".
         return " " in value
     return not (_DESCRIBING_NAME.search(words) or _is_file_or_switch(value))
 
@@ -182,11 +187,13 @@ def _end_of_option(option: re.Match[str], before: str) -> int:
 
 def _is_secret_option(name: str, value: str) -> bool:
     words = _words(name)
+    if words.endswith(_COMMAND_WORDS):
+        return value == MASKED or value.partition(" ")[0].endswith(("echo", "printf"))
     if _DESCRIBING_NAME.search(words) or (_SWITCH_NAME.search(words) and value.lower() in _SWITCH_VALUES):
         return False
     if _PASSWORD_NAME.search(words) or value == MASKED:
         return True
-    is_credential = _CREDENTIAL_NAME.search(words) or _KEY_VARIABLE.fullmatch(name) or _RANDOM_VALUE.fullmatch(value)
+    is_credential = _CREDENTIAL_NAME.search(words) or _SECRET_VARIABLE.fullmatch(name) or _RANDOM_VALUE.fullmatch(value)
     return bool(is_credential) and not _is_file_or_switch(value)
 
 

@@ -32,6 +32,8 @@ WITH_PASSWORD = (
     "-Djavax.net.ssl.keyStore=/data/EDIT -Djavax.net.ssl.keyStorePassword=PW",
     "-e MYSQL_ROOT_PASSWORD=PW -e AWS_SECRET_ACCESS_KEY=PW2 --name EDIT",
     "NO_REPLY_PASSWORD=PW --no-password EDIT",
+    "-e DB_PASS_PROD=PW -e API_TOKEN_EU=PW -e JWT_SECRET_VALUE=PW -e API_KEY_OLD=PW -e TOKEN_TTL=EDIT",
+    "restic --password-command='echo PW' --repo EDIT",
     "JWT_KEY=PW ROUTING_KEY=EDIT",
     "-e 'DB_PASSWORD=my PW' EDIT",
     "--token PW --initial-cluster-token EDIT",
@@ -45,6 +47,7 @@ WITHOUT_PASSWORD = (
     "-v /data/passwd:/EDIT -v secrets:/run/secrets",
     "ssh -o StrictHostKeyChecking=no -o PasswordAuthentication=no EDIT",
     "--routing-key EDIT --key-buffer-size=16M",
+    "restic --password-command='cat /data/EDIT'",
     "mysql --password=$(cat /data/EDIT)",
 )
 PASSWORDS = st.text("aZ9!%+=._-", max_size=6).map("Tr0ub{}r".format)
