@@ -19,7 +19,7 @@ from quorate.model.cib import Cib
 from quorate.model.cib.document import detach
 from quorate.model.dates.zones import UTC, LocalTime
 from quorate.model.ids import SECOND
-from quorate.model.incidents import select_incident
+from quorate.model.incidents import FactKind, select_incident
 from quorate.model.messages import protocol
 from quorate.tools.explain.overview import format_next_steps
 from quorate.tools.monitor.headlines import top_lines
@@ -309,6 +309,22 @@ def test_a_fenced_node_that_is_up_is_not_to_be_powered_on(kind: str, step: str) 
     site.wait(1)
     for text in (site.read_status(), site.read_incident()):
         assert step in text and "power it on" not in text and "start n2" not in text
+
+
+def test_the_advice_for_a_broken_path_is_given_once() -> None:
+    site = Site(3)
+    site.cut("n2")
+    site.wait(30)
+    signs = encode_signs([SignOfLife(kind="heard", node="n2", link="net0")])
+    site.nodes["n1"].set_attribute("signs", SIGNS_OF_LIFE_ATTRIBUTE, signs)
+    site.wait(1)
+    status = site.status()
+    incident = select_incident(status.incidents, None)
+    facts = (
+        replace(fact, actor="n1", nodes=("n3",)) if fact.kind is FactKind.NODE_LOST else fact for fact in incident.facts
+    )
+    _, step = format_advice(replace(incident, facts=tuple(facts)), status, site.now * SECOND, site.now)
+    assert step.count("between n2 and n3") == 1
 
 
 def test_the_advice_for_a_disabled_device_completes_the_failover() -> None:

@@ -294,6 +294,8 @@ def _format_follow_up(incident: Incident, ws: WorkingSet, status: StatusReply) -
     for message in status.banner_messages:
         if "sign" in message.fields and (node := str(message.fields.get("node"))) in offline_nodes:
             offline_nodes.remove(node)
+            if node == cause.node and _is_broken_path(cause):
+                steps[0] = ""  # The banner says what to check, from newer evidence.
             steps.append(in_words(message_or_fallback(message, f"{node} is up: run `quorate doctor` there")))
     if offline_nodes:
         may_be_cut_off = incident.cause is IncidentCause.QUORUM_LOST or any(
@@ -304,6 +306,10 @@ def _format_follow_up(incident: Incident, ws: WorkingSet, status: StatusReply) -
     return "; ".join(filter(None, steps))
 
 
+def _is_broken_path(cause: Fact) -> bool:
+    return cause.kind is FactKind.NODE_LOST and bool(cause.actor) and not cause.is_alive  # `actor` still heard it.
+
+
 def _format_inquiry(incident: Incident) -> str:
     """Say where to look for a cause that the cluster could not observe, or return ""."""
     cause = root_fact(incident)
@@ -312,7 +318,7 @@ def _format_inquiry(incident: Incident) -> str:
             f"check the data of {cause.resource}, and make sure that nothing but the cluster starts it "
             "(`quorate doctor` names units that are enabled at boot)"
         )
-    if cause.kind is FactKind.NODE_LOST and cause.actor and not cause.is_alive:  # `actor` still heard it.
+    if _is_broken_path(cause):
         others = format_names(cause.nodes) or "the other nodes"
         return f"check the network and the firewalls between {cause.node} and {others} (`quorate links`)"
     if cause.kind is FactKind.NODE_LOST:
