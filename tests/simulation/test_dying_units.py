@@ -9,17 +9,23 @@ from unittest import mock
 import msgspec
 import pytest
 
+from quorate.analysis.shell import SimulatedConnection, run_crm
 from quorate.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_operation, format_primitive
+from quorate.console.reading.snapshot import build_snapshot
+from quorate.console.reading.status import build_console_status
 from quorate.core import events as ev
 from quorate.core.executor.monitors import RecurringMonitors
 from quorate.core.executor.watched_starts import WatchedStarts
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.scheduler.placement import waived_bans
 from quorate.model.cib import crash_loops
+from quorate.model.dates.zones import UTC, LocalTime
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.messages.protocol import StatusQuery, StatusReply
 from quorate.simulation.agent_runner import SimulatedAgentRunner
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.world import Violation, World
+from quorate.tools.monitor.text import format_simple_status
 
 WATCH_NS = 2 * SECOND
 NODES = ("n1", "n2", "n3")
@@ -55,9 +61,12 @@ class UnitRunner(SimulatedAgentRunner):
 
 
 class Site(SimulatedCluster):
-    """Three nodes with the group of `data`, the unit `app` and `front`, which prefers n1."""
+    """Three nodes with the group of `data`, the unit `app` and `front`, which prefers n1.
 
-    def __init__(self, seed, broken_nodes, *, life_ms=None, on_fail=None, constraints=""):
+    With `is_cloned`, the unit runs on every node instead, and the group needs an instance beside it.
+    """
+
+    def __init__(self, seed, broken_nodes, *, life_ms=None, on_fail=None, constraints="", is_cloned=False):
         rng = random.Random(seed)
         self.broken_nodes, self.starts = set(broken_nodes), []
         self.life_ns = (life_ms or rng.choice((1, 20, rng.randint(1, 1999)))) * MILLISECOND
@@ -66,9 +75,14 @@ class Site(SimulatedCluster):
         monitor = format_operation("app", "monitor", rng.choice((1, 10, 60)), 20, on_fail=on_fail)
         operations = "" if on_fail == "no monitor" else f"<operations>{monitor}</operations>"
         unit = f'<primitive id="app" class="systemd" type="Service">{operations}</primitive>'
+        self.single_names = ("data", "front") if is_cloned else ("data", "app", "front")
+        clone = ""
+        if is_cloned:
+            clone, unit = f'<clone id="apps">{unit}</clone>', ""
+            constraints += '<rsc_colocation id="beside" rsc="site" with-rsc="apps" score="INFINITY"/>'
         group = ConfigurationPiece(
             id="site",
-            xml=f'<group id="site">{format_primitive("data", "Service")}{unit}{format_primitive("front", "Service")}</group>',
+            xml=f'<group id="site">{format_primitive("data", "Service")}{unit}{format_primitive("front", "Service")}</group>{clone}',
             constraints=f'<rsc_location id="home" rsc="site" node="n1" score="50"/>{constraints}',
         )
         nodes = tuple((name, number, 1) for number, name in enumerate(NODES, 1))
@@ -89,10 +103,16 @@ class Site(SimulatedCluster):
     def wait(self, seconds):
         for _ in range(seconds * 4):
             self.world.run_until(self.world.now + SECOND // 4)
-            assert all(len(self.owners(name)) <= 1 for name in ("data", "app", "front"))
+            assert all(len(self.owners(name)) <= 1 for name in self.single_names)
 
     def hosts_of(self, resource):
         return [node for name, node in self.starts if name == resource]
+
+    def read_status(self):
+        return SimulatedConnection(self, "n2").ask(StatusQuery(serial=1), StatusReply)
+
+    def read_snapshot(self):
+        return build_snapshot(self.read_status(), LocalTime(self.nodes["n2"].wall_time, UTC))
 
     def find_loops(self):
         node = self.nodes["n2"]
@@ -135,7 +155,17 @@ def retry_where_the_data_is(seed):
     assert site.owners("front") == site.hosts_of("data") == ["n1"]
 
 
-STORIES = (move_to_the_healthy_node, retry_when_all_nodes_are_broken, retry_where_the_data_is)
+def leave_a_broken_instance(seed):
+    site = Site(seed, NODES, is_cloned=True)
+    site.wait(10)
+    site.broken_nodes.remove("n3")
+    site.wait(40)
+    starts = list(site.starts)
+    site.wait(70)
+    assert site.owners("front") == site.owners("app") == ["n3"] and site.starts == starts
+
+
+STORIES = (move_to_the_healthy_node, retry_when_all_nodes_are_broken, retry_where_the_data_is, leave_a_broken_instance)
 
 
 @pytest.mark.parametrize("seed", range(3))
@@ -154,6 +184,31 @@ def test_a_slower_loop_stays_on_its_node_and_is_always_visible(life_ms):
         first_times.add(loop.first_at)
         site.wait(1)
     assert len(first_times) == 1 and set(site.hosts_of("app")) == {"n1"}
+
+
+@pytest.mark.parametrize("is_cloned", [False, True])
+@pytest.mark.parametrize("life_ms", [1_500, 4_000])
+def test_a_loop_on_all_nodes_is_reported_in_its_runs_and_its_pauses(life_ms, is_cloned):
+    site = Site(0, NODES, life_ms=life_ms, on_fail="restart", is_cloned=is_cloned)
+    site.wait(30)
+    for _ in range(16):
+        snapshot = site.read_snapshot()
+        assert "app keeps crashing" in format_simple_status(snapshot.status)
+        cards = {card.id: card for card in build_console_status(snapshot, {}).resources}
+        card = cards["apps" if is_cloned else "site"]
+        assert card.state != "running" and "app keeps crashing" in card.text.text
+        site.wait(1)
+
+
+def test_the_advice_for_a_looping_instance_moves_what_depends_on_it():
+    site = Site(0, ["n1"], life_ms=4_000, on_fail="restart", is_cloned=True)
+    site.wait(30)
+    assert site.owners("front") == ["n1"]
+    assert "`crm resource ban apps n1`" in format_simple_status(site.read_snapshot().status)
+    assert run_crm(site, "n2", "resource ban apps n1")[0] == 0
+    site.wait(10)
+    assert site.owners("front") in (["n2"], ["n3"])
+    assert format_simple_status(site.read_snapshot().status).startswith("CLUSTER OK")
 
 
 def test_a_start_is_not_watched_beside_an_older_release():

@@ -13,12 +13,15 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Literal
 
+from msgspec.structs import replace
+
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.working_set import Resource as ScheduledResource
 from quorate.core.scheduler.working_set import ResourceVariant
 from quorate.diagnosis.doctor import (
     OverallState,
+    VerdictPoint,
     failed_resource_ids,
     state_of,
     unreachable_notes,
@@ -35,7 +38,7 @@ from quorate.tools.monitor.status import ShownFailure, failed_actions
 
 from ..values import Failure, NodeReasons, Place, Reason, Resource, Text, Why
 from .snapshot import ClusterSnapshot, parse_cib
-from .texts import cluster_text, explanation_text, manager_text, mask_message, mask_secrets
+from .texts import cluster_text, explanation_text, manager_text, mask_message, mask_secrets, message_text
 
 _KINDS: dict[ResourceVariant, Literal["primitive", "group", "clone", "bundle"]] = {
     ResourceVariant.PRIMITIVE: "primitive",
@@ -59,6 +62,15 @@ def top_level_resources(snapshot: ClusterSnapshot) -> Iterator[Resource]:
     for rsc in snapshot.ws.resources:
         if not rsc.removed or rsc.running_on:
             yield _resource(rsc, recorded_failures, failed_names, unreachable)
+
+
+def with_crash_loop(resource: Resource, points: Iterable[VerdictPoint]) -> Resource:
+    """Mark a service that the health summary finds in a crash loop, also in the seconds in which it runs."""
+    for point in points:
+        if point.is_crash_loop and resource.id in point.services and isinstance(point.cause, Sentence):
+            state = "failed" if point.is_service_down else "partly"
+            return replace(resource, state=state, text=message_text(point.cause, point.level))
+    return resource
 
 
 def all_failures(snapshot: ClusterSnapshot) -> list[Failure]:

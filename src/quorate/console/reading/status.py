@@ -43,7 +43,7 @@ from quorate.tools.monitor.status import attributes_of, sorted_nodes
 
 from ..values import Arbiter, Fencing, Level, Link, Node, Status, Text
 from .incidents import incident_records, questions
-from .resources import top_level_resources
+from .resources import top_level_resources, with_crash_loop
 from .snapshot import ClusterSnapshot
 from .texts import manager_text, mask_message, mask_secrets
 
@@ -53,8 +53,9 @@ _encoder = msgspec.json.Encoder(order="deterministic")
 def build_console_status(snapshot: ClusterSnapshot, console_urls: Mapping[str, str]) -> Status:
     """Return the cluster status for the pages and the API. Its `etag` is a digest of everything in it except the time."""
     reply = snapshot.reply
-    services = tuple(top_level_resources(snapshot))
-    verdict, *other_verdict_texts = verdict_texts(snapshot)
+    points = summarize_health(Cib(snapshot.status.cib), snapshot.now, reply)
+    services = tuple(with_crash_loop(resource, points) for resource in top_level_resources(snapshot))
+    verdict, *other_verdict_texts = verdict_texts(snapshot, points)
     banners = zip_longest(snapshot.status.banners, reply.banner_messages)
     warnings = [
         manager_text(text, message, "warning")
@@ -136,12 +137,12 @@ _EQUIVALENT_CODES = {
 }
 
 
-def verdict_texts(snapshot: ClusterSnapshot) -> list[Text]:
+def verdict_texts(snapshot: ClusterSnapshot, points: Sequence[VerdictPoint]) -> list[Text]:
     """Return the texts of the verdict, the most important first.
 
     The first text includes its age, cause and next step, which then follow as texts of their own.
     """
-    first_point, *other_points = summarize_health(Cib(snapshot.status.cib), snapshot.now, snapshot.reply)
+    first_point, *other_points = points
     full_text = mask_secrets(in_words(format_point(first_point, snapshot.now, with_seconds=False)))
     texts = [replace(_text_with_command(first_point), text=full_text)]
     if first_point.code not in _CODES_EXPLAINED_BY_MANAGER:

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from quorate.core.scheduler.working_set import Resource, ResourceVariant
-from quorate.model.cib.crash_loops import CrashLoop, find_crash_loops, find_crashes
+from quorate.model.cib.crash_loops import CrashLoop, find_crash_loops, find_crashes, list_waivable_bans
 from quorate.model.messages.protocol import WaitReason
 from quorate.model.sentences import Sentence, say
 
@@ -31,11 +31,20 @@ def crash_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
         hosts = {node.name for part in parts for node in part.running_on}
         is_single = rsc.kind in (ResourceVariant.PRIMITIVE, ResourceVariant.GROUP)
         current_nodes = (hosts or allowed_nodes) if is_single else hosts | allowed_nodes
+        current_nodes = current_nodes or _find_retry_nodes(cluster, loops)
         if current_loops := [loop for loop in loops if loop.node in current_nodes]:
             loop = max(current_loops, key=lambda loop: loop.last_at)
-            point = _crash_point(rsc, loop, loops, allowed_nodes, is_single=is_single)
+            is_down = is_single or current_nodes == {loop.node for loop in current_loops}
+            point = _crash_point(rsc, loop, loops, allowed_nodes, is_down=is_down)
             outage = cluster.outages.get(rsc.id)
             yield point if outage is None else replace(point, since=min(outage.since, point.since or outage.since))
+
+
+def _find_retry_nodes(cluster: ClusterStates, loops: Sequence[CrashLoop]) -> set[str]:
+    """Return the nodes whose bans the scheduler waives if no other node remains."""
+    names = {loop.resource for loop in loops}
+    nodes = (node for node in cluster.ws.nodes if node.online and not node.standby)
+    return {node.name for node in nodes if names.intersection(list_waivable_bans(node.attributes))}
 
 
 def _find_sequels(cluster: ClusterStates, loops: Sequence[CrashLoop]) -> list[CrashLoop]:
@@ -54,12 +63,12 @@ def is_pause_of_loop(wait: WaitReason, points: Sequence[VerdictPoint]) -> bool:
 
 
 def _crash_point(
-    rsc: Resource, latest: CrashLoop, loops: Sequence[CrashLoop], allowed_nodes: set[str], *, is_single: bool
+    rsc: Resource, latest: CrashLoop, loops: Sequence[CrashLoop], allowed_nodes: set[str], *, is_down: bool
 ) -> VerdictPoint:
-    """Return the point for one service. The other instances of a clone may well serve, so it gets only a warning."""
+    """Return the point for one service. A clone whose other instances may well serve gets only a warning."""
     names = (rsc.id,)
     point = replace(
-        make_point("error", "down", names=names) if is_single else make_point("warning", "partly", names=names),
+        make_point("error", "down", names=names) if is_down else make_point("warning", "partly", names=names),
         services=names,
         since=min(loop.first_at for loop in loops),
         cause=_format_loop(rsc, latest),
@@ -67,7 +76,8 @@ def _crash_point(
     )
     failed_nodes = {loop.node for loop in loops}
     failed_nodes.update(failure.node.name for failure in failures_of(rsc) if failure.task == "start")
-    can_move = (is_single or rsc.promotable) and bool(allowed_nodes - failed_nodes)
+    has_followers = any(colocation.score > 0 for colocation in rsc.with_this)
+    can_move = (is_down or rsc.promotable or has_followers) and bool(allowed_nodes - failed_nodes)
     return with_advice(point, advise_move(rsc.id, latest.node) if can_move else advise_cleanup(names))
 
 

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from quorate.console.reading.snapshot import build_snapshot
-from quorate.console.reading.status import verdict_texts
+from quorate.console.reading.status import build_console_status
 from quorate.diagnosis.doctor import RunningClusterFacts, examine_cluster, format_point, summarize_health
 from quorate.model.dates.zones import UTC, LocalTime
 from quorate.model.ids import SECOND
@@ -64,7 +64,7 @@ def test_no_tool_reports_health(name: str) -> None:
     status = build_status(state.cib.root, now, reply=reply)
     assert status.top_lines[0].startswith(service) and format_simple_status(status).startswith("CLUSTER WARN")
     assert assess_health(reply).is_service_down
-    headline = verdict_texts(build_snapshot(reply, now))[0]
+    headline = build_console_status(build_snapshot(reply, now), {}).verdict
     assert headline.level == "error" and headline.text.startswith(service)
     given = facts(configuration=state.cib, running_cluster=RunningClusterFacts(status=reply), now=NOW)
     diagnosis, gathered = examine_cluster(given), GatheredFacts(facts=given, sources="")

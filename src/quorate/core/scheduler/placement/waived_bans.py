@@ -5,7 +5,6 @@ Constraints, capacities and promotion scores all bear on that, so the plans with
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Callable
 
 from quorate.model.cib.crash_loops import list_waivable_bans
@@ -19,11 +18,10 @@ from .failed_disks import PlanT
 def waive_last_bans(plan: Callable[[frozenset[str]], PlanT]) -> PlanT:
     """Return the schedule that `plan` makes without the bans of those resources that gain a node by it."""
     baseline = plan(frozenset())
-    stranded = _count_stranded(baseline.working_set)
-    names = frozenset(stranded)
+    names = _find_stranded(baseline.working_set)
     while names:
         candidate = plan(names)
-        placed_names = names.intersection(stranded - _count_stranded(candidate.working_set))
+        placed_names = names - _find_stranded(candidate.working_set)
         if placed_names == names:
             return candidate
         names = placed_names
@@ -38,14 +36,17 @@ def apply_waivers(ws: WorkingSet, names: frozenset[str]) -> None:
             counts[name] = [(operation, count) for operation, count in counts[name] if operation != "start_0"]
 
 
-def _count_stranded(ws: WorkingSet | None) -> Counter[str]:
-    """Count the instances that have a waivable ban and no node. The healer retries harmless services itself."""
+def _find_stranded(ws: WorkingSet | None) -> frozenset[str]:
+    """Return the resources that have a waivable ban and no node. The healer retries harmless services itself.
+
+    A clone counts only if no instance has a node, because a retried instance would keep its dependents beside it.
+    """
     assert ws is not None
     banned_names = {name for node in ws.nodes for name in list_waivable_bans(node.attributes)}
-    return Counter(
-        fail_count_name(rsc)
-        for rsc in (ws.all_resources if banned_names else ())
-        if rsc.assigned_node is None
-        and fail_count_name(rsc) in banned_names
-        and (ws.have_remote_nodes or not can_heal(ws, rsc))  # A remote node has no healer.
+    banned = [rsc for rsc in (ws.all_resources if banned_names else ()) if fail_count_name(rsc) in banned_names]
+    placed_names = {fail_count_name(rsc) for rsc in banned if rsc.assigned_node is not None}
+    # A remote node has no healer.
+    return (
+        frozenset(fail_count_name(rsc) for rsc in banned if ws.have_remote_nodes or not can_heal(ws, rsc))
+        - placed_names
     )
