@@ -177,3 +177,13 @@ def test_an_uninstallation_deletes_only_the_unused_copies(installation: Installa
     old.kill()
     assert new.evaluate("builds.delete_unused_copies()") == "None"
     assert installation.copies() == {Path(new.evaluate("_build.pinned_copy()"))}
+
+
+def test_an_installation_lasts_until_no_file_is_new_or_missing(installation: Installation) -> None:
+    process = installation.start("now = [0]; builds.time.time = lambda: now[-1]")
+    installation.install("new")
+    written_at = (installation.package / "host/late.py").stat().st_ctime
+    for seconds, expected in ((1, "True"), (60, "False"), (-60, "False")):
+        assert process.evaluate(f"now.append({written_at + seconds}) or builds.is_being_installed()") == expected
+    shutil.rmtree(installation.package)
+    assert process.evaluate("builds.is_being_installed()") == "True"

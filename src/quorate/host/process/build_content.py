@@ -70,6 +70,10 @@ class Build:
                 digest.update(os.fsencode(f"\0{name} {status.st_size} {status.st_mtime_ns} {status.st_ctime_ns}"))
         return digest.hexdigest()[:16]
 
+    def read_change_time(self) -> float:
+        """Return the wall time at which a file was last written or replaced."""
+        return max(status.st_ctime for source in self.parts.values() for _, status in _source_files(str(source), ""))
+
     def write(self, directory: Path, final_path: Path) -> None:
         """Write a copy into an empty directory, which will be renamed to `final_path`."""
         for name in ("bin", "sbin", "share", "lib", "lib/python3", _build.SITE_PACKAGES):

@@ -19,6 +19,7 @@ import os
 import shutil
 import sys
 import sysconfig
+import time
 from collections.abc import Iterator
 from pathlib import Path
 from types import ModuleType
@@ -31,6 +32,7 @@ from .build_content import FAPOLICYD_DIRECTORY, Build, copy_owner, is_editable
 FREE_BYTES_MIN = 256 * 1024 * 1024  # a copy must not take the last space from the node's state
 # These are for a virtual environment, which pipx and uv delete as a whole. The second serves where /usr is read-only.
 OUTSIDE_DIRECTORIES = (Path("/usr/local/lib/quorate/builds"), Path("/var/lib/quorate-builds"))
+_QUIET_SECONDS = 3  # An installer that has written no file for this long counts as finished.
 _STAGING_DIRECTORY = "unfinished"  # the name of a copy's directory while it is being written
 # These errors mean a read-only installation, a user who may not write there, or no site-packages. None of them deserves
 # a warning.
@@ -61,6 +63,16 @@ def pin_to_copy() -> str:
         f"{package_dir} cannot be copied ({reason}), so this process runs from the installed files; "
         "upgrade this node only in maintenance"
     )
+
+
+def is_being_installed() -> bool:
+    """Return whether an installer is at work, so that a process should stay on its copy for now."""
+    if _build.pinned_copy() is None:
+        return False
+    try:
+        return abs(time.time() - Build(Path(_build.installed_directory())).read_change_time()) < _QUIET_SECONDS
+    except OSError:  # A file has just been deleted.
+        return True
 
 
 def delete_unused_copies() -> None:

@@ -244,7 +244,8 @@ class UpdaterService:
                 self._start_task(self._updater.next_task(cluster))
             if cluster is not None:
                 self._publish_report(cluster)
-            if self._task is None and not self._inhibitor.is_delaying_reboot and self._file_ctimes() != self._files:
+            is_idle = self._task is None and not self._inhibitor.is_delaying_reboot
+            if is_idle and self._file_ctimes() != self._files and not builds.is_being_installed():
                 return True
             self._wait(cluster)
         return False
