@@ -46,6 +46,7 @@ _ORDINARY_OPTION = lazy_pattern(
     r"|(?:buffer|size|length|timeout|lifetime)[= ]\d++[kmgs]?(?![^\s,])"
     r"|(?:authentication|encryption)[= ](?:yes|no|on|off|md5|scram-sha-256)(?![^\s,]))"
     rf"|(?<=/)[\w.-]++:(?:{_SYSTEM_PATH}|(?:r[ow]|z)(?![^\s,]))"  # a container's volume
+    r"|credentials: No such "  # systemd's error for a missing user or group
     r"|--(?:no|skip|ask)-pass(?:word)?\s",
     re.IGNORECASE,
 )

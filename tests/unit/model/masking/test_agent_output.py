@@ -38,3 +38,8 @@ def test_a_short_password_or_a_path_garbles_nothing(parameters: dict[str, str]) 
 
 def test_a_value_from_cibsecret_is_a_secret_under_any_name() -> None:
     assert collect_secrets({"user": "anna", "host": "db"}, {"user": "lrm://", "host": "db"}) == ("anna",)
+
+
+def test_the_error_for_a_missing_user_is_no_secret() -> None:
+    message = "Failed to determine user credentials: No such process"
+    assert mask_agent_output(message, ()) == message
