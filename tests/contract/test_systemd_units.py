@@ -291,3 +291,17 @@ def test_a_watched_start_succeeds_at_once_and_gets_a_verdict(rig, monkeypatch, s
         assert (verdict.key, verdict.rc, verdict.is_watched) == (result.key, rc, False)
 
     rig.play(story)
+
+
+@pytest.mark.parametrize(
+    ("state", "job_result", "has_died"),
+    [("failed", "done", True), ("failed", "failed", False), ("inactive", "done", False)],
+)
+def test_a_death_before_the_first_query_counts_like_a_later_one(rig, state, job_result, has_died):
+    async def story(rig):
+        rig.web.results["start"] = [(state, job_result)]
+        result = await rig.run("start", watch_start="true")
+        assert (result.rc, result.is_watched) == (1, has_died)
+        assert (await rig.run("stop")).key == "web-stop"
+
+    rig.play(story)

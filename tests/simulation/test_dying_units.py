@@ -49,7 +49,9 @@ class UnitRunner(SimulatedAgentRunner):
         is_broken = self._node_name in site.broken_nodes
         if is_broken:
             site.world.after(site.life_ns, self._die)
-        if self.is_watched:
+        if self.is_watched and is_broken and not site.life_ns:  # It is dead when the driver first asks.
+            event = msgspec.structs.replace(event, rc=1)
+        elif self.is_watched:
             has_died = is_broken and site.life_ns < WATCH_NS
             verdict = msgspec.structs.replace(event, rc=int(has_died))
             site.world.after(site.life_ns + site.lag_ns if has_died else WATCH_NS, partial(self._node.deliver, verdict))
@@ -155,6 +157,15 @@ def retry_where_the_data_is(seed):
     assert site.owners("front") == site.hosts_of("data") == ["n1"]
 
 
+def retry_after_an_instant_death(seed):
+    site = Site(seed, NODES)
+    site.life_ns = 0
+    site.wait(20)
+    site.broken_nodes.clear()
+    site.wait(40)
+    assert site.owners("front") and site.owners("app")
+
+
 def leave_a_broken_instance(seed):
     site = Site(seed, NODES, is_cloned=True)
     site.wait(10)
@@ -165,7 +176,13 @@ def leave_a_broken_instance(seed):
     assert site.owners("front") == site.owners("app") == ["n3"] and site.starts == starts
 
 
-STORIES = (move_to_the_healthy_node, retry_when_all_nodes_are_broken, retry_where_the_data_is, leave_a_broken_instance)
+STORIES = (
+    move_to_the_healthy_node,
+    retry_when_all_nodes_are_broken,
+    retry_where_the_data_is,
+    retry_after_an_instant_death,
+    leave_a_broken_instance,
+)
 
 
 @pytest.mark.parametrize("seed", range(3))

@@ -132,6 +132,7 @@ class AgentExited(msgspec.Struct, frozen=True, kw_only=True):
     # A recurring monitor has timed out because of a shortage on this node, which would block the recovery too.
     is_inconclusive: bool = False
     # A unit has started. Another `AgentExited` follows, which fails if the unit has died by itself right afterwards.
+    # If it has died already, this one is that failure, and none follows.
     is_watched: bool = False
 
 

@@ -34,7 +34,6 @@ from quorate.model.entries import (
     ActionResult,
     Entry,
     HistoryCleared,
-    ServiceEvent,
 )
 from quorate.model.ids import MILLISECOND
 from quorate.model.return_codes import OCF_ERROR, OCF_OK, OP_STATUS_TIMEOUT
@@ -51,7 +50,7 @@ from .queue import AgentJob, ResourceKey, ResourceQueue
 from .result_log import RESUBMIT_TIMER, ResultLog
 from .results import METADATA_TIMER
 from .stop_all import STOPPING_ALL_REASON, StopAll
-from .watched_starts import WatchedStarts, can_be_watched, with_watch
+from .watched_starts import WatchedStarts, can_be_watched, describe_death, with_watch
 
 SEEN_KEYS_MAX = 8192  # transition keys remembered, so that a request runs once
 IDLE_SEEN_KEYS_MAX = 1024  # the same while all results are in the log, so that no request is due to be sent again
@@ -441,7 +440,7 @@ class Executor(ManagerPart):
                 self._fail_start_late(start, event, now)
             return
         resource_queue, job = run
-        if event.is_watched and not self._stop_all.is_in_progress:
+        if event.is_watched and event.rc == OCF_OK and not self._stop_all.is_in_progress:
             self._watched_starts.begin(resource_queue, job)
         if event.started_at:
             self._result_log.wall_clock_sample = (event.started_at + event.execution_ms // 1000, now)
@@ -462,8 +461,7 @@ class Executor(ManagerPart):
         outcome = results.exit_outcome(verdict, start.request)
         agent_reports.report_stderr(start, verdict, outcome, self._effects)
         start.call_id = self.allocate_call_id()  # The failure must sort after the first monitor's success.
-        death = ServiceEvent(kind="unit", name=start.request.agent, age_ms=0, is_confirmed=True)
-        self._result_log.submit_result(start, outcome, now, verdict, onset_event=death)
+        self._result_log.submit_result(start, outcome, now, verdict, onset_event=describe_death(start.request))
         resource_queue = self._job_queues.by_resource.get((start.request.node, start.request.resource))
         for monitor in list(resource_queue.recurring_monitors.values()) if resource_queue is not None else ():
             self._monitors.withdraw(monitor.request)
@@ -516,7 +514,8 @@ class Executor(ManagerPart):
             self._early_monitors.record_start(resource_queue.resource_key, now)
         self._activity.record_outcome(resource_queue.resource_key, job.request, outcome)
         if job.recurring_monitor is None:
-            self._result_log.submit_result(job, outcome, now, event)
+            death = describe_death(job.request) if is_failure and event is not None and event.is_watched else None
+            self._result_log.submit_result(job, outcome, now, event, onset_event=death)
         else:
             self._monitors.on_result(resource_queue, job, job.recurring_monitor, outcome, now, event)
         if job.is_local:

@@ -13,7 +13,7 @@ import msgspec
 
 from quorate.core import events as ev
 from quorate.model.cib.crash_loops import WATCH_START_META
-from quorate.model.entries import LEAVES_MONITORS, ActionRequest
+from quorate.model.entries import LEAVES_MONITORS, ActionRequest, ServiceEvent
 from quorate.model.ids import SECOND
 
 from .queue import AgentJob, ResourceKey, ResourceQueue
@@ -28,6 +28,11 @@ def can_be_watched(request: ActionRequest) -> bool:
 
 def with_watch(request: ActionRequest) -> ActionRequest:
     return msgspec.structs.replace(request, meta=request.meta | {WATCH_START_META: "true"})
+
+
+def describe_death(start: ActionRequest) -> ServiceEvent:
+    """Return the event that marks a result as a late start failure."""
+    return ServiceEvent(kind="unit", name=start.agent, age_ms=0, is_confirmed=True)
 
 
 class WatchedStarts:

@@ -230,6 +230,7 @@ class UnitOperation:
         self.path = ""  # The unit's D-Bus object path, set by `query_state`.
         self.state: UnitState | None = None  # The last result of `query_state`.
         self.failed_unit = self.unit  # The unit whose journal explains a failure.
+        self.has_died_after_start = False  # The start job succeeded, but the unit failed before the next query.
         self._systemd, self._operation = systemd, operation
         self._override = systemd.settings.systemd_directory / f"{self.unit}.d" / OVERRIDE_NAME
 
@@ -290,6 +291,7 @@ class UnitOperation:
         if not (state.is_stopped or state.awaits_restart):
             return OCF_OK, "", False
         job_result = self._systemd.bus.job_result(job)
+        self.has_died_after_start = job_result == "done" and (state.active_state == "failed" or state.awaits_restart)
         for unit in state.required_units if job_result == "dependency" else ():
             if (await self._systemd.operation(unit, "monitor").query_state()).is_stopped:
                 self.failed_unit = unit

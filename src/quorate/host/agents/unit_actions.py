@@ -74,7 +74,7 @@ class UnitActions:
             elapsed_ms = int((time.clock_gettime(time.CLOCK_BOOTTIME) - start_time) * 1000)
             exit_event = msgspec.structs.replace(exit_event, started_at=int(started_at), execution_ms=elapsed_ms)
             self._on_result(effect, exit_event)
-            if exit_event.is_watched:
+            if exit_event.is_watched and exit_event.rc == OCF_OK:
                 self._begin_task(effect, self._watch_start, on_begin)
 
         task = self._tasks[effect.key] = asyncio.ensure_future(run(effect, operation, started_at))
@@ -109,10 +109,10 @@ class UnitActions:
             self._services.set_unit_cgroup(effect.resource, "")
             self._stop_signals.pop(effect.resource, None)
         result = ev.AgentExited(key=effect.key, rc=rc, is_not_installed=missing, reason=reason)
-        if effect.operation == "start" and rc == OCF_OK:
+        if effect.operation == "start" and (rc == OCF_OK or operation.has_died_after_start):
             is_watched = WATCH_START_META in effect.meta and operation.unit.endswith(SERVICE_SUFFIX)
-            return msgspec.structs.replace(result, is_watched=is_watched)
-        if effect.operation == "start" and not missing:
+            result = msgspec.structs.replace(result, is_watched=is_watched)
+        if effect.operation == "start" and rc != OCF_OK and not missing:
             return await self._add_cause(result, operation, await operation.query_service_properties(), started_at)
         is_unexpected = rc == OCF_NOT_RUNNING and effect.interval_ms and effect.meta.get("op_target_rc") != str(rc)
         if not is_unexpected or self._systemd.bus.was_stopped_on_request(operation.path):
