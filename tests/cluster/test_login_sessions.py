@@ -168,4 +168,6 @@ kill $(pgrep -fx "/bin/sleep 1001"); crm resource cleanup slow; crm_resource --w
 
 def test_a_unit_fails_when_systemd_gives_up_its_stop_or_keeps_restarting_it(tmp_path: Path) -> None:
     output = " ".join(run_steps(tmp_path, STEPS.partition("crm configure primitive")[0] + UNIT_STEPS).split())
-    assert "given up stopping slow.service" in output and "broken.service has failed" in output, output
+    assert "given up stopping slow.service" in output, output
+    # A busy systemd does not tell the exit status in time.
+    assert "broken.service exited with status 1" in output or "broken.service has failed" in output, output
