@@ -19,8 +19,7 @@ from quorate.model import python
 from tests.machines import ROOT
 from tests.machines.nemesis.__main__ import positive
 
-from .faults import FAULTS
-from .player import COMMANDS, LOG_FILE, SCREEN_FILE
+from .player import ALL_FAULTS, COMMANDS, LOG_FILE, SCREEN_FILE
 
 _SESSION_LINE = re.compile(r"(?m)^.* pam_unix\(.*\n")  # Each call of a database agent logs several.
 
@@ -45,13 +44,15 @@ def write_sheets(stack: str, faults: list[str], root: Path) -> None:
     for name in (SCREEN_FILE, LOG_FILE):
         texts = (f"=== Case {number}\n{(root / stack / fault / name).read_text()}\n" for number, fault in cases)
         (root / f"{stack}-{name}").write_text(_SESSION_LINE.sub("", "".join(texts)))
-    answers = (f"{number}. {FAULTS[fault].cause} ({fault})\n" for number, fault in cases)
+    answers = (f"{number}. {ALL_FAULTS[fault].cause} ({fault})\n" for number, fault in cases)
     (root / f"{stack}-answers.txt").write_text("".join(answers))
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="make blind-test", description=__doc__)
-    parser.add_argument("--only", nargs="+", choices=FAULTS, default=list(FAULTS), help="cause only these faults")
+    parser.add_argument(
+        "--only", nargs="+", choices=ALL_FAULTS, default=list(ALL_FAULTS), help="cause only these faults"
+    )
     parser.add_argument("--stack", nargs="+", choices=COMMANDS, default=list(COMMANDS))
     parser.add_argument("--jobs", type=positive, default=4, help="how many clusters run side by side")
     parser.add_argument("--directory", type=Path, default=Path(ROOT, "build/blind-test"))

@@ -17,9 +17,12 @@ from tests.machines.parity.scenario import Scenario, Setup, Workload
 from tests.machines.parity.stacks import STATUS, make_stack, run_script
 from tests.machines.parity.workloads import Services
 
-from .faults import FAULTS, Fault
+from .faults import FAULTS
+from .outages import OUTAGES
 from .services import BOOT_SCRIPT, DEVICE, MOUNT_POINT, MY_CNF, Service
+from .steps import Fault
 
+ALL_FAULTS = FAULTS | OUTAGES
 SCREEN_FILE, LOG_FILE = "screen.txt", "log.txt"
 REST_S = 20  # The fault comes after this time, so that the set-up is not taken for its cause.
 RESPONSE_S = 90  # The operator logs in this long after the fault.
@@ -83,4 +86,4 @@ def play_fault(stack: str, fault: Fault, directory: Path) -> None:
 
 if __name__ == "__main__":
     isolate_process()
-    play_fault(sys.argv[1], FAULTS[sys.argv[2]], Path(sys.argv[3]))
+    play_fault(sys.argv[1], ALL_FAULTS[sys.argv[2]], Path(sys.argv[3]))
