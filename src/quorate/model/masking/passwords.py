@@ -15,6 +15,7 @@ from quorate.model.masking.masked_urls import SECRET_PARAMETERS, URL_PASSWORD
 from quorate.model.masking.masks import end_of_argument
 from quorate.model.secrets import MARK, MASKED, names_a_secret
 from quorate.model.text.patterns import lazy_pattern
+from quorate.model.values import FALSE_WORDS, TRUE_WORDS
 
 _LABEL_CHARACTERS_MAX = 256
 _SUSPECT_OPTIONS_MAX = 64  # After so many names of secrets, the rest of a value is one password. That bounds the time.
@@ -46,7 +47,7 @@ _FILE = lazy_pattern(
     r"(?:file:/{0,2}|~|\.{1,2}|\$\{?\w+\}?)?/[a-z.][a-z\d_.-]*+(?:/.*)?|/[A-Za-z]{1,12}/[\w./-]{0,16}"
     r"|[\w./~-]+\.(?:pem|key|crt|p12|pfx|jks|json|conf|cnf|txt|keytab|keyring|cred)"
 )
-_SWITCH_VALUES = frozenset({"yes", "no", "on", "off", "true", "false", "none", "0", "1"})
+_SWITCH_VALUES = frozenset({*TRUE_WORDS, *FALSE_WORDS, "none"})
 _RANDOM_VALUE = lazy_pattern(r"(?=.*\d)[A-Za-z\d+/]{16,}=*|(?=.*\d)(?=.*[A-Z])(?=.*[a-z])[\w-]{16,}|[\da-f-]{32,}")
 _SUBSTITUTION = lazy_pattern(r"\$\((?:cat\b|[</])|`cat\b|\$\{\w+\}?$|\$[A-Z_]*(?:PASS|PW|TOKEN|SECRET|KEY)[A-Z_]*$")
 # name=value, name = value, name: value and -name value

@@ -11,6 +11,8 @@ import os
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from quorate.base import directories
+
 from ..node.node_files import write_atomically
 from .layout import LOCAL_UNIT_DIR, PACKAGE_UNIT_DIRS, UNIT_NAME, has_packaged_unit, is_masked, path_in_root
 
@@ -108,7 +110,7 @@ def install(root: Path, names: Sequence[str], manager_socket: Path) -> list[Path
         for name in names:
             link = _enablement_link(root, name)
             if not has_stand_in(root, name) and not link.is_symlink():
-                link.parent.mkdir(exist_ok=True)
+                directories.make(link.parent, 0o755)
                 link.symlink_to(_unit_path(name))
     changed_paths = []
     for path, text in _files(root, names, manager_socket):

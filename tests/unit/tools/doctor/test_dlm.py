@@ -58,7 +58,11 @@ def test_several_links_need_sctp(tmp_path: Path) -> None:
 
 def test_its_port_must_be_open() -> None:
     def run(program: str, *_: str) -> str:
-        return "*filter\n:INPUT DROP [0:0]\n-A INPUT -p udp -j ACCEPT\n" if program == "iptables-save" else ""
+        return (
+            "*filter\n:INPUT DROP [0:0]\n-A INPUT -p udp -j ACCEPT\n-A INPUT -p tcp --dport 5405 -j ACCEPT\n"
+            if program == "iptables-save"
+            else ""
+        )
 
     assert not list(firewall.firewall_problems(SETTINGS, {}, run))
     (problem,) = firewall.firewall_problems(SETTINGS, {}, run, has_dlm=True)
