@@ -105,6 +105,16 @@ _STEPS = {
             systemctl stop $name; sleep 3; fails pgrep -xf '/bin/sleep 1h'
         done
         rm -r /run/systemd/system/quorate.service.d; systemctl daemon-reload; systemctl start pacemaker; runs""",
+    "a stop lasts, although the start was waiting for a unit that comes before an old name": """
+        systemctl stop quorate; stopped; cd /run/systemd/system; mkdir -p quorate.service.d
+        printf '[Unit]\\nWants=delay.service\\nAfter=delay.service\\n' >quorate.service.d/delay.conf
+        for names in pacemaker:{quorate,pacemaker,corosync} corosync:{quorate,pacemaker}; do
+            printf '%s\\n' '[Unit]' Before=${names%:*}.service '[Service]' Type=oneshot 'ExecStart=-/bin/sleep 1h' >delay.service
+            systemctl daemon-reload; systemctl --no-block start quorate; await pgrep -xf '/bin/sleep 1h'; sleep 1
+            systemctl stop ${names#*:}; sleep 3; systemctl kill delay; sleep 1
+            fails systemctl is-active quorate pacemaker corosync; [ -z "$(systemctl list-jobs --no-legend)" ]
+        done
+        rm -r quorate.service.d delay.service; systemctl daemon-reload; systemctl start pacemaker; runs""",
     "a script that is named like rpm's scriptlets stops nothing": """
         echo 'systemctl try-restart corosync; systemctl --no-reload disable --now corosync; systemctl enable corosync; :' >rpm-tmp.a1
         undisturbed /bin/sh $PWD/rpm-tmp.a1""",

@@ -12,6 +12,15 @@ is_up() {
     case $(state) in inactive | failed | deactivating) return 1 ;; esac
 }
 
+is_stand_in() { [ -e "/etc/systemd/system/$1.d/zz-stand-in.conf" ]; }
+
+# Test whether a stand-in's start waits for a unit that is ordered before it, as drbd.service is before Pacemaker. In that
+# state a stop would not reach quorate, and the start would undo a stop of quorate later.
+is_waiting() {
+    is_stand_in "$1" && [ "$(job "$1")" = start ] || return 1
+    case $(systemctl is-active "$1") in inactive | failed) ;; *) return 1 ;; esac
+}
+
 # Print the directories of root's processes of this name.
 processes() {
     grep -lsx "$1" /proc/[0-9]*/comm | while read -r file; do
@@ -36,16 +45,27 @@ refuse() {
     exec systemctl --no-block "$1" "$unit"
 }
 
+# End the other stand-in if quorate's start was cancelled before it began. StopWhenUnneeded= does not notice that.
+end_corosync() {
+    is_stand_in corosync.service || return 0
+    [ -z "$(job corosync.service)" ] || is_waiting corosync.service || return 0
+    [ "$(state)" != inactive ] || is_up || systemctl --no-block stop corosync.service
+}
+
 start() {
     is_up || ! is_package_script_running || refuse stop
     # quorate.service is ordered after corosync.service, which therefore cannot wait for it.
     if [ "$unit" = corosync.service ]; then
-        is_up || systemctl --no-block start quorate.service
-        return
+        is_up || systemctl --no-block start quorate.service || return
+        # quorate.service itself keeps Pacemaker's order.
+        ! is_waiting pacemaker.service || systemctl --no-block --job-mode=ignore-dependencies start pacemaker.service
+        return 0
     fi
     until systemctl start quorate.service; do
         sleep 1 # systemd may be about to restart it.
-        is_up || return 1
+        is_up && continue
+        end_corosync
+        return 1
     done
 }
 
@@ -56,7 +76,9 @@ stop() {
         # A unit that only follows quorate's stop must not stop its next run. That run has replaced the unit's job.
         case $(job "$unit") in stop | restart) ;; *) return 0 ;; esac
         ! is_package_script_running || refuse start
+        former_state=$(state)
         systemctl stop quorate.service || ! is_up || exec systemctl --no-block start "$unit"
+        [ "$former_state $(job "$unit")" != "inactive stop" ] || end_corosync
     fi
     while [ "$(job quorate.service)" = stop ] || [ "$(state)" = deactivating ]; do sleep 0.2; done
 }
