@@ -117,7 +117,9 @@ def _inspect_services(request: CouldStart, settings: Settings, store: SecretStor
         _describe_primitive(working_set, rsc, settings.node, agent_settings, store, cgroups)
         for rsc in resources.values()
     )
-    return _run_check(msgspec.structs.replace(common_plan, candidates=candidates, with_agents=request.with_agents))
+    return _run_check(
+        msgspec.structs.replace(common_plan, candidates=candidates, with_agents=request.with_agents), settings.run_dir
+    )
 
 
 def _describe_primitive(
@@ -258,11 +260,11 @@ def _node_identifiers(settings: Settings, cib: str) -> tuple[str, ...]:
     )
 
 
-def _run_check(plan: Look) -> Readiness:
+def _run_check(plan: Look, *arguments: str) -> Readiness:
     """Run the checking program and return its result. Raises CommandFailed."""
     # A command prefix for the lowest best-effort I/O priority.
     ionice_prefix = ["ionice", "-c", "2", "-n", "7"] if shutil.which("ionice") else []
-    argv = [*ionice_prefix, *python.module("quorate.host.readiness.look")]
+    argv = [*ionice_prefix, *python.module("quorate.host.readiness.look", *arguments)]
     try:
         result = programs.run(
             argv, environ=os.environ, stdin=msgspec.msgpack.encode(plan), seconds=CHECK_TIMEOUT_SECONDS, bytes_max=None

@@ -92,7 +92,7 @@ def test_the_names_of_a_node_differ_by_nature_although_a_fence_device_has_them(
     """Both requests must mask the same names."""
     checks: list[Look] = []
 
-    def looked(look: Look) -> Readiness:
+    def looked(look: Look, *_: str) -> Readiness:
         checks.append(look)
         return Readiness(node="n1")
 

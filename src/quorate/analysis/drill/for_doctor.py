@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from quorate.core.scheduler import unpack
 from quorate.model.cib import Cib
+from quorate.model.cib.resolved import resolved
 from quorate.model.messages.protocol import StatusReply
 from quorate.tools.doctor.gathering import GatheredFacts
 from quorate.tools.failure import CommandFailed
@@ -35,6 +36,9 @@ def with_node_comparison(gathered: GatheredFacts, environ: Mapping[str, str], *,
     # The sandbox of a test keeps the file systems busy, and could delay a stop.
     if _is_busy(facts.cib, status, facts.now):
         return replace(gathered, unchecked=(*gathered.unchecked, f"{_NOT_COMPARED}: actions are in progress"))
+    if mount_id := _find_unknown_mount(facts.cib):
+        reason = f"a test would keep {mount_id} mounted; run `quorate drill --check` in maintenance mode"
+        return replace(gathered, unchecked=(*gathered.unchecked, f"{_NOT_COMPARED}: {reason}"))
     responders = {status.node, *facts.running_cluster.peers}
     try:
         result = compare_nodes(
@@ -66,6 +70,14 @@ def _services_to_compare(gathered: GatheredFacts, cib: Cib, is_polled: bool) -> 
         return ()
     services = find_services(cib, facts.now)
     return tuple(service.id for service in services if not is_polled or failed_ids & {*service.primitive_ids})
+
+
+def _find_unknown_mount(cib: Cib) -> str:
+    """Return a resource whose mount a sandbox would keep in use after its stop, or "". Checks know only `Filesystem`."""
+    for resource in resolved(cib).primitives():
+        if resource.agent_type == "ZFS" or resource.agent_type.endswith(".mount"):
+            return resource.id
+    return ""
 
 
 def _is_busy(cib: Cib, status: StatusReply, now: int) -> bool:

@@ -30,6 +30,7 @@ from .process import is_group_alive, kill_group
 
 # The environment variable that identifies a process whose PID is not in the ledger yet.
 ACTION_MARK_VARIABLE = "QUORATE_ACTION"
+LEDGER_DIRECTORY = "ledger"  # in the run directory
 EXIT_GRACE_S = 5.0
 _FORKED_WITHOUT_EXEC = 0x40  # PF_FORKNOEXEC, in the flags of /proc/PID/stat
 
@@ -96,6 +97,12 @@ class ActionLedger:
         if path is not None:
             with contextlib.suppress(OSError):
                 path.unlink()
+
+    def read_command_lines(self) -> Iterator[str]:
+        """Yield the agent's path and the operation of each action in flight."""
+        for path in self.directory.glob("*"):
+            with contextlib.suppress(OSError):  # The action has just ended.
+                yield path.read_text(errors="replace").partition("\n")[0].rpartition("\t")[2]
 
     def kill_orphans(self) -> list[OrphanedAction]:
         """Kill every action of a previous manager that is still running, and wait up to `EXIT_GRACE_S` for them to

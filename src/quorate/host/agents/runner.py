@@ -64,7 +64,7 @@ from .failures.collector import FailureFactCollector
 from .failures.inspections import Inspections
 from .fence_sessions import FenceSessions
 from .launcher import AgentCall, AgentLauncher, StartCheck
-from .ledger import ActionLedger, OrphanedAction
+from .ledger import LEDGER_DIRECTORY, ActionLedger, OrphanedAction
 from .metadata import MetadataCache
 from .plans import UnknownAction, fence_agent_command, find, lsb_command, ocf_command
 from .postponed import PostponedActions
@@ -118,7 +118,7 @@ class AgentRunner:
         self._check_start = check_start
         self.settings = msgspec.structs.replace(settings, searches_in_thread=True)
         self._postponed = PostponedActions(loop)
-        self.ledger = ActionLedger(settings.run_directory / "ledger")
+        self.ledger = ActionLedger(settings.run_directory / LEDGER_DIRECTORY)
         guard = service_event_guard or OptionalPartGuard("events")
         self.services = ServiceTracker(loop, settings.run_directory, self._on_service_event, guard)
         self._blocked_recoveries = BlockedRecoveries(

@@ -6,7 +6,7 @@ or whether a port is free. A fact has a kind, a name, a value and an origin. Com
 reveals what would break a failover.
 
 `python -m quorate.host.readiness.look` reads a request (`Look`) from standard input and writes a `Readiness` report.
-Each service in the request is a `Candidate`.
+Each service in the request is a `Candidate`. Given the run directory as an argument, it gives way to an unmount.
 
 The check changes nothing. It is a separate process with a low priority, so that it delays nothing else.
 """
@@ -19,6 +19,7 @@ import re
 import sys
 import time
 from collections.abc import Iterable, Iterator
+from pathlib import Path
 
 import msgspec
 
@@ -45,6 +46,7 @@ from .paths import (
     service_path_facts,
 )
 from .proposals import judge_trials
+from .unmounts import UnmountBegun, watch_for_unmounts
 
 _PROGRAMS_MAX = 20
 _REQUIRED_BINARY = re.compile(r"\b(?:check_binary|have_binary)\s+[\"']?(\$?\{?[\w./-]+\}?)")
@@ -307,7 +309,13 @@ def main() -> int:
     with contextlib.suppress(OSError):
         os.nice(5)  # with a higher nice value it would get almost no CPU time on a busy node
     request = decode_msgpack(sys.stdin.buffer.read(), Look)
-    facts = msgspec.to_builtins(collect_readiness(request), builtin_types=(bytes,))
+    try:
+        with watch_for_unmounts(Path(sys.argv[1])) if sys.argv[1:] else contextlib.nullcontext():
+            readiness = collect_readiness(request)
+    except UnmountBegun as interruption:
+        sys.stderr.write(f"{interruption}\n")
+        return 1
+    facts = msgspec.to_builtins(readiness, builtin_types=(bytes,))
     # the facts include file names that a service's user has chosen, which may not be valid UTF-8
     sys.stdout.buffer.write(msgspec.msgpack.encode(kernel.decode_names(facts)))
     return 0

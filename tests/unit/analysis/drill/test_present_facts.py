@@ -2,10 +2,16 @@
 
 from __future__ import annotations
 
+from unittest.mock import Mock
+
 import pytest
 
 from quorate.analysis.drill import check, text
+from quorate.analysis.drill.for_doctor import with_node_comparison
 from quorate.analysis.drill.services import find_services
+from quorate.diagnosis.doctor import RunningClusterFacts
+from quorate.tools.doctor.gathering import GatheredFacts
+from tests.unit.diagnosis.doctor import clusters
 from tests.unit.diagnosis.doctor.states import NOW
 from tests.unit.diagnosis.doctor.verdict_helpers import MATRIX
 
@@ -30,3 +36,13 @@ def test_equal_nodes_are_not_enough(
     monkeypatch.setattr(check, "compare_nodes", lambda *_: comparison)
     result = check.check_readiness({}, state.reply(**more), state.cib)
     assert (text.format_summary(result).partition(":")[0], text.exit_code(result)) == (verdict, exit_code)
+
+
+@pytest.mark.parametrize("agent", ['class="systemd" type="srv.mount"', 'class="ocf" provider="heartbeat" type="ZFS"'])
+def test_the_doctor_starts_no_sandbox_beside_a_mount_that_it_cannot_hold(agent: str) -> None:
+    given = clusters.facts(
+        configuration=clusters.pair_cib(f'<primitive id="data" {agent}/>'),
+        running_cluster=RunningClusterFacts(status=clusters.status(), peers={"n2": Mock()}),
+    )
+    gathered = with_node_comparison(GatheredFacts(facts=given, sources=""), {}, is_polled=False)
+    assert not gathered.uninspected and "keep data mounted" in gathered.unchecked[0]

@@ -7,9 +7,11 @@ import sys
 from pathlib import Path
 from typing import Any
 
+import msgspec
 import pytest
 
 from quorate.base.checks.programs import ProgramResult
+from quorate.host.agents.ledger import ActionLedger
 from quorate.host.readiness import sandboxed_tests
 from quorate.model.readiness import Candidate, Look
 
@@ -56,3 +58,27 @@ def test_every_sandbox_of_a_check_holds_the_mounts(monkeypatch: pytest.MonkeyPat
     candidate = Candidate(id="db", standard="ocf", agent="a", program="/a", parameters={"binary": "/usr/bin/true"})
     sandboxed_tests.validate_parameters(Look(node="n1", candidates=(), salt=b"", disks={"/data": True}), candidate, 1)
     assert set(calls) == {("ldd", ("/data",)), ("/a", ("/data",))}
+
+
+# The agent's validation lasts until it is killed. The stop begins once the sandbox holds the disk.
+STOP_SCRIPT = """
+mount -n -t tmpfs disk disk
+"$0" -m quorate.host.readiness.look "$PWD" <request >/dev/null &
+until ls -l /proc/$!/fd | grep -q "$PWD/disk"; do kill -0 $! || exit; sleep 0.05; done
+mv later ledger
+wait $! || until umount -n disk; do sleep 0.05; done
+"""
+
+
+@pytest.mark.namespaces
+def test_a_check_ends_when_the_cluster_stops_a_file_system(tmp_path: Path) -> None:
+    (tmp_path / "disk").mkdir()
+    (tmp_path / "agent").write_text("#!/bin/sh\nsleep 1h\n")
+    (tmp_path / "agent").chmod(0o755)
+    candidate = Candidate(id="db", standard="ocf", agent="agent", program=str(tmp_path / "agent"))
+    request = Look(node="n1", candidates=(candidate,), salt=b"", disks={str(tmp_path / "disk"): True})
+    (tmp_path / "request").write_bytes(msgspec.msgpack.encode(request))
+    ActionLedger(tmp_path / "later").add_entry("key", "/usr/lib/ocf/resource.d/heartbeat/Filesystem stop")
+    argv = ["unshare", "--mount", "sh", "-c", STOP_SCRIPT, sys.executable]
+    result = subprocess.run(argv, cwd=tmp_path, capture_output=True, text=True, check=True, timeout=120)
+    assert "a file system is being stopped" in result.stderr
