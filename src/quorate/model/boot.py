@@ -41,3 +41,6 @@ class BootFacts(msgspec.Struct, frozen=True, kw_only=True):
                 return ()
             starters += (parent for parent in self.units[starter].pulled_in_by if parent not in starters)
         return tuple(starter for starter in starters if self.units[starter].is_enabled)
+
+
+BootAnswers = dict[str, BootFacts] | str  # The facts by node, or why no node was asked.

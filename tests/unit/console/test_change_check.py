@@ -4,15 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
+from typing import Literal
 
 import pytest
 
+from quorate.model.boot import BootFacts, BootUnit
 from quorate.model.messages.visits import AuthenticatedUser, NodeQuery
 from quorate.model.readiness import AgentVerdict, ParameterProposal
 from quorate.peer_requests.visitors.judge import ConsoleRequestRefused
 from quorate.peer_requests.visitors.node_queries import require_permission
-from quorate.tools.commands import change_check
-from tests.console.site import install_agents, running
+from quorate.tools.commands import agents, boot_check, change_check
+from tests.console.site import METADATA, install_agents, running
 
 from . import standing
 
@@ -30,6 +32,17 @@ def test_a_rejected_parameter_is_staged_with_a_warning(tmp_path: Path, monkeypat
         assert answer.status == 201 and "no such state" in answer.text, answer.text
 
 
+def test_a_new_unit_is_staged_with_the_warnings_of_the_shell(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    boot = BootFacts(units={"shop.service": BootUnit(is_enabled=True)})
+    metadata = METADATA.replace("REQUIRED", "").replace("<actions>", '<actions><action name="stop" timeout="100s"/>')
+    monkeypatch.setattr(boot_check, "ask_boot_facts", lambda *_: {"n2": boot})
+    monkeypatch.setattr(agents, "metadata", lambda *_: metadata)
+    with running(tmp_path, standing.cluster()) as site:
+        answer = site.edit({"do": "create", "kind": "primitive", "id": "shop", "agent": "systemd:shop"})
+    assert answer.status == 201, answer.text
+    assert "systemctl disable shop.service" in answer.text and "shop.stop.timeout 100s" in answer.text
+
+
 @pytest.mark.parametrize(
     "principal",
     [
@@ -37,6 +50,7 @@ def test_a_rejected_parameter_is_staged_with_a_warning(tmp_path: Path, monkeypat
         AuthenticatedUser(user="anna", scope="configure", is_restricted=True),
     ],
 )
-def test_who_may_not_have_an_agent_run(principal: AuthenticatedUser) -> None:
+@pytest.mark.parametrize("subject", ["verdicts", "boot"])
+def test_who_may_not_have_the_nodes_asked(principal: AuthenticatedUser, subject: Literal["verdicts", "boot"]) -> None:
     with pytest.raises(ConsoleRequestRefused):
-        require_permission(principal, NodeQuery(proof="", subject="verdicts"))
+        require_permission(principal, NodeQuery(proof="", subject=subject))

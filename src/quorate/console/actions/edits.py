@@ -84,8 +84,12 @@ def stage_edits(
         return sorted(registry.missing)
     if errors := [finding.text for finding in findings if finding.is_error]:
         raise CommandRefused(ExitCode.CONFIG, "\n".join(errors))
-    # The shell's notes are advice that the preview gets from the doctor.
-    texts = [plain_text(mask_secrets(finding.text), "warning") for finding in findings if not finding.is_note]
+    # The shell's other notes are advice that the preview gets from the doctor.
+    texts = [
+        plain_text(mask_secrets(finding.text), "warning")
+        for finding in findings
+        if finding.is_from_metadata or not finding.is_note
+    ]
     texts += [plain_text(mask_secrets(note), "notice") for note in notes]
     texts += [
         message_text(say("forms.outer-space", name=edit.id, field=name), "warning")

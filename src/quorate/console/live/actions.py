@@ -321,10 +321,11 @@ class ActionService:
     async def _check_and_keep(self, principal: Principal, context: PlanContext, change: StagedChange) -> Change:
         """Keep a staged change, unless it has a mistake that would stop a service. Raises RequestRefused."""
         queue = self._workers.upload_queue
-        result = await self._run_in_worker(principal, queue, check_staged_change, context, change, None)
+        result = await self._run_in_worker(principal, queue, check_staged_change, context, change, None, {})
         while not isinstance(result, StagedChange):
-            verdicts = await self._node.verdicts(principal, result)
-            result = await self._run_in_worker(principal, queue, check_staged_change, context, change, verdicts)
+            verdicts = await self._node.verdicts(principal, result.proposals) if result.proposals else ()
+            boot = await self._node.boot_answers(principal) if result.has_new_units else {}
+            result = await self._run_in_worker(principal, queue, check_staged_change, context, change, verdicts, boot)
         self._changes.add(result)
         return new_change_value(result)
 

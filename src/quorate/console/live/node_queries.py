@@ -9,6 +9,7 @@ from typing import cast
 import msgspec
 
 from quorate.model.agents import AgentError, AgentMetadata, parse_metadata
+from quorate.model.boot import BootAnswers
 from quorate.model.encoding.untrusted import decode_json
 from quorate.model.messages import protocol
 from quorate.model.messages.doctor_report import DoctorReport
@@ -56,6 +57,13 @@ class NodeReader:
         except RequestRefused as refusal:
             return tuple(proposal.unchecked(str(refusal)) for proposal in proposals)
         return msgspec.convert(data, tuple[AgentVerdict, ...])
+
+    async def boot_answers(self, principal: Principal) -> BootAnswers:
+        try:
+            data = await self._ask(NodeQuery(proof=principal.credential, subject="boot"))
+        except RequestRefused as refusal:
+            return str(refusal)
+        return cast(BootAnswers, msgspec.convert(data, BootAnswers))
 
     async def history(self, principal: Principal) -> tuple[HistoryChange, ...]:
         data = await self._ask(NodeQuery(proof=principal.credential, subject="history"))

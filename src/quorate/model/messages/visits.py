@@ -99,12 +99,12 @@ class NodeQuery(msgspec.Struct, frozen=True, kw_only=True, tag="node-query"):
     The data is a list of names for "agents", the XML of `agent` for "metadata", a JSON list of `HistoryChange` for
     "history", a `LogExcerpt` as JSON for "log", and a JSON list of (key, milliseconds) for "durations".
     It is a `DoctorReport` as JSON for "doctor", and the CIB of the history's entry `number` for "configuration".
-    `since` and `until` are wall-clock seconds.
+    It is `BootAnswers` for "boot". `since` and `until` are wall-clock seconds.
     """
 
     serial: int = 0
     proof: str
-    subject: Literal["agents", "metadata", "history", "log", "durations", "verdicts", "doctor", "configuration"]
+    subject: Literal["agents", "metadata", "history", "log", "durations", "verdicts", "doctor", "configuration", "boot"]
     agent: str = ""
     number: str = ""
     since: int = 0

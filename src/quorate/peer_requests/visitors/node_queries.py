@@ -35,6 +35,7 @@ _SCOPES_BY_SUBJECT = {
     "agents": ("configure",),
     "metadata": ("configure",),
     "verdicts": ("configure",),
+    "boot": ("configure",),
     "history": ("read", "operate", "configure"),
     "log": ("operate", "configure"),
     "durations": ("operate", "configure"),
@@ -58,7 +59,7 @@ def require_permission(principal: AuthenticatedUser, query: NodeQuery) -> None:
         raise ConsoleRequestRefused("insufficient-priv", say("commit.needs-root"))
     if principal.is_restricted and query.subject in ("history", "log", "configuration"):
         raise ConsoleRequestRefused("insufficient-priv", say("forms.restricted", user=principal.user))
-    if principal.is_restricted and query.subject == "doctor":
+    if principal.is_restricted and query.subject in ("doctor", "boot"):
         raise ConsoleRequestRefused("insufficient-priv", say("forms.doctor-restricted", user=principal.user))
 
 
@@ -100,6 +101,9 @@ class NodeQueries:
         if query.subject == "verdicts":
             async with self._verdict_lock:
                 return await asyncio.to_thread(_ask_agents, self._run_dir, query)
+        if query.subject == "boot":
+            async with self._verdict_lock:
+                return await asyncio.to_thread(_ask_about_boot, self._run_dir)
         period = clock.now() // AGENT_CACHE_NS
         if query.subject == "agents":
             return await self._compute_once(self._agent_lock, period, _list_agents)
@@ -136,6 +140,12 @@ def _ask_agents(run_dir: Path, query: NodeQuery) -> object:
     from quorate.tools.commands.change_check import ask_agents
 
     return ask_agents({"QUORATE_RUN": str(run_dir)}, query.proposals)
+
+
+def _ask_about_boot(run_dir: Path) -> object:
+    from quorate.tools.commands.boot_check import ask_all_nodes
+
+    return ask_all_nodes({"QUORATE_RUN": str(run_dir)})
 
 
 def _list_agents() -> list[str]:

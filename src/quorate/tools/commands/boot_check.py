@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 import msgspec
 
 from quorate.diagnosis.doctor.boot import find_boot_conflicts, managed_units
-from quorate.model.boot import BootFacts
+from quorate.model.boot import BootAnswers, BootFacts
 from quorate.model.cib import Cib
 from quorate.model.messages.peer_requests import NodeAnswer
 from quorate.model.readiness import CouldStart, decode_readiness
@@ -22,13 +22,25 @@ _ANSWER_SECONDS = 8
 
 def boot_warnings(environ: Mapping[str, str], current: Cib, target: Cib, now: int) -> Iterator[Sentence]:
     """Yield the warnings about the units that a change hands to the cluster. Other changes wait for no node."""
-    new_ids = sorted(id for id, *_ in _unit_keys(target, now) - _unit_keys(current, now))
-    if not new_ids:
-        return
+    if new_ids := find_new_units(current, target, now):
+        yield from judge_new_units(new_ids, target, now, ask_all_nodes(environ))
+
+
+def find_new_units(current: Cib, target: Cib, now: int) -> list[str]:
+    return sorted(id for id, *_ in _unit_keys(target, now) - _unit_keys(current, now))
+
+
+def ask_all_nodes(environ: Mapping[str, str]) -> BootAnswers:
     try:
-        boot_by_node = ask_boot_facts(environ, None)
+        return ask_boot_facts(environ, None)
     except CommandFailed as failure:
-        yield say("boot.not-checked", resource=new_ids[0], names=tuple(new_ids), why=failure.message)
+        return failure.message
+
+
+def judge_new_units(new_ids: list[str], target: Cib, now: int, boot_by_node: BootAnswers) -> Iterator[Sentence]:
+    """Yield the warnings about these resources, of which there is at least one."""
+    if isinstance(boot_by_node, str):
+        yield say("boot.not-checked", resource=new_ids[0], names=tuple(new_ids), why=boot_by_node)
         return
     for conflict in find_boot_conflicts(target, now, boot_by_node):
         if conflict.resource in new_ids:

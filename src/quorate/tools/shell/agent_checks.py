@@ -31,6 +31,7 @@ class ConfigFinding(msgspec.Struct, frozen=True, kw_only=True):
     text: str
     source_id: str = ""  # the id that identifies the offending input line, if any (see `checks.source_id_of`)
     is_note: bool = False  # extra advice, which crmsh would not print
+    is_from_metadata: bool = False  # a note that cannot be derived from the configuration alone
     is_misspelt: bool = False  # a warning about an unknown name that is probably a typo
 
 
@@ -211,7 +212,7 @@ def check_default_stop_timeouts(
                 f"{resource.id}: stop has the default timeout of only {format_interval(timeout_ms)}, and a slower stop "
                 f"can get the node fenced; {_format_advice(resource, 'stop', stop.timeout_ms)}"
             )
-            yield ConfigFinding(is_error=False, text=text, source_id=resource.id, is_note=True)
+            yield ConfigFinding(is_error=False, text=text, source_id=resource.id, is_note=True, is_from_metadata=True)
 
 
 def _format_advice(resource: ResolvedResource, operation: str, advised_ms: int) -> str:
