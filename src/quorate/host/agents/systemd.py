@@ -292,11 +292,20 @@ class UnitOperation:
             return OCF_OK, "", False
         job_result = self._systemd.bus.job_result(job)
         self.has_died_after_start = job_result == "done" and (state.active_state == "failed" or state.awaits_restart)
-        for unit in state.required_units if job_result == "dependency" else ():
-            if (await self._systemd.operation(unit, "monitor").query_state()).is_stopped:
-                self.failed_unit = unit
-                return OCF_ERROR, f"{self.unit} needs {unit}, which did not start", False
+        if job_result == "dependency" and (unit := await self._find_stopped_requirement(state)):
+            self.failed_unit = unit
+            return OCF_ERROR, f"{self.unit} needs {unit}, which did not start", False
         return OCF_ERROR, self._format_start_failure(state, job_result), False
+
+    async def _find_stopped_requirement(self, state: UnitState) -> str:
+        """Return a required unit that has failed, or else the only one that is inactive, or "".
+
+        A one-shot service is also inactive after its success.
+        """
+        states = {unit: await self._systemd.operation(unit, "monitor").query_state() for unit in state.required_units}
+        failed_units = [unit for unit in states if states[unit].active_state == "failed"]
+        stopped_units = failed_units[:1] or [unit for unit in states if states[unit].is_stopped]
+        return stopped_units[0] if len(stopped_units) == 1 else ""
 
     async def wait_for_start(self) -> UnitState:
         """Return the unit's state once it runs or has exited."""

@@ -19,7 +19,7 @@ from quorate.model.masking.masks import mask_secrets
 from quorate.model.return_codes import OCF_ERROR, OCF_NOT_RUNNING, OCF_OK
 
 from . import unit_journal
-from .failures.process_exits import describe_unit_exit, was_unit_killed
+from .failures.process_exits import describe_unit_exit, explain_unit_result, was_unit_killed
 from .systemd import SystemdClient, UnitOperation, UnitState
 from .systemd_bus import SystemdError
 
@@ -158,6 +158,8 @@ class UnitActions:
         facts = describe_unit_exit(operation.unit, properties) if is_own_failure else ()
         errors = "" if is_own_failure and was_unit_killed(properties) else await self._read_errors(operation, since)
         reason = "" if facts else failure.reason  # It would repeat the fact, and take room from the error.
+        if is_own_failure:
+            reason = explain_unit_result(operation.unit, properties) or reason
         if failure.reason and not errors:
             reason = ": ".join(filter(None, (reason, f"see `journalctl -u {operation.failed_unit}`")))
         return msgspec.structs.replace(failure, reason=reason, errors=errors, facts=facts)

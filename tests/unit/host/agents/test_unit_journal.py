@@ -2,6 +2,7 @@
 
 import pytest
 
+from quorate.host.agents.failures.process_exits import explain_unit_result
 from quorate.host.agents.unit_journal import select_errors
 from quorate.model.agents.error_output import full_reason
 
@@ -50,3 +51,12 @@ def test_the_error_is_shown_without_the_lines_around_it(cause):
 
 def test_a_silent_unit_has_no_error():
     assert select_errors([*BEFORE, *AFTER]) == ""
+
+
+@pytest.mark.parametrize(
+    ("result", "status", "words"),
+    [("timeout", 15, "own timeout"), ("resources", 0, "EnvironmentFile="), ("exit-code", 217, "User=")],
+)
+def test_systemds_result_explains_a_failure_without_a_journal(result, status, words):
+    assert words in explain_unit_result("shop.service", {"Result": result, "ExecMainStatus": status})
+    assert explain_unit_result("shop.service", {"Result": "success", "ExecMainStatus": status}) == ""

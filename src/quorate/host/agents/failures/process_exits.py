@@ -20,6 +20,15 @@ _KERNEL_LOG_BYTES = 64 * 1024
 _NAME_CHARACTERS = 15
 _OOM_KILL = lazy_pattern(r"(?m)^<\d>(?:\[ *(\d+\.\d+)\])?.{0,80}Killed process (\d+) \((.{1,15}?)\) total-vm")
 _SIGNAL_NAMES = {number.value: number.name for number in signal.Signals}
+_UNIT_RESULTS = {
+    "timeout": "{unit} ran into systemd's own timeout for its start, run or stop",
+    "watchdog": "{unit} missed its WatchdogSec=",
+    "resources": "systemd lacks something that {unit} needs, such as an EnvironmentFile=",
+    "protocol": "{unit} did not write its PID file or report its readiness",
+    "start-limit-hit": "{unit} has reached its StartLimitBurst=",
+}
+# systemd exits with these if it cannot apply the setting (systemd.exec(5)). A program may use them too.
+_SETTING_BY_STATUS = {200: "WorkingDirectory=", 203: "ExecStart=", 209: "StandardOutput=", 216: "Group=", 217: "User="}
 _LIBC = ctypes.CDLL(None)
 
 
@@ -62,6 +71,14 @@ def describe_unit_exit(unit: str, properties: Mapping[str, object]) -> tuple[Sen
             return (say("failures.exited", process=unit, status=status),)
         case _:
             return ()
+
+
+def explain_unit_result(unit: str, properties: Mapping[str, object]) -> str:
+    """Return what systemd's result says beyond the exit of a process, or ""."""
+    result, status = str(properties.get("Result")), properties.get("ExecMainStatus")
+    if result == "exit-code" and isinstance(status, int) and status in _SETTING_BY_STATUS:
+        return f"that is systemd's status for an unusable {_SETTING_BY_STATUS[status]} setting"
+    return _UNIT_RESULTS.get(result, "").format(unit=unit)
 
 
 def was_unit_killed(properties: Mapping[str, object]) -> bool:
