@@ -25,6 +25,7 @@ from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
 from quorate.model.words import in_words
 from quorate.tools.command_line.progress import set_step
+from quorate.tools.installation import stand_ins
 
 from .wrapper import config_option
 
@@ -80,6 +81,7 @@ def stop(config: str | None, node: str | None, timeout_s: int, force: bool) -> i
         return reply.rc
     if not is_other_node:
         if wait_for_supervisor_exit(paths.run, timeout_s):
+            stand_ins.wait_until_stopped(Path("/"))
             return 0
     elif reply is None:
         click.echo(in_words(say("prediction.stop-unanswered", node=str(node))), err=True)

@@ -64,7 +64,8 @@ _STEPS = {
     "a stop from inside is reported, although another unit wants the name": """
         systemd-run --unit=report --property=Wants=pacemaker.service --remain-after-exit true
         quorate stop --force; await all is-active inactive; stopped
-        systemctl start pacemaker; runs; systemctl stop report""",
+        systemctl start pacemaker; runs; systemctl stop report
+        quorate stop --force; systemctl start pacemaker; runs""",
     "a failed start fails": """
         systemctl stop pacemaker; cp -p /etc/quorate/quorate.toml .; echo nonsense >>/etc/quorate/quorate.toml
         fails systemctl start pacemaker; fails pcs cluster start

@@ -250,9 +250,9 @@ def is_masked(root: Path, service: str) -> bool:
     return path.is_symlink() and os.readlink(path) == os.devnull
 
 
-def is_unit_running(root: Path) -> bool:
-    """Return whether systemd runs quorate.service."""
-    return path_in_root(root, Path(f"/run/systemd/units/invocation:{UNIT_NAME}")).is_symlink()
+def is_unit_running(root: Path, unit: str = UNIT_NAME) -> bool:
+    """Return whether systemd runs a unit, by default quorate.service."""
+    return path_in_root(root, Path(f"/run/systemd/units/invocation:{unit}")).is_symlink()
 
 
 def can_create_alias(root: Path) -> bool:

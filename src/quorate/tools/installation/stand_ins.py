@@ -8,15 +8,25 @@ Decision 0972 says why systemd's dependencies cannot do that. The callers reload
 from __future__ import annotations
 
 import os
+import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from quorate.base import directories
 
 from ..node.node_files import write_atomically
-from .layout import LOCAL_UNIT_DIR, PACKAGE_UNIT_DIRS, UNIT_NAME, has_packaged_unit, is_masked, path_in_root
+from .layout import (
+    LOCAL_UNIT_DIR,
+    PACKAGE_UNIT_DIRS,
+    UNIT_NAME,
+    has_packaged_unit,
+    is_masked,
+    is_unit_running,
+    path_in_root,
+)
 
 NAMES = ("pacemaker", "corosync")
+_POLL_SECONDS, _POLLS_MAX = 0.05, 200
 _HEADER = (
     "# Part of quorate's stand-ins for the old stack's units. Undoing the switch, or removing quorate, deletes it.\n"
 )
@@ -102,6 +112,14 @@ def has_stand_in(root: Path, name: str) -> bool:
 def can_start_old_unit(root: Path, name: str) -> bool:
     """Return whether this name still leads to the packaged unit."""
     return has_packaged_unit(root, name) and not is_masked(root, name) and not has_stand_in(root, name)
+
+
+def wait_until_stopped(root: Path) -> None:
+    """Wait briefly for the stand-ins to follow a node that has stopped. Until then, starting them has no effect."""
+    for _ in range(_POLLS_MAX):
+        if not any(has_stand_in(root, name) and is_unit_running(root, f"{name}.service") for name in NAMES):
+            return
+        time.sleep(_POLL_SECONDS)
 
 
 def install(root: Path, names: Sequence[str], manager_socket: Path) -> list[Path]:

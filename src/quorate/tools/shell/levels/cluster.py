@@ -25,6 +25,7 @@ from quorate.model.node_names import canonical_name
 from quorate.model.settings import SettingsError
 from quorate.model.values import parse_digits
 from quorate.model.words import in_words
+from quorate.tools.installation import stand_ins
 from quorate.tools.installation.layout import UNIT_NAME, has_systemd
 
 from ...doctor.gathering import gather_facts
@@ -216,6 +217,8 @@ def _wait_until_stopped(session: Session, local_node: str, leaving_nodes: set[st
         return session.error(
             f"{' '.join(remaining_nodes)}: did not leave within {LEAVE_TIMEOUT_S:g} s; `crm_mon -1` shows what is blocking the shutdown"
         )
+    if local_node in leaving_nodes:
+        stand_ins.wait_until_stopped(Path("/"))
     return 0
 
 
