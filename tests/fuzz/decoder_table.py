@@ -199,6 +199,7 @@ EXEMPT: dict[str, str] = {
     ),
     "base.checks.programs:_parse_sandbox_reply": "It reads what `sandbox_init` has written with `json.dumps`.",
     "console.pages.actions:parse_action": "It gets the fields of a form that Starlette has parsed, from a user who has logged in.",
+    "core.incidents.hindsight:_read_failure": _PARSED_CIB,
     "core.scheduler.facts.history_entries:parse_operation": _SCHEDULER,
     "core.scheduler.facts.history_migration:_parse_history_early": _SCHEDULER,
     "core.scheduler.facts.resource_options:_decode_requires": _SCHEDULER,

@@ -32,8 +32,8 @@ _CREDENTIAL_NAME = lazy_pattern(
 )
 # An environment variable may end in what its secret is for, as DB_PASS_PROD does.
 _SECRET_VARIABLE = lazy_pattern(
-    r"[A-Z\d_]+(?<!PUBLIC)(?<!ROUTING)(?<!SORT)(?<!PARTITION)(?<!PRIMARY)(?<!CACHE)_KEY"
-    r"|(?:[A-Z\d]+_)*(?:PASS|PWD|SECRET|TOKEN|API_?KEY)_(?!MIN|MAX|EXPIR)[A-Z\d_]+"
+    r"^[A-Z\d_]{1,128}(?<!PUBLIC)(?<!ROUTING)(?<!SORT)(?<!PARTITION)(?<!PRIMARY)(?<!CACHE)_KEY"
+    r"|^(?:[A-Z\d]++_){0,16}(?:PASS|PWD|SECRET|TOKEN|API_?KEY)_(?!MIN|MAX|EXPIR)[A-Z\d_]++"
 )
 # These names say something about a secret, such as where it is or whether there is one.
 _DESCRIBING_NAME = lazy_pattern(
