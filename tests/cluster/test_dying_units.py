@@ -31,7 +31,7 @@ DYING = {
     "clean": ("", "echo nothing to serve; sleep 0.5; exit 0", "", "nothing to serve"),
     "restarting": ("Restart=always", "sleep 0.1; kill -SEGV $$", MONITOR, "SIGSEGV"),
     "notifying": (
-        "ExecStartPre=/bin/sh -c 'test ! -e /run/broken || ! { cat /run/absent; sleep 0.5; }'",
+        "ExecStartPre=/bin/sh -c 'test ! -e /run/broken || ! { echo cannot open /run/absent; sleep 0.5; }'",
         "",
         MONITOR,
         "/run/absent",

@@ -36,6 +36,8 @@ def with_node_comparison(gathered: GatheredFacts, environ: Mapping[str, str], *,
     # The sandbox of a test keeps the file systems busy, and could delay a stop.
     if _is_busy(facts.cib, status, facts.now):
         return replace(gathered, unchecked=(*gathered.unchecked, f"{_NOT_COMPARED}: actions are in progress"))
+    if any(node.relative_release == "older" for node in status.nodes):  # Its check would not give way to a stop.
+        return replace(gathered, unchecked=(*gathered.unchecked, f"{_NOT_COMPARED}: a node runs an earlier release"))
     if mount_id := _find_unknown_mount(facts.cib):
         reason = f"a test would keep {mount_id} mounted; run `quorate drill --check` in maintenance mode"
         return replace(gathered, unchecked=(*gathered.unchecked, f"{_NOT_COMPARED}: {reason}"))

@@ -1,7 +1,7 @@
-"""Ends a readiness check when the cluster stops a file system on this node.
+"""Ends a readiness check when the cluster stops a resource on this node.
 
 The sandbox of a test keeps the cluster's file systems busy. Their agent retries the unmount only until its timeout, and
-a failed stop gets the node fenced.
+a failed stop gets the node fenced. Any other agent may unmount something too.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ _POLL_SECONDS = 0.1
 
 
 class UnmountBegun(KeyboardInterrupt):
-    """A file system is being stopped. As at any interrupt, `programs.run` kills its program."""
+    """A file system may be about to be unmounted. As at any interrupt, `programs.run` kills its program."""
 
 
 @contextlib.contextmanager
@@ -26,8 +26,8 @@ def watch_for_unmounts(run_directory: Path) -> Iterator[None]:
     ledger = ActionLedger(run_directory / LEDGER_DIRECTORY)
 
     def poll(*_: object) -> None:
-        if any(line.endswith("/Filesystem stop") for line in ledger.read_command_lines()):
-            raise UnmountBegun("it was cancelled, because a file system is being stopped")
+        if any(line.endswith((" stop", " demote")) for line in ledger.read_command_lines()):
+            raise UnmountBegun("it was cancelled, because a resource is being stopped")
         signal.setitimer(signal.ITIMER_REAL, _POLL_SECONDS)
 
     signal.signal(signal.SIGALRM, poll)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from unittest.mock import Mock
 
 import pytest
+from msgspec.structs import replace
 
 from quorate.analysis.drill import check, text
 from quorate.analysis.drill.for_doctor import with_node_comparison
@@ -46,3 +47,14 @@ def test_the_doctor_starts_no_sandbox_beside_a_mount_that_it_cannot_hold(agent: 
     )
     gathered = with_node_comparison(GatheredFacts(facts=given, sources=""), {}, is_polled=False)
     assert not gathered.uninspected and "keep data mounted" in gathered.unchecked[0]
+
+
+def test_the_doctor_starts_no_sandbox_beside_an_earlier_release():
+    status = clusters.status()
+    status = replace(status, nodes=(status.nodes[0], replace(status.nodes[1], relative_release="older")))
+    given = clusters.facts(
+        configuration=clusters.pair_cib('<primitive id="web" class="systemd" type="nginx"/>'),
+        running_cluster=RunningClusterFacts(status=status, peers={"n2": Mock()}),
+    )
+    gathered = with_node_comparison(GatheredFacts(facts=given, sources=""), {}, is_polled=False)
+    assert not gathered.uninspected and "earlier release" in gathered.unchecked[0]

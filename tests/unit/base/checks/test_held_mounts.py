@@ -78,7 +78,7 @@ def test_a_check_ends_when_the_cluster_stops_a_file_system(tmp_path: Path) -> No
     candidate = Candidate(id="db", standard="ocf", agent="agent", program=str(tmp_path / "agent"))
     request = Look(node="n1", candidates=(candidate,), salt=b"", disks={str(tmp_path / "disk"): True})
     (tmp_path / "request").write_bytes(msgspec.msgpack.encode(request))
-    ActionLedger(tmp_path / "later").add_entry("key", "/usr/lib/ocf/resource.d/heartbeat/Filesystem stop")
+    ActionLedger(tmp_path / "later").add_entry("key", "/usr/lib/ocf/resource.d/site/volume stop")
     argv = ["unshare", "--mount", "sh", "-c", STOP_SCRIPT, sys.executable]
     result = subprocess.run(argv, cwd=tmp_path, capture_output=True, text=True, check=True, timeout=120)
-    assert "a file system is being stopped" in result.stderr
+    assert "a resource is being stopped" in result.stderr
