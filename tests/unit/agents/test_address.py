@@ -36,8 +36,9 @@ def test_the_metadata_has_all_parameters_of_ipaddr2() -> None:
     assert "ip" in stock_names and stock_names <= set(etree.fromstring(metadata()).xpath("//parameter/@name"))
 
 
-def test_an_installed_agent_runs_with_the_python_of_its_installation(tmp_path: Path) -> None:
-    agent = tmp_path / "share/quorate/ocf/resource.d/quorate/address"
+@pytest.mark.parametrize("directory", ["share/quorate/ocf/resource.d/quorate", "copied"])
+def test_the_agent_runs_with_the_python_of_the_installation(directory: str, tmp_path: Path) -> None:
+    agent = tmp_path / directory / "address"
     agent.parent.mkdir(parents=True)
     shutil.copy(AGENT, agent)
     (tmp_path / "link").symlink_to(agent)
@@ -46,9 +47,13 @@ def test_an_installed_agent_runs_with_the_python_of_its_installation(tmp_path: P
     source = Path(quorate.__path__[0]).parent
     (tmp_path / "bin/python3").write_text(f'#!/bin/sh\nshift\nPYTHONPATH={source} exec {sys.executable} "$@"\n')
     (tmp_path / "bin/python3").chmod(0o755)
+    (tmp_path / "bin/quorate").touch()
+    (tmp_path / "commands").mkdir()
+    (tmp_path / "commands/quorate").symlink_to(tmp_path / "bin/quorate")
 
     def validate(ip: str) -> tuple[int, str]:
         environment = {"PATH": "/usr/bin:/bin", "QUORATE_CONFIG": str(tmp_path / "none"), "OCF_RESKEY_ip": ip}
+        environment |= {"HA_SBIN_DIR": str(tmp_path / "commands")} if directory == "copied" else {}
         argv = [tmp_path / "link", "validate-all"]
         done = subprocess.run(argv, env=environment, capture_output=True, text=True, check=False)
         return done.returncode, done.stderr
