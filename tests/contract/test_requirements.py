@@ -58,6 +58,13 @@ def test_a_missing_module_causes_no_traceback(module: str, config: Path) -> None
     assert result.returncode == 78 and f"built without {module}" in result.stderr, result.stderr
 
 
+def test_a_remote_node_needs_no_bz2(config: Path) -> None:
+    arguments = ["remote", "--key", f"{config.parent}/absent"]
+    program = f"import sys; sys.modules['_bz2'] = None; from quorate.cli.main import main; main({arguments})"
+    result = subprocess.run([sys.executable, "-Pc", program], capture_output=True, text=True, timeout=PATIENCE_SECONDS)
+    assert result.returncode == 78 and arguments[-1] in result.stderr, result.stderr
+
+
 def test_a_python_that_cannot_spawn_a_session_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(os, "posix_spawn", failing(NotImplementedError()))
     assert "POSIX_SPAWN_SETSID" in str(find_unmet_requirement())

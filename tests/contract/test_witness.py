@@ -422,7 +422,9 @@ def test_a_stopped_witness_is_silent_in_time_and_grants_nothing_late(service: Se
 
 def test_check_and_a_second_process_say_what_is_wrong(service: Service) -> None:
     service.start()
-    command = [sys.executable, "-m", "quorate.cli.quorate_witness"]
+    # A witness also runs on a Python that was built without bz2.
+    program = "import sys; sys.modules['_bz2'] = None; from quorate.cli.quorate_witness import main; main()"
+    command = [sys.executable, "-c", program]
     environment = dict(os.environ, QUORATE_FENCE_PATH=str(service.directory))
     checked = subprocess.run(
         [*command, "check", "--config", str(service.file)],

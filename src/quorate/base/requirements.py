@@ -20,7 +20,8 @@ from quorate.model.sentences import LocalizedText, say, with_remedy
 from .shortages import is_shortage
 
 # The parts of the standard library that a build of Python leaves out if it lacks a C library.
-_MODULES = ("_bz2", "_ctypes", "_ssl", "zlib")
+_MODULES = ("_ctypes", "_ssl", "zlib")
+_MEMBER_MODULES = ("_bz2", *_MODULES)  # Remote nodes and the witness save no scheduler inputs.
 _NAMES = (
     (os, "eventfd"),
     (os, "pidfd_open"),
@@ -36,9 +37,9 @@ _NAMES = (
 )
 
 
-def find_unmet_requirement() -> LocalizedText:
+def find_unmet_requirement(*, is_member: bool = True) -> LocalizedText:
     """Return why no node can run on this kernel with this Python, with the remedy, or ""."""
-    missing = [name for name in _MODULES if importlib.util.find_spec(name) is None]
+    missing = [name for name in (_MEMBER_MODULES if is_member else _MODULES) if importlib.util.find_spec(name) is None]
     missing += [f"{module.__name__}.{name}" for module, name in _NAMES if not hasattr(module, name)]
     if not missing and not _can_spawn_session():
         missing.append("POSIX_SPAWN_SETSID")

@@ -65,7 +65,7 @@ def run(path: Path) -> int:
     from quorate.arbiter_servers.witness import server
     from quorate.arbiter_servers.witness.power import ForkedAgentRunner
 
-    if unmet := find_unmet_requirement():
+    if unmet := find_unmet_requirement(is_member=False):
         click.echo(f"error: {in_words(unmet)}", err=True)
         return ExitCode.CONFIG
     try:
@@ -86,7 +86,8 @@ def run(path: Path) -> int:
 def check(path: Path) -> int:
     """Explain what is wrong with the configuration file on this machine."""
     configuration = load_or_exit(load_config, path)
-    errors = [in_words(unmet)] if (unmet := find_unmet_requirement()) else list(_config_errors(configuration))
+    unmet = find_unmet_requirement(is_member=False)
+    errors = [in_words(unmet)] if unmet else list(_config_errors(configuration))
     for text in errors:
         click.echo(f"error: {path}: {text}", err=True)
     if errors:

@@ -416,7 +416,7 @@ def load_remote_key(path: Path) -> remote_key.RemoteKey:
 def run_remote_node(key_file: str, address: str | None, port: int, run_dir: str, log_file: str) -> int:
     """Serve the cluster as a remote node until the daemon is stopped, and return the exit code."""
     os.umask(places.UMASK)
-    if unmet := find_unmet_requirement():
+    if unmet := find_unmet_requirement(is_member=False):
         click.echo(f"error: {in_words(unmet)}", err=True)
         return 78
     bundle_key_file = os.environ.pop(bundles.KEY_ENVIRONMENT_VARIABLE, "")  # set in the container of a bundle
