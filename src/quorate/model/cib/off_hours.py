@@ -139,6 +139,8 @@ class OffHours:
 
     def _evaluate(self, condition: Element, context: RuleInput, node: str, at_any_time: bool, *, unknown: bool) -> bool:
         """Evaluate a condition. Whatever the configuration does not determine has the result `unknown`."""
+        if condition.get("id-ref") is not None:
+            return unknown
         if condition.tag == "rule":
             results = (
                 self._evaluate(part, context, node, at_any_time, unknown=unknown)

@@ -82,6 +82,10 @@ DOWN = {
     "connectivity counts at this time": idle(ban(NIGHT + NO_PING)),
     "it failed on the node that is left": idle(ban(NIGHT + NOT_N1), fails={"app": (1,)}),
     "that node is in standby": idle(ban(NIGHT + NOT_N1), standby=(1,)),
+    "a referenced rule is not met": idle(
+        ban(NIGHT + '<rule id-ref="day-rule"/>') + ban(DAY.replace('"date"', '"other"'), id="day"),
+        fails={"app": (1, 2, 3)},
+    ),
     "a ban with a lifetime": idle(ban(id="cli-ban-app")),
     "an optional order": idle(WEB_BAN + ORDER.replace("/>", ' kind="Optional"/>'), WEB + APP),
     "a provider": idle(WEB_BAN + '<rsc_order id="o" first="app" then="web"/>', WEB + APP),
