@@ -101,10 +101,11 @@ def test_a_request_for_metadata_runs_agents_only(cluster: PeopleCluster) -> None
 
 
 def test_other_users_cannot_read_files_or_connect_to_sockets(cluster: PeopleCluster) -> None:
-    """The exception in the cluster's directories is quorate.toml, which tells everybody where the sockets are."""
+    """Everybody may read quorate.toml, which says where the sockets are, and the commands, which agents run as any user."""
     places = ("/var/lib/quorate", "/run/quorate", "/etc/quorate")
     for user, sockets in ("paul", set()), ("rita", SOCKETS):
-        find_command = ("find", *places, "!", "-type", "d", "(", "-readable", "-o", "-writable", ")")
+        is_readable = ("-readable", "!", "-path", "/run/quorate/commands/*")
+        find_command = ("find", *places, "!", "-type", "d", "(", *is_readable, "-o", "-writable", ")")
         paths = cluster.lab.run("n1", as_user(user, *find_command), check=False).stdout.split()
         assert set(paths) == {"/etc/quorate/quorate.toml"} | sockets
     for command in ["crm_mon", "-1"], ["cibadmin", "--query"], ["quorate", "stop"]:

@@ -112,7 +112,9 @@ def test_the_late_exit_of_an_unkillable_agent_is_reported_too(rig: AgentRig, mon
     rig.ocf("sleep 60")
     delivered: list[object] = []
     monkeypatch.setattr(process_module, "KILL_GRACE_S", 0.1)
-    monkeypatch.setattr(process_module._live_groups, "is_alive", lambda group: not delivered)
+    monkeypatch.setattr(
+        process_module._live_groups, "is_alive", lambda group: ev.AgentExited not in map(type, delivered)
+    )
     # On a busy machine, the short timeout could pass before a forked keeper has begun the agent.
     monkeypatch.setattr(LoadedKeeper, "load", lambda _: None)
 
