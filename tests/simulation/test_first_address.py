@@ -16,6 +16,7 @@ from quorate.model.cib import Cib
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
+from quorate.model.settings.options import TOKEN_MS_VIRTUAL_IP
 from quorate.simulation.cluster import SimulatedCluster, manager_configurations
 from quorate.simulation.world import World
 from quorate.tools.commands.shared_addresses import STOCK_AGENT, convert_to_shared, set_agent
@@ -31,7 +32,7 @@ SETTINGS = Settings.parse(
         members=[("n1", ["10.0.0.1"]), ("n2", ["10.0.0.2"])],
         serial_links=[],
         port=5405,
-        token_ms=1000,
+        token_ms=TOKEN_MS_VIRTUAL_IP,
         baud=115200,
         paths={},
     ),

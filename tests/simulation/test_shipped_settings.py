@@ -69,7 +69,7 @@ def test_a_third_of_the_pairs_of_faults_have_the_shipped_settings():
 def test_the_shipped_token_of_an_address_depends_on_whether_a_database_runs_beside_it():
     clusters = [draw_cluster(addresses.run_seed, seed) for seed in SEEDS]
     database = f'id="{DATABASE}"'.encode()
-    assert all(is_shipped(node, TOKEN_MS_VIRTUAL_IP) for node, cib in clusters if database not in cib)
+    assert share_of([is_shipped(node, TOKEN_MS_VIRTUAL_IP) for node, cib in clusters if database not in cib]) >= 1 / 3
     assert share_of([is_shipped(node) for node, cib in clusters if database in cib]) >= 1 / 3
 
 

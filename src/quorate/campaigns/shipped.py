@@ -16,6 +16,6 @@ def has_shipped_settings(seed: int) -> bool:
     return seed % 7 in SHIPPED_REMAINDERS
 
 
-def choose_token_ms(seed: int, otherwise_ms: int = SHORT_TOKEN_MS) -> int:
-    """Return the token timeout of a seed whose cluster has data."""
-    return TOKEN_MS_DEFAULT if has_shipped_settings(seed) else otherwise_ms
+def choose_token_ms(seed: int, otherwise_ms: int = SHORT_TOKEN_MS, *, shipped_ms: int = TOKEN_MS_DEFAULT) -> int:
+    """Return the token timeout of a seed."""
+    return shipped_ms if has_shipped_settings(seed) else otherwise_ms

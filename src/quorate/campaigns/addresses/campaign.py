@@ -10,6 +10,7 @@ import msgspec
 
 from quorate.campaigns.runner import ScenarioMutant, bug_applied, parse_options, print_totals, run_campaign
 from quorate.campaigns.shipped import choose_token_ms
+from quorate.model.settings.options import TOKEN_MS_DEFAULT, TOKEN_MS_VIRTUAL_IP
 
 from .mutants import BUGS
 from .plan import draw_plan
@@ -19,8 +20,8 @@ from .scenarios import SCENARIOS
 
 def run_seed(seed: int, scenario_names: tuple[str, ...] = (), mutant: ScenarioMutant | None = None) -> AddressOutcome:
     plan = draw_plan(random.Random(f"{seed}/plan"))
-    if plan.database:  # Any other plan already has the token of `quorate init --virtual-ip`.
-        plan = msgspec.structs.replace(plan, token_ms=choose_token_ms(seed))
+    shipped_ms = TOKEN_MS_DEFAULT if plan.database else TOKEN_MS_VIRTUAL_IP
+    plan = msgspec.structs.replace(plan, token_ms=choose_token_ms(seed, shipped_ms=shipped_ms))
     with bug_applied(mutant):
         return AddressRun(seed, plan, scenario_names).run()
 

@@ -15,11 +15,11 @@ from quorate.campaigns.daily.configuration import (
     format_primitive,
 )
 from quorate.campaigns.random_faults.plan import RECIPES, WATCHDOG_MS
+from quorate.campaigns.shipped import SHORT_TOKEN_MS
 from quorate.core.manager import ManagerConfiguration
 from quorate.model.arbiters import Arbiter
 from quorate.model.settings import ConfiguredNode, Quorum, UdpLink
 from quorate.model.settings.agreed import AgreedSettings
-from quorate.model.settings.options import TOKEN_MS_VIRTUAL_IP
 from quorate.simulation.addresses.lan import Proxy, network_of
 from quorate.simulation.cluster import LINKS
 
@@ -53,7 +53,7 @@ class AddressClusterPlan(msgspec.Struct, frozen=True, kw_only=True):
     is_blind: bool = False
     proxy: Proxy = Proxy.NONE
     engine: Literal["views", "heartbeat"] = "views"
-    token_ms: int = TOKEN_MS_VIRTUAL_IP
+    token_ms: int = SHORT_TOKEN_MS
     stock_meta: dict[str, str] | None = None  # if it is set, the address is an IPaddr2 with these meta attributes
 
     @property

@@ -24,7 +24,7 @@ from quorate.model.shared_settings import SHARED_DEFAULTS, SHARED_KEYS
 TOKEN_MS_MIN = 200
 TOKEN_MS_DEFAULT = 6500  # This outlasts a pause of 5 s, as Corosync's defaults do.
 TOKEN_MS_FORMER_DEFAULT = 1000  # Up to release 0.2.0, a file without `token_ms` meant this.
-TOKEN_MS_VIRTUAL_IP = 1000  # A cluster of harmless services loses little by a needless failover.
+TOKEN_MS_VIRTUAL_IP = 2400  # This outlasts a cut of 2 s, and is no slower than keepalived (docs/decisions/0983).
 MANAGER_GRACE_MS_DEFAULT = 10_000
 NODE_ID_MAX = 2**31 - 1
 VOTES_MAX = 255

@@ -230,11 +230,11 @@ def test_a_joining_node_reports_only_once_it_has_met_another(machine: Machine) -
     [
         ("", 6500, False),
         ("--token-ms=2000", 2000, True),
-        ("--virtual-ip=10.0.0.100", 1000, False),
-        ("--virtual-ip=10.0.0.100 --token-ms=3000", 3000, False),
+        ("--virtual-ip=10.0.0.100", 2400, False),
+        ("--virtual-ip=10.0.0.100 --token-ms=1000", 1000, False),
     ],
 )
-def test_a_new_cluster_is_patient_unless_it_has_only_a_virtual_ip(
+def test_a_new_cluster_has_the_patience_of_the_stack_that_it_replaces(
     machine: Machine, options, token_ms, is_warned
 ) -> None:
     output = machine.init(*options.split()).output
@@ -242,7 +242,7 @@ def test_a_new_cluster_is_patient_unless_it_has_only_a_virtual_ip(
     assert has_message(output, "advice.token-short") == is_warned
 
 
-@pytest.mark.parametrize("token_ms", [1000, 6500])
+@pytest.mark.parametrize("token_ms", [2400, 6500])
 def test_the_first_service_with_data_brings_the_advice_on_a_short_token(machine: Machine, token_ms: int) -> None:
     machine.init("--virtual-ip=10.0.0.100", f"--token-ms={token_ms}")
     cib_file = machine.root / "cib.xml"
@@ -259,7 +259,7 @@ def test_the_first_service_with_data_brings_the_advice_on_a_short_token(machine:
         remedy = "quorate set token_ms=6500"
         return [remedy in output, any(finding.remedy_lines == (remedy,) for finding in findings)]
 
-    is_short = token_ms == 1000
+    is_short = token_ms < 6500
     assert add_service("proxy lsb:proxy meta overlap=harmless") == [False, False]
     assert add_service("db lsb:db") == [is_short, is_short]
     assert add_service("mail lsb:mail") == [False, is_short]

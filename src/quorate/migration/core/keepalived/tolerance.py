@@ -11,20 +11,20 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from quorate.model.sentences import say
-from quorate.model.settings.options import TOKEN_MS_VIRTUAL_IP
 
 from ..corosync import TOKEN_MS_MAX
 from .differences import Difference, Grade
 from .roles import OWNER_PRIORITY, Check, Role, Track
 from .services import Service
 
+_TOKEN_MS_MIN = 1000
 _TAKEOVER_MS = 200  # The time from the loss of a node until its address works elsewhere.
 
 
 def derive_token_ms(services: Sequence[Service]) -> int:
     """Return the token timeout. It suits the most patient service, because a needless failover is the greater harm."""
     wanted_ms = max(_wanted_token_ms(service) for service in services if len(service.roles) > 1)
-    return max(TOKEN_MS_VIRTUAL_IP, min(wanted_ms, TOKEN_MS_MAX))
+    return max(_TOKEN_MS_MIN, min(wanted_ms, TOKEN_MS_MAX))
 
 
 def tolerance_differences(service: Service, token_ms: int) -> Iterator[Difference]:
