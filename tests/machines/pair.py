@@ -134,7 +134,10 @@ class Pair:
         site.wait_for_boot(holder)
         site.wait_until_online()
         self._expect_no_keepalived()
-        print(site.run("c1", "crm status && quorate doctor | grep 'safe for these services'"))
+        print(site.run("c1", "crm status"))
+        _, diagnosis = site.machines.ask("c1", "quorate doctor")
+        if "safe for these services" not in diagnosis:
+            raise Trouble(f"the doctor does not call the pair safe:\n{diagnosis}")
 
     def _go_back(self) -> None:
         began, (holder,) = now(), self._holders()
