@@ -38,7 +38,6 @@ from . import (
     unfenced_data,
 )
 from .address_states import address_notes, unreachable_notes, unreachable_resources
-from .addresses import has_expiring_address
 from .cluster_states import NodeState, pending_fencings, running_and_lost_nodes, state_of_node, state_of_remote_node
 from .departure import impact_of_leaving, lost_services_of, objection_to_reload
 from .dependencies import databases_with_local_data
@@ -128,7 +127,6 @@ __all__ = [
     "summarize_health",
     "NO_QUORUM_CODES",
     "UNKNOWN_STATE_CODES",
-    "has_expiring_address",
     "holds_harmless_services",
     "address_notes",
     "unreachable_notes",

@@ -12,9 +12,8 @@ from collections.abc import Iterator
 from quorate.core.scheduler import unpack
 from quorate.core.scheduler.facts.resource_options import parameters
 from quorate.core.scheduler.working_set import WorkingSet
-from quorate.model.addresses.reports import ADDRESS_AGENT, combined_verdict
+from quorate.model.addresses.reports import combined_verdict
 from quorate.model.cib import Cib
-from quorate.model.cib.overlap import cached_overlap_declarations
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.values import is_true
 
@@ -55,13 +54,6 @@ def findings(facts: DoctorFacts) -> Iterator[Finding]:
                 location=location_in_configuration(address.rsc.id),
                 remedy=say("harmless.manage-again"),
             )
-
-
-def has_expiring_address(cib: Cib) -> bool:
-    """Return whether the cluster has an address with a kernel lifetime."""
-    harmless_ids = cached_overlap_declarations(cib).harmless_ids
-    primitives = (primitive for primitive in all_primitives(cib) if primitive.get("id") in harmless_ids)
-    return any(":".join(filter(None, agent_spec_of(cib, primitive))) == ADDRESS_AGENT for primitive in primitives)
 
 
 def _has_network_rule(cib: Cib) -> bool:

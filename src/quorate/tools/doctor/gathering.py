@@ -24,7 +24,6 @@ from quorate.diagnosis.doctor import (
     Unmeasured,
     disk_space_problem,
     find_unmeasured,
-    has_expiring_address,
     run_directory_problem,
 )
 from quorate.model.agents import AgentError, parse_metadata
@@ -48,7 +47,6 @@ from ..failure import CommandFailed
 from ..node.boot_units import read_boot_facts
 from ..node.node_files import is_manager_running, read_settings
 from ..setup.check import examine_machine, relax_for_startup
-from ..setup.networkd import examine_networkd_for_lifetimes
 from . import dlm, drbd, firewall, imported_scripts, machine, old_stack, storage_files, stored
 from .machine import local_interfaces, local_zone_facts
 from .stored import read_stored_cib
@@ -120,8 +118,6 @@ def gather_facts(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> G
     else:
         facts, sources = _add_cluster_facts(facts, environ, uninspected)
     problems = (*problems, *imported_scripts.import_problems(facts.cib, settings.node, uninspected))
-    if facts.cib is not None and has_expiring_address(facts.cib):
-        problems = (*problems, *examine_networkd_for_lifetimes())
     machine_facts = msgspec.structs.replace(facts.machine, problems=problems, drbd=drbd.read_reports(facts.cib))
     unchecked = list(_unchecked_nodes(facts))
     uninspected += (f"{node}: {boot.problem}" for node, boot in facts.boot_by_node.items() if boot.problem)

@@ -2,8 +2,8 @@
 
 When networkd starts, it deletes all addresses that are not in its own files. That includes the addresses that the
 cluster has added, and it can happen at any time, because needrestart and `netplan apply` restart networkd.
-`KeepConfiguration=static` preserves the addresses. It does not preserve one with a lifetime, such as a harmless
-`ocf:quorate:address`. That takes `KeepConfiguration=yes`, which is advised only without DHCP: it ignores the end of a lease.
+`KeepConfiguration=static` preserves the addresses, except those with `preferred_lft`, and not all routes. That takes
+`KeepConfiguration=yes`, which is advised only without DHCP: it ignores the end of a lease.
 
 Sources: systemd.network(5), and networkd's state files, which name the network file of each interface.
 """
@@ -11,7 +11,7 @@ Sources: systemd.network(5), and networkd's state files, which name the network 
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 from quorate.base.optional_files import read_text_or_empty
@@ -27,29 +27,9 @@ _FILE_BYTES_MAX = 64 * 1024
 
 def examine_networkd() -> Iterator[MachineProblem]:
     """Yield a problem for each network file in use that would let networkd remove virtual IPs."""
-    return _problems(name for name in _network_file_names() if not _keeps_foreign_addresses(name))
-
-
-def examine_networkd_for_lifetimes() -> Iterator[MachineProblem]:
-    """Yield a problem for each further file that would let networkd remove an address with a lifetime, and need not."""
-    return _problems(
-        name
-        for name in _network_file_names()
-        if _setting(name, "KeepConfiguration") == "static" and not _uses_dhcp(name)
-    )
-
-
-def _network_file_names() -> list[str]:
-    return sorted({_network_file_name(link) for link in _children(ROOT / _LINK_STATE_DIR)} - {""})
-
-
-def _uses_dhcp(name: str) -> bool:
-    setting = _setting(name, "DHCP")
-    return setting not in ("", "f", "none") and is_true(setting, default=True)  # It may also name a protocol.
-
-
-def _problems(names: Iterable[str]) -> Iterator[MachineProblem]:
-    for name in names:
+    for name in sorted({_network_file_name(link) for link in _children(ROOT / _LINK_STATE_DIR)} - {""}):
+        if _keeps_foreign_addresses(name):
+            continue
         drop_in = f"/etc/systemd/network/{name}.d/keep.conf"
         uses_dhcp = _uses_dhcp(name)
         value = "static" if uses_dhcp else "yes"
@@ -60,6 +40,11 @@ def _problems(names: Iterable[str]) -> Iterator[MachineProblem]:
             f"printf '[Network]\\nKeepConfiguration={value}\\n' >{shlex.quote(drop_in)}",
         )
         yield MachineProblem(is_fatal=False, place="systemd-networkd", localized_message=message, lines=fix_commands)
+
+
+def _uses_dhcp(name: str) -> bool:
+    setting = _setting(name, "DHCP")
+    return setting not in ("", "f", "none") and is_true(setting, default=True)  # It may also name a protocol.
 
 
 def _network_file_name(link_state_file: Path) -> str:

@@ -42,13 +42,12 @@ def test_the_last_drop_in_wins(machine: Path, word: str, is_told: bool) -> None:
     write(machine, f"etc/systemd/network/{NAME}.d/a.conf", "[Network]\nKeepConfiguration=static\n")
     write(machine, f"usr/lib/systemd/network/{NAME}.d/b.conf", f"[Network]\nKeepConfiguration = {word}\n")
     assert bool(list(networkd.examine_networkd())) is is_told
-    assert bool(list(networkd.examine_networkd_for_lifetimes())) is (word == "static")
 
 
-def test_with_dhcp_the_advice_says_what_a_harmless_address_needs(machine: Path) -> None:
+def test_with_dhcp_the_advice_says_what_a_deprecated_address_needs(machine: Path) -> None:
     write(machine, f"etc/systemd/network/{NAME}.d/a.conf", "[Network]\nDHCP=ipv4\n")
     (finding,) = networkd.examine_networkd()
-    assert "overlap=harmless needs `yes`" in str(finding) and "=static" in finding.lines[1]
+    assert "preferred_lft=0 needs `yes`" in str(finding) and "=static" in finding.lines[1]
 
 
 def test_a_machine_without_networkd_has_no_finding(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

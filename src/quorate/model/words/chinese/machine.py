@@ -39,7 +39,7 @@ SENTENCES: Mapping[str, str] = {
     "let-reboots-wait": "让重启排队",
     "drops-addresses": "它在重新启动时（例如更新之后）会删除浮动地址（{name}）",
     "keep-all-addresses": "请用以下命令让它保留这些地址",
-    "keep-addresses": "请用以下命令让它保留这些地址（带 overlap=harmless 的 ocf:quorate:address "
+    "keep-addresses": "请用以下命令让它保留这些地址（带 preferred_lft=0 的 IPv6 地址"
     "需要把 `static` 换成 `yes`，这只在不使用 DHCP 时才安全）",
     "strange-address": "{address} 不是这台机器的地址",
     "configure-address": "请在网络接口上配置它，或更正 addresses",

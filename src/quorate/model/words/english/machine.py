@@ -57,7 +57,7 @@ SENTENCES: Mapping[str, str] = {
     "drops-addresses": "it removes virtual IPs when it is restarted, for example after an update ({name})",
     "keep-all-addresses": "let it keep them, with these commands",
     "keep-addresses": (
-        "let it keep them, with these commands (an ocf:quorate:address with overlap=harmless needs `yes` instead of "
+        "let it keep them, with these commands (an IPv6 address with preferred_lft=0 needs `yes` instead of "
         "`static`, which is safe only without DHCP)"
     ),
     # This and the following entries are about addresses and ports.
