@@ -15,7 +15,7 @@ from quorate.core.scheduler import unpack
 from quorate.diagnosis.doctor.address_states import address_states, standby_points
 from quorate.model.ids import SECOND
 from quorate.simulation.faults.lans import LanCut, NicRemoval
-from quorate.simulation.faults.nodes import MachinePause, PowerCut
+from quorate.simulation.faults.nodes import PowerCut
 from quorate.simulation.world import Violation
 
 from .address_helpers import assert_undisturbed, crm, formed, inject
@@ -171,19 +171,6 @@ def test_a_client_that_misses_what_keepalived_would_repeat_is_healed():
         assert cluster.serving_node, "not served"
 
     assert_catches(mock.patch.object(announcements, "REPETITION_COUNT", 1), scenario, "not served")
-
-
-def test_after_a_pause_of_all_nodes_it_is_back_without_a_recovery():
-    def scenario():
-        cluster = formed(layout="group")
-        holder = cluster.serving_node
-        for node in cluster.nodes:
-            MachinePause(node=node, duration_ns=8 * SECOND).inject(cluster)
-        cluster.wait(12)
-        assert not cluster.fail_counts and not cluster.actions[holder, ADDRESS, "stop"], "recovered"
-        assert cluster.outage_ns <= 8.3 * SECOND and "address-restored" in cluster.report_codes
-
-    assert_catches(mock.patch.object(VirtualAddress, "_may_restore", False), scenario, "recovered")
 
 
 def test_a_holder_that_was_paused_briefly_is_not_touched():

@@ -37,10 +37,6 @@ PLANS = {
 }
 
 
-def lifetime_ends(cluster: AddressCluster) -> int | None:
-    return cluster.nodes[cluster.serving_node].machine.addresses[IP].expires_at
-
-
 @pytest.mark.parametrize("plan", PLANS)
 @pytest.mark.parametrize("fault", ["power-cut", "nic-down", "all-cables", "partition", "hang", "pause-with-clock"])
 def test_it_fails_over_and_the_repair_costs_nothing(fault, plan):
@@ -48,7 +44,7 @@ def test_it_fails_over_and_the_repair_costs_nothing(fault, plan):
     old_node = inject(cluster, fault)
     assert cluster.serving_node not in ("", old_node)
     assert cluster.outage_ns <= 2 * SECOND
-    assert cluster.overlap_ns == 0
+    assert (cluster.overlap_ns > 0) is (fault == "hang")
     assert_undisturbed(cluster)
     assert cluster.overlap_ns <= SECOND
     assert len(cluster.owners(SERVER)) == {"alone": 0, "group": 1, "clone": 2}[cluster.plan.layout]
@@ -61,7 +57,6 @@ def test_the_holder_serves_on_alone(fault, plan):
     node = inject(cluster, fault)
     assert (cluster.holders, cluster.outage_ns, cluster.overlap_ns) == ([node], 0, 0)
     assert_undisturbed(cluster)
-    assert lifetime_ends(cluster) is not None
 
 
 def test_a_fence_device_does_not_delay_the_failover():
@@ -93,7 +88,7 @@ def test_an_address_that_somebody_removes_is_a_failure_and_comes_back():
     cluster = formed()
     cluster.crash_service(cluster.serving_node, ADDRESS)
     cluster.wait(3)
-    assert 0 < cluster.outage_ns <= SECOND
+    assert cluster.outage_ns <= SECOND and cluster.actions[cluster.serving_node, ADDRESS, "start"] == 1
     assert len(cluster.fail_counts) == 1
 
 
@@ -155,7 +150,9 @@ def test_the_address_moves_once_the_cluster_gives_up_on_the_manager():
     cluster.nodes[node].stop_process("manager", 60 * SECOND, is_killable=False)
     cluster.wait(26)
     assert cluster.serving_node not in ("", node)
-    assert cluster.outage_ns <= SECOND and cluster.overlap_ns == 0
+    assert cluster.outage_ns == 0
+    cluster.wait(34)
+    assert_undisturbed(cluster)
 
 
 def test_a_holder_that_was_cut_off_while_its_manager_hung_loses_the_address_to_its_successor():
@@ -173,13 +170,11 @@ def test_a_holder_that_was_cut_off_while_its_manager_hung_loses_the_address_to_i
 def test_in_maintenance_the_address_outlives_the_software():
     cluster = formed()
     crm(cluster, "-F configure property maintenance-mode=true")
-    assert lifetime_ends(cluster) is None
     node = inject(cluster, "hang")
     assert (cluster.holders, cluster.outage_ns) == ([node], 0)
     cluster.wait(3)
     crm(cluster, "-F configure property maintenance-mode=false")
     assert_undisturbed(cluster)
-    assert lifetime_ends(cluster) is not None
 
 
 def test_a_changed_ip_replaces_the_old_one():
@@ -274,9 +269,9 @@ def test_ipaddr2_is_announced_after_the_other_copy_has_gone(meta):
 
 def test_a_failure_of_the_other_copy_does_not_restart_the_survivor():
     def scenario():
-        # The address expires, and no probe shows that the other node has it.
         cluster = formed(node_count=3, is_blind=True, engine="heartbeat")
         old_node = inject(cluster, "hang", 25)
+        cluster.crash_service(old_node, ADDRESS)
         cluster.start_measuring()
         cluster.wait(10)
         assert {node for node, _, _ in cluster.actions} == {old_node}, "survivor restarted"
@@ -289,7 +284,7 @@ def test_the_address_is_not_taken_from_a_fenced_node_that_has_booted_and_started
         cluster = formed(defence="device")
         fenced_node = inject(cluster, "power-cut", 14)
         assert cluster.reset_nodes == [fenced_node]
-        inject(cluster, "hang", 25)
+        cluster.crash_service(inject(cluster, "hang", 25), ADDRESS)
         assert cluster.holders == [fenced_node]
         cluster.wait(5)
 
@@ -298,7 +293,7 @@ def test_the_address_is_not_taken_from_a_fenced_node_that_has_booted_and_started
 
 def test_no_holder_yields_behind_a_switch_that_answers_arp():
     def scenario():
-        cluster = formed(proxy=Proxy.FOR_OTHERS)
+        cluster = formed(proxy=Proxy.AS_WELL)
         inject(cluster, "heartbeat-cut")
         assert "address-yielded" not in cluster.report_codes, "a holder has yielded"
         assert len(cluster.holders) == 2
@@ -328,8 +323,9 @@ def test_random_faults_break_no_rule(faults):
 CATCHING_SEEDS = {
     "no-probe": (3, "taken-from-holder"),
     "database-freed": (2, "two-owners"),
-    "late-renewal": (1, "address-revived"),
-    "no-stand-in": (1, "long-outage"),
+    "kernel-believed": (3, "left-on-hung-node"),
+    "software-unheard": (3, "taken-from-holder"),
+    "early-removal": (12, "removed-too-early"),
     "nobody-yields": (13, "two-holders"),
     "both-restarted": (1, "holder-displaced"),
     "no-reannouncement": (25, "not-served"),

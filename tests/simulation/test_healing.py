@@ -32,7 +32,6 @@ from quorate.model.messages import protocol
 from quorate.simulation.addresses.lan import network_of
 from quorate.simulation.agent_runner import SimulatedAgentRunner
 from quorate.simulation.faults.lans import LanCut, NicRemoval
-from quorate.simulation.faults.nodes import MachinePause
 from quorate.simulation.ground_truth import RunningService
 from quorate.simulation.observers import Observer
 from quorate.tools.monitor.headlines import top_lines
@@ -249,16 +248,6 @@ def test_the_incident_has_the_time_in_which_the_address_led_to_no_server(on_purp
     cluster.seconds["n1", "start"] = start_s
     cluster.end_server("n1", on_purpose=on_purpose)
     cluster.wait(3)
-    check_reported_downtime(cluster)
-
-
-def test_the_incident_has_the_time_in_which_the_address_had_expired() -> None:
-    cluster = WebCluster(keeps_record=True)
-    for node in cluster.nodes:
-        MachinePause(node=node, duration_ns=8 * SECOND).inject(cluster)
-    cluster.wait(12)
-    check_reported_downtime(cluster)
-    cluster.wait(20)
     check_reported_downtime(cluster)
 
 

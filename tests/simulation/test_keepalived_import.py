@@ -13,7 +13,7 @@ from quorate.migration import steps
 from quorate.migration.keepalived import manage
 from quorate.model.ids import SECOND
 from quorate.simulation.cluster import SimulatedCluster, manager_configurations
-from quorate.simulation.ground_truth import KernelAddress, RunningService
+from quorate.simulation.ground_truth import RunningService
 from quorate.simulation.world import World
 from quorate.tools.failure import CommandFailed
 from tests.unit.migration.keepalived_pairs import IP, NODES, instance, plan_of, script
@@ -51,7 +51,7 @@ class Pair:
             for resource, agent in MEMBERS.items()
         }
         self.cluster.nodes["n1"].machine.services.update(self.services)
-        self.cluster.nodes["n1"].machine.addresses[IP] = KernelAddress(resource=ADDRESS, expires_at=None)
+        self.cluster.nodes["n1"].machine.addresses[IP] = ADDRESS
         for node in NODES:
             self.set_attribute(node, manage.SWITCH_ATTRIBUTE, manage.ENDED)
             self.set_attribute(node, "check-alive", "1")  # The simulated agent sets no attribute.

@@ -2,7 +2,6 @@
 
 import pytest
 
-from quorate.core.addresses import address
 from quorate.core.arbitration import requests as arbiter_requests
 from tests.simulation.patient_cluster import PROTECTIONS, PatientCluster, format_address, format_new_lock
 from tests.simulation.watchdog_cluster import LOCK
@@ -21,11 +20,6 @@ def test_only_the_lease_of_a_new_arbiter_outlasts_nearly_a_token_timeout(monkeyp
     monkeypatch.setattr("tests.simulation.patient_cluster.TROUBLE_S", 6.2)
     assert PatientCluster(size, arbiter=format_new_lock(size), absent=absent).suffer(PatientCluster.black_out) == []
     assert PatientCluster(size, arbiter=LOCK, absent=absent).suffer(PatientCluster.black_out)
-
-
-def test_an_address_with_the_shortest_lifetime_would_expire(monkeypatch):
-    monkeypatch.setattr(address, "lifetime_s_for", lambda token_ms: address.LIFETIME_S_MIN)
-    assert PatientCluster(**PROTECTIONS["harmless"]).suffer(PatientCluster.pause)
 
 
 def test_a_grant_that_is_renewed_at_the_usual_interval_would_expire(monkeypatch):

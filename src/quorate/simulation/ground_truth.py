@@ -91,13 +91,6 @@ class RunningService(msgspec.Struct):
     is_fully_started: bool = True  # False while the service is starting or stopping
 
 
-class KernelAddress(msgspec.Struct):
-    """A virtual IP that the address table has added to a machine."""
-
-    resource: str
-    expires_at: int | None  # on the machine's clock; None means never
-
-
 class SimulatedMachine(msgspec.Struct):
     """One simulated computer."""
 
@@ -108,7 +101,7 @@ class SimulatedMachine(msgspec.Struct):
     disk: SimulatedDisk = msgspec.field(default_factory=SimulatedDisk)
     # the services that run in this boot, by resource instance
     services: dict[str, RunningService] = msgspec.field(default_factory=dict)
-    addresses: dict[str, KernelAddress] = msgspec.field(default_factory=dict)  # by IP address
+    addresses: dict[str, str] = msgspec.field(default_factory=dict)  # the resource of each virtual IP
     # the actions in progress, by key
     running_actions: dict[str, RunningAction] = msgspec.field(default_factory=dict)
     # what a restarted manager must know; it is kept in the run directory, which a reboot clears

@@ -270,20 +270,6 @@ class SimulatedNode(SimulatedSupervisor):
         if self.address_driver is not None:
             self.address_driver.on_interface_changed()
 
-    def stop_process(self, process_name: str, duration: int, is_killable: bool = True) -> None:
-        super().stop_process(process_name, duration, is_killable)
-        if process_name == "manager" and self.address_driver is not None:
-            self.address_driver.on_manager_suspended()
-
-    def replace_manager(self) -> None:
-        self._make_addresses_permanent()
-        super().replace_manager()
-
-    def _make_addresses_permanent(self) -> None:
-        process = self.manager_process
-        if self.address_driver is not None and process.is_alive and process.stopped_until <= self.environment.world.now:
-            self.address_driver.make_permanent()
-
     def _execute_effects(self, effects: list[fx.Effect]) -> None:
         for effect in effects:
             self.environment.observe(self.name, effect)
@@ -425,7 +411,6 @@ class SimulatedNode(SimulatedSupervisor):
         if effect.mode == "exit":
             self.kill_manager()
         elif effect.mode == "left":
-            self._make_addresses_permanent()
             self.has_departed = True
             self.feeder.terminate(disarms=effect.is_drained)
             self.machine.has_seen_all_nodes = False

@@ -49,9 +49,6 @@ class Observer:
         `on_power_lost`.
         """
 
-    def on_address_revived(self, node: str, resource: str) -> None:
-        """Called when the renewal of a lifetime creates an address that was gone."""
-
     def on_fence_requested(self, requester: str, effect: fx.RunFenceAgent, target: str) -> None:
         """Called when a fence device receives a request for a node."""
 

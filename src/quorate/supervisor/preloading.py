@@ -40,7 +40,6 @@ _SHARED_MODULES = (
     "quorate.core.scheduler.pipeline",
     "quorate.core.scheduler.placement.waived_bans",
     "quorate.peer_requests.service",
-    "quorate.host.addresses.renewal",
     "quorate.host.agents",
     "quorate.host.manager.daemon",
     "quorate.host.scheduler.worker",

@@ -151,7 +151,7 @@ class ProcessReplacement:
 
     def _replace_manager(self) -> _Steps:
         old_view = self._manager_view()
-        self._restart("manager", REPLACEMENT_SIGNAL)  # It first takes the lifetime off its virtual IPs.
+        self._restart("manager", REPLACEMENT_SIGNAL)
         self._restart("scheduler", signal.SIGKILL)
         yield from self._wait_until(
             lambda: self._children["manager"].pid != self._old_pids["manager"], _EXIT_WAIT_NS["manager"]

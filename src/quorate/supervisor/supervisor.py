@@ -7,8 +7,7 @@ scheduler and helpers such as the "courier", which serves requests from other no
 share memory pages.
 
 A child that exits is restarted, at once the first time and then with growing delays. A manager whose liveness timestamp
-is too old is killed and restarted. Services keep running in the meantime, and the new manager adopts them. Until
-then, the supervisor renews the lifetimes of the virtual IPs.
+is too old is killed and restarted. Services keep running in the meantime, and the new manager adopts them.
 
 When the cluster agrees on new settings, the engine and the manager are notified and keep running. Other processes that
 depend on the settings (the disk processes, the courier) are restarted, and every program reads the new
@@ -29,7 +28,6 @@ watchdog stays armed and resets the node.
 from __future__ import annotations
 
 import contextlib
-import importlib
 import os
 import select
 import signal
@@ -38,7 +36,6 @@ import sys
 import time
 import traceback
 from collections.abc import Callable, Collection
-from typing import TYPE_CHECKING
 
 from quorate._version import FULL_VERSION
 from quorate.base.shortages import (
@@ -66,9 +63,6 @@ from .listeners import Listeners
 from .notify import Notifier
 from .run_lock import AlreadyRunningError, lock_run_dir
 from .succession import PAUSE_NS, ReloadCoordinator
-
-if TYPE_CHECKING:
-    from quorate.host.addresses.renewal import AddressRenewer
 
 EXIT_LEFT_CLUSTER = 0
 EXIT_SERVICES_NOT_STOPPED = 3  # A manager's exit code: it has left the cluster, but services may still be running.
@@ -148,8 +142,6 @@ class Supervisor:
         # Reads the manager's liveness timestamp.
         self._liveness = StampReader(places.places(node_settings).liveness_file)
         self._manager_stall_ns = node_settings.manager_stall_ms * MILLISECOND
-        self._manager_grace_ms = node_settings.manager_grace_ms
-        self._address_renewer: AddressRenewer | None = None  # It is imported late, so that the engine starts first.
         # When the supervisor itself last resumed from a stall, such as a paused virtual machine. The manager was
         # probably stalled too, so its liveness is measured only from this time on.
         self._awake_since = clock.now()
@@ -185,9 +177,6 @@ class Supervisor:
                 self._start_child(child)
         memory.set_mmap_threshold()
         preloading.preload_modules(self._shared_modules)
-        self._address_renewer = importlib.import_module("quorate.host.addresses.renewal").AddressRenewer(
-            self._paths, self._manager_stall_ns // MILLISECOND, self._manager_grace_ms, self._log.write
-        )
         for child in self._children.values():
             if child not in early_children and not child.pid:
                 self._start_child(child)
@@ -262,7 +251,6 @@ class Supervisor:
             self._change_engine(self._engine_switcher, now)
         if now - self._checked_at >= _CHECK_INTERVAL_NS:
             self._checked_at = now
-            self._renew_addresses(now)
             self._check_manager_liveness(now)
             self._check_sockets()
             if (
@@ -401,11 +389,6 @@ class Supervisor:
         if record is not None and record[2] and record[1] >= self._children["manager"].started_at:
             self._member_count = record[2].bit_count()
         return record
-
-    def _renew_addresses(self, now: int) -> None:
-        if self._address_renewer is not None:
-            pid, alive_at = self._liveness.read() or (None, None)
-            self._address_renewer.renew_if_due(alive_at if pid == self._children["manager"].pid else None, now)
 
     def _check_manager_liveness(self, now: int) -> None:
         """Kill the manager if its liveness timestamp is too old, and report its membership to systemd."""

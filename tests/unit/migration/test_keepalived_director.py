@@ -86,7 +86,7 @@ def test_the_addresses_need_a_director_that_all_nodes_have(tmp_path: Path, peer_
     plan = plan_of(tmp_path, instance(100) + SERVER, instance(90) + peer_server)
     assert len(plan.initial_cib.root.findall(".//rsc_colocation[@with-rsc='ipvs-clone']")) == bool(peer_server)
     text = "\n".join(map(str, plan.differences))
-    assert "systemctl reload keepalived-ipvs" in text and "(ha_suspend)" in text
+    assert "systemctl reload keepalived-ipvs" in text and "(ha_suspend)" not in text
     assert ("no virtual_server on n2" in text) != bool(peer_server)
 
 

@@ -9,9 +9,8 @@ from quorate.simulation.observers import Observer
 from quorate.simulation.world import Violation
 
 from .cluster import POLL_NS, AddressCluster
-from .plan import ADDRESS
+from .plan import ADDRESS, SERVER
 
-# A holder whose processes hang keeps the address for its lifetime of 3 s. Any other holder yields sooner.
 OVERLAP_NS_MAX = 5 * SECOND
 AUDIBLE_NS = SECOND  # a holder that has been on a sound LAN for this long cannot be missed by a probe
 
@@ -30,6 +29,8 @@ class AddressChecker(Observer):
         cluster, now = self._cluster, self._cluster.world.now
         nodes = cluster.lan.reachable_nodes if cluster.plan.do_probes_work and not cluster.lan.loss else []
         self._on_lan_since = {node: self._on_lan_since.get(node, now) for node in nodes}
+        # A node whose manager hangs can neither show that it serves nor give up its copy.
+        nodes = [node for node in nodes if cluster.nodes[node].manager_process.stopped_until <= now]
         self._holder_since = {node: self._holder_since.get(node, now) for node in cluster.holders if node in nodes}
         old_holders = [node for node, since in self._holder_since.items() if now - since > OVERLAP_NS_MAX]
         if len(old_holders) > 1:
@@ -44,8 +45,11 @@ class AddressChecker(Observer):
             if holder != node and now - self._holder_since.get(holder, now) > AUDIBLE_NS:
                 raise Violation("taken-from-holder", f"{node} has added the address while {holder} answers for it")
 
-    def on_address_revived(self, node: str, resource: str) -> None:
-        raise Violation("address-revived", f"a renewal on {node} has created the address, which was gone")
+    def on_service_stopped(self, node: str, resource: str) -> None:
+        cluster = self._cluster
+        has_dependent = cluster.plan.layout == "group" and node in cluster.owners(SERVER)
+        if resource == ADDRESS and has_dependent and node in cluster.lan.reachable_nodes and cluster.holders:
+            raise Violation("removed-too-early", f"{node} has given up its copy before {SERVER} has stopped")
 
     def on_fault(self, nodes: Collection[str]) -> None:
         self.fenceable_nodes.update(nodes)

@@ -16,9 +16,9 @@ from quorate.campaigns.runner import ScenarioMutant, register_mutant
 from quorate.core.addresses.address import VirtualAddress
 from quorate.core.addresses.carrier import CarrierWatch
 from quorate.core.addresses.evidence import ProbeEvidence
+from quorate.core.addresses.hangs import HangDetector
 from quorate.core.addresses.interface import ClusterNodes, ConfiguredAddress
 from quorate.core.addresses.reachability import NetworkWatch
-from quorate.core.addresses.renewal import RenewalPeriod
 from quorate.core.addresses.rivalry import Rivalry
 from quorate.core.scheduler import pipeline
 from quorate.core.scheduler.facts import activity, overlaps
@@ -38,14 +38,25 @@ def database_freed() -> list[Any]:
     return [mock.patch.object(overlap, "_is_declared_harmless", lambda *_: True)]
 
 
-@bug("the lifetime is renewed after its deadline", "hang")
-def late_renewal() -> list[Any]:
-    return [mock.patch.object(VirtualAddress, "_on_vanished", lambda *_: None)]
+@bug("the reply of a hung holder's kernel holds up the failover", "hang")
+def kernel_believed() -> list[Any]:
+    return [mock.patch.object(VirtualAddress, "_may_hang", lambda *_: False)]
 
 
-@bug("nobody renews the address of a manager that hangs", "manager-hang")
-def no_stand_in() -> list[Any]:
-    return [mock.patch.object(RenewalPeriod, "includes", lambda *_: False)]
+@bug("every absent holder is taken for hung", "heartbeat-cut")
+def software_unheard() -> list[Any]:
+    return [mock.patch.object(HangDetector, "is_hung", lambda *_: True)]
+
+
+@bug("a holder that yields removes the address before its dependents have stopped", "heartbeat-cut hang")
+def early_removal() -> list[Any]:
+    original = VirtualAddress._yield_to
+
+    def yield_to(self: VirtualAddress, node: str, mac: str, now: int) -> None:
+        original(self, node, mac, now)
+        self._remove(self.state)
+
+    return [mock.patch.object(VirtualAddress, "_yield_to", yield_to)]
 
 
 @bug("of two holders that cannot talk, neither yields", "heartbeat-cut pause-with-clock")
@@ -78,7 +89,10 @@ def carrier_ignored() -> list[Any]:
 
 @bug("the answers of a switch count as the holder's", "power-cut")
 def proxy_believed() -> list[Any]:
-    return [mock.patch.object(ProbeEvidence, "is_proxied", False)]
+    return [
+        mock.patch.object(ProbeEvidence, "is_proxied", False),
+        mock.patch.object(VirtualAddress, "_may_hang", lambda *_: False),
+    ]
 
 
 @bug("a carrier is taken for reachability", "dead-port")

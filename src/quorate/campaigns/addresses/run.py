@@ -27,6 +27,7 @@ DEFAULT_OUTAGE_S_MAX = 6
 # After these faults no node is better off than the holder. The same is true of any fault of a standby's port.
 _COMMON_FAULTS = ("dead-switch", "lossy-lan", "heartbeat-cut")
 _PORT_FAULTS = ("dead-port", "partition", "nic-down", "nic-removal", "all-cables")
+_TAKEOVER_NS_MAX = 1500 * MILLISECOND  # after the token timeout
 _PROVEN_SERVICE_NS = 2200 * MILLISECOND  # the evidence takes two answers, and a node asks about once a second
 
 
@@ -81,6 +82,9 @@ class AddressRun:
             repaired_at = max(repaired_at, cluster.world.now + duration_ns)
         self._outcome.scenario_counts.update(names)
         cluster.world.run_until(repaired_at - 1)
+        is_long_hang = names == ["hang"] and duration_ns > self._plan.token_ms * MILLISECOND + _TAKEOVER_NS_MAX
+        if is_long_hang and not self._plan.database and cluster.serving_node == node:
+            raise Violation("left-on-hung-node", f"the client still reaches {node}, whose programs hang")
         new_holders = self._new_holders()
         actions_before = Counter(cluster.actions)
         cluster.wait(SERVED_AFTER_REPAIR_S)

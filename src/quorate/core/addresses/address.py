@@ -5,13 +5,12 @@ answer is an *obstacle*. The start is then refused, which is no failure. The nod
 scheduler does not try again, and keeps probing until the obstacle is gone. If not even the neighbours answer,
 this node may be the one that is cut off, and the start goes on probing for as long as VRRP would wait.
 
-Lifetime. A harmless, managed address has a short kernel lifetime, so it disappears if the node's processes hang. If
-only this one does, the supervisor stands in (`renewal`). The lifetime outlasts a pause of a token timeout.
-A renewal would create an address that is gone, so nothing is renewed after its deadline.
-An address that has expired is added again if a probe finds that no other node has taken it.
+A hung holder. The address is permanent, so a machine whose programs hang still answers for it (`hangs`). For a harmless
+address that is no obstacle. The new holder keeps announcing it, because the other kernel also answers the clients.
 
 Two holders. A harmless holder probes while a node is absent, and `rivalry` decides what it does about an answer.
-Where a switch answers the probes, both keep the address until they can talk.
+One that yields only publishes the obstacle, so that the scheduler stops the dependents first. Where a switch answers
+the probes, both keep the address until they can talk.
 
 A missing NIC. If the interface of a harmless address vanishes, that is no failure either. The start is refused until
 the interface is back.
@@ -20,20 +19,16 @@ the interface is back.
 from __future__ import annotations
 
 import enum
-import math
 
 import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.model.addresses.reports import (
-    EXPIRY_ATTRIBUTE_PREFIX,
     MACS_MAX,
     AddressTrouble,
-    Expiry,
     Obstacle,
     ProbeReport,
-    attribute_value,
 )
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.return_codes import OCF_ERROR, OCF_NOT_RUNNING, OCF_OK, OCF_REFUSED
@@ -45,6 +40,7 @@ from quorate.model.words import in_words
 from .announcements import Announcer
 from .carrier import CarrierWatch
 from .evidence import TEST_INTERVAL_NS, ProbeEvidence
+from .hangs import HangDetector
 from .interface import (
     AddAddress,
     AddressEffect,
@@ -53,18 +49,15 @@ from .interface import (
     Network,
     Observation,
     PacketHeard,
-    Publish,
     RemoveAddress,
     SendPacket,
-    SetLifetime,
 )
 from .probing import PROBE_GAP_NS, PROBES_PER_ROUND, ProbeRound, Purpose
 from .reachability import NetworkWatch
 from .rivalry import Reaction, Rivalry
 
-LIFETIME_S_MIN = 3
-RENEWAL_INTERVAL_NS = 500 * MILLISECOND
-EXPIRY_MARGIN_NS = 200 * MILLISECOND  # the kernel may remove the address slightly early
+_ANSWER_GAP_NS = 200 * MILLISECOND  # so that two holders do not answer each other's probes without end
+_TICK_GAP_NS_MAX = 1200 * MILLISECOND  # the watch over the network causes ticks more often than this
 FIRST_TEST_DELAY_NS = SECOND
 _PROBE_AGE_NS_MAX = 700 * MILLISECOND  # a holder probes more often than this while a node is absent
 _DOUBT_NS_MAX = 2 * SECOND  # after a token timeout of 1 s, a start is then still not later than VRRP's
@@ -72,20 +65,13 @@ _FREE_NS = SECOND  # how long an unanswered round ahead of a start stands in for
 _PAUSES_NS = {Purpose.WAIT: 250 * MILLISECOND, Purpose.RIVAL: 500 * MILLISECOND}  # tests pause for TEST_INTERVAL_NS
 
 
-def lifetime_s_for(token_ms: int) -> int:
-    """Return the kernel lifetime of a harmless address."""
-    return max(LIFETIME_S_MIN, math.ceil((RENEWAL_INTERVAL_NS + token_ms * MILLISECOND + EXPIRY_MARGIN_NS) / SECOND))
-
-
 class State(enum.Enum):
-    """Where the address stands on this node. In the last five states, the cluster has it as running here."""
+    """Where the address stands on this node. In the last three states, the cluster has it as running here."""
 
     STOPPED = enum.auto()
     STARTING = enum.auto()
     HELD = enum.auto()
-    VANISHED = enum.auto()  # It is gone, and a round of probes asks whether another node has it.
-    RESTORING = enum.auto()  # It has expired, nobody else has it, and the kernel is adding it again.
-    YIELDED = enum.auto()  # It is gone because of an obstacle. The scheduler will stop it, and no failure is recorded.
+    YIELDED = enum.auto()  # It has met an obstacle. The scheduler will stop it, and no failure is recorded.
     LOST = enum.auto()  # It is gone, and the next monitor fails.
 
 
@@ -102,20 +88,17 @@ class VirtualAddress:
         self.action: fx.RunAgent | None = None  # the start or stop that is in progress
         self.watch: NetworkWatch | None = None  # that of `watched_network`; the table sets it
         self._seen = Observation()
-        self._is_observed = False
+        self._observed_at: int | None = None
         self._carrier, self._announcer = CarrierWatch(), Announcer()
         self._round: ProbeRound | None = None
         self._next_round_at = 0
         self._obstacle: Obstacle | None = None
-        self._renewed_at: int | None = None  # None while the address has no lifetime that this node has set
-        self._lifetime_s = LIFETIME_S_MIN  # the lifetime that was set last; the token timeout may have changed since
         self._loss_reason: Sentence | None = None
         self._is_nic_gone = False
         self._returned_nodes: set[str] = set()  # absent nodes that were heard after they had been proven off
-        self._rivalry = Rivalry()
+        self._rivalry, self._hangs = Rivalry(), HangDetector()
         self._probe_heard_at: dict[str, int] = {}  # by node
-        self._expired_at: int | None = None  # set if the address has vanished because of its lifetime
-        self._refreshed_at = self._doubt_ends_at = self._free_until = 0
+        self._refreshed_at = self._doubt_ends_at = self._free_until = self._next_answer_at = 0
 
     def on_plan(self, address: ConfiguredAddress, nodes: ClusterNodes, now: int) -> None:
         before, nodes_before = self.address, self._nodes
@@ -123,6 +106,7 @@ class VirtualAddress:
         nodes = _with_unproven(nodes, self._returned_nodes)
         self.address, self._nodes = address, nodes
         self.evidence.learn(address, nodes)
+        self._hangs.keep_only(nodes.unproven)
         if (before.holders, nodes_before.online, nodes_before.unproven) != (
             address.holders,
             nodes.online,
@@ -141,6 +125,9 @@ class VirtualAddress:
             self._announce(now)
 
     def on_tick(self, seen: Observation, now: int) -> None:
+        if seen.is_expiring and self._observed_at is None and self.address.is_harmless:
+            # A manager of 0.3.0 or earlier has ended without taking off the lifetime that it used to renew.
+            self._effects.append(AddAddress(resource=self.address.resource, parameters=self.address.parameters))
         self._observe(seen, now)
         self._advance(now)
 
@@ -167,12 +154,16 @@ class VirtualAddress:
         self._effects.append(ev.AgentExited(key=self.action.key, rc=OCF_ERROR, killed=True))
         self.state, self.action, self._round = State.STOPPED, None, None
 
-    def on_change_finished(self, error: str, now: int) -> None:
-        if self.state is State.RESTORING:
-            self._on_restored(error, now)
-        elif self.action is None:
-            if error:  # The address was to be given up. Its lifetime will end it.
-                self._report("error", "address-not-removed", error=error)
+    def on_replaced(self) -> None:
+        """Remove a harmless address whose resource now has another IP, because no stop will name the old one."""
+        if self.state is not State.STOPPED and self._may_yield:
+            self._remove(State.STOPPED)
+
+    def on_change_finished(self, change: AddAddress | RemoveAddress, error: str, now: int) -> None:
+        if self.action is None or change.parameters.ip != self._ip:
+            if error:
+                code = "address-not-removed" if isinstance(change, RemoveAddress) else "address-not-renewed"
+                self._report("error", code, ip=change.parameters.ip, error=error)
         elif error:
             self.state = State.STOPPED
             self._finish_action(OCF_ERROR, say("address.refused-by-kernel", error=error))
@@ -183,7 +174,7 @@ class VirtualAddress:
         else:
             if self._seen.is_present and self._can_probe and not self._nodes.unproven:
                 self._round = ProbeRound(purpose=Purpose.RELEASE_TEST, due_at=now)
-            self._seen = _with_presence(self._seen, is_present=False, lifetime_s=None)
+            self._seen = msgspec.structs.replace(self._seen, is_present=False)
             self._finish_action(OCF_OK)
 
     def on_packet(self, packet: PacketHeard, now: int) -> None:
@@ -198,19 +189,20 @@ class VirtualAddress:
             self._returned_nodes.add(node)
             self._nodes = _with_unproven(self._nodes, self._returned_nodes)
             self._restart_tests(now)
+        if node in self._nodes.unproven:
+            self._hangs.on_packet(node, packet.kind, now)
         if packet.kind == "probe":
             self.evidence.on_probe_heard(node, now)
             self._probe_heard_at[node] = now
-            if node and not self._rivalry.has_rival and self._round is None and self._next_purpose() is Purpose.RIVAL:
-                # The split may be healing, so ask at once whether that node has the address.
-                self._round = ProbeRound(purpose=Purpose.RIVAL, due_at=now, probe_count=1)
+            if node:
+                self._answer_probe(now)
         elif self.state is State.HELD and self._may_yield and node and self._is_out_of_touch(node):
             self._on_rival_heard(node, packet, now)
-        elif self._round is not None and self._round.purpose in (Purpose.START, Purpose.WAIT, Purpose.VANISHED):
+        elif self._round is not None and self._round.purpose in (Purpose.START, Purpose.WAIT):
             self._round.record_reply(packet.mac)
             if self._obstacle_in(self._round) is not None:
                 self._finish_round(self._round, now)
-        self._send_probe(now)  # An announcement waits for a tick, because the address may have expired in a pause.
+        self._send_probe(now)  # An announcement waits for a tick, which would notice a pause.
 
     def on_neighbour_answered(self, now: int, *, ends_silence: bool) -> None:
         if self.state is State.HELD:
@@ -218,19 +210,12 @@ class VirtualAddress:
             if ends_silence and not self._is_reconnecting:
                 self._round = ProbeRound(purpose=Purpose.RECOVERED, due_at=now)
 
-    def make_permanent(self, seen: Observation, now: int) -> None:
-        """Let the address outlive this process, because the node stops or reloads with its services running."""
-        self._observe(seen, now)
-        if self.state is State.HELD and self._renewed_at is not None:
-            self._set_lifetime(None, now)
-
     @property
     def deadlines(self) -> tuple[int | None, ...]:
         return (
             self._carrier.deadline,
             None if self._is_reconnecting else self._announcer.due_at,
             self._refresh_at,
-            self._renewed_at + RENEWAL_INTERVAL_NS if self._renewed_at is not None else None,
             self._round.due_at if self._round is not None else self._next_round_at if self._next_purpose() else None,
         )
 
@@ -308,10 +293,6 @@ class VirtualAddress:
         return self.address.is_harmless and self.address.is_managed
 
     @property
-    def _wanted_lifetime_s(self) -> int | None:
-        return lifetime_s_for(self._nodes.token_ms) if self._may_yield else None
-
-    @property
     def _may_absent_node_answer(self) -> bool:
         """Whether a probe could find an absent node that still holds the address."""
         return self._can_probe and bool(self._nodes.unproven) and not self.evidence.is_proxied
@@ -353,17 +334,12 @@ class VirtualAddress:
             self.state, self._is_nic_gone = State.STOPPED, True
             self._finish_action(OCF_REFUSED, say("address.nic-gone", ip=self._ip))
             return
-        self._obstacle, self._lifetime_s = None, lifetime_s_for(self._nodes.token_ms)
-        self._effects.append(
-            AddAddress(
-                resource=self.address.resource, parameters=self.address.parameters, lifetime_s=self._wanted_lifetime_s
-            )
-        )
+        self._obstacle = None
+        self._effects.append(AddAddress(resource=self.address.resource, parameters=self.address.parameters))
 
     def _on_added(self, now: int) -> None:
-        self._seen = _with_presence(self._seen, is_present=True, lifetime_s=self._wanted_lifetime_s)
+        self._seen = msgspec.structs.replace(self._seen, is_present=True)
         self._hold(now)
-        self._renewed_at = now if self._wanted_lifetime_s else None
         self._announce(now)
         self._advance(now)
 
@@ -377,7 +353,7 @@ class VirtualAddress:
         self._remove(State.STOPPED)
 
     def _remove(self, next_state: State) -> None:
-        self.state, self._renewed_at, self._round, self._rivalry = next_state, None, None, Rivalry()
+        self.state, self._round, self._rivalry = next_state, None, Rivalry()
         self._announcer.cancel()
         self._effects.append(RemoveAddress(resource=self.address.resource, parameters=self.address.parameters))
 
@@ -387,8 +363,8 @@ class VirtualAddress:
         if action.interval_ms and self._may_announce and not self.address.parameters.refresh_interval_s:
             self._announcer.refresh(self.address.parameters, now)
         # A probe must find it running too. Otherwise no stop would cancel the recurring monitor, which would then fail.
-        is_stop_coming = self.state in (State.VANISHED, State.YIELDED) and self.address.is_managed
-        if self.state is State.HELD or is_stop_coming:
+        is_stop_coming = self.state is State.YIELDED and self.address.is_managed
+        if self._seen.is_present or is_stop_coming:
             self._effects.append(ev.AgentExited(key=action.key, rc=OCF_OK))
         elif action.interval_ms:
             self._effects.append(_exit_event(action, OCF_NOT_RUNNING, self._loss_reason))
@@ -402,7 +378,7 @@ class VirtualAddress:
         self.action, self._loss_reason = None, None
 
     def _hold(self, now: int) -> None:
-        self.state, self._obstacle, self._loss_reason, self._expired_at = State.HELD, None, None, None
+        self.state, self._obstacle, self._loss_reason = State.HELD, None, None
         self._refreshed_at = now
         self._forget_probe_ahead()
         self.evidence.record_served()
@@ -411,19 +387,10 @@ class VirtualAddress:
     # The kernel's state
 
     def _observe(self, seen: Observation, now: int) -> None:
-        before, is_first = self._seen, not self._is_observed
-        self._seen, self._is_observed = seen, True
+        before, is_first, was_paused = self._seen, self._observed_at is None, self._was_paused(now)
+        self._seen, self._observed_at = seen, now
         # Any other address would take a service with data along, so a short loss of the carrier must not move it.
         self._carrier.update(seen.has_carrier, self._pace_ns if self.address.is_harmless else self._token_ns, now)
-        if (
-            is_first
-            and seen.is_present
-            and seen.lifetime_s is not None
-            and seen.lifetime_s <= lifetime_s_for(self._nodes.token_ms)
-        ):
-            # The previous manager has crashed. Its address must be renewed before the cluster gets round to a probe.
-            self._hold(now)
-            self._renewed_at = now - RENEWAL_INTERVAL_NS
         if seen.has_carrier != before.has_carrier and not is_first:
             self._on_carrier_changed(now)
         if self._is_nic_gone and not self._must_wait_for_nic:
@@ -434,22 +401,16 @@ class VirtualAddress:
             return
         if not is_first and _path_of(seen) != _path_of(before) and self._may_announce:
             self._announce(now)
-        if self._renewed_at is not None and self._has_expired(now - self._renewed_at):
-            self._expired_at = min(now, self._renewed_at + self._lifetime_s * SECOND)
-            self._on_vanished(say("address.expired", ip=self._ip, seconds=self._lifetime_s), now)
-        elif not seen.is_present:
-            self._on_vanished(say("address.removed", ip=self._ip), now)
-        elif self._was_paused(now):
+        if not seen.is_present:
+            self._on_vanished(now)
+        elif was_paused:
+            self._rivalry = Rivalry()  # What it served before the pause is no claim against a successor.
             self._round = ProbeRound(purpose=Purpose.RECONNECTED, due_at=now)
-
-    def _has_expired(self, age_ns: int) -> bool:
-        """Return whether this process's last renewal has run out, and the supervisor has made no later one."""
-        has_time_left = (self._seen.lifetime_s or 0) > 1  # The kernel rounds up.
-        return age_ns > self._lifetime_s * SECOND - EXPIRY_MARGIN_NS and not has_time_left
 
     def _was_paused(self, now: int) -> bool:
         """Return whether this holder may have stood still for long enough that another node has taken the address."""
-        return self._renewed_at is not None and now - self._renewed_at > RENEWAL_INTERVAL_NS + self._token_ns // 2
+        gap_ns = 0 if self.watch is None or self._observed_at is None else now - self._observed_at
+        return gap_ns > max(_TICK_GAP_NS_MAX, self._token_ns)
 
     def _on_carrier_changed(self, now: int) -> None:
         self._forget_probe_ahead()
@@ -461,54 +422,21 @@ class VirtualAddress:
         if self.state is State.HELD and self._seen.has_carrier:
             self._round = ProbeRound(purpose=Purpose.RECONNECTED, due_at=now)
 
-    def _on_vanished(self, reason: Sentence, now: int) -> None:
-        self._loss_reason = reason
-        self._remove(State.VANISHED)
-        self._seen = _with_presence(self._seen, is_present=False, lifetime_s=None)
+    def _on_vanished(self, now: int) -> None:
+        self._loss_reason = say("address.removed", ip=self._ip)
+        self._remove(State.YIELDED)
         if self._must_wait_for_nic:
-            self.state, self._is_nic_gone = State.YIELDED, True
-        elif self._may_yield and self._can_probe and not self.evidence.is_proxied:
-            self._round = ProbeRound(purpose=Purpose.VANISHED, due_at=now)
+            self._is_nic_gone = True
+        elif self._may_yield and self._can_probe and not self._seen.has_carrier:
+            self._set_obstacle(Obstacle(kind="no-carrier"), now)  # A NIC that is switched off loses its IPv6 addresses.
         else:
             self._report_loss()
-
-    @property
-    def _may_restore(self) -> bool:
-        """Whether an unanswered probe lets this node add an expired address again, without a recovery by the cluster."""
-        is_held_elsewhere = any(node != self._nodes.own_name for node in self.address.holders)
-        is_possible = self._may_yield and self._seen.can_add
-        return self._expired_at is not None and is_possible and not (self.evidence.is_blind or is_held_elsewhere)
-
-    def _on_restored(self, error: str, now: int) -> None:
-        assert self._expired_at is not None
-        if error:
-            self._loss_reason = say("address.refused-by-kernel", error=error)
-            self._report_loss()
-        else:
-            self._report("warning", "address-restored", seconds=f"{(now - self._expired_at) / SECOND:.1f}")
-            expiry = Expiry(gone_ms=math.ceil((now - self._expired_at) / MILLISECOND), lifetime_s=self._lifetime_s)
-            for value in (attribute_value(expiry), None):
-                self._effects.append(Publish(name=EXPIRY_ATTRIBUTE_PREFIX + self.address.resource, value=value))
-            self._on_added(now)
 
     def _report_loss(self) -> None:
         self.state, self._obstacle = State.LOST, None
         self._effects.append(ev.ServiceStopHint(subject_kind="service", name=self.address.resource, has_crashed=True))
 
-    def _set_lifetime(self, lifetime_s: int | None, now: int) -> None:
-        self._renewed_at = now if lifetime_s else None
-        self._lifetime_s = lifetime_s or LIFETIME_S_MIN
-        self._seen = _with_presence(self._seen, is_present=True, lifetime_s=lifetime_s)
-        self._effects.append(
-            SetLifetime(resource=self.address.resource, parameters=self.address.parameters, lifetime_s=lifetime_s)
-        )
-
     def _advance(self, now: int) -> None:
-        if self.state is State.HELD and self._wanted_lifetime_s:
-            if self._renewed_at is None or now - self._renewed_at >= RENEWAL_INTERVAL_NS:
-                self._set_lifetime(self._wanted_lifetime_s, now)
-        elif self.state is State.HELD and self._renewed_at is not None:
-            self._set_lifetime(None, now)
         if self._obstacle is not None and self.state is State.STOPPED and not self._can_obstacle_last(self._obstacle):
             self._obstacle = None
         if self._round is not None and (self._round.is_over(now) or not self._seen.has_carrier):
@@ -532,6 +460,12 @@ class VirtualAddress:
             self._effects.append(SendPacket(nic=self._seen.nic, ip=self._ip, kind="probe"))
 
     # Probes
+
+    def _answer_probe(self, now: int) -> None:
+        """Show that this holder does not hang. That also asks whether the other node has the address."""
+        if self._seen.is_present and self.address.is_harmless and self._can_probe and now >= self._next_answer_at:
+            self._next_answer_at = now + _ANSWER_GAP_NS
+            self._effects.append(SendPacket(nic=self._seen.nic, ip=self._ip, kind="probe"))
 
     def _forget_probe_ahead(self) -> None:
         self._free_until = 0
@@ -562,7 +496,7 @@ class VirtualAddress:
     def _finish_round(self, probes: ProbeRound, now: int) -> None:
         self._round = None
         self._next_round_at = now + _PAUSES_NS.get(self._next_purpose() or probes.purpose, TEST_INTERVAL_NS)
-        if probes.purpose in (Purpose.START, Purpose.WAIT, Purpose.VANISHED):
+        if probes.purpose in (Purpose.START, Purpose.WAIT):
             self._on_question_answered(probes, now)
         elif not self._seen.has_carrier:
             return
@@ -589,20 +523,24 @@ class VirtualAddress:
         obstacle = self._obstacle_in(probes)
         if self.state is State.STARTING:
             is_doubted = self._hears_absent_node(now) or (self.watch is not None and self.watch.may_be_briefly_cut_off)
+            silent_nodes = sorted({node for node, _ in self._owners_in(probes) if self._may_hang(node)})
             if obstacle is not None:
                 self._refuse_start(obstacle, now)
+            elif not all(map(self._is_hung, silent_nodes)):
+                self._round = ProbeRound(purpose=Purpose.START, due_at=now)
             elif (is_doubted or probes.is_doubted) and now < self._doubt_ends_at:
                 due_at = now + (PROBE_GAP_NS * 2 if is_doubted else 0)
                 self._round = ProbeRound(purpose=Purpose.START, due_at=due_at, is_doubted=is_doubted)
             else:
+                for node in silent_nodes:
+                    self._report("warning", "address-holder-hangs", holder=node)
                 self._add()
         elif obstacle is not None:
-            self.state = State.YIELDED if self.state is State.VANISHED else self.state
             self._set_obstacle(obstacle, now)
-        elif self.state is State.VANISHED and self._may_restore:
-            self.state = State.RESTORING
-            self._add()
-        elif self.state in (State.VANISHED, State.YIELDED):
+        elif self.state is State.YIELDED and self._seen.is_present:
+            self._hold(now)
+            self._announce(now)
+        elif self.state is State.YIELDED:
             self._report_loss()
         elif self._obstacle is not None:
             self._report("notice", "address-free")
@@ -614,14 +552,26 @@ class VirtualAddress:
             node in self._nodes.unproven and now - at < _PROBE_AGE_NS_MAX for node, at in self._probe_heard_at.items()
         )
 
+    def _is_hung(self, node: str) -> bool:
+        return self._hangs.is_hung(node, self._token_ns)
+
+    def _may_hang(self, node: str) -> bool:
+        """Return whether an absent node's reply is not enough. Before the first start, it may be a foreign machine's."""
+        is_checked = self._may_yield and self.evidence.memory.was_served and not self.evidence.is_proxied
+        is_silent = node not in self._hangs.heard_nodes or self._is_hung(node)
+        return is_checked and node in self._nodes.unproven and is_silent
+
+    def _owners_in(self, probes: ProbeRound) -> list[tuple[str, str]]:
+        """Return the node, or "", and the MAC of each reply from another machine."""
+        macs = (mac for mac in probes.reply_macs if mac not in self._seen.macs)
+        return [(self.evidence.node_of(mac, self._nodes), mac) for mac in macs]
+
     def _obstacle_in(self, probes: ProbeRound) -> Obstacle | None:
         """Return what speaks against holding the address, according to the round's replies."""
-        is_given_up = self.state in (State.VANISHED, State.YIELDED)
+        is_given_up = self.state is State.YIELDED
         if not self._seen.has_carrier:
             return Obstacle(kind="no-carrier") if is_given_up or self._may_absent_node_answer else None
-        owners = [
-            (self.evidence.node_of(mac, self._nodes), mac) for mac in probes.reply_macs if mac not in self._seen.macs
-        ]
+        owners = [(node, mac) for node, mac in self._owners_in(probes) if not self._may_hang(node)]
         possible_holders = self._nodes.unproven + self.address.holders  # A split may heal during a start.
         for node, mac in owners:
             if node and (is_given_up or (node in possible_holders and not self.evidence.is_proxied)):
@@ -671,6 +621,10 @@ class VirtualAddress:
     def _on_rival_heard(self, node: str, packet: PacketHeard, now: int) -> None:
         if self.evidence.is_proxied:  # A node that yields there could not find out when its rival is gone.
             return
+        if self._is_hung(node):
+            if self._may_announce and self._announcer.due_at is None:
+                self._announce(now)
+            return
         ids = self._nodes.ids
         reaction = self._rivalry.on_rival_heard(packet.kind, now, wins_tie=ids[self._nodes.own_name] < ids[node])
         self._announcer.cancel()
@@ -680,8 +634,7 @@ class VirtualAddress:
             self._effects.append(SendPacket(nic=self._seen.nic, ip=self._ip, kind="announcement"))
 
     def _yield_to(self, node: str, mac: str, now: int) -> None:
-        self._remove(State.YIELDED)
-        self._seen = _with_presence(self._seen, is_present=False, lifetime_s=None)
+        self.state, self._round, self._rivalry = State.YIELDED, None, Rivalry()
         self._loss_reason = say("address.yielded", ip=self._ip, node=node)
         self._set_obstacle(Obstacle(kind="node", node=node, mac=mac), now)
 
@@ -722,7 +675,3 @@ def _path_of(seen: Observation) -> tuple[object, ...]:
 
 def _with_unproven(nodes: ClusterNodes, names: set[str]) -> ClusterNodes:
     return msgspec.structs.replace(nodes, unproven=tuple(sorted({*nodes.unproven, *(names & nodes.ids.keys())})))
-
-
-def _with_presence(seen: Observation, *, is_present: bool, lifetime_s: int | None) -> Observation:
-    return msgspec.structs.replace(seen, is_present=is_present, lifetime_s=lifetime_s)

@@ -59,7 +59,7 @@ class Observation(msgspec.Struct, frozen=True, kw_only=True):
     can_probe: bool = False  # the interface has ARP or NDP
     macs: tuple[str, ...] = ()  # the MACs with which this machine may answer, first that of `nic`
     is_present: bool = False  # the machine has the address
-    lifetime_s: int | None = None  # the rest of its kernel lifetime; None means forever
+    is_expiring: bool = False  # the address has a kernel lifetime
     can_add: bool = False  # the interface exists and awaits no own address, and the prefix length is known
     own_ip: str = ""  # an address of the interface, of the same IP version, that does not move
     path_change_count: int = 0  # grows when the interface moves to another switch port, as in the failover of a bond
@@ -138,7 +138,7 @@ class NeighboursListed(msgspec.Struct, frozen=True, kw_only=True):
 class ChangeFinished(msgspec.Struct, frozen=True, kw_only=True):
     """The answer to `AddAddress` or `RemoveAddress`."""
 
-    resource: str
+    change: AddAddress | RemoveAddress
     error: str = ""
 
 
@@ -155,11 +155,10 @@ AddressEvent = (
 
 
 class AddAddress(msgspec.Struct, frozen=True, kw_only=True):
-    """Add the address. The driver answers with `ChangeFinished` before it passes any other event."""
+    """Add the address, or make it permanent. The driver answers with `ChangeFinished` before it passes any other event."""
 
     resource: str
     parameters: AddressParameters
-    lifetime_s: int | None
 
 
 class RemoveAddress(msgspec.Struct, frozen=True, kw_only=True):
@@ -167,14 +166,6 @@ class RemoveAddress(msgspec.Struct, frozen=True, kw_only=True):
 
     resource: str
     parameters: AddressParameters
-
-
-class SetLifetime(msgspec.Struct, frozen=True, kw_only=True):
-    """Set the kernel lifetime of an address that was just observed. There is no answer."""
-
-    resource: str
-    parameters: AddressParameters
-    lifetime_s: int | None
 
 
 class SendPacket(msgspec.Struct, frozen=True, kw_only=True):
@@ -215,7 +206,6 @@ class Remember(msgspec.Struct, frozen=True, kw_only=True):
 AddressEffect = (
     AddAddress
     | RemoveAddress
-    | SetLifetime
     | SendPacket
     | AskNeighbour
     | ListNeighbours

@@ -19,7 +19,6 @@ class Purpose(enum.Enum):
     START = enum.auto()  # May this node add the address?
     AHEAD = enum.auto()  # The same, before the start is requested.
     WAIT = enum.auto()  # Is the obstacle still there?
-    VANISHED = enum.auto()  # The address is gone from this node. Has another node taken it?
     RIVAL = enum.auto()  # Does an absent node hold the address too?
     RECONNECTED = enum.auto()  # The same, after the carrier has returned or this node was paused.
     RECOVERED = enum.auto()  # The same, after a time in which no neighbour has answered.

@@ -25,7 +25,7 @@ from quorate.model.ids import MILLISECOND, SECOND
 from .interface import AskNeighbour, ClusterNodes, ListNeighbours, NeighbourHeard, Network
 
 PATIENCE_NS_MIN = 2400 * MILLISECOND  # from the first unanswered request; VRRP's defaults outlast a cut of 2 s too
-_INTERVAL_NS = 1050 * MILLISECOND  # slightly more than two renewals, so that a holder needs no tick for it
+_INTERVAL_NS = 1050 * MILLISECOND
 _EARLY_NS = 100 * MILLISECOND  # a tick that comes this much too early will do
 _RETRY_NS = 200 * MILLISECOND
 _REQUESTS_PER_STEP = 2  # A switch that inspects ARP limits its rate.

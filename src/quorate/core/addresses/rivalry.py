@@ -86,6 +86,7 @@ class Rivalry:
         if is_announcement and self._has_replied and overtime_ns >= 0 and not (insists and wins_tie):
             return Reaction.YIELD
         has_just_defended = self._defended_at is not None and now - self._defended_at < _DEFENCE_GAP_NS
+        has_just_defended &= not (is_announcement and wins_tie)  # The clients follow the last announcement.
         if has_just_defended or not (insists or (self.has_served and (is_new or is_announcement))):
             return Reaction.WAIT
         self._defended_at = now

@@ -130,8 +130,8 @@ class AddressTable:
                     if machine.action is not None and machine.action.key == event.key:
                         machine.on_action_killed()
             case ChangeFinished():
-                self._addresses[event.resource].on_change_finished(event.error, now)
-                if all(address.resource != event.resource for address in self._plan.addresses):
+                self._addresses[event.change.resource].on_change_finished(event.change, event.error, now)
+                if all(address.resource != event.change.resource for address in self._plan.addresses):
                     self._apply_plan(self._plan, now)  # A deleted address is forgotten once it is stopped.
             case PacketHeard():
                 for machine in self._addresses.values():
@@ -144,13 +144,6 @@ class AddressTable:
             case _:
                 assert_never(event)
         return self._take_effects(now)
-
-    def make_permanent(self, observations: Mapping[str, Observation], now: int) -> list[AddressEffect]:
-        """Return the effects that let the held addresses outlive this process."""
-        for resource, machine in self._addresses.items():
-            machine.make_permanent(observations[resource], now)
-        effects, self._effects[:] = list(self._effects), []
-        return effects
 
     @property
     def _is_member(self) -> bool:
@@ -241,7 +234,7 @@ class AddressTable:
         resource = event.action.resource
         machine = self._addresses[resource]
         if event.parameters.ip != machine.address.parameters.ip:
-            # If the old address is still held, nothing renews it any more.
+            machine.on_replaced()
             configured = next((address for address in self._plan.addresses if address.resource == resource), None)
             machine = self._addresses[resource] = self._new_machine(
                 msgspec.structs.replace(configured or machine.address, parameters=event.parameters, holders=())

@@ -15,9 +15,7 @@ from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.working_set import ResourceVariant, Role, WorkingSet
 from quorate.model import entries
 from quorate.model.addresses.reports import (
-    EXPIRY_ATTRIBUTE_PREFIX,
     TROUBLE_ATTRIBUTE_PREFIX,
-    Expiry,
     address_trouble,
 )
 from quorate.model.addresses.trouble_messages import format_trouble
@@ -26,8 +24,7 @@ from quorate.model.cib import CibError
 from quorate.model.cib.document import parse_fragment
 from quorate.model.cib.healing import HEALING_ATTRIBUTE_PREFIX, placement_mark
 from quorate.model.cib.status import effective_rc, is_failed_result
-from quorate.model.encoding.untrusted import decode_attribute
-from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.ids import MILLISECOND
 from quorate.model.incidents import ConfigurationSummary, Fact, FactKind, Placement, primitive_name
 from quorate.model.masking.masks import mask_secrets
 from quorate.model.options import CLUSTER_OPTIONS_BY_NAME
@@ -172,8 +169,6 @@ def facts_of_entry(at: int, message: entries.Message, node_names: Mapping[str, s
             yield from _address_facts(at, message)
         case entries.AttributeUpdate() if message.name.startswith(HEALING_ATTRIBUTE_PREFIX):
             yield _healing_fact(at, message)
-        case entries.AttributeUpdate() if message.name.startswith(EXPIRY_ATTRIBUTE_PREFIX):
-            yield from _expiry_facts(at, message)
         case entries.AttributeUpdate() if not message.name.startswith(_DERIVED_ATTRIBUTE_PREFIXES):
             yield Fact(
                 at=at,
@@ -200,23 +195,6 @@ def _address_facts(at: int, update: entries.AttributeUpdate) -> Iterator[Fact]:
     else:
         return
     yield Fact(at=at, kind=FactKind.ATTRIBUTE, node=update.node, reason_text=text, operation=update.name, change=update)
-
-
-def _expiry_facts(at: int, update: entries.AttributeUpdate) -> Iterator[Fact]:
-    """Yield the fact that an address had expired, and is back on the same node."""
-    resource = update.name.removeprefix(EXPIRY_ATTRIBUTE_PREFIX)
-    if (expiry := decode_attribute(update.value, Expiry)) is not None:
-        yield Fact(
-            at=at,
-            kind=FactKind.ATTRIBUTE,
-            node=update.node,
-            resource=resource,
-            operation=update.name,
-            reason_text=f"{update.name} is set ({resource} had expired, because the cluster software stood still)",
-            duration_ns=expiry.gone_ms * MILLISECOND,
-            last_healthy_at=at - expiry.gone_ms * MILLISECOND - expiry.lifetime_s * SECOND,
-            change=update,
-        )
 
 
 def _healing_fact(at: int, update: entries.AttributeUpdate) -> Fact:

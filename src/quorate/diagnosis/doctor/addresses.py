@@ -22,7 +22,7 @@ from .facts import DoctorFacts
 from .findings import Finding, Severity, location_in_configuration
 from .primitives import agent_spec_of, all_primitives, parameters_of
 
-CODES = ("address-stays", "probe-undecided", "probe-untested", "probe-missing", "address-no-lifetime")
+CODES = ("address-stays", "probe-undecided", "probe-untested", "probe-missing")
 _ADDRESS_TYPES = ("address", "IPaddr", "IPaddr2")
 # The agents that watch the network: the default name of their node attribute.
 _ATTRIBUTE_BY_MONITOR = {"NetworkPort": "port-{}", "ethmonitor": "ethmonitor-{}", "ping": "pingd", "pingd": "pingd"}
@@ -45,15 +45,6 @@ def findings(facts: DoctorFacts) -> Iterator[Finding]:
         if address.is_stock or not address.rsc.is_harmless or not is_running or not address.holders:
             continue
         yield from _probe_findings(ws, address)
-        if not address.rsc.managed:
-            yield Finding(
-                code="address-no-lifetime",
-                severity=Severity.ADVICE,
-                is_intended=True,
-                problem=say("harmless.no-lifetime", name=address.rsc.id, ip=address.ip),
-                location=location_in_configuration(address.rsc.id),
-                remedy=say("harmless.manage-again"),
-            )
 
 
 def _has_network_rule(cib: Cib) -> bool:

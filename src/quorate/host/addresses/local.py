@@ -1,4 +1,4 @@
-"""Finds a virtual IP among this machine's addresses, and adds, renews and removes it.
+"""Finds a virtual IP among this machine's addresses, and adds and removes it.
 
 As for IPaddr2, an entry on another interface than `nic` is not the virtual IP. Neither is an entry on `lo`, where the
 real servers of a load balancer keep the address, unless `nic` names it. A heartbeat address is never touched.
@@ -19,7 +19,7 @@ from quorate.host import clock
 from quorate.model.addresses.network import format_mac
 from quorate.model.addresses.parameters import NAME_BYTES_MAX, AddressParameterError, AddressParameters
 from quorate.model.bounded import put_bounded
-from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.ids import SECOND
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.model.settings.parts import NetworkLink
@@ -29,8 +29,6 @@ from . import rtnetlink
 from .rtnetlink import AddressEntry, Interface
 
 _INTERFACES_FRESH_NS = 5 * SECOND  # in case the kernel's notice of a change gets lost
-_ENTRIES_FRESH_NS = 100 * MILLISECOND  # an older entry may have expired, and a renewal would bring it back
-
 _REMEMBERED_NICS_MAX = 4096
 _LISTED_NEIGHBOURS_MAX = 64
 
@@ -55,9 +53,7 @@ class LocalAddresses:
         self._interfaces: dict[int, Interface] = {}
         self._interfaces_expire_at = 0
         self._entries: list[AddressEntry] = []
-        self._entries_expire_at = 0
         self._last_nics: dict[str, str] = {}  # by virtual IP
-        self._promoting_indexes: set[int] = set()  # the interfaces on which promote_secondaries has been set
 
     def forget_interfaces(self) -> None:
         """Make the next `refresh` read the interfaces too, because one has changed."""
@@ -78,11 +74,9 @@ class LocalAddresses:
             if now >= self._interfaces_expire_at or any(entry.index not in self._interfaces for entry in self._entries):
                 self._interfaces = {interface.index: interface for interface in rtnetlink.list_interfaces()}
                 self._interfaces_expire_at = now + _INTERFACES_FRESH_NS
-                self._promoting_indexes &= self._interfaces.keys()
         except OSError as error:
             raise AddressError(say("addressing.kernel-unreadable", error=error.strerror or str(error))) from None
         self._entries = [entry for entry in self._entries if entry.index in self._interfaces]
-        self._entries_expire_at = now + _ENTRIES_FRESH_NS
 
     def check_movable(self, parameters: AddressParameters) -> None:
         """Raise AddressParameterError if the address is a heartbeat address."""
@@ -131,7 +125,7 @@ class LocalAddresses:
         interface = self.interface(nic)
         if interface is None:
             return Observation(nic=nic)
-        lifetimes = [entry.lifetime_s for entry in self._usable_entries(parameters)]
+        entries = self._usable_entries(parameters)
         addressed = {entry.index for entry in self._entries if entry.scope == rtnetlink.SCOPE_GLOBAL}
         others = (self._interfaces[index] for index in sorted(addressed))
         macs = (format_mac(nic.mac) for nic in (interface, *others) if nic.has_arp)
@@ -140,50 +134,37 @@ class LocalAddresses:
             has_carrier=interface.has_carrier,
             can_probe=interface.has_arp,
             macs=tuple(dict.fromkeys(macs)),
-            is_present=bool(lifetimes),
-            lifetime_s=None if None in lifetimes else max(filter(None, lifetimes), default=0 if lifetimes else None),
+            is_present=bool(entries),
+            is_expiring=any(entry.lifetime_s is not None for entry in entries),
             can_add=self._can_add(parameters, interface),
             own_ip=self.own_ip(interface, parameters.ip),
             path_change_count=self._path_change_counts.get(interface.index, 0),
         )
 
-    def add(self, parameters: AddressParameters, lifetime_s: int | None) -> None:
-        """Add the address. An IPv6 address is usable at once, because it skips duplicate address detection."""
+    def add(self, parameters: AddressParameters) -> None:
+        """Add the address, or make it permanent. An IPv6 address skips duplicate address detection."""
         self.refresh()
-        if self._usable_entries(parameters):
-            self.set_lifetime(parameters, lifetime_s)
+        if entries := self._usable_entries(parameters):
+            for entry in entries:
+                # keepalived deprecates its IPv6 addresses, so that they are not chosen as a source.
+                preferred_s = 0 if entry.flags & rtnetlink.IFA_F_DEPRECATED else parameters.preferred_lifetime_s
+                with self._changing(entry):
+                    rtnetlink.replace_entry(replace(entry, lifetime_s=None, preferred_lifetime_s=preferred_s))
             return
         if self._own_entries(parameters):
             self.remove(parameters)  # Another program has added it, and duplicate address detection has failed.
-        entry = self._with_lifetime(self._new_entry(parameters), lifetime_s)
+        entry = self._new_entry(parameters)
         with self._changing(entry):
-            if not any(self._siblings(entry)):
-                self._protect_secondaries(entry)
             rtnetlink.add_entry(entry)
         self._entries.append(entry)
-
-    def set_lifetime(self, parameters: AddressParameters, lifetime_s: int | None) -> None:
-        """Set the lifetime of the address as the kernel has it, whoever has added it. An absent address stays absent."""
-        if clock.now() >= self._entries_expire_at:
-            self.refresh()
-        for entry in self._usable_entries(parameters):
-            preferred_s = parameters.preferred_lifetime_s
-            if preferred_s is None and entry.flags & rtnetlink.IFA_F_DEPRECATED:
-                preferred_s = 0  # keepalived deprecates its IPv6 addresses, so that they are not chosen as a source.
-            with self._changing(entry):
-                self._protect_secondaries(entry)
-                rtnetlink.replace_entry(
-                    self._with_lifetime(replace(entry, preferred_lifetime_s=preferred_s), lifetime_s)
-                )
 
     def remove(self, parameters: AddressParameters) -> None:
         """Remove the address if it is present."""
         self.refresh()
         for entry in self._own_entries(parameters):
-            self._promoting_indexes.discard(entry.index)  # Somebody may have reset it.
             with self._changing(entry):
                 try:
-                    self._protect_secondaries(entry)
+                    _protect_secondaries(entry)
                     rtnetlink.delete_entry(entry)
                 except OSError as error:
                     if error.errno not in (errno.EADDRNOTAVAIL, errno.ENODEV):  # It has just gone by itself.
@@ -265,38 +246,17 @@ class LocalAddresses:
         label = os.fsencode(f"{nic}:{parameters.label}") if parameters.label else b""
         if len(label) > NAME_BYTES_MAX:
             raise AddressError(say("addressing.bad-label", label=parameters.label))
+        flags = rtnetlink.IFA_F_NODAD if ":" in parameters.ip else 0
         return AddressEntry(
             index=interface.index,
             ip=ip_address(parameters.ip),
             prefix_length=prefix_length,
-            flags=0 if parameters.has_prefix_route else rtnetlink.IFA_F_NOPREFIXROUTE,
+            flags=flags if parameters.has_prefix_route else flags | rtnetlink.IFA_F_NOPREFIXROUTE,
             label=label,
             broadcast=_broadcast(parameters, prefix_length, network),
             metric=parameters.metric,
             preferred_lifetime_s=parameters.preferred_lifetime_s,
         )
-
-    def _siblings(self, entry: AddressEntry) -> Iterator[AddressEntry]:
-        """Yield the other addresses of the same network on the same interface."""
-        for other in self._entries:
-            is_alike = (other.index, other.prefix_length) == (entry.index, entry.prefix_length)
-            if is_alike and other.ip != entry.ip and other.contains(entry.ip):
-                yield other
-
-    def _with_lifetime(self, entry: AddressEntry, lifetime_s: int | None) -> AddressEntry:
-        flags = entry.flags
-        if entry.ip.version == 6:
-            flags |= rtnetlink.IFA_F_NODAD
-            # The IPv6 addresses of a network share one route, and the kernel would give it this address's lifetime.
-            if lifetime_s is not None and any(_has_lasting_route(other, lifetime_s) for other in self._siblings(entry)):
-                flags |= rtnetlink.IFA_F_NOPREFIXROUTE
-        return replace(entry, flags=flags, lifetime_s=lifetime_s)
-
-    def _protect_secondaries(self, entry: AddressEntry) -> None:
-        is_primary = entry.ip.version == 4 and entry.prefix_length < 32 and not entry.flags & rtnetlink.IFA_F_SECONDARY
-        if is_primary and entry.index not in self._promoting_indexes:
-            rtnetlink.promote_secondaries(entry.index)
-            self._promoting_indexes.add(entry.index)
 
     @contextmanager
     def _changing(self, entry: AddressEntry) -> Iterator[None]:
@@ -307,9 +267,10 @@ class LocalAddresses:
             raise AddressError(say("addressing.kernel-refuses", ip=str(entry.ip), nic=nic, error=cause)) from None
 
 
-def _has_lasting_route(entry: AddressEntry, lifetime_s: int) -> bool:
-    """Return whether an IPv6 address outlasts a virtual IP's lifetime. Other virtual IPs do not, and may move away."""
-    return entry.lifetime_s is None or entry.lifetime_s > lifetime_s
+def _protect_secondaries(entry: AddressEntry) -> None:
+    """Keep the kernel from removing the other IPv4 addresses of a network together with the first."""
+    if entry.ip.version == 4 and entry.prefix_length < 32 and not entry.flags & rtnetlink.IFA_F_SECONDARY:
+        rtnetlink.promote_secondaries(entry.index)
 
 
 def _broadcast(parameters: AddressParameters, prefix_length: int, network: AddressEntry | None) -> bytes:

@@ -1,6 +1,6 @@
 """`ocf:quorate:address` as a program, for clones, remote nodes and commands such as `crm_resource --force-start`.
 
-No process stays behind to renew a lifetime or to hear a rival. So the address is added for ever and announced, as
+No process stays behind to watch the network or to hear a rival. So the address is only added and announced, as
 IPaddr2 does it. The agent's file prints the metadata itself, and starts this module for the other actions.
 """
 
@@ -42,7 +42,7 @@ def run_action(action: str, values: Mapping[str, str], addresses: LocalAddresses
     parameters = parse_address_parameters(values)
     addresses.check_movable(parameters)
     if action == "start":
-        addresses.add(parameters, None)
+        addresses.add(parameters)
         _announce(parameters, parameters.announcement_count, addresses)
     elif action != "validate-all":
         addresses.refresh()

@@ -12,9 +12,7 @@ from __future__ import annotations
 import array
 import socket
 import struct
-import time
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import closing
 
 from quorate.core.addresses.interface import (
     AskNeighbour,
@@ -74,7 +72,7 @@ class PacketSender:
 class PacketListener:
     """Hears the packets about some addresses. `on_readable` is called in the loop, and must call `receive`."""
 
-    def __init__(self, loop: Loop | None, addresses: LocalAddresses, on_readable: Callable[[], None]) -> None:
+    def __init__(self, loop: Loop, addresses: LocalAddresses, on_readable: Callable[[], None]) -> None:
         self._loop, self._addresses, self._on_readable = loop, addresses, on_readable
         self._listened: frozenset[tuple[str, str]] = frozenset()
         self._neighbours = _NO_NEIGHBOURS
@@ -88,8 +86,7 @@ class PacketListener:
             if any(_ethertype(ip) == ethertype for _, ip in listened):
                 if ethertype not in self._sockets:
                     self._sockets[ethertype] = socket.socket(socket.AF_PACKET, _SOCKET_TYPE, socket.htons(ethertype))
-                    if self._loop is not None:
-                        self._loop.add_reader(self._sockets[ethertype].fileno(), self._on_readable)
+                    self._loop.add_reader(self._sockets[ethertype].fileno(), self._on_readable)
                 _attach_filter(self._sockets[ethertype], _filter_program(ethertype, listened, neighbours))
             elif ethertype in self._sockets:
                 self._close_socket(ethertype)
@@ -127,20 +124,7 @@ class PacketListener:
 
     def _close_socket(self, ethertype: int) -> None:
         with self._sockets.pop(ethertype) as packet_socket:
-            if self._loop is not None:
-                self._loop.remove_reader(packet_socket.fileno())
-
-
-def probe_once(addresses: LocalAddresses, pairs: frozenset[tuple[str, str]], wait_s: float) -> list[PacketHeard]:
-    """Probe for these pairs of NIC and IP address without an event loop, and return the replies. Raises OSError."""
-    if not pairs:
-        return []
-    with closing(PacketListener(None, addresses, lambda: None)) as listener, closing(PacketSender(addresses)) as sender:
-        listener.listen(pairs)
-        for nic, ip in sorted(pairs):
-            sender.send(SendPacket(nic=nic, ip=ip, kind="probe"))
-        time.sleep(wait_s)
-        return [packet for packet in listener.receive() if isinstance(packet, PacketHeard) and packet.kind == "reply"]
+            self._loop.remove_reader(packet_socket.fileno())
 
 
 def _ethertype(ip: str) -> int:

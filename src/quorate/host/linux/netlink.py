@@ -80,7 +80,7 @@ def dump(kind: int, body: bytes) -> list[bytes]:
 
 
 def keep_spare_socket() -> None:
-    """Open a socket for the times when none can be opened, because a virtual IP expires without renewals. Raises OSError."""
+    """Open a socket for the times when none can be opened, so that a virtual IP can still move. Raises OSError."""
     _spare_sockets.append(_open_socket())
 
 

@@ -12,7 +12,7 @@ from __future__ import annotations
 import socket
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from typing import Protocol, assert_never
@@ -23,13 +23,11 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.addresses import interface as io
 from quorate.core.addresses.planner import AddressPlanner
-from quorate.core.addresses.renewal import expiring_addresses
 from quorate.core.addresses.table import AddressTable
 from quorate.core.manager import Manager
 from quorate.host import clock
 from quorate.host.addresses.local import AddressError, LocalAddresses, heartbeat_addresses
 from quorate.host.addresses.memory_file import MemoryFile
-from quorate.host.addresses.renewal import RenewalList
 from quorate.host.addresses.wire import PacketListener, PacketSender
 from quorate.host.agents.results import reason_fields
 from quorate.host.engine.carrier import open_netlink_monitor
@@ -63,9 +61,6 @@ class PlanSource(Protocol):
     def changed_plan(self) -> io.AddressPlan | None:
         """Return the current plan, or None if it equals the last one."""
 
-    def active_services(self) -> tuple[str, ...]:
-        """Return the resources that the manager counts as running on this node."""
-
 
 class ManagerPlans:
     """The source of the plans in a running manager."""
@@ -81,9 +76,6 @@ class ManagerPlans:
     def changed_plan(self) -> io.AddressPlan | None:
         manager = self._manager
         return self._planner.changed_plan(manager.state, manager.situation, self._ids, self._token_ms, clock.wall())
-
-    def active_services(self) -> tuple[str, ...]:
-        return self._manager.executor.active_services()
 
 
 class _RunningAction(msgspec.Struct):
@@ -108,7 +100,6 @@ class AddressDriver:
         guard: OptionalPartGuard,
     ) -> None:
         self._loop, self._plans, self._log, self._guard = loop, plans, log, guard
-        self._renewal_list = RenewalList(paths)
         self._memory_file = MemoryFile(paths.state_dir, self._warn_of_memory_file)
         self._memories = self._memory_file.load()
         self._addresses = LocalAddresses()
@@ -126,7 +117,7 @@ class AddressDriver:
         self._planned_at = self._ticked_at = self._retry_at = self._deaf_until = 0
         self._noticed_tick_at: int | None = None
         self._is_essential = False  # the cluster has an `ocf:quorate:address`
-        self._is_entered = self._is_in_signal_handler = self._is_closed = False
+        self._is_closed = False
 
     def wrap(self, runner: AgentRunnerProtocol, deliver: Callable[[ev.Event], None]) -> AddressDriver:
         """Pass other actions to `runner`, and events for the manager to `deliver`, which must queue them."""
@@ -162,30 +153,8 @@ class AddressDriver:
         else:
             self._enter(self._replan)
 
-    def tick_if_overdue(self) -> None:
-        """Keep the addresses alive while the loop is stuck in a long event. A signal handler calls this.
-
-        It may have interrupted any code, so this touches only the kernel. The overdue timer later does the rest.
-        """
-        if self._is_entered or self._is_closed or not self._is_essential:
-            return
-        if (tick_at := self._next_tick_at()) is None or clock.now() < tick_at:
-            return
-        self._is_entered = self._is_in_signal_handler = True
-        try:
-            self._tick()
-        except Exception as error:  # It must not be raised in the interrupted code.
-            self._outputs.append(partial(_raise, error))
-        finally:
-            self._is_entered = self._is_in_signal_handler = False
-
-    def make_permanent(self) -> None:
-        """Let the held addresses outlive this process, and stop working. The services keep running without it."""
-        self._enter(self._make_permanent)
-        self.stop()
-
     def stop(self) -> None:
-        """Stop working, so that the addresses with a lifetime expire unless the next manager adopts them."""
+        """Stop working. The addresses stay as they are."""
         self._is_closed = True
         self._drop_table()
         for timer in (self._plan_timer, *(action.timeout for action in self._actions.values())):
@@ -201,16 +170,12 @@ class AddressDriver:
         """Run a step from the loop. Afterwards pass on its outputs, and set the timer."""
         if self._is_closed:
             return
-        self._is_entered = True
-        try:
-            with self._guarded():
-                step(*arguments)
-                self._listen()
-                self._set_tick_timer()
-            while self._outputs:
-                self._outputs.popleft()()
-        finally:
-            self._is_entered = False
+        with self._guarded():
+            step(*arguments)
+            self._listen()
+            self._set_tick_timer()
+        while self._outputs:
+            self._outputs.popleft()()
 
     @contextmanager
     def _guarded(self) -> Iterator[None]:
@@ -244,10 +209,6 @@ class AddressDriver:
         if plan is None:
             return
         self._plan = plan
-        try:
-            self._renewal_list.publish(expiring_addresses(plan))
-        except OSError as error:  # The next plan tries again.
-            self._log_failure("addresses-may-expire", "", {"error": str(error.strerror)})
         own_addresses = tuple(address for address in plan.addresses if not address.is_stock)
         self._is_essential |= bool(own_addresses)
         if self._guard.is_disabled:
@@ -279,11 +240,8 @@ class AddressDriver:
         now = self._ticked_at = clock.now()
         self._noticed_tick_at = None
         self._receive_packets()
-        self._handle(io.Tick(observations=self._observations()), now)
-
-    def _observations(self) -> dict[str, io.Observation]:
-        assert self._table is not None
-        return {resource: self._observe(parameters) for resource, parameters in self._table.watched_addresses.items()}
+        watched = self._table.watched_addresses
+        self._handle(io.Tick(observations={resource: self._observe(watched[resource]) for resource in watched}), now)
 
     def _observe(self, parameters: AddressParameters) -> io.Observation:
         observation = self._addresses.observe(parameters)
@@ -311,23 +269,6 @@ class AddressDriver:
         self._tick_timer = self._tick_timer_at = None
         self._tick()
 
-    def _make_permanent(self) -> None:
-        self._is_closed = True  # A later tick would set the lifetime again.
-        if self._table is None:
-            return
-        try:
-            self._addresses.refresh()
-        except AddressError as error:
-            self._log_failure("addresses-unread", "", {"error": str(error)})
-            return
-        # The node tells its peers that everything else has stopped, so an address that was only adopted must expire.
-        active_services = self._plans.active_services()
-        self._perform_all(
-            effect
-            for effect in self._table.make_permanent(self._observations(), clock.now())
-            if not isinstance(effect, io.SetLifetime) or effect.resource in active_services
-        )
-
     # The kernel's notices and the network's packets
 
     def _watch_notices(self, watched: dict[str, AddressParameters]) -> None:
@@ -346,10 +287,9 @@ class AddressDriver:
             self._notices = None
 
     def _read_notices(self) -> None:
-        """Ask for a tick if an interface or an address has changed. The renewal of a virtual IP is no change."""
+        """Ask for a tick if an interface or an address has changed."""
         if self._notices is None or self._table is None:
             return
-        watched_ips = {parameters.ip for parameters in self._table.watched_addresses.values()}
         for _ in range(_NOTICES_PER_READ):
             try:
                 notices = list(netlink.split_messages(self._notices.recv(netlink.DATAGRAM_BYTES_MAX)))
@@ -360,11 +300,10 @@ class AddressDriver:
             for kind, _, body in notices:
                 if kind in (netlink.RTM_NEWLINK, netlink.RTM_DELLINK):
                     self._addresses.on_link_notice(body)
-                if kind != netlink.RTM_NEWADDR or netlink.local_address(body) not in watched_ips:
-                    self._noticed_tick_at = self._ticked_at + GAP_MIN_NS
+            self._noticed_tick_at = self._ticked_at + GAP_MIN_NS
 
     def _listen(self) -> None:
-        if self._table is None or self._is_in_signal_handler or clock.now() < self._deaf_until:
+        if self._table is None or clock.now() < self._deaf_until:
             return
         try:
             self._listener.listen(self._table.listened_addresses, self._table.neighbour_filter)
@@ -414,7 +353,7 @@ class AddressDriver:
     def _finish_action(self, result: ev.AgentExited) -> None:
         running = self._actions.pop(result.key)
         if running.timeout is not None:
-            self._outputs.append(running.timeout.cancel)
+            running.timeout.cancel()
         result = msgspec.structs.replace(
             result,
             started_at=running.started_at,
@@ -441,8 +380,6 @@ class AddressDriver:
         match effect:
             case io.AddAddress() | io.RemoveAddress():
                 return self._change(effect)
-            case io.SetLifetime():
-                self._set_lifetime(effect)
             case io.SendPacket() | io.AskNeighbour():
                 self._send(effect)
             case io.ListNeighbours():
@@ -464,24 +401,12 @@ class AddressDriver:
     def _change(self, effect: io.AddAddress | io.RemoveAddress) -> io.ChangeFinished:
         try:
             if isinstance(effect, io.AddAddress):
-                self._addresses.add(effect.parameters, effect.lifetime_s)
+                self._addresses.add(effect.parameters)
             else:
-                with self._renewal_list.exclude_renewals():
-                    self._addresses.remove(effect.parameters)
+                self._addresses.remove(effect.parameters)
         except AddressError as error:
-            return io.ChangeFinished(resource=effect.resource, error=str(error))
-        return io.ChangeFinished(resource=effect.resource)
-
-    def _set_lifetime(self, effect: io.SetLifetime) -> None:
-        try:
-            with nullcontext() if effect.lifetime_s else self._renewal_list.exclude_renewals():
-                self._addresses.set_lifetime(effect.parameters, effect.lifetime_s)
-        except AddressError as error:
-            self._log_failure(
-                "address-not-renewed", effect.resource, {"resource": effect.resource, "error": str(error)}
-            )
-        else:
-            self._failures.pop(("address-not-renewed", effect.resource), None)
+            return io.ChangeFinished(change=effect, error=str(error))
+        return io.ChangeFinished(change=effect)
 
     def _list_neighbours(self, network: io.Network) -> io.NeighboursListed | None:
         try:
@@ -509,7 +434,3 @@ class AddressDriver:
             self._loop.call_soon_threadsafe(self._log, "warning", "address-file", {"path": str(path), "error": cause})
         except RuntimeError:
             return  # The loop is closed.
-
-
-def _raise(error: Exception) -> None:
-    raise error

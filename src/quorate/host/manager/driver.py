@@ -39,7 +39,7 @@ from quorate.host.event_loop.optional_parts import OptionalPartGuards
 from quorate.host.event_loop.retries import PatientExecutor
 from quorate.host.event_loop.timers import Timers
 from quorate.host.log import Log
-from quorate.host.process.stop_signals import REPLACEMENT_SIGNAL, STOP_SIGNALS, StopSignals
+from quorate.host.process.stop_signals import STOP_SIGNALS, StopSignals
 from quorate.host.self_fencing import call_with_short_wait, self_fence
 from quorate.host.shared_memory.stamp import LIVENESS_INTERVAL_NS, BusyHeartbeat, StampWriter
 from quorate.host.sockets.ipc import IpcServer
@@ -183,7 +183,7 @@ class ManagerDriver:
             self._lockspace_check,
             *((self._watchdog_check,) if self._watchdog_check is not None else ()),
         )
-        self._busy_heartbeat = BusyHeartbeat(self._on_busy, local_settings.manager_stall_ms * MILLISECOND)
+        self._busy_heartbeat = BusyHeartbeat(self._update_liveness, local_settings.manager_stall_ms * MILLISECOND)
         self._next_tick = self._loop.call_soon(self._tick)
 
     def start_recording(self, manager: Manager) -> None:
@@ -202,7 +202,6 @@ class ManagerDriver:
         # signals that arrived since the fork are delivered now
         self._loop.add_reader(self._stop_signals, self._read_stop_signals)
         self._loop.add_signal_handler(signal.SIGHUP, self._log.reopen)
-        self._loop.add_signal_handler(REPLACEMENT_SIGNAL, self._make_way_for_successor)
         self._log.write("notice", "started", {"process": "The manager", "version": FULL_VERSION})
         self._busy_heartbeat.start()
         self._arbiters.start()
@@ -403,12 +402,6 @@ class ManagerDriver:
         )
         self.post(events.StopRequested(is_immediate=self._stop_signal_count > 1, signal=stop_signal))
 
-    def _make_way_for_successor(self) -> None:
-        """End at once for a reload. The virtual IPs must last however long the next manager takes to start."""
-        if self._addresses is not None:
-            self._addresses.make_permanent()
-        signal.raise_signal(signal.SIGKILL)
-
     def _perform_all(self, effect_list: list[effects.Effect]) -> None:
         """Execute effects in order.
 
@@ -506,8 +499,6 @@ class ManagerDriver:
         if effect.mode != "left" and not self._stop_signal_count:
             self._finish(EXIT_RESTART)
         else:
-            if self._addresses is not None:
-                self._addresses.make_permanent()
             # `is_drained` means that the node's services were stopped
             self._finish(EXIT_LEFT_CLUSTER if effect.is_drained else EXIT_NOT_DRAINED)
 
@@ -535,12 +526,6 @@ class ManagerDriver:
 
     def _update_liveness(self) -> None:
         self._liveness_writer.write_timestamp(clock.now(), self._member_bitmap)
-
-    def _on_busy(self) -> None:
-        """Do what cannot wait for the end of a long event. This runs in a signal handler."""
-        self._update_liveness()
-        if self._addresses is not None:
-            self._addresses.tick_if_overdue()
 
     def _tick(self) -> None:
         """Update the liveness timestamp and run the periodic checks.

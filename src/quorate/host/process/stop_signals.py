@@ -17,7 +17,7 @@ from pathlib import Path
 from quorate.model.entries import StopSignal
 
 STOP_SIGNALS = frozenset({signal.SIGTERM, signal.SIGINT})
-# Tells the manager that a reload replaces it. It simply kills the manager of an earlier release.
+# Kills the manager in a reload. One of 0.2.0 or 0.3.0 first takes the kernel lifetime off its virtual IPs.
 REPLACEMENT_SIGNAL = signal.SIGUSR2
 # The fields of signalfd_siginfo that are used: signal, code, sender, value.
 _SIGINFO = struct.Struct("=I4xiI28xi80x")

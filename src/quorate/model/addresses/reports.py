@@ -11,7 +11,7 @@ Older releases ignore the fields that they do not know.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Annotated, Literal
+from typing import Literal
 
 import msgspec
 
@@ -21,7 +21,6 @@ ADDRESS_AGENT = "ocf:quorate:address"
 STOCK_ADDRESS_AGENTS = frozenset({"ocf:heartbeat:IPaddr2", "ocf:heartbeat:IPaddr"})
 TROUBLE_ATTRIBUTE_PREFIX = "#address-trouble-"  # followed by the resource's ID
 PROBE_ATTRIBUTE_PREFIX = "#address-probe-"
-EXPIRY_ATTRIBUTE_PREFIX = "#address-expiry-"  # It is deleted at once, because only the incident record reads it.
 MACS_MAX = 8
 NEIGHBOURS_MAX = 4
 
@@ -65,13 +64,6 @@ class AddressTrouble(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
         return self.is_unreachable or not self.has_carrier
 
 
-class Expiry(msgspec.Struct, frozen=True, kw_only=True):
-    """The time for which an address was gone, before its holder added it again without an action of the cluster."""
-
-    gone_ms: Annotated[int, msgspec.Meta(gt=0, lt=1 << 40)]
-    lifetime_s: Annotated[int, msgspec.Meta(ge=0, lt=1 << 20)]  # The machine may have stood still this much longer.
-
-
 class Contact(msgspec.Struct, frozen=True, kw_only=True):
     """A neighbour that has answered this node during another node's silence (`core/addresses/reachability.py`)."""
 
@@ -111,5 +103,5 @@ def combined_verdict(reports: Iterable[ProbeReport]) -> ProbeVerdict:
     return next((verdict for verdict in _VERDICTS_BY_SEVERITY if verdict in verdicts), "untested")
 
 
-def attribute_value(report: AddressTrouble | Expiry | ProbeReport | None) -> str | None:
+def attribute_value(report: AddressTrouble | ProbeReport | None) -> str | None:
     return None if report is None else msgspec.json.encode(report).decode()

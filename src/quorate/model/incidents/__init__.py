@@ -142,7 +142,7 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     @property
     def is_expiry(self) -> bool:
-        """Return whether a node reports that an address was gone for `duration_ns`, and is back."""
+        """Return whether an address was gone for `duration_ns`. Only records written by 0.3.0 have such facts."""
         return self.kind is FactKind.ATTRIBUTE and self.duration_ns > 0
 
     @property

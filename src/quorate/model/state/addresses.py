@@ -2,23 +2,18 @@
 
 A node that boots alone cannot ask its peers. It needs their MACs to tell a peer's answer from a foreign machine's, and
 it must know whether a switch answers for dead holders. If the file is lost, the node counts every answer.
-
-A second file, in the run directory, tells the supervisor which addresses have a kernel lifetime.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Literal
 
 import msgspec
 
-from quorate.model.addresses.parameters import AddressParameters
 from quorate.model.encoding.decoding import decoded
 
 FILE_NAME = "addresses"
 FORMAT = 1
-EXPIRING_FILE_NAME = "expiring-addresses"
 
 
 class AddressMemory(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -50,32 +45,3 @@ def parse_memories(data: bytes) -> dict[str, AddressMemory] | None:
     except msgspec.MsgspecError:
         return None
     return contents.addresses if contents.format == FORMAT else None
-
-
-class ExpiringAddress(msgspec.Struct, frozen=True, kw_only=True):
-    """An address that the supervisor renews while the manager is silent, if this node holds it."""
-
-    resource: str
-    parameters: AddressParameters
-    lifetime_s: int
-
-    def __post_init__(self) -> None:
-        if not 0 < self.lifetime_s < 2**32 or (self.parameters.preferred_lifetime_s or 0) < 0:
-            raise ValueError("a lifetime is out of range")
-
-
-class _ExpiringFile(msgspec.Struct, frozen=True):
-    format: Literal[1]
-    addresses: tuple[ExpiringAddress, ...]
-
-
-_expiring_decoder = msgspec.json.Decoder(_ExpiringFile)
-
-
-def encode_expiring(addresses: tuple[ExpiringAddress, ...]) -> bytes:
-    return msgspec.json.encode(_ExpiringFile(1, addresses))
-
-
-def parse_expiring(data: bytes) -> tuple[ExpiringAddress, ...]:
-    """Return the addresses of the list in the run directory. Raises msgspec.DecodeError."""
-    return decoded(_expiring_decoder, data).addresses

@@ -29,6 +29,7 @@ LANGUAGES = ("english", "chinese")
 # Released codes that nothing produces any more. Their texts stay for the messages of earlier releases, and quorate.toml
 # may still accept such a finding.
 RETIRED_CODES = (
+    "address.expired",
     "addressing.no-refresh",
     "advice.longer-watchdog",
     "advice.watchdog-short",
@@ -44,12 +45,18 @@ RETIRED_CODES = (
     "conversion.shell",
     "conversion.track-file",
     "conversion.unknown-block",
+    "director.ha-suspend",
     "doctor.cannot-take-over",
     "doctor.lengthen-lead-not-delays",
     "doctor.or-without-device",
     "doctor.watchdog-wait-short",
+    "findings.address-no-lifetime",
     "findings.watchdog-short",
     "forms.first-type",
+    "harmless.manage-again",
+    "harmless.no-lifetime",
+    "reports.address-restored",
+    "reports.addresses-may-expire",
     "unknown.change-by-force",
 )
 _REMEDY_SEPARATOR = "\n"

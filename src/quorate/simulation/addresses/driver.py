@@ -1,4 +1,4 @@
-"""Drives the real address table of one simulated node, as `host/addresses` does, and simulates the kernel's lifetimes.
+"""Drives the real address table of one simulated node, as `host/addresses` does, and simulates the kernel's addresses.
 
 The table lives in the manager's process: it hangs, dies and restarts with it. The kernel's addresses outlive it.
 """
@@ -14,22 +14,18 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.addresses import interface as addresses
-from quorate.core.addresses import renewal
-from quorate.core.addresses.address import RENEWAL_INTERVAL_NS
 from quorate.core.addresses.planner import AddressPlanner
 from quorate.core.addresses.table import AddressTable
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.model.addresses.parameters import AddressParameterError, AddressParameters, parse_address_parameters
-from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.ids import MILLISECOND
 from quorate.model.return_codes import OCF_NOT_CONFIGURED
-from quorate.model.state.addresses import ExpiringAddress
-from quorate.simulation.ground_truth import KernelAddress, RunningService, SimulatedMachine, SimulatedProcess
+from quorate.simulation.ground_truth import RunningService, SimulatedMachine, SimulatedProcess
 from quorate.simulation.observers import Observer
 from quorate.simulation.world import Violation, World
 
 from .lan import Lan, Lans, Nic
 
-EXPIRY_DELAY_NS = 250 * MILLISECOND  # Linux removes an expired address up to 0.3 s late
 _INBOX_MAX = 256  # the packets that the socket holds while the process hangs
 _TICKS_AT_ONCE_MAX = 20
 
@@ -38,7 +34,6 @@ class AddressNode(Protocol):
     """What the driver needs from its node."""
 
     machine: SimulatedMachine
-    engine_process: SimulatedProcess
     manager_process: SimulatedProcess
     manager_configuration: ManagerConfiguration
 
@@ -69,7 +64,6 @@ class SimulatedAddressDriver:
         self._run_id = node.manager_process.run_id
         self._planner = AddressPlanner(node.machine.name)
         self._table: AddressTable | None = None
-        self._expiring: tuple[ExpiringAddress, ...] = ()
         self._configuration_changes: object = None  # of the last configuration that had no address
         self._inbox: list[addresses.PacketHeard | addresses.NeighbourHeard] = []
         self._lans: dict[addresses.Network, Lan] = {}
@@ -87,7 +81,6 @@ class SimulatedAddressDriver:
         plan = self._planner.changed_plan(manager.state, manager.situation, ids, configuration.token_ms, node.wall_time)
         if plan is None or (self._table is None and not plan.addresses):
             return
-        self._expiring = renewal.expiring_addresses(plan)
         if self._table is None:
             self._table = AddressTable(plan, self._machine.disk.address_memories, node.now)
         else:
@@ -116,50 +109,22 @@ class SimulatedAddressDriver:
     def kill(self, key: str) -> None:
         self._handle(addresses.ActionKilled(key=key))
 
-    def make_permanent(self) -> None:
-        """Let the addresses outlive this process."""
-        if self._table is not None:
-            for effect in self._table.make_permanent(self._observations(self._table), self._node.now):
-                self._execute(effect)
-
     def on_interface_changed(self) -> None:
         """Pass on the kernel's notice that a carrier or an address has changed."""
         if self._table is not None:
             self._later(self._tick, MILLISECOND)
 
-    def on_manager_suspended(self) -> None:
-        """Let the supervisor renew the addresses. It counts as hung too if the engine is suspended as well."""
-        node, world, alive_at = self._node, self._cluster.world, self._node.now
-        period = renewal.RenewalPeriod(node.manager_configuration.stall_ms, node.manager_configuration.grace_ms)
-
-        def renew() -> None:
-            manager = node.manager_process
-            if manager.run_id != self._run_id or not manager.is_alive or manager.stopped_until <= world.now:
-                return
-            period.on_manager_seen(alive_at, node.now)
-            is_awake = max(node.engine_process.stopped_until, self._machine.paused_until) <= world.now
-            for address in self._expiring if is_awake and period.includes(node.now) else ():
-                ip, may_probe = address.parameters.ip, address.parameters.may_probe
-                macs = self._cluster.lans.of(ip).answering_macs(self._nic(ip), ip) if may_probe else []
-                if renewal.may_renew(address, self._observe(address.parameters), macs):
-                    self._execute(addresses.SetLifetime(**msgspec.structs.asdict(address)))
-            world.after(RENEWAL_INTERVAL_NS, renew)
-
-        if self._expiring:
-            renew()
-
     def _nic(self, ip: str) -> Nic:
         return self._cluster.lans.of(ip).nic(self._machine)
 
     def _observe(self, parameters: AddressParameters) -> addresses.Observation:
-        nic, address = self._nic(parameters.ip), self._machine.addresses.get(parameters.ip)
+        nic = self._nic(parameters.ip)
         lan = self._cluster.lans.of(parameters.ip)
         network = addresses.Network.of(parameters.nic or lan.name, parameters.ip)
         self._lans[network] = lan
         nic.on_packet, nic.on_neighbour = self._on_packet, partial(self._on_neighbour, lan)
         if not nic.exists:
             return addresses.Observation(nic=network.nic)
-        expires_at = None if address is None else address.expires_at
         return addresses.Observation(
             nic=network.nic,
             can_add=True,
@@ -168,7 +133,6 @@ class SimulatedAddressDriver:
             can_probe=True,
             macs=(nic.mac,),
             is_present=nic.has_address(parameters.ip),
-            lifetime_s=None if expires_at is None else max(0, -((self._node.now - expires_at) // SECOND)),
         )
 
     def _observations(self, table: AddressTable) -> dict[str, addresses.Observation]:
@@ -229,17 +193,13 @@ class SimulatedAddressDriver:
         node, name = self._node, self._machine.name
         match effect:
             case addresses.AddAddress() if not self._nic(effect.parameters.ip).exists:
-                self._handle(addresses.ChangeFinished(resource=effect.resource, error="No such device"))
+                self._handle(addresses.ChangeFinished(change=effect, error="No such device"))
             case addresses.AddAddress():
-                self._set_address(effect)
-                self._handle(addresses.ChangeFinished(resource=effect.resource))
+                self._add_address(effect)
+                self._handle(addresses.ChangeFinished(change=effect))
             case addresses.RemoveAddress():
-                self._remove_address(effect.parameters.ip, "removes")
-                self._handle(addresses.ChangeFinished(resource=effect.resource))
-            case addresses.SetLifetime():
-                if not self._nic(effect.parameters.ip).has_address(effect.parameters.ip):
-                    self._cluster.notify(lambda observer: observer.on_address_revived(name, effect.resource))
-                self._set_address(effect)
+                self._remove_address(effect.parameters.ip)
+                self._handle(addresses.ChangeFinished(change=effect))
             case addresses.SendPacket():
                 lan = self._cluster.lans.of(effect.ip)
                 (lan.probe if effect.kind == "probe" else lan.announce)(self._nic(effect.ip), effect.ip)
@@ -272,38 +232,23 @@ class SimulatedAddressDriver:
 
     # The kernel
 
-    def _set_address(self, effect: addresses.AddAddress | addresses.SetLifetime) -> None:
-        """Add the address or set its lifetime. As in Linux, either creates an address that is not there."""
+    def _add_address(self, effect: addresses.AddAddress) -> None:
         machine, world, ip = self._machine, self._cluster.world, effect.parameters.ip
-        expires_at = None if effect.lifetime_s is None else self._node.now + effect.lifetime_s * SECOND
-        is_new = ip not in machine.addresses
-        address = machine.addresses[ip] = KernelAddress(resource=effect.resource, expires_at=expires_at)
-        if effect.lifetime_s is not None:
-            world.after(effect.lifetime_s * SECOND + EXPIRY_DELAY_NS, lambda: self._expire(ip, address))
-        if is_new:
+        if ip not in machine.addresses:
+            machine.addresses[ip] = effect.resource
             world.note(machine.name, f"adds {ip}")
             machine.services[effect.resource] = RunningService(
                 started_at=world.now, agent="address", parameters={"ip": ip}
             )
             self._cluster.notify(lambda observer: observer.on_service_started(machine.name, effect.resource))
 
-    def _expire(self, ip: str, address: KernelAddress) -> None:
-        machine, world = self._machine, self._cluster.world
-        if machine.addresses.get(ip) is not address or address.expires_at is None:
-            return
-        wait_ns = max(machine.paused_until - world.now, address.expires_at - self._node.now)
-        if wait_ns > 0:
-            world.after(wait_ns + EXPIRY_DELAY_NS, lambda: self._expire(ip, address))
-        else:
-            self._remove_address(ip, "lets expire")
-
-    def _remove_address(self, ip: str, verb: str) -> None:
+    def _remove_address(self, ip: str) -> None:
         machine = self._machine
-        address = machine.addresses.pop(ip, None)
-        if address is None:
+        resource = machine.addresses.pop(ip, None)
+        if resource is None:
             return
-        self._cluster.world.note(machine.name, f"{verb} {ip}")
-        service = machine.services.get(address.resource)
+        self._cluster.world.note(machine.name, f"removes {ip}")
+        service = machine.services.get(resource)
         if service is not None and service.parameters.get("ip") == ip:
-            del machine.services[address.resource]
-            self._cluster.notify(lambda observer: observer.on_service_stopped(machine.name, address.resource))
+            del machine.services[resource]
+            self._cluster.notify(lambda observer: observer.on_service_stopped(machine.name, resource))

@@ -146,17 +146,6 @@ class Lan:
         for peer in self._peers(sender):
             self._transmit(partial(self._answer, peer, sender, ip))
 
-    def answering_macs(self, sender: Nic, ip: str) -> list[str]:
-        """Return the MACs that a probe would find if no packet were lost."""
-        if not self._is_connected(sender):
-            return []
-        macs = [mac] if sender.partition == 0 and (mac := self._proxied_mac(ip)) else []
-        if macs and self.proxy is not Proxy.AS_WELL:
-            return macs
-        if ip in self.foreign_ips and sender.partition == 0:
-            macs.append(FOREIGN_MAC)
-        return macs + [peer.mac for peer in self._peers(sender) if self._is_connected(peer) and peer.has_address(ip)]
-
     def ask(self, sender: Nic, ip: str) -> None:
         """Broadcast a request for the client's address, or for a node's own."""
         is_there = any(peer.own_ip == ip and self._is_connected(peer) for peer in self._peers(sender))

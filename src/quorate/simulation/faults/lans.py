@@ -55,9 +55,9 @@ class NicRemoval(LanCut, frozen=True, kw_only=True):
     def _set_broken(self, cluster: SimulatedCluster, is_broken: bool) -> None:
         node = cluster.nodes[self.node]
         self._nic(cluster).exists = not is_broken
-        for ip, address in list(node.machine.addresses.items()):
+        for ip, resource in list(node.machine.addresses.items()):
             if is_broken and network_of(ip) == self.network:
-                cluster.crash_service(self.node, address.resource)
+                cluster.crash_service(self.node, resource)
         node.on_interface_changed()
 
 

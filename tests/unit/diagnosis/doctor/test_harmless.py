@@ -216,10 +216,6 @@ def test_a_harmless_address_without_a_probe_is_noted(xml: str, history: str) -> 
     assert doctor(pair(history, resources=xml))[:2] == (["probe-missing"], 0)
 
 
-def test_an_address_in_maintenance_has_no_lifetime() -> None:
-    assert "address-no-lifetime" in doctor(pair(ADDRESS_UP, attributes=WORKS, maintenance_mode="true"))[0]
-
-
 def test_two_copies_of_a_harmless_service_are_a_notice() -> None:
     state = pair(ADDRESS_UP, ADDRESS_UP, attributes=WORKS)
     codes, code, report = doctor(state)

@@ -103,9 +103,6 @@ class Node:
         plan, self._plan = self._plan, None
         return plan
 
-    def active_services(self) -> tuple[str, ...]:
-        return ("vip",)
-
     def perform(self, effect: object) -> None:
         self.forwarded.append(effect)
 
@@ -141,7 +138,7 @@ def test_a_start_is_refused_while_the_holder_answers(n1: Node, n2: Node, vip: st
     assert n2.trouble.obstacle == Obstacle(kind="node", node="n1", mac=mac_of(1))
     assert n1.run("stop").rc == 0 and n1.lifetimes == []
     until(lambda: n2.trouble is None)
-    assert n2.run("start").rc == 0 and n2.lifetimes[0] <= 3
+    assert n2.run("start").rc == 0 and n2.lifetimes == [FOREVER]
     assert (n1.logged, n2.logged, n1.forwarded) == ([], ["address-free"], [])
     until((n2.directory / "addresses").exists)
     until(lambda: parse_memories((n2.directory / "addresses").read_bytes())[vip].was_served)
@@ -154,7 +151,8 @@ def test_of_two_holders_one_yields_when_the_network_heals(switch: Machine, n1: N
         assert node.run("start").rc == 0
     switch.ip("link set p2 master br0")
     loser = until(lambda: next((node for node in (n1, n2) if node.trouble), None))
-    assert loser.trouble.has_yielded
+    assert loser.trouble.has_yielded and loser.lifetimes
+    assert loser.run("stop").rc == 0
     assert [bool(node.lifetimes) for node in (n1, n2)] == [node is not loser for node in (n1, n2)]
 
 
@@ -170,24 +168,19 @@ def test_a_lost_carrier_is_reported_and_so_is_its_return(
     assert packet_socket_count(n1.machine) == 0
 
 
-def test_an_address_outlives_a_long_event_a_crash_and_an_orderly_exit(n1: Node) -> None:
-    def compute() -> None:
-        for _ in range(70):
-            time.sleep(0.05)
-            n1.driver.tick_if_overdue()
+def test_an_address_is_taken_from_a_node_on_which_only_the_kernel_answers(n1: Node, n2: Node, vip: str) -> None:
+    for node in (n1, n2):
+        node.configure(vip, arp_count="1")
+    assert [n2.run("start").rc, n2.run("stop").rc, n1.run("start").rc] == [0, 0, 0]
+    n1.machine.call(n1.driver.stop)
+    until(lambda: n2.run("start").rc == 0)
+    assert n1.lifetimes == n2.lifetimes == [FOREVER] and "address-holder-hangs" in n2.logged
 
+
+def test_an_action_with_another_ip_leaves_no_address_behind(n1: Node) -> None:
     n1.configure("192.0.2.100")
-    assert n1.run("start").rc == 0
-    n1.machine.call(compute)
-    assert n1.run("monitor").rc == 0
-    n1.machine.call(n1.driver.close)
-    until(lambda: n1.lifetimes in ([2], [1]))
-    n1.start_manager()
-    n1.configure("192.0.2.100")
-    until(lambda: n1.lifetimes == [3])
-    n1.machine.call(n1.driver.make_permanent)
-    n1.machine.call(n1.driver.tick_if_overdue)
-    assert n1.lifetimes == [FOREVER] and packet_socket_count(n1.machine) == 0
+    assert n1.run("start").rc == n1.run("start", ip="192.0.2.101").rc == 0
+    assert n1.lifetimes == [] and n1.machine.entries("192.0.2.101")
 
 
 def test_a_start_that_probes_can_be_killed_or_time_out(n1: Node) -> None:
@@ -233,4 +226,4 @@ def test_an_error_in_the_watch_over_ipaddr2_switches_only_that_off(n1: Node, mon
         n1.configure("192.0.2.100", is_stock=True)
     assert n1.faults == ["addresses"]
     n1.configure("192.0.2.101", probe="false")
-    assert n1.run("start").rc == 0 and n1.lifetimes[0] <= 3
+    assert n1.run("start").rc == 0 and n1.lifetimes == [FOREVER]

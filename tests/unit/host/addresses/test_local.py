@@ -1,4 +1,4 @@
-"""Tests of adding, renewing and removing a virtual IP, against the real kernel."""
+"""Tests of adding and removing a virtual IP, against the real kernel."""
 
 from __future__ import annotations
 
@@ -29,27 +29,23 @@ def observe(machine: Machine, addresses: LocalAddresses, address: AddressParamet
     return addresses.observe(address)
 
 
-def test_an_address_expires_alone_and_a_late_renewal_does_not_bring_it_back(first: Machine, vip: str) -> None:
+def test_an_address_is_permanent_and_its_removal_leaves_the_routes(first: Machine, vip: str) -> None:
     addresses, address = LocalAddresses(), parameters(vip)
     routes = first.ip("route show table all")
-    first.call(addresses.add, address, 600)
-    assert first.entries(vip)[0]["valid_life_time"] <= 600
-    first.call(addresses.set_lifetime, address, 600)
+    first.call(addresses.add, address)
     (entry,) = first.entries(vip)
     assert (entry["nic"], entry["prefixlen"]) == ("eth0", 64 if ":" in vip else 24) and "tentative" not in entry
-    first.call(addresses.set_lifetime, address, 1)
-    until(lambda: not first.entries(vip))
-    first.call(addresses.set_lifetime, address, 1)
+    assert entry["valid_life_time"] == FOREVER and "dynamic" not in entry
+    first.call(addresses.remove, address)
     assert first.entries(vip) == []
     networks = [route for route in json.loads(first.ip("route show table all")) if "/" in route["dst"]]
     assert networks == [route for route in json.loads(routes) if "/" in route["dst"]]
 
 
-def test_an_address_gets_its_parameters_and_keeps_them_when_it_is_renewed(first: Machine) -> None:
+def test_an_address_gets_its_parameters(first: Machine) -> None:
     addresses = LocalAddresses()
     address = parameters("192.0.2.100", iflabel="web", cidr_netmask="255.255.255.128", broadcast="+", metric="77")
-    first.call(addresses.add, address, 3)
-    first.call(addresses.set_lifetime, address, None)
+    first.call(addresses.add, address)
     (entry,) = first.entries(address.ip)
     shown = [entry[name] for name in ("label", "prefixlen", "broadcast", "metric", "valid_life_time")]
     assert shown == ["eth0:web", 25, "192.0.2.127", 77, FOREVER]
@@ -71,16 +67,16 @@ def test_an_address_gets_its_parameters_and_keeps_them_when_it_is_renewed(first:
         "192.0.2.100/32 label eth0:k metric 5",
         "192.0.2.100 peer 198.51.100.1/32",
         "2001:db8::100/128 nodad preferred_lft 0",
-        "2001:db8::100/64 nodad",
+        "2001:db8::100/64 nodad noprefixroute",
     ],
 )
-def test_a_renewal_changes_the_entry_that_another_program_has_added(first: Machine, added: str) -> None:
+def test_an_existing_entry_only_loses_its_lifetime(first: Machine, added: str) -> None:
     addresses, address = LocalAddresses(), parameters(added.split()[0].partition("/")[0], cidr_netmask="24")
-    first.ip(f"address add {added} dev eth0")
+    first.ip(f"address add {added} dev eth0 valid_lft 600 {'' if 'preferred' in added else 'preferred_lft 600'}")
     (before,) = first.entries(address.ip)
-    first.call(addresses.set_lifetime, address, 3)
+    first.call(addresses.add, address)
     (after,) = first.entries(address.ip)
-    assert after["preferred_life_time"] <= after["valid_life_time"] <= 3
+    assert after["valid_life_time"] == FOREVER and "dynamic" not in after
     for name in ("prefixlen", "label", "metric", "address", "deprecated"):
         assert after.get(name) == before.get(name)
     (network_route,) = (
@@ -91,13 +87,7 @@ def test_a_renewal_changes_the_entry_that_another_program_has_added(first: Machi
     assert first.entries(address.ip) == [] and "2001:db8::/64" in first.ip("route show table all")
 
 
-def test_the_preferred_lifetime_never_exceeds_the_lifetime(first: Machine, vip: str) -> None:
-    first.call(LocalAddresses().add, parameters(vip, preferred_lft="600"), 3)
-    assert 0 < first.entries(vip)[0]["preferred_life_time"] <= 3
-
-
-@pytest.mark.parametrize("end", ["removal", "expiry"])
-def test_the_first_address_of_a_network_does_not_take_the_others_with_it(first: Machine, end: str) -> None:
+def test_the_first_address_of_a_network_does_not_take_the_others_with_it(first: Machine) -> None:
     def reset_promotion() -> None:
         for name in ("all", "eth0"):
             with open(f"/proc/sys/net/ipv4/conf/{name}/promote_secondaries", "w") as setting:
@@ -105,10 +95,7 @@ def test_the_first_address_of_a_network_does_not_take_the_others_with_it(first: 
 
     first.call(reset_promotion)
     first.ip("address add 198.51.100.1/24 dev eth0", "address add 198.51.100.2/24 dev eth0")
-    if end == "removal":
-        first.call(LocalAddresses().remove, parameters("198.51.100.1"))
-    else:
-        first.call(LocalAddresses().set_lifetime, parameters("198.51.100.1"), 1)
+    first.call(LocalAddresses().remove, parameters("198.51.100.1"))
     until(lambda: not first.entries("198.51.100.1"))
     assert first.entries("198.51.100.2")
 
@@ -119,7 +106,6 @@ def test_a_heartbeat_address_and_an_entry_on_lo_are_left_alone(first: Machine) -
     for ip in ("192.0.2.1", "192.0.2.100"):
         seen = observe(first, addresses, parameters(ip))
         assert (seen.nic, seen.is_present) == ("eth0", False)
-        first.call(addresses.set_lifetime, parameters(ip), 3)
         first.call(addresses.remove, parameters(ip))
         assert [entry["valid_life_time"] for entry in first.entries(ip)] == [FOREVER]
     with pytest.raises(AddressParameterError, match="heartbeat address"):
@@ -151,7 +137,7 @@ def test_the_nic_has_the_longest_prefix_and_is_remembered_while_it_is_off(first:
 )
 def test_an_address_that_does_not_fit_the_machine_says_why(first: Machine, values: dict[str, str], reason: str) -> None:
     with pytest.raises(AddressError, match=reason):
-        first.call(LocalAddresses().add, parse_address_parameters(values), None)
+        first.call(LocalAddresses().add, parse_address_parameters(values))
 
 
 def test_the_program_adds_an_address_for_ever_and_updates_the_neighbours(

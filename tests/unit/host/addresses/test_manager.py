@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import signal
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -24,19 +23,14 @@ from .network_helpers import NEEDS_ROOT, Machine
 
 pytestmark = NEEDS_ROOT
 VIP, FOREVER = "192.0.2.100", 2**32 - 1
-# The lifetimes are so long that the address cannot expire on a busy machine. Only a renewal gives more than 600 s.
 MANAGER = """
 import asyncio, pathlib, subprocess, sys
-from quorate.core.addresses import address
-from quorate.core.executor import Executor
 from quorate.host import places
 from quorate.host.agents import AgentRunner
 from quorate.host.log import Log
 from quorate.host.manager import daemon
 
-address.LIFETIME_S_MIN = 1200
 AgentRunner.prepare = lambda self: []  # It would create directories and cgroups outside the test's own.
-Executor.active_services = lambda self: tuple(sys.argv[3:])
 settings = places.load_settings(pathlib.Path(sys.argv[1]))
 subprocess.run(f"ip address add {sys.argv[2]} dev eth0 valid_lft 600 preferred_lft 600".split(), check=True)
 manager = daemon.Manager(daemon.manager_configuration(settings))
@@ -61,26 +55,17 @@ def config(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
         yield path
 
 
-@pytest.mark.parametrize(
-    ("ending", "active_services", "is_permanent"),
-    [(REPLACEMENT_SIGNAL, ["vip"], True), (signal.SIGTERM, ["vip"], True), (signal.SIGTERM, [], False)],
-    ids=["reload", "stop", "stop-of-an-empty-node"],
-)
-def test_the_manager_adopts_an_address_and_makes_it_permanent_if_it_leaves_it_running(
-    first: Machine, config: Path, ending: signal.Signals, active_services: list[str], is_permanent: bool
-) -> None:
+def test_the_manager_takes_off_the_lifetime_that_an_older_release_has_left(first: Machine, config: Path) -> None:
     def lifetimes() -> list[int]:
         return [entry["valid_life_time"] for entry in first.entries(VIP)]
 
-    argv = [sys.executable, "-c", MANAGER, str(config), f"{VIP}/24", *active_services]
+    argv = [sys.executable, "-c", MANAGER, str(config), f"{VIP}/24"]
     with first.call(lambda: subprocess.Popen(argv, env=os.environ | {"QUORATE_CONFIG": str(config)})) as manager:
         try:
             until(lambda: lifetimes() or manager.poll() is not None)
-            until(lambda: (config.parent / "state/addresses").exists() or manager.poll() is not None)
-            until(lambda: 600 < sum(lifetimes()) <= 1200, lifetimes)
-            manager.send_signal(ending)
+            until(lambda: lifetimes() == [FOREVER], lifetimes)
+            manager.send_signal(REPLACEMENT_SIGNAL)
             manager.wait(PATIENCE_SECONDS)
         finally:
             manager.kill()
-    assert manager.returncode in ((-signal.SIGKILL,) if ending is REPLACEMENT_SIGNAL else (0, 3))
-    assert (lifetimes() == [FOREVER]) is is_permanent
+    assert (manager.returncode, lifetimes()) == (-REPLACEMENT_SIGNAL, [FOREVER])

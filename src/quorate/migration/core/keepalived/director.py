@@ -65,7 +65,7 @@ def director_differences(configurations: Sequence[NodeConfiguration]) -> Iterato
             yield Difference(place=place, consequence=say("director.restarts"))
             if plain_nodes:
                 yield Difference(place=place, consequence=say("director.not-everywhere", nodes=tuple(plain_nodes)))
-            consequences = {"ha_suspend": say("director.ha-suspend"), "lvs_flush": say("director.flush")}
+            consequences = {"lvs_flush": say("director.flush")}
         else:
             consequences = dict.fromkeys((*_SYNC_KEYWORDS, "lvs_timeouts"), say("director.no-servers"))
         for keyword, consequence in consequences.items():

@@ -61,7 +61,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "addresses-may-expire": ("The supervisor cannot renew the virtual IPs while the manager hangs: {error}",),
     "address-packet-unsent": ("Cannot probe or announce a virtual IP on {nic}: {error}",),
     "address-packets-unheard": ("Cannot listen for ARP and NDP, so virtual IPs are not probed or announced: {error}",),
-    "addresses-unread": ("The virtual IPs are not watched or renewed: {error}",),
+    "addresses-unread": ("The virtual IPs are not watched: {error}",),
     "refusals-unheard": (
         "This node cannot distinguish a killed engine on another node from a dead machine ({cause}): such a node "
         "is fenced at once",
@@ -83,6 +83,10 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "remove the address there or choose another one",
     ),
     "address-awaited": ("{resource} is not started on {node} while {holder} still answers for {ip}",),
+    "address-holder-hangs": (
+        "{holder} still has {ip} ({resource}), but its cluster software is silent, so this node takes over; some clients "
+        "may reach {holder} until quorate runs there again or it is powered off",
+    ),
     "address-yielded": ("{node} has given up {ip} ({resource}), because {holder} has taken it over",),
     "address-restored": (
         "{ip} ({resource}) had expired and was gone for {seconds} s, because the cluster software on this node stood "

@@ -1,0 +1,81 @@
+"""Test a harmless address whose holder's programs hang while its kernel still answers."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorate.campaigns.addresses.plan import ADDRESS, IP, SERVER
+from quorate.campaigns.addresses.scenarios import SCENARIOS
+from quorate.model.ids import SECOND
+
+from .address_helpers import assert_undisturbed, crm, formed, inject
+
+
+@pytest.mark.parametrize("are_heartbeats_cut", [False, True])
+def test_the_leftover_copy_goes_after_its_dependents(are_heartbeats_cut):
+    cluster = formed(layout="group")
+    if are_heartbeats_cut:
+        cluster.heartbeat_cut().inject(cluster)
+        cluster.wait(6)
+    old_node = inject(cluster, "hang", 12)
+    assert len(cluster.holders) == 2 and cluster.serving_node != old_node
+    assert "address-holder-hangs" in cluster.report_codes
+    assert_undisturbed(cluster, 5)
+    assert list(cluster.actions) == [(old_node, SERVER, "stop"), (old_node, ADDRESS, "stop")]
+
+
+def test_a_client_that_the_hung_kernel_has_drawn_is_won_back():
+    cluster = formed()
+    old_node = cluster.serving_node
+    SCENARIOS["hang"](cluster, old_node, 60 * SECOND).inject(cluster)
+    cluster.wait(30)
+    cluster.lan._client_cache[IP] = (cluster.lan.nics[old_node].mac, cluster.world.now)
+    cluster.wait(5)
+    assert cluster.serving_node not in ("", old_node)
+
+
+def test_a_copy_is_no_leftover_if_no_other_node_serves():
+    cluster = formed(layout="group")
+    (standby,) = {*cluster.nodes} - {cluster.serving_node}
+    crm(cluster, f"node standby {standby}")
+    node = inject(cluster, "hang")
+    assert (cluster.holders, cluster.outage_ns) == ([node], 0)
+    assert_undisturbed(cluster)
+
+
+@pytest.mark.parametrize("fault", ["hang", "pause"])
+@pytest.mark.parametrize("node_count", [2, 3])
+def test_a_stall_of_all_nodes_removes_nothing(fault, node_count):
+    cluster = formed(layout="group", node_count=node_count)
+    holder = cluster.serving_node
+    service = cluster.nodes[holder].machine.services[ADDRESS]
+    for node in cluster.nodes:
+        SCENARIOS[fault](cluster, node, 14 * SECOND).inject(cluster)
+    cluster.wait(25)
+    assert cluster.nodes[holder].machine.services[ADDRESS] is service
+    assert (cluster.overlap_ns, cluster.fail_counts) == (0, [])
+
+
+@pytest.mark.parametrize("fault", ["reload", "kill-manager"])
+def test_a_new_manager_during_a_heartbeat_cut_is_no_hang(fault):
+    cluster = formed()
+    cluster.heartbeat_cut().inject(cluster)
+    cluster.wait(6)
+    node = inject(cluster, fault)
+    assert (cluster.holders, cluster.overlap_ns, cluster.outage_ns) == ([node], 0, 0)
+
+
+@pytest.mark.parametrize("command", [f"resource param {ADDRESS} set ip 192.0.2.11", f"-F configure delete {ADDRESS}"])
+@pytest.mark.parametrize("is_manager_killed", [False, True])
+def test_an_address_that_was_withdrawn_during_the_hang_does_not_stay(command, is_manager_killed):
+    cluster = formed()
+    crm(cluster, f"resource move {ADDRESS} n2")
+    crm(cluster, f"resource clear {ADDRESS}")
+    SCENARIOS["hang"](cluster, "n2", 20 * SECOND).inject(cluster)
+    cluster.wait(8)
+    crm(cluster, command)
+    if is_manager_killed:
+        cluster.nodes["n2"].kill_manager()
+    assert cluster.holders == ["n2"]
+    cluster.wait(25)
+    assert cluster.holders == []
