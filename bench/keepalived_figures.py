@@ -18,7 +18,8 @@ SECOND = 1e9
 class Target(enum.Enum):
     """What quorate must achieve in a row. In every row, it must also serve the client again."""
 
-    HALF = "half of keepalived's outage"
+    NO_LATER = "no later, also at worst"
+    STAYS = "the address stays"
     NO_OUTAGE = "no outage"
     UNDISTURBED = "no outage, one holder"
     NOT_WORSE = "not worse"
@@ -38,6 +39,7 @@ class Sample(msgspec.Struct, frozen=True):
 
     outage_s: float  # 0 if no request failed, and infinite if the client was not served again
     two_holders_s: float
+    has_moved: bool = False  # Another node than the original holder has answered the client.
 
 
 class Comparison(msgspec.Struct, frozen=True):
@@ -67,6 +69,10 @@ def outage_seconds(requests: Iterable[ClientRequest], began: int, ended: int) ->
     return total_ns / SECOND if failed_at is None else math.inf
 
 
+def answering_nodes(requests: Iterable[ClientRequest], began: int, ended: int) -> set[str]:
+    return {request.answer for request in requests if request.answer and began <= request.started_at < ended}
+
+
 def two_holders_seconds(overlaps: Iterable[tuple[AddressHolding, AddressHolding]], began: int, ended: int) -> float:
     """Return how much of a period lies within these pairs of overlapping holdings."""
     spans = (
@@ -77,14 +83,16 @@ def two_holders_seconds(overlaps: Iterable[tuple[AddressHolding, AddressHolding]
 
 
 def is_target_met(comparison: Comparison, resolution_s: float) -> bool:
-    """Return whether quorate meets the row's target. Comparisons use the medians, and "no outage" every trial."""
+    """Return whether quorate meets the row's target. "Not worse" compares only the medians."""
     outages = [sample.outage_s for sample in comparison.quorate]
-    peer_median = statistics.median(sample.outage_s for sample in comparison.keepalived)
+    peer_outages = [sample.outage_s for sample in comparison.keepalived]
+    is_median_met = statistics.median(outages) <= statistics.median(peer_outages) + resolution_s
     verdicts: Mapping[Target, bool] = {
-        Target.HALF: statistics.median(outages) <= peer_median / 2,
+        Target.NO_LATER: is_median_met and max(outages) <= max(peer_outages) + resolution_s,
+        Target.STAYS: not any(sample.has_moved or sample.two_holders_s for sample in comparison.quorate),
         Target.NO_OUTAGE: not any(outages),
         Target.UNDISTURBED: not any(outages) and not any(sample.two_holders_s for sample in comparison.quorate),
-        Target.NOT_WORSE: statistics.median(outages) <= peer_median + resolution_s,
+        Target.NOT_WORSE: is_median_met,
         Target.SERVED: True,
     }
     return math.inf not in outages and verdicts[comparison.row.target]

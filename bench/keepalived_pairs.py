@@ -14,11 +14,14 @@ import time
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Sequence
 
+import msgspec
+
 from quorate.lab import Laboratory, LaboratoryError, LabPlan
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.plan import CLIENT_NAME
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, web_server_files
 from quorate.lab.stacks.configuration import harmless_pair_configuration
+from quorate.model.settings.options import TOKEN_MS_VIRTUAL_IP
 
 NODES = ("n1", "n2")
 NETWORKS = ("net0", "net1")
@@ -26,7 +29,20 @@ SERVICE_NETWORK = NETWORKS[0]
 CLIENT_EVERY_MS = 20
 STACK = QuorateStack()
 
-# Every time is keepalived's default: an advertisement and a check each second.
+
+class Timers(msgspec.Struct, frozen=True, kw_only=True):
+    """The settings of both stacks that are compared with each other."""
+
+    token_ms: int
+    vrrp_settings: str = ""
+    cycle_s: float  # between keepalived's advertisements
+
+
+DEFAULT_TIMERS = Timers(token_ms=TOKEN_MS_VIRTUAL_IP, cycle_s=1.0)
+# These are equally patient. In every phase, a pair sits out its token timeout less 110 ms, and keepalived two intervals.
+# Only VRRP version 3 has intervals below a second.
+FAST_TIMERS = Timers(token_ms=1000, vrrp_settings="version 3\n    advert_int 0.44", cycle_s=0.44)
+
 KEEPALIVED_CONF = """\
 global_defs {
     enable_script_security
@@ -41,6 +57,7 @@ vrrp_instance web {
     interface eth0
     virtual_router_id 51
     priority %d
+    %s
     virtual_ipaddress {
         %s/24
     }
@@ -65,10 +82,11 @@ class Pair(ABC):
         self.lab = lab
 
     @classmethod
-    def plan(cls, link_count: int) -> LabPlan:
+    def plan(cls, link_count: int, timers: Timers = FAST_TIMERS) -> LabPlan:
         """Return the plan of the lab. The first heartbeat link is on the network of the service."""
         return STACK.plan(
             NODES,
+            token_ms=timers.token_ms,
             heartbeat_networks=NETWORKS[:link_count],
             two_node=True,
             observe=[VIRTUAL_IP],
@@ -158,16 +176,29 @@ class Pair(ABC):
             _send_signal(pids, signal.SIGCONT)
 
     @contextlib.contextmanager
-    def paused(self, node: str) -> Iterator[None]:
-        """Pause a node like a virtual machine. Its kernel would still answer, so the network drops its frames."""
+    def frames_dropped(self, node: str) -> Iterator[None]:
+        """Cut a node off from its peer and the client. It keeps its carrier."""
         ends = [(CLIENT_NAME, SERVICE_NETWORK), *((other_node(node), network) for network in NETWORKS)]
         self.lab.drop_frames(path for end, network in ends for path in ((node, end, network), (end, node, network)))
-        self.lab.pause(node)
         try:
             yield
         finally:
             self.lab.drop_frames(())
+
+    @contextlib.contextmanager
+    def programs_hung(self, node: str) -> Iterator[None]:
+        """Stop all processes of a node, including nginx. Its kernel still answers ARP."""
+        self.lab.pause(node)
+        try:
+            yield
+        finally:
             self.lab.resume(node)
+
+    @contextlib.contextmanager
+    def paused(self, node: str) -> Iterator[None]:
+        """Pause a node like a virtual machine. Its kernel would still answer, so the network drops its frames."""
+        with self.programs_hung(node), self.frames_dropped(node):
+            yield
 
     def log_tails(self) -> str:
         """Return the end of each node's log, for a report of a failure."""
@@ -179,12 +210,17 @@ class KeepalivedPair(Pair):
     name = "keepalived"
 
     @classmethod
-    def plan(cls, link_count: int) -> LabPlan:
+    def plan(cls, link_count: int, timers: Timers = FAST_TIMERS) -> LabPlan:
         return dataclasses.replace(
-            super().plan(link_count),
+            super().plan(link_count, timers),
             boot=(("sh", "-c", "nginx && exec keepalived --dont-fork --log-console --no-syslog"),),
             node_files={
-                node: {"/etc/keepalived/keepalived.conf": (KEEPALIVED_CONF % (priority, VIRTUAL_IP), 0o644)}
+                node: {
+                    "/etc/keepalived/keepalived.conf": (
+                        KEEPALIVED_CONF % (priority, timers.vrrp_settings, VIRTUAL_IP),
+                        0o644,
+                    )
+                }
                 for node, priority in zip(NODES, (101, 100), strict=True)
             },
         )

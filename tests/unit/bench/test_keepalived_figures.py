@@ -11,6 +11,7 @@ from bench.keepalived_figures import (
     Row,
     Sample,
     Target,
+    answering_nodes,
     format_table,
     is_target_met,
     outage_seconds,
@@ -54,8 +55,11 @@ def test_two_holders_count_only_within_the_period() -> None:
 @pytest.mark.parametrize(
     ("target", "outages", "two_holders_s", "is_met"),
     [
-        (Target.HALF, [1.4, 1.5, 2], 0, True),
-        (Target.HALF, [1.4, 1.6, 2], 0, False),
+        (Target.NO_LATER, [2.5, 2.6, 3.5], 0, True),
+        (Target.NO_LATER, [2.5, 2.6, 3.6], 0, False),
+        (Target.NO_LATER, [2.5, 3.1, 3.1], 0, False),
+        (Target.STAYS, [2, 2, 2], 0, True),
+        (Target.STAYS, [2, 2, 2], 0.1, False),
         (Target.NO_OUTAGE, [0, 0, 0], 0.1, True),
         (Target.NO_OUTAGE, [0, 0, 0.02], 0, False),
         (Target.UNDISTURBED, [0, 0, 0], 0, True),
@@ -69,6 +73,16 @@ def test_two_holders_count_only_within_the_period() -> None:
 def test_the_table_shows_each_missed_target(
     target: Target, outages: list[float], two_holders_s: float, is_met: bool
 ) -> None:
-    comparison = Comparison(Row("fault", target), [Sample(3, 0)], [Sample(each, two_holders_s) for each in outages])
+    keepalived = [Sample(2.7, 0), Sample(3, 0), Sample(3.5, 0)]
+    comparison = Comparison(Row("fault", target), keepalived, [Sample(each, two_holders_s) for each in outages])
     assert is_target_met(comparison, 0.02) == is_met
     assert ("MISSED" not in format_table([comparison], 0.02)) == is_met
+
+
+def test_only_answers_within_the_period_name_a_node() -> None:
+    assert [answering_nodes(requests("+--"), began * MS, 300 * MS) for began in (0, 100)] == [{"n1"}, set()]
+
+
+def test_an_address_that_moves_without_two_holders_has_not_stayed() -> None:
+    samples = [Sample(2, 0), Sample(2, 0, has_moved=True)]
+    assert not is_target_met(Comparison(Row("cut", Target.STAYS), [Sample(2, 0)], samples), 0.02)
