@@ -7,7 +7,7 @@ import itertools
 import re
 import shlex
 import subprocess
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 from quorate.lab import Laboratory, LabPlan
 from quorate.lab.kernel import boottime_ns
@@ -47,7 +47,7 @@ def documented_commands(heading: str) -> list[tuple[str, list[str]]]:
     ]
 
 
-def switch_to_quorate(lab: Laboratory) -> str:
+def switch_to_quorate(lab: Laboratory, before_switch: Callable[[], None] = lambda: None) -> str:
     """Type the commands of the section "Switch to quorate", and return the output of the first."""
     first, invite, join, switch_one, switch_other, manage = documented_commands("Switch to quorate")
     summary = lab.run(*first).stdout
@@ -60,6 +60,7 @@ def switch_to_quorate(lab: Laboratory) -> str:
         lab.popen(node, ["systemctl", "enable", "--now", "quorate"])
     for node in NODES:
         until(retrying(lambda name=node: lab.run(name, ["crm_mon", "-1"])), "quorate runs")  # type: ignore[misc]
+    before_switch()
     switching = lab.popen(*switch_one, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     lab.run(*switch_other)
     output = switching.communicate(timeout=120)[0]

@@ -97,8 +97,15 @@ def test_the_address_is_served_during_the_switch_and_fails_over_afterwards(lab: 
 
 
 def test_the_undo_gives_the_address_back_to_keepalived(lab: LiveLab) -> None:
+    def try_with_a_broken_script() -> None:
+        lab.run("lb1", ["chmod", "644", "/etc/keepalived/record"])
+        refusal = lab.run("lb2", ["quorate", "import", "--from", "keepalived", "switch"], check=False)
+        assert "on lb1: /etc/keepalived/record is not executable" in refusal.stderr
+        assert all(lab.pids(node, "keepalived", "--dont-fork") for node in NODES)
+        lab.run("lb1", ["chmod", "755", "/etc/keepalived/record"])
+
     started_at = boottime_ns()
-    switch_to_quorate(lab)
+    switch_to_quorate(lab, try_with_a_broken_script)
     release, on_holder, on_backup = documented_commands("Go back to keepalived")
     assert "manage --undo" in lab.run(*on_holder, check=False).stderr
     lab.run(*release)

@@ -139,7 +139,7 @@ def plan_import(request: ImportRequest) -> KeepalivedPlan:
     uses_by_node = {name: find_script_uses(cib, name, locate) for name, locate in locators.items()}
     uses = [use for node_uses in uses_by_node.values() for use in node_uses]
     scripts.mark_resources(cib, uses)
-    origin.stamp_groups(cib)
+    origin.stamp_groups(cib, configurations)
     differences = [*dict.fromkeys(scripts.use_differences(uses_by_node)), *conversion.differences]
     if any(use.is_check and use.kind is UseKind.STOPS for use in uses):
         differences = [difference for difference in differences if not _is_about_idle_weight(difference)]

@@ -14,6 +14,7 @@ import msgspec
 
 from quorate.host.probes import ProbeError, neighbour, vrrp
 from quorate.migration.keepalived import addresses, manage
+from quorate.migration.keepalived.groups import imported_groups
 from quorate.model.addresses.reports import probe_report
 from quorate.model.cib import Cib
 from quorate.model.cib.resolved import resolved
@@ -60,9 +61,7 @@ def check_no_other_machine(settings: Settings, force: bool, report: Callable[[st
 def _targets(cib: Cib, settings: Settings) -> list[_Target]:
     resolver, targets = resolved(cib), []
     peer_attributes = [resolver.node_attributes(node.name) for node in settings.nodes if node.name != settings.node]
-    ips = {
-        name: ip for group in manage.imported_groups(cib) if group.is_in_maintenance for name, ip in group.ips.items()
-    }
+    ips = {name: ip for group in imported_groups(cib) if group.is_in_maintenance for name, ip in group.ips.items()}
     nics = addresses.configured_nics(cib, settings.node, ips.values())
     held_ips = {address.ip for address in addresses.held_addresses(nics)}
     for resource in resolver.primitives():

@@ -96,6 +96,11 @@ class PeerRequestExecutor:
                 from quorate.tools.doctor import gathering
 
                 return gathering.examine_for_peer(self._config)
+            case peer_requests.InspectKeepalivedRequest():
+                with _IMPORT_LOCK:  # Only an import needs these modules, so no other request loads them.
+                    from .keepalived import inspect_for_peer
+
+                return inspect_for_peer(read_settings(self._config), self.store)
             case CheckSettingsRequest():  # check this node against cluster-wide settings
                 return self._check_settings(request.agreed)
             case RemoveNodeRequest():  # drain and stop this node, and remove it from the settings

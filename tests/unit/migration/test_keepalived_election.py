@@ -8,7 +8,8 @@ from typing import NamedTuple
 
 import pytest
 
-from quorate.migration.keepalived.manage import expected_moves, failed_checks
+from quorate.migration.keepalived.placement import expected_moves, failed_checks, forecast_cib
+from quorate.model.messages.peer_requests import KeepalivedInspection
 
 from .keepalived_pairs import IP, NODES, instance, plan_of, script, with_status
 
@@ -72,8 +73,25 @@ def test_the_master_is_the_same_as_under_keepalived(tmp_path: Path, routers: tup
         assert list(expected_moves(status, NOW)) == expected, (results, priorities)
 
 
+@pytest.mark.parametrize(
+    ("holder", "failing", "target"), [("n1", "n2", ""), ("n2", "n1", ""), ("n2", "", "n1"), ("n1", "n1 n2", "no node")]
+)
+def test_a_forecast_believes_the_nodes_and_not_the_first_probes(
+    tmp_path: Path, holder: str, failing: str, target: str
+) -> None:
+    cib = plan_of(tmp_path, Router(100, ("0",)).conf(), Router(90, ("0",)).conf()).initial_cib
+    inspections = {
+        node: KeepalivedInspection(
+            active_ids=[f"ip-{IP}"] * (node == holder), check_failures={"check-c0": "failed" * (node in failing)}
+        )
+        for node in NODES
+    }
+    forecast = forecast_cib(with_status(cib, "n2", {"n1": (), "n2": ()}), inspections, NOW)
+    assert list(expected_moves(forecast, NOW)) == [f"{IP} is on {holder}, and would be on {target}"] * bool(target)
+
+
 @pytest.mark.parametrize("weight", ["0", "-20", "20"])
 def test_a_node_does_not_preempt_before_its_checks_have_run(tmp_path: Path, weight: str) -> None:
     cib = plan_of(tmp_path, Router(100, (weight,)).conf(), Router(90, (weight,)).conf()).initial_cib
     assert list(expected_moves(with_status(cib, "n2", {"n1": (), "n2": (True,)}), NOW)) == []
-    assert list(failed_checks(with_status(cib, "n2", {"n1": (False,), "n2": (True,)}))) == ["check-c0 fails on n1"]
+    assert list(failed_checks(with_status(cib, "n2", {"n1": (False,), "n2": (True,)}), {})) == ["check-c0 fails on n1"]

@@ -10,8 +10,19 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from quorate.migration.keepalived import addresses, daemon, manage, mastership, switch
+from quorate.migration.keepalived import (
+    addresses,
+    daemon,
+    dump,
+    inspection,
+    manage,
+    obstacles,
+    placement,
+    switch,
+    trials,
+)
 from quorate.model.cib.status import delete_attributes, get_attribute, set_attribute
+from quorate.model.messages.peer_requests import KeepalivedInspection
 from quorate.model.settings import Settings
 from quorate.tools.failure import CommandFailed
 from quorate.tools.node.import_progress import ORIGIN_FILE
@@ -28,6 +39,7 @@ class Machine:
         self.cib = plan.initial_cib
         self.actions: list[str] = []
         self.peer_states: list[str] = []
+        self.peer: KeepalivedInspection | None = KeepalivedInspection()
         self.holds = self.has_keepalived = self.has_quorate = True
         self.unit = {"LoadState": "loaded", "UnitFileState": "enabled", "ActiveState": "active"}
         self.marker = directory / "notify-notify-web"
@@ -43,6 +55,10 @@ class Machine:
                 "_joined_nodes": lambda settings: {node.name for node in settings.nodes},
             },
             manage: {"cluster_cib": lambda _: self.cib, "run_cluster_command": self._run_cluster_command},
+            obstacles: {"inspect_nodes": self._inspect_nodes},
+            placement: {"expected_moves": lambda *_: [], "stopped_clones": lambda _: []},
+            trials: {"try_script": lambda *_, may_run: trials.Trial(can_start=True, failure="")},
+            dump: {"query_dump": lambda *_: ""},
             addresses: {
                 "machine_addresses": lambda: self.held if self.holds else [],
                 "park_while_starting": lambda _, start, seconds: start(),
@@ -53,6 +69,9 @@ class Machine:
                 "find_processes": lambda of_director=False: (
                     [daemon.Process(pid=0, parent_pid=0)] if self.has_keepalived and not of_director else []
                 ),
+                "check_is_unsupervised": lambda *_: None,
+                "environment_of": lambda _: {},
+                "list_firewall": lambda: ([], []),
                 "kill_processes": self._kill,
                 "remove_firewall_rules": lambda _: [],
             },
@@ -69,8 +88,18 @@ class Machine:
         monkeypatch.setattr(daemon, "inspect_startup", inspect_startup)
         monkeypatch.setattr(daemon, "ROOT", directory)
         monkeypatch.setenv("HA_RSCTMP", str(directory))
+        monkeypatch.setattr(inspection, "INTERFACES", directory)
+        for nic in ("eth0", "lo"):
+            (directory / nic).mkdir()
+            (directory / nic / "carrier").write_text("1")
 
-    def _advance_peer(self, _: float) -> None:
+    def _inspect_nodes(self, *_: object) -> tuple[dict[str, KeepalivedInspection], dict[str, str]]:
+        own = {"n1": inspection.inspect_node(self.settings, self.cib, lambda *_: {})}
+        return (own, {"n2": "it is offline"}) if self.peer is None else (own | {"n2": self.peer}, {})
+
+    def _advance_peer(self, seconds: float) -> None:
+        if seconds > 1:
+            return  # This is the pause before the second inspection.
         if not self.peer_states:
             raise KeyboardInterrupt
         for number, state in enumerate(self.peer_states.pop(0).split(), start=2):
@@ -123,7 +152,10 @@ def test_the_masked_unit_refuses_a_stop_until_the_undo(machine: Machine, tmp_pat
 
 def test_keepalived_stays_if_another_import_has_won(machine: Machine, tmp_path: Path) -> None:
     machine.holds = False
-    (tmp_path / ORIGIN_FILE).write_bytes(plan_of(tmp_path, instance(80), instance(90)).initial_cib.serialize())
+    (tmp_path / "other").mkdir()
+    (tmp_path / ORIGIN_FILE).write_bytes(
+        plan_of(tmp_path / "other", instance(80), instance(90)).initial_cib.serialize()
+    )
     with pytest.raises(CommandFailed, match="different imports"):
         machine.switch()
     assert machine.actions == ["enable quorate"]
@@ -169,18 +201,41 @@ def test_a_master_waits_until_all_peers_are_ready_at_once(tmp_path: Path, monkey
 def test_a_script_that_the_first_step_has_not_seen_needs_force(machine: Machine, tmp_path: Path) -> None:
     machine.holds = False
     (tmp_path / "notify").write_text("killall keepalived")
-    with pytest.raises(CommandFailed, match="notify:1 on n1: this script stops"):
+    with pytest.raises(CommandFailed, match="on n1: .*notify:1: this script stops"):
         machine.switch()
     assert machine.actions == ["enable quorate"]
     assert "this script stops" in switch.switch_to_quorate(machine.settings, pytest.fail, force=True)[0]
 
 
+@pytest.mark.parametrize(
+    ("peer", "text"),
+    [(None, "n2 could not be inspected .it is offline"), (KeepalivedInspection(obstacles=["bad"]), "on n2: bad")],
+)
+def test_another_node_keeps_this_keepalived_running(
+    machine: Machine, peer: KeepalivedInspection | None, text: str
+) -> None:
+    machine.holds, machine.peer = False, peer
+    with pytest.raises(CommandFailed, match=f"{text}.*\nkeepalived was not stopped on any node"):
+        machine.switch()
+    assert machine.actions == ["enable quorate"]
+    switch.switch_to_quorate(machine.settings, pytest.fail, force=True)
+    assert not machine.has_keepalived
+    machine.switch()  # To resume needs no --force.
+
+
+def test_force_does_not_begin_what_another_node_cannot_finish(machine: Machine) -> None:
+    machine.holds, machine.peer = False, KeepalivedInspection(blockers=["it runs twice"])
+    with pytest.raises(CommandFailed, match="on n2: it runs twice"):
+        switch.switch_to_quorate(machine.settings, pytest.fail, force=True)
+    assert machine.actions == ["enable quorate"]
+
+
 def test_the_states_are_found_in_a_dump_that_is_still_being_written() -> None:
-    dump = (
+    text = (
         " VRRP Instance = a\n   VRRP Version = 2\n   State = MASTER\n VRRP Sync Group = a, BACKUP\n"
         " VRRP Script = up\n   State = IDLE\n VRRP Instance = b\n   State = MAS"
     )
-    assert mastership.dumped_states(dump) == {("instance", "a"): "MASTER", ("group", "a"): "BACKUP"}
+    assert dump.dumped_states(text) == {("instance", "a"): "MASTER", ("group", "a"): "BACKUP"}
 
 
 def test_the_undo_checks_before_it_stops_anything(machine: Machine, tmp_path: Path) -> None:

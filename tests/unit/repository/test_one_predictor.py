@@ -26,7 +26,7 @@ ALLOWED = (
     "tools/pacemaker_commands/crm_verify.py",
     "tools/simulate/injection.py",
     # This one asks where an imported address would start, before any cluster manages it.
-    "migration/keepalived/manage.py",
+    "migration/keepalived/placement.py",
 )
 
 

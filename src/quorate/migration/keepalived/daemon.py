@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import shutil
 import signal
 import time
 from collections.abc import Collection, Iterator, Sequence
@@ -17,6 +16,7 @@ from pathlib import Path
 
 import msgspec
 
+from quorate.base import kernel
 from quorate.base.checks import programs
 from quorate.migration.old_cluster import COMMAND_TIMEOUT_SECONDS
 from quorate.tools.failure import CommandFailed, Exit
@@ -30,6 +30,7 @@ ROOT = Path("/")
 PROGRAM = "keepalived"
 UNIT = "keepalived.service"
 _DIRECTOR_ARGUMENT = b"--pid=/run/keepalived-ipvs.pid"
+_SUPERVISORS = ("runsv", "s6-supervise", "supervise", "supervise-daemo", "supervisord")  # As the kernel shortens them.
 _EXIT_SECONDS = 10
 _POLL_SECONDS = 0.02
 
@@ -77,6 +78,12 @@ def _scan_processes(of_director: bool) -> Iterator[Process]:
             continue  # It has exited, is a kernel thread, or belongs to another user.
 
 
+def environment_of(pid: int) -> dict[str, str]:
+    """Return the variables with which a process was started. Raises OSError."""
+    entries = kernel.decode_name(Path(f"/proc/{pid}/environ").read_bytes()).split("\0")
+    return dict(entry.split("=", 1) for entry in entries if "=" in entry)
+
+
 def _status_of(process_directory: Path) -> dict[str, str]:
     lines = (process_directory / "status").read_text(errors="replace").splitlines()
     return dict(line.split(":", 1) for line in lines if ":" in line)
@@ -87,25 +94,13 @@ def _program_of(process_directory: Path) -> str:
 
 
 def inspect_startup() -> Startup:
-    """Return how keepalived was started, and check that it can be ended for good. Raises CommandFailed, OSError."""
+    """Return how keepalived was started. Raises CommandFailed, OSError."""
     unit = _unit_properties()
     startup = Startup(
         has_unit=unit.get("LoadState") == "loaded",
         is_unit_enabled=unit.get("UnitFileState") == "enabled",
         is_unit_active=unit.get("ActiveState") == "active",
     )
-    if (LOCAL_UNIT_DIR / UNIT).is_file() and startup.has_unit:
-        raise CommandFailed(
-            Exit.CONFIG,
-            f"{LOCAL_UNIT_DIR / UNIT} keeps this unit from being masked; move it to /usr/local/lib/systemd/system, and "
-            "run `systemctl daemon-reload` and `systemctl reenable keepalived`",
-        )
-    if daemons := list(adopted_daemons(Path("/proc"))):
-        raise CommandFailed(
-            Exit.UNSAFE,
-            f"a script of keepalived has started {', '.join(daemons)}, which systemd would end with {UNIT}; start it from "
-            "a unit of its own, and run this again",
-        )
     processes = find_processes()
     pids = {process.pid for process in processes}
     parents = [Path(f"/proc/{process.pid}") for process in processes if process.parent_pid not in pids]
@@ -115,7 +110,7 @@ def inspect_startup() -> Startup:
         raise CommandFailed(
             Exit.UNSAFE,
             f"keepalived runs more than once or in a container (PID {', '.join(path.name for path in parents)}), so it "
-            "cannot be ended from here; stop it yourself, which removes its addresses, and run this again",
+            "cannot be ended from here; stop it yourself, which removes its addresses",
         )
     arguments = (parents[0] / "cmdline").read_bytes().rstrip(b"\0").split(b"\0")[1:]
     return msgspec.structs.replace(
@@ -124,6 +119,37 @@ def inspect_startup() -> Startup:
         arguments=tuple(map(os.fsdecode, arguments)),
         directory=os.readlink(parents[0] / "cwd"),
     )
+
+
+def find_blockers() -> Iterator[str]:
+    """Describe what keeps keepalived's unit from being masked and stopped. Raises CommandFailed."""
+    if (LOCAL_UNIT_DIR / UNIT).is_file() and _unit_properties().get("LoadState") == "loaded":
+        yield (
+            f"{LOCAL_UNIT_DIR / UNIT} keeps this unit from being masked; move it to /usr/local/lib/systemd/system, and "
+            "run `systemctl daemon-reload` and `systemctl reenable keepalived`"
+        )
+    if daemons := list(adopted_daemons(Path("/proc"))):
+        yield (
+            f"a script of keepalived has started {', '.join(daemons)}, which systemd would end with {UNIT}; start it from "
+            "a unit of its own"
+        )
+
+
+def check_is_unsupervised(proc: Path, main: Process) -> None:
+    """Check that no supervisor and no other unit would restart a killed keepalived. Raises CommandFailed, OSError."""
+    parent = _status_of(proc / str(main.parent_pid))["Name"].strip() if main.parent_pid else ""
+    supervisor = parent if parent in _SUPERVISORS else ""
+    groups = (proc / f"{main.pid}/cgroup").read_text(errors="replace").splitlines() if has_systemd() else []
+    for unit in {line.rpartition("/")[2] for line in groups if line.endswith(".service")} - {UNIT}:
+        properties = systemctl("show", "--property=MainPID,Restart", unit).split()
+        if f"MainPID={main.pid}" in properties and "Restart=no" not in properties:
+            supervisor = unit
+    if supervisor:
+        raise CommandFailed(
+            Exit.UNSAFE,
+            f"{supervisor} runs keepalived, and may start it again; turn that off without stopping keepalived"
+            + (", and then use --force" if supervisor == parent else ""),
+        )
 
 
 def adopted_daemons(proc: Path) -> Iterator[str]:
@@ -198,22 +224,22 @@ def refuse_unit_commands(startup: Startup) -> None:
 
 def remove_firewall_rules(ips: Collection[str]) -> Iterator[str]:
     """Remove the nftables tables that a killed keepalived leaves behind, and warn about its rules in iptables."""
-    if shutil.which("nft") is not None:
-        for line in _query_firewall("nft", "list", "tables"):
-            if line.split()[2:] == [PROGRAM]:
-                run_command(["nft", "delete", *line.split()], COMMAND_TIMEOUT_SECONDS)
-                yield f"Done: nft delete {line}"
-    for command in filter(shutil.which, ("iptables-save", "ip6tables-save")):
-        for line in _query_firewall(command):
-            words = [word.partition("/")[0] for word in line.split()]
-            if words[-1:] == ["DROP"] and any(word in ips or word.startswith(PROGRAM) for word in words):
-                yield f"warning: this rule may be keepalived's, and may block the address; if so, delete it: {line}"
+    tables, rules = list_firewall()
+    for line in tables:
+        if line.split()[2:] == [PROGRAM]:
+            run_command(["nft", "delete", *line.split()], COMMAND_TIMEOUT_SECONDS)
+            yield f"Done: nft delete {line}"
+    for line in rules:
+        words = [word.partition("/")[0] for word in line.split()]
+        if words[-1:] == ["DROP"] and any(word in ips or word.startswith(PROGRAM) for word in words):
+            yield f"warning: this rule may be keepalived's, and may block the address; if so, delete it: {line}"
 
 
-def _query_firewall(*command: str) -> list[str]:
-    """Return the lines of a listing. It fails if the kernel lacks that firewall, which then has no rules."""
+def list_firewall() -> tuple[list[str], list[str]]:
+    """Return the tables of nftables and the rules of iptables. A missing firewall has none. Raises OSError."""
     try:
-        return programs.output(command).splitlines()
+        rules = programs.output(["iptables-save"]) + programs.output(["ip6tables-save"])
+        return programs.output(["nft", "list", "tables"]).splitlines(), rules.splitlines()
     except programs.NotChecked as error:
         raise OSError(f"the firewall could not be checked for keepalived's rules: {error}") from None
 
@@ -222,19 +248,27 @@ def check_can_start(startup: Startup) -> None:
     """Check that keepalived's program and its configuration are still there. Raises CommandFailed."""
     if not startup.program:
         return
-    conf_path = Path(startup.directory, _conf_argument(startup.arguments) or DIRECTORY / CONF_NAME)
-    has_conf = conf_path.is_file() or Path("/usr/local", conf_path.relative_to("/")).is_file()  # Built from source.
-    if not os.access(startup.program, os.X_OK) or not has_conf:
-        missing = startup.program if has_conf else conf_path
+    path = conf_path(startup)
+    if not os.access(startup.program, os.X_OK) or not path.is_file():
+        missing = startup.program if path.is_file() else path
         raise CommandFailed(
             Exit.NOT_INSTALLED, f"keepalived could not start here, and nothing was changed; restore {missing} first"
         )
+
+
+def conf_path(startup: Startup) -> Path:
+    """Return the file that a keepalived reads which was started so."""
+    path = Path(startup.directory, _conf_argument(startup.arguments) or DIRECTORY / CONF_NAME)
+    local_path = Path("/usr/local", path.relative_to("/"))  # It may have been built from source.
+    return local_path if local_path.is_file() and not path.is_file() else path
 
 
 def _conf_argument(arguments: tuple[str, ...]) -> str:
     for word, next_word in zip(arguments, (*arguments[1:], ""), strict=False):
         if word == "--use-file" or (word.startswith("-") and not word.startswith("--") and word.endswith("f")):
             return word[2:] if word.startswith("-f") and word != "-f" else next_word
+        if word.startswith("-f"):
+            return word[2:]
         if word.startswith("--use-file="):
             return word.partition("=")[2]
     return ""

@@ -17,7 +17,8 @@ from quorate.migration.core.keepalived.routes import ROUTES_AGENT
 from quorate.model.cib import Cib
 from quorate.model.cib.resolved import resolved
 
-from . import addresses, manage
+from . import addresses
+from .groups import imported_groups
 from .local_agents import run_local_agent
 
 _PARKED_PROTOCOL = "218"  # No routing daemon is known to use it.
@@ -91,7 +92,7 @@ def _format_networks(held: Sequence[addresses.MachineAddress]) -> str:
 
 
 def _released_routes(cib: Cib, node: str) -> Iterator[_GroupRoutes]:
-    groups = {group.id: group for group in manage.imported_groups(cib) if group.is_in_maintenance}
+    groups = {group.id: group for group in imported_groups(cib) if group.is_in_maintenance}
     for resource in resolved(cib).primitives():
         for owner in resource.lineage if resource.agent == ROUTES_AGENT else ():
             if owner.id in groups:

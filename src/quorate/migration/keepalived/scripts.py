@@ -20,7 +20,6 @@ from quorate.model.settings import Settings
 from quorate.model.words import in_words
 from quorate.model.words.english import format_list
 from quorate.tools.doctor.imported_scripts import USE_META, CommandScan, Locator, ScriptUse, find_script_uses
-from quorate.tools.failure import CommandFailed, Exit
 
 from . import manage
 
@@ -29,12 +28,19 @@ def use_differences(uses_by_node: Mapping[str, Sequence[ScriptUse]]) -> Iterator
     """Yield a difference for each script that uses keepalived, with the nodes that have it."""
     for use in dict.fromkeys(use for uses in uses_by_node.values() for use in uses):
         nodes = [node for node, uses in uses_by_node.items() if use in uses]
-        consequence = in_words(use.message)
-        if use.ban_commands:
-            commands = " and ".join(f"`{command}`" for command in use.ban_commands)
-            consequence += f": in keepalived.conf, track it without a weight in every instance; or after the import, run {commands}"
         grade = Grade.LOSES_FAILOVER if use.loses_failover else Grade.BEHAVIOUR
-        yield Difference(place=f"{use.place} on {format_list(nodes)}", consequence=consequence, grade=grade)
+        yield Difference(place=f"{use.place} on {format_list(nodes)}", consequence=format_use(use), grade=grade)
+
+
+def format_use(use: ScriptUse) -> str:
+    """Return what a script does with keepalived, and the remedy."""
+    if not use.ban_commands:
+        return in_words(use.message)
+    commands = " and ".join(f"`{command}`" for command in use.ban_commands)
+    return (
+        f"{in_words(use.message)}: in keepalived.conf, track it without a weight in every instance; or after the "
+        f"import, run {commands}"
+    )
 
 
 def director_losses(configuration: NodeConfiguration, locate: Locator) -> Iterator[Difference]:
@@ -93,19 +99,12 @@ def mark_resources(cib: Cib, uses: Iterable[ScriptUse]) -> None:
         apply(cib, set_pair(cib, resource_location(cib, resource, "meta_attributes"), USE_META, mark))
 
 
-def check_local_scripts(settings: Settings, cib: Cib, force: bool) -> list[str]:
-    """Check the scripts that the first step could not see from its node, and return warnings. Raises CommandFailed."""
+def accept_local_scripts(settings: Settings, cib: Cib) -> None:
+    """Mark the scripts that need keepalived, and that the first step could not see. Raises CommandFailed."""
     uses = [use for use in find_script_uses(cib, settings.node) if use.loses_failover and not use.is_accepted]
-    texts = [str(difference) for difference in use_differences({settings.node: uses})]
-    if texts and not force:
-        raise CommandFailed(
-            Exit.UNSAFE,
-            f"{'. '.join(texts)}. keepalived was not touched here: repair that and run this again, or use --force",
-        )
     for resource, mark in _marks(uses).items():
         arguments = ("--resource", resource, "--meta", "--set-parameter", USE_META, "--parameter-value", mark)
         manage.run_cluster_command(settings, "crm_resource", *arguments)
-    return [f"warning: {text}" for text in texts]
 
 
 def _marks(uses: Iterable[ScriptUse]) -> dict[str, str]:

@@ -1,8 +1,8 @@
 """The step `quorate import --from keepalived switch`, which hands one machine from keepalived to quorate, or back.
 
-The command may be typed on the nodes in any order. Nothing is ended until quorate runs on all. A node that holds an
-address ends its keepalived only when all others have ended too, or are about to, because they would take the address
-after three seconds of silence. Each part can be repeated, so running the command again resumes it.
+The command may be typed on the nodes in any order. Nothing is ended until quorate runs on all, and none has an obstacle.
+A node that holds an address ends its keepalived only when all others have ended too, or are about to, because they would
+take the address after three seconds of silence. Each part can be repeated, so running the command again resumes it.
 """
 
 from __future__ import annotations
@@ -30,7 +30,8 @@ from quorate.tools.installation.layout import has_systemd
 from quorate.tools.node.import_progress import SWITCH_FILE, command_of
 from quorate.tools.node.node_files import is_manager_running, query_manager_status, write_atomically
 
-from . import addresses, daemon, director, manage, mastership, origin, routes, scripts
+from . import addresses, daemon, director, inspection, manage, mastership, obstacles, routes, scripts
+from .groups import imported_groups
 from .manage import ENDED, SWITCH_ATTRIBUTE
 
 _POLL_SECONDS = 0.3
@@ -68,7 +69,6 @@ def switch_back(settings: Settings, force: bool, stop_quorate: Callable[[], None
 def _switch(settings: Settings, report: Callable[[str], None], force: bool) -> list[str]:
     _check_is_root()
     peers, earlier_record = _peer_names(settings), _load_record(settings)
-    startup = daemon.inspect_startup()
     if has_systemd():
         if not is_manager_running(settings):
             check_machine_is_ready(settings)
@@ -81,11 +81,16 @@ def _switch(settings: Settings, report: Callable[[str], None], force: bool) -> l
     nodes = {settings.node, *peers}
     _wait_until(lambda: _joined_nodes(settings) >= nodes, f"quorate to run here and on {format_list(peers)}", report)
     cib = manage.cluster_cib(settings)
-    groups = manage.imported_groups(cib)
-    if earlier_record is None and not force:
-        origin.check_same_import(settings, cib)
-        addresses.check_no_own_address(cib, settings.node)
-    warnings = scripts.check_local_scripts(settings, cib, force)
+    groups = imported_groups(cib)
+    warnings = []
+    if any(group.is_in_maintenance for group in groups) and not inspection.has_switched(settings):
+        situation = _format_situation(cib, peers)
+        warnings = obstacles.check_no_obstacles(settings, manage.cluster_cib, situation, is_forecast=True, force=force)
+    if blockers := list(daemon.find_blockers()):  # With --force, this node may not have been inspected.
+        raise CommandFailed(Exit.UNSAFE, ". ".join(blockers))
+    startup = daemon.inspect_startup()
+    if force:
+        scripts.accept_local_scripts(settings, cib)
     ips = tuple(ip for group in groups for ip in group.ips.values())
     if earlier_record is not None and (earlier_record.startup.has_unit or not startup.program):
         startup = earlier_record.startup  # The first attempt saw the unit before it was masked.
@@ -115,6 +120,15 @@ def _switch(settings: Settings, report: Callable[[str], None], force: bool) -> l
     if any(group.is_in_maintenance for group in groups):
         lines.append(f"Nothing fails over until all nodes have switched and you run: {command_of('manage')}")
     return lines
+
+
+def _format_situation(cib: Cib, peers: Sequence[str]) -> str:
+    if ended := [peer for peer in peers if get_attribute(cib, peer, SWITCH_ATTRIBUTE) == ENDED]:
+        return (
+            f"keepalived was not touched here, but has ended on {format_list(ended)}, which cannot take over until you "
+            f"go on, or run `{command_of('switch')} --undo` there."
+        )
+    return "keepalived was not stopped on any node."
 
 
 def _wait_until(condition: Callable[[], bool], subject: str, report: Callable[[str], None]) -> None:
@@ -195,7 +209,7 @@ def _switch_back(settings: Settings, force: bool, stop_quorate: Callable[[], Non
 
 def _check_can_leave(settings: Settings, force: bool) -> None:
     cib = manage.cluster_cib(settings)
-    groups = manage.imported_groups(cib)
+    groups = imported_groups(cib)
     if not manage.is_released(cib):
         raise CommandFailed(
             Exit.UNSAFE,

@@ -186,6 +186,7 @@ PEER_REQUESTS = Listener(  # The socket on which local commands send requests to
         "ReadSecretRequest": Rule("read a secret", _ROOT),
         "ListSecretsRequest": Rule("read all secrets", _ROOT),
         "CollectFilesRequest": Rule("collect the files of a report", _ROOT),
+        "InspectKeepalivedRequest": Rule("try a node's imported scripts (`quorate import`)", _ROOT),
         "ExamineNodeRequest": Rule("check a node (`quorate doctor`)", _ROOT),
         "CheckSettingsRequest": Rule("ask whether a node can use new settings", _ROOT),
         "RewriteSettingsFileRequest": Rule("write a node's quorate.toml", _ROOT),

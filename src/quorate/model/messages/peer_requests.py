@@ -189,6 +189,20 @@ class MarkRemovedRequest(msgspec.Struct, frozen=True, kw_only=True, tag="mark-re
     is_removed: bool
 
 
+class InspectKeepalivedRequest(msgspec.Struct, frozen=True, kw_only=True, tag="inspect-keepalived"):
+    """Look for obstacles to the import from keepalived. The answer is `KeepalivedInspection`."""
+
+
+class KeepalivedInspection(msgspec.Struct, frozen=True, kw_only=True):
+    """A node's answer to `InspectKeepalivedRequest`. The messages do not include the node's name."""
+
+    blockers: list[str] = []  # The reasons why the node cannot switch at all.
+    obstacles: list[str] = []  # These can be accepted with --force.
+    warnings: list[str] = []
+    active_ids: list[str] = []  # The members of the imported groups that run on the node.
+    check_failures: dict[str, str] = {}  # By resource, why the check fails, or "" if it passes.
+
+
 # Three of these are defined elsewhere. `FetchForkRequest` fetches a saved configuration that has diverged from the cluster's,
 # `CouldStart` asks whether a node could start resources, and `StoreDrillRecordRequest` stores the results of planned failover tests.
 PeerTask = Union[
@@ -201,6 +215,7 @@ PeerTask = Union[
     RewriteSettingsFileRequest,
     RemoveNodeRequest,
     MarkRemovedRequest,
+    InspectKeepalivedRequest,
     FetchForkRequest,
     CouldStart,
     StoreDrillRecordRequest,

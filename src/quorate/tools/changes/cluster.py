@@ -175,7 +175,10 @@ class SettingsClient:
 
 
 def ask_nodes_with_retries(
-    environ: Mapping[str, str], request: peer_requests.PeerTask, nodes: tuple[str, ...]
+    environ: Mapping[str, str],
+    request: peer_requests.PeerTask,
+    nodes: tuple[str, ...],
+    timeout_seconds: float = PEER_TIMEOUT_SECONDS,
 ) -> peer_requests.PeerAnswers:
     """Send a request to `nodes`, which must all be online, and return their replies.
 
@@ -186,7 +189,7 @@ def ask_nodes_with_retries(
     while True:
         is_past_deadline = time.clock_gettime(time.CLOCK_BOOTTIME) > deadline
         try:
-            outcome = ask_peers(environ, request, nodes, timeout_seconds=PEER_TIMEOUT_SECONDS)
+            outcome = ask_peers(environ, request, nodes, timeout_seconds=timeout_seconds)
             if is_past_deadline or not any(
                 answer.message_code in _TRANSIENT_REASONS for answer in outcome.answers.values()
             ):
