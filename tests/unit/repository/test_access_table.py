@@ -33,7 +33,6 @@ NOT_SERVED = {
     "host/web/entrance.py": (1, "the function that opens the ports of HTTP servers"),
     "tools/server/__init__.py": (1, "calls its own method `listen`"),
     "host/manager/address_driver.py": (1, "overhears ARP and NDP about its virtual IPs, and takes no requests"),
-    "host/addresses/wire.py": (1, "hears the replies to its own probes, and takes no requests"),
     "cli/import_other_machines.py": (1, "overhears VRRP for one election, and takes no requests"),
     "tools/setup/check.py": (1, "tries whether a port is free"),
     "cli/quorate_arbiter.py": (1, "tries whether an address exists"),

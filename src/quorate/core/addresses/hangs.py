@@ -13,7 +13,7 @@ from quorate.model.ids import MILLISECOND, SECOND
 
 from .interface import PacketKind
 
-_FIRST_ANSWER_NS = 600 * MILLISECOND  # longer than the time between two probes of a holder that misses a node
+_FIRST_ANSWER_NS = 350 * MILLISECOND  # Any longer, and a hung holder would fail over later than under keepalived.
 _GAP_NS_MAX = 2 * SECOND  # A node whose kernel was silent too may have been cut off, so the count begins again.
 
 
