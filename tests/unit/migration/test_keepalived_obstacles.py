@@ -13,6 +13,7 @@ import pytest
 from quorate.migration.keepalived import addresses, daemon, dump, inspection, trials
 from quorate.model.messages.peer_requests import KeepalivedInspection
 from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.node.import_progress import SWITCH_FILE
 
 from .keepalived_pairs import IP, instance, plan_of, script
 
@@ -131,6 +132,16 @@ def test_a_notify_script_must_not_rely_on_a_variable_of_keepalived(node: Node, f
     node.script.chmod(0o755)
     found = node.inspect(instance(100, f"notify {node.script}"))
     assert ["reads TOKEN, which" in text for text in found.obstacles] == ([] if first_line else [True])
+
+
+def test_a_node_may_switch_while_it_is_inspected(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    def switch(*_: object) -> str:
+        (node.directory / SWITCH_FILE).touch()
+        monkeypatch.setattr(daemon, "find_processes", list)
+        raise ProcessLookupError
+
+    monkeypatch.setattr(dump, "query_dump", switch)
+    assert node.inspect(instance(100)) == KeepalivedInspection()
 
 
 def test_all_obstacles_are_found_together(node: Node) -> None:

@@ -39,7 +39,11 @@ _PARALLEL_CHECKS_MAX = 8
 
 def inspect_node(settings: Settings, cib: Cib, build_environment: trials.EnvironmentBuilder) -> KeepalivedInspection:
     """Return all findings. What cannot be examined is a finding too. Raises CommandFailed, OSError."""
-    return _Inspector(settings, cib, build_environment).inspect()
+    had_switched = has_switched(settings)
+    found = _Inspector(settings, cib, build_environment).inspect()
+    if has_switched(settings) != had_switched:  # This node's own `switch` has killed keepalived meanwhile.
+        found = _Inspector(settings, cib, build_environment).inspect()
+    return found
 
 
 def has_switched(settings: Settings) -> bool:
