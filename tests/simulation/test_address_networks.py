@@ -102,7 +102,7 @@ def test_a_failback_waits_until_the_port_forwards():
     node = inject(cluster, "nic-down", 5)
     inject(cluster, "dead-port", 2, node)
     assert (cluster.outage_ns, cluster.actions) == (0, {})
-    cluster.wait(1)
+    cluster.wait(6)
     assert cluster.serving_node == node and "address-no-answer" not in cluster.report_codes
 
 

@@ -96,7 +96,7 @@ def start_script(words, user, is_secure):
     account, gid = _identity(user)
     program = shutil.which(words[0])
     if program is None:
-        raise Failure(INSTALLED, f"{words[0]} is missing, or not executable")
+        raise Failure(INSTALLED, f"{words[0]} is {'not executable' if os.path.exists(words[0]) else 'missing'}")
     if account.pw_uid == 0 and is_secure:
         _check_only_root_can_change(program)
     environment = {name: value for name, value in os.environ.items() if not name.startswith(_CLUSTER_VARIABLES)}

@@ -40,7 +40,7 @@ def locked_state(member):
             replace_file(f"notifier-{member}", text)
 
 
-def advance_state(member, state, is_new_holder=False):
+def advance_state(member, state):
     """Bring a locked state up to date. Raises OSError."""
     if state.settings is None:
         return  # The start of the notifier catches up.
@@ -48,7 +48,7 @@ def advance_state(member, state, is_new_holder=False):
     if adoption.exists:
         state.adopt("".join(adoption.names))
         adoption.remove()
-    state.advance(LocalNode(member, state.settings, is_new_holder))
+    state.advance(LocalNode(member, state.settings))
     if not state.is_watched and state.name != MASTER and not state.is_leaving:
         state.settings = None
 

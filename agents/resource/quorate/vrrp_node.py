@@ -5,7 +5,7 @@ import re
 import socket
 import struct
 
-from ocf_contract import Failure, Marker, clock, run
+from ocf_contract import Failure, Marker, run
 from user_scripts import SHORTAGE_ERRNOS
 
 # Source: rtnetlink(7).
@@ -16,9 +16,8 @@ _HEADER = struct.Struct("IHH8x")
 class LocalNode:
     """This node, as one service sees it. `member` is the ID of the service's ocf:quorate:notify."""
 
-    def __init__(self, member, settings, is_new_holder):
-        self._settings, self.is_new_holder = settings, is_new_holder
-        self.is_holder, self.now = member_marker(member).exists, clock()
+    def __init__(self, member, settings):
+        self._settings, self.is_holder = settings, member_marker(member).exists
 
     def verdict(self, kind, subject):
         """Return "1" if a tracked check or interface is fine, "0" if it is not, and None if that is unknown."""
@@ -28,9 +27,6 @@ class LocalNode:
 
     def has_carrier(self):
         return all(map(has_carrier, self._settings["nics"]))
-
-    def has_address(self):
-        return not self._settings["ip"] or has_address(self._settings["ip"])
 
     def is_leaving(self):
         return is_leaving()

@@ -11,7 +11,6 @@ from ocf_contract import CONFIGURED, Failure
 MASTER, BACKUP, FAULT, STOP = "MASTER", "BACKUP", "FAULT", "STOP"
 KEYWORDS = ("notify_master", "notify_backup", "notify_fault", "notify_stop", "notify")
 OWNER_PRIORITY = 255
-RIVAL_SECONDS = 2  # A holder whose carrier is back has found out by then whether another node took the address.
 TRANSITIONS_MAX = 32  # If more wait for their scripts, the oldest are dropped.
 
 
@@ -67,19 +66,18 @@ class NodeState:
         self.is_leaving = False
         self.is_adopted = False  # keepalived has called the scripts for BACKUP or FAULT, whichever applies.
         self.name = ""  # The state that was entered last; "" after a boot.
-        self.recovered_at = None  # When the carrier returned, if the node has been a holder since.
         self.verdicts = {}  # By "KIND NAME". A check that is stopped keeps its last one.
         self.transitions = []  # Their scripts have not been called yet.
 
     def on_start(self):
         """Handle a start of the notifier or of the group's member."""
-        self.is_leaving, self.recovered_at = False, None
+        self.is_leaving = False
         if self.name == STOP:
             self.name, self.verdicts = "", {}
 
     def adopt(self, name):
         """Take over from keepalived, which was master or not."""
-        self.is_leaving, self.recovered_at, self.verdicts, self.transitions = False, None, {}, []
+        self.is_leaving, self.verdicts, self.transitions = False, {}, []
         self.name, self.is_adopted = (MASTER, False) if name == MASTER else (BACKUP, True)
 
     def advance(self, node):
@@ -91,27 +89,18 @@ class NodeState:
         if self.name == STOP:
             return
         if node.is_holder:
-            self._advance_holder(node)
+            self._advance_holder()
         else:
             self._advance_standby(node)
 
-    def _advance_holder(self, node):
-        """A failed check is no fault yet: the scripts must not stop a service while the cluster keeps its address."""
-        if not node.has_carrier():
-            self._enter(FAULT)
-            self.recovered_at = None
-            return
-        if self.name == FAULT and not node.is_new_holder:
-            self.recovered_at = node.now
+    def _advance_holder(self):
+        """Only the cluster judges a holder. The scripts must not stop a service while its address stays."""
         if self.name == FAULT or not (self.name or self.settings["is_owner"]):
             self._enter(BACKUP)
-        if self.recovered_at is None or (node.now - self.recovered_at >= RIVAL_SECONDS and node.has_address()):
-            self._enter(MASTER)
-            self.recovered_at = None
+        self._enter(MASTER)
 
     def _advance_standby(self, node):
         results, was_master = self._results(), self.name == MASTER
-        self.recovered_at = None
         if self.is_leaving:
             name = STOP
         elif has_fault(results) or not node.has_carrier():

@@ -85,6 +85,19 @@ def test_a_check_fails_with_its_reason(node: Node) -> None:
     assert node.run("check", "start", script="true", process="init") == 6
 
 
+def test_the_cluster_has_the_latest_reason_for_as_long_as_a_check_fails(node: Node) -> None:
+    reason, options = node.directory / "attribute-#failure-web", {"CRM_meta_interval": "1000"}
+    program = node.script("alive", "#!/bin/sh\nkill -9 $$\n")
+    node.verdict(script=f"{program} --password secret")
+    assert reason.read_text() == f"{program} was killed by signal 9"
+    os.chmod(program, 0o644)
+    node.verdict("monitor", script=program, **options)
+    assert reason.read_text() == f"{program} is not executable"
+    reason.unlink()
+    assert node.verdict("monitor", script=program) == "0" and reason.exists()
+    assert node.verdict("monitor", script="true", **options) == "1" and not reason.exists()
+
+
 def test_no_shell_interprets_the_command(node: Node) -> None:
     program = node.script("record", f'printf "%s\\n" "$@" >{node.directory}/words\n')  # It has no `#!` line.
     assert node.verdict(script=f"{program} 'a b' $(id) ; *") == "1"

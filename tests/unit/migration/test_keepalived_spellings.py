@@ -140,7 +140,7 @@ def test_the_slowest_instance_decides_and_the_others_are_listed() -> None:
 @pytest.mark.parametrize(
     ("options", "counts"),
     [
-        ("interval 2", ("1", "2")),
+        ("interval 2", ("1", "1")),
         ("weight -20\ninterval 2", ("2", "2")),
         ("weight -20\ninterval 3", ("1", "1")),
         ("weight -20\ninterval 2\nfall 3\nrise 2", ("3", "2")),
@@ -164,15 +164,22 @@ def test_a_brief_drop_of_the_priority_is_passed_over(options: str, counts: tuple
     ],
 )
 def test_a_recovery_shorter_than_an_election_does_not_preempt(options: str, line: str, counts: tuple[str, str]) -> None:
-    conversion = conversion_of(*(script("alive", options) + instance(rank, TRACK, line) for rank in (100, 90)))
+    conversion = conversion_of(
+        *(script("alive", options) + instance(rank, TRACK, line, "notify /bin/true", address="") for rank in (100, 90))
+    )
     parameters = parameters_of(cib_of(conversion), "check-alive", "n1")
     assert (parameters["fall"], parameters["rise"]) == counts
 
 
-def test_a_tracked_link_must_be_back_for_an_election() -> None:
-    conversion = conversion_of(*(instance(rank, "track_interface { eth1 }") for rank in (100, 90)))
+@pytest.mark.parametrize(("address", "recovery"), [("", "3"), (IP, None)])
+def test_a_tracked_link_waits_for_an_election_itself_only_without_an_address(
+    address: str, recovery: str | None
+) -> None:
+    conversion = conversion_of(
+        *(instance(rank, "track_interface { eth1 }", "notify /bin/true", address=address) for rank in (100, 90))
+    )
     parameters = parameters_of(cib_of(conversion), "link-eth1", "n1")
-    assert (parameters["patience"], parameters["recovery"]) == ("0", "3")
+    assert (parameters["patience"], parameters.get("recovery")) == ("0", recovery)
 
 
 def test_instances_without_an_address_are_matched_by_their_router_id() -> None:

@@ -14,8 +14,8 @@ import msgspec
 
 from quorate.campaigns.runner import ScenarioMutant, register_mutant
 from quorate.core.addresses.address import VirtualAddress
-from quorate.core.addresses.carrier import CarrierWatch
 from quorate.core.addresses.evidence import ProbeEvidence
+from quorate.core.addresses.fitness import FitnessJudge
 from quorate.core.addresses.hangs import HangDetector
 from quorate.core.addresses.interface import ClusterNodes, ConfiguredAddress
 from quorate.core.addresses.reachability import NetworkWatch
@@ -84,7 +84,7 @@ def no_reannouncement() -> list[Any]:
 
 @bug("a missing carrier is not noticed", "nic-down")
 def carrier_ignored() -> list[Any]:
-    return [mock.patch.object(CarrierWatch, "update", lambda *_: None)]
+    return [mock.patch.object(FitnessJudge, "is_carrier_lost", False)]
 
 
 @bug("the answers of a switch count as the holder's", "power-cut")

@@ -33,13 +33,12 @@ from quorate.model.addresses.reports import (
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.return_codes import OCF_ERROR, OCF_NOT_RUNNING, OCF_OK, OCF_REFUSED
 from quorate.model.sentences import Sentence, say
-from quorate.model.settings.patience import pace_ms
 from quorate.model.state.addresses import AddressMemory
 from quorate.model.words import in_words
 
 from .announcements import Announcer
-from .carrier import CarrierWatch
 from .evidence import TEST_INTERVAL_NS, ProbeEvidence
+from .fitness import FitnessJudge
 from .hangs import HangDetector
 from .interface import (
     AddAddress,
@@ -89,7 +88,7 @@ class VirtualAddress:
         self.watch: NetworkWatch | None = None  # that of `watched_network`; the table sets it
         self._seen = Observation()
         self._observed_at: int | None = None
-        self._carrier, self._announcer = CarrierWatch(), Announcer()
+        self._judge, self._announcer = FitnessJudge(), Announcer()
         self._round: ProbeRound | None = None
         self._next_round_at = 0
         self._obstacle: Obstacle | None = None
@@ -213,7 +212,7 @@ class VirtualAddress:
     @property
     def deadlines(self) -> tuple[int | None, ...]:
         return (
-            self._carrier.deadline,
+            self._judge.deadline,
             None if self._is_reconnecting else self._announcer.due_at,
             self._refresh_at,
             self._round.due_at if self._round is not None else self._next_round_at if self._next_purpose() else None,
@@ -222,13 +221,11 @@ class VirtualAddress:
     @property
     def trouble(self) -> AddressTrouble | None:
         obstacle = Obstacle(kind="no-carrier") if self._is_nic_gone else self._obstacle
-        is_unreachable, has_carrier = False, not self._carrier.is_lost
+        is_unreachable, has_carrier = False, not self._judge.is_carrier_lost
         if has_carrier and self.watch is not None and self.watch.is_unreachable:
             # While the port starts, the fault is still that of the carrier.
             is_unreachable = has_carrier = self._seen.has_carrier and not self.watch.is_port_starting
-        if obstacle is None and has_carrier and not is_unreachable:
-            return None
-        return AddressTrouble(
+        trouble = AddressTrouble(
             ip=self._ip,
             nic=self._seen.nic,
             has_carrier=has_carrier,
@@ -237,8 +234,9 @@ class VirtualAddress:
             is_unreachable=is_unreachable,
             is_nic_gone=self._is_nic_gone,
             is_nic_missing=self._seen.is_nic_missing,
-            is_alone=self._carrier.is_lost and self._may_yield and self._nodes.online == (self._nodes.own_name,),
+            is_alone=self._judge.is_carrier_lost and self._may_yield and self._nodes.online == (self._nodes.own_name,),
         )
+        return self._judge.verdict(trouble, is_holder=self.state is State.HELD)
 
     @property
     def probe_report(self) -> ProbeReport | None:
@@ -279,10 +277,6 @@ class VirtualAddress:
     @property
     def _token_ns(self) -> int:
         return self._nodes.token_ms * MILLISECOND
-
-    @property
-    def _pace_ns(self) -> int:
-        return pace_ms(self._nodes.token_ms) * MILLISECOND
 
     @property
     def _can_probe(self) -> bool:
@@ -389,8 +383,10 @@ class VirtualAddress:
     def _observe(self, seen: Observation, now: int) -> None:
         before, is_first, was_paused = self._seen, self._observed_at is None, self._was_paused(now)
         self._seen, self._observed_at = seen, now
-        # Any other address would take a service with data along, so a short loss of the carrier must not move it.
-        self._carrier.update(seen.has_carrier, self._pace_ns if self.address.is_harmless else self._token_ns, now)
+        is_cut_off = self._obstacle is not None or (self.watch is not None and self.watch.is_unreachable)
+        self._effects += self._judge.update(
+            self.address, self._nodes, now, has_carrier=seen.has_carrier, is_cut_off=is_cut_off
+        )
         if seen.has_carrier != before.has_carrier and not is_first:
             self._on_carrier_changed(now)
         if self._is_nic_gone and not self._must_wait_for_nic:

@@ -14,7 +14,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.model.addresses.parameters import AddressParameters
-from quorate.model.addresses.reports import ProbeReport
+from quorate.model.addresses.reports import FailedCheck, ProbeReport
 from quorate.model.state.addresses import AddressMemory
 
 
@@ -26,6 +26,8 @@ class ConfiguredAddress(msgspec.Struct, frozen=True, kw_only=True):
     is_stock: bool = False  # IPaddr2 adds and removes it; the table only watches the carrier and announces
     is_harmless: bool = False
     is_managed: bool = True
+    is_imported: bool = False  # it comes from keepalived, whose election took as long as the token timeout
+    failed_checks: tuple[FailedCheck, ...] = ()
     may_start_late: bool = False  # the cluster has no service with data, which might wait for this start
     holders: tuple[str, ...] = ()  # the online nodes on which the status has it as running
     # (node, call ID) for each other online node whose last result says that it does not have the address

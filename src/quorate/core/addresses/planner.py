@@ -14,6 +14,7 @@ from quorate.core.events import ClusterSituation
 from quorate.core.quorum.conditions import StopEvidence, is_present, stop_evidence
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.scheduler.outcome import filter_unmanaged
+from quorate.model.addresses.checks import TrackedChecks
 from quorate.model.addresses.parameters import (
     AddressParameterError,
     AddressParameters,
@@ -30,6 +31,7 @@ from quorate.model.addresses.reports import (
 from quorate.model.cib import Cib
 from quorate.model.cib.document import element_xpath
 from quorate.model.cib.holdings import may_be_running, newest_record, numeric_attribute
+from quorate.model.cib.imported import IMPORTED_META, IMPORTED_VALUE
 from quorate.model.cib.meta import find_possible_meta
 from quorate.model.cib.overlap import cached_overlap_declarations, overlap_sections
 from quorate.model.cib.resolved import resolved
@@ -56,6 +58,7 @@ class AddressPlanner:
         self._status_key: tuple[object, ...] = ()
         self._addresses: tuple[ConfiguredAddress, ...] = ()
         self._tracked: frozenset[str] = frozenset()  # the resources whose status matters
+        self._checks: dict[str, TrackedChecks] = {}  # by harmless address
         self._has_date_rules = False
         self._plan: AddressPlan | None = None
 
@@ -132,6 +135,11 @@ class AddressPlanner:
         unmanaged = filter_unmanaged(cib.root, wall_time, self._node, self._tracked) if self._tracked else ()
         self._has_date_rules = bool(found) and cib.configuration.find(".//date_expression") is not None
         has_no_data = bool(harmless_ids) and all(rsc.get("id") in harmless_ids for rsc in _services(cib.configuration))
+        self._checks = {
+            resource: TrackedChecks(resolved(cib, wall_time), resource, self._node)
+            for resource, _, is_stock in found
+            if resource in harmless_ids and not is_stock
+        }
         self._addresses = tuple(
             ConfiguredAddress(
                 resource=resource,
@@ -139,6 +147,8 @@ class AddressPlanner:
                 is_stock=is_stock,
                 is_harmless=resource in harmless_ids,
                 is_managed=resource not in unmanaged,
+                is_imported=resource in self._checks
+                and IMPORTED_VALUE in find_possible_meta(cib, resource, IMPORTED_META),
                 may_start_late=has_no_data,
             )
             for resource, parameters, is_stock in found
@@ -171,8 +181,10 @@ class AddressPlanner:
                     holders.append(node)
             if node != self._node and (report := probe_report(node_attributes, address.resource)) is not None:
                 reports[node] = report
+        checks = self._checks.get(address.resource)
         return msgspec.structs.replace(
             address,
+            failed_checks=checks.list_failures(resolved(cib)) if checks is not None else (),
             holders=tuple(holders),
             releases=frozenset(release for release in releases if release[0] != self._node),
             peer_reports=reports,

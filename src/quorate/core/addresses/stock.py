@@ -7,10 +7,9 @@ remaining holder announces the address again.
 from __future__ import annotations
 
 from quorate.model.addresses.reports import AddressTrouble
-from quorate.model.ids import MILLISECOND
 
 from .announcements import Announcer
-from .carrier import CarrierWatch
+from .fitness import FitnessJudge
 from .interface import AddressEffect, ClusterNodes, ConfiguredAddress, Observation, SendPacket
 
 
@@ -19,7 +18,7 @@ class StockAddress:
 
     def __init__(self, address: ConfiguredAddress, nodes: ClusterNodes) -> None:
         self.address, self._nodes = address, nodes
-        self._carrier, self._announcer = CarrierWatch(), Announcer()
+        self._judge, self._announcer = FitnessJudge(), Announcer()
         self._nic = ""
 
     def on_plan(self, address: ConfiguredAddress, nodes: ClusterNodes, now: int) -> None:
@@ -30,7 +29,7 @@ class StockAddress:
     def on_tick(self, seen: Observation, now: int) -> list[AddressEffect]:
         self._nic = seen.nic
         # Without a NIC on the address's network, the agent may still find one by the routing table.
-        self._carrier.update(seen.has_carrier or not seen.nic, self._nodes.token_ms * MILLISECOND, now)
+        self._judge.update(self.address, self._nodes, now, has_carrier=seen.has_carrier or not seen.nic)
         if not (seen.is_present and seen.can_probe):
             self._announcer.cancel()
         if self._announcer.take_announcement(now):
@@ -39,10 +38,10 @@ class StockAddress:
 
     @property
     def deadlines(self) -> tuple[int | None, ...]:
-        return self._carrier.deadline, self._announcer.due_at
+        return self._judge.deadline, self._announcer.due_at
 
     @property
     def trouble(self) -> AddressTrouble | None:
-        if not self._carrier.is_lost:
+        if not self._judge.is_carrier_lost:
             return None
         return AddressTrouble(ip=self.address.parameters.ip, nic=self._nic, has_carrier=False)

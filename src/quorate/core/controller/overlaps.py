@@ -6,6 +6,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.model import entries
 from quorate.model.addresses.reports import (
+    FAILURE_ATTRIBUTE_PREFIX,
     PROBE_ATTRIBUTE_PREFIX,
     TROUBLE_ATTRIBUTE_PREFIX,
     address_trouble,
@@ -18,7 +19,7 @@ from quorate.model.values import parse_digits
 
 def is_advisory_attribute(name: str) -> bool:
     """Return whether a change of this node attribute needs no scheduler run."""
-    return name.startswith((PROBE_ATTRIBUTE_PREFIX, FAILOVER_ATTRIBUTE_PREFIX))
+    return name.startswith((PROBE_ATTRIBUTE_PREFIX, FAILOVER_ATTRIBUTE_PREFIX, FAILURE_ATTRIBUTE_PREFIX))
 
 
 def failover_record(

@@ -8,11 +8,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from quorate.core.replication.state import ReplicatedState
-from quorate.model.addresses.reports import ADDRESS_AGENT, TROUBLE_ATTRIBUTE_PREFIX, address_trouble
+from quorate.model.addresses.checks import TrackedChecks
+from quorate.model.addresses.reports import ADDRESS_AGENT, TROUBLE_ATTRIBUTE_PREFIX, AddressTrouble, address_trouble
 from quorate.model.cib import Cib, status
 from quorate.model.cib.bundles import promoted_max
 from quorate.model.cib.document import Element, id_and_references
 from quorate.model.cib.healing import HEALING_ATTRIBUTE_PREFIX, healing_mark
+from quorate.model.cib.imported import CHECK_AGENT
 from quorate.model.cib.off_hours import CLOCK_SKEW_S, is_kept_off
 from quorate.model.cib.options import options_at
 from quorate.model.cib.overlap import cached_overlap_declarations
@@ -141,6 +143,22 @@ class LiveConfiguration:
             for resource in resolved(self._state.cib, self.wall_time).primitives()
             if resource.agent == ADDRESS_AGENT and any(owner.id in followers for owner in resource.lineage)
         ]
+
+    def list_failing_nodes(self, attribute: str, node: str) -> Iterator[tuple[str, str, AddressTrouble]]:
+        """Yield (address, node, verdict) for the failed checks that take effect with this attribute of a node.
+
+        It is the check's own, or that of the timer with which a node waits for an imported `preempt_delay`.
+        """
+        resolver = resolved(self._state.cib, self.wall_time)
+        timer = resolver.find(attribute)
+        is_timer = timer is not None and timer.agent == CHECK_AGENT and timer.parent is None
+        nodes = [name for name in resolver.cluster_nodes() if name != node] if is_timer else [node]
+        for address in resolver.primitives() if self.is_attribute_used(attribute) else ():
+            for name in nodes if address.agent == ADDRESS_AGENT else ():
+                checks = TrackedChecks(resolver, address.id, name)
+                failures = checks.list_failures(resolver) if attribute in checks.attribute_names else ()
+                if any(is_timer or check.name == attribute for check in failures):
+                    yield address.id, name, AddressTrouble(ip="", failed_checks=failures)
 
     def detection_ms(self, attribute: str, value: str, token_ms: int) -> int:
         """Return how long the fault that a node attribute reports may have lasted, or 0 if it reports none."""

@@ -10,13 +10,15 @@ from collections.abc import Iterator, Mapping
 
 import msgspec
 from lxml import etree
+from msgspec.structs import replace
 
 from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.working_set import ResourceVariant, Role, WorkingSet
 from quorate.model import entries
 from quorate.model.addresses.reports import (
     TROUBLE_ATTRIBUTE_PREFIX,
-    address_trouble,
+    AddressTrouble,
+    address_verdict,
 )
 from quorate.model.addresses.trouble_messages import format_trouble
 from quorate.model.agents.results import RC_TEXT, result_message
@@ -188,13 +190,19 @@ def _address_facts(at: int, update: entries.AttributeUpdate) -> Iterator[Fact]:
     stopped.
     """
     resource = update.name.removeprefix(TROUBLE_ATTRIBUTE_PREFIX)
-    if (trouble := address_trouble({update.name: update.value or ""}, resource)) is not None:
-        text = f"{update.name} is set ({in_words(format_trouble(update.node, trouble))})"
-    elif update.value is None:
-        text = _format_attribute(update.name, None)
-    else:
-        return
-    yield Fact(at=at, kind=FactKind.ATTRIBUTE, node=update.node, reason_text=text, operation=update.name, change=update)
+    fact = Fact(at=at, kind=FactKind.ATTRIBUTE, node=update.node, operation=update.name, change=update)
+    trouble = address_verdict({update.name: update.value or ""}, resource)
+    if update.value is None:
+        yield replace(fact, reason_text=_format_attribute(update.name, None))
+    elif trouble is not None and (trouble.cannot_serve or trouble.is_degraded):
+        yield with_verdict(fact, update.node, trouble)
+
+
+def with_verdict(fact: Fact, node: str, trouble: AddressTrouble) -> Fact:
+    """Return the change of an attribute as the report that a node is not fit to serve an address."""
+    message = format_trouble(node, trouble)
+    text = f"{fact.operation} is set ({in_words(message)})"
+    return replace(fact, node=node, actor="", reason_text=text, reason_message=message)
 
 
 def _healing_fact(at: int, update: entries.AttributeUpdate) -> Fact:

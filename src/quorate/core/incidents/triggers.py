@@ -24,6 +24,14 @@ def list_possible_causes(facts: Sequence[Fact], configuration: LiveConfiguration
     causes = [event for event in events if _may_explain_move(event, last, configuration)]
     if not causes:  # Any change of the configuration can shift the balance between the nodes.
         return [event for event in events if event.kind is FactKind.COMMAND and last.at - event.at <= PROMPT_NS]
+    verdicts = [event for event in causes if event.kind is FactKind.ATTRIBUTE and event.reason_message]
+    if verdicts := [event for event in verdicts if event.node == last.node and last.at - event.at <= PROMPT_NS]:
+        # The service leaves a node that has just become unfit, so an earlier command or boot has not moved it.
+        return [
+            event
+            for event in causes
+            if event in verdicts or (is_operator_request(event) and last.at - event.at <= PROMPT_NS)
+        ]
     # A command on which the cluster did not act gives way to a later event on which it did.
     return [
         event

@@ -13,7 +13,7 @@ from quorate.core.incidents.bounds import clean_fact
 from quorate.core.incidents.changes import ConfigurationText, describe_changes
 from quorate.core.incidents.cluster_state import is_found_stopped
 from quorate.core.incidents.configuration import LiveConfiguration
-from quorate.core.incidents.entries import facts_of_entry
+from quorate.core.incidents.entries import facts_of_entry, with_verdict
 from quorate.core.incidents.losses import LossReader
 from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
@@ -187,7 +187,16 @@ class LiveFactReader:
             case entries.PeerLeaseExpired() if not entry.boot_id:  # The node has not been up since the cluster started.
                 if all(placement.node != entry.node for placement in tracker.list_placements()):
                     return []
-        return [self._date_stop(clean_fact(self._date_report(fact)), tracker) for fact in facts_of_entry(at, entry)]
+        facts = [self._name_failed_check(self._date_report(fact), tracker) for fact in facts_of_entry(at, entry)]
+        return [self._date_stop(clean_fact(fact), tracker) for fact in facts]
+
+    def _name_failed_check(self, fact: Fact, tracker: AvailabilityTracker) -> Fact:
+        """Add the holder's failed checks to a check's bare result, on which the cluster acts before the verdict comes."""
+        if isinstance(update := fact.change, entries.AttributeUpdate) and update.value in ("0", "1"):
+            for address, node, trouble in self.configuration.list_failing_nodes(update.name, update.node):
+                if tracker.is_running(address, node):
+                    return with_verdict(fact, node, trouble)
+        return fact
 
     def _list_change_facts(self, change: entries.Change, at: int) -> list[Fact]:
         facts, cluster, before = [Fact(at=at, kind=FactKind.CONFIGURATION)], self._cluster, self._configuration_text

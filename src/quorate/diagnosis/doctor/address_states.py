@@ -13,7 +13,7 @@ import msgspec
 from msgspec.structs import replace
 
 from quorate.core.scheduler.facts.resource_options import parameters
-from quorate.core.scheduler.working_set import Node, Resource, WorkingSet
+from quorate.core.scheduler.working_set import Node, Resource, Role, WorkingSet
 from quorate.model.addresses.parameters import AddressParameterError, parse_address_parameters
 from quorate.model.addresses.remedies import agent_change_command
 from quorate.model.addresses.reports import (
@@ -21,12 +21,13 @@ from quorate.model.addresses.reports import (
     STOCK_ADDRESS_AGENTS,
     AddressTrouble,
     ProbeReport,
-    address_trouble,
+    address_verdict,
     probe_report,
 )
 from quorate.model.addresses.trouble_messages import format_disconnection, format_trouble
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.values import INFINITY
+from quorate.model.words import in_words
 
 from .findings import VerdictPoint, make_point
 from .point_text import format_point, format_point_with_command
@@ -54,6 +55,13 @@ class AddressState(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def disconnected_nodes(self) -> tuple[str, ...]:
         return tuple(node for node, trouble in self.troubles.items() if trouble.is_disconnected)
+
+    @property
+    def failing_nodes(self) -> set[str]:
+        """The nodes from which a check bans the address."""
+        return {
+            node for node, trouble in self.troubles.items() if any(check.is_fatal for check in trouble.failed_checks)
+        }
 
     @property
     def is_unreachable(self) -> bool:
@@ -86,7 +94,7 @@ def _address_state(ws: WorkingSet, rsc: Resource, ip: str) -> AddressState:
     troubles, probes = {}, {}
     for node in (node for node in ws.ordered_nodes if node.online):
         node_ip = _configured_ip(ws, rsc, node)
-        if (trouble := address_trouble(node.attributes, rsc.id)) is not None and trouble.ip == node_ip:
+        if (trouble := address_verdict(node.attributes, rsc.id)) is not None and trouble.ip == node_ip:
             troubles[node.name] = trouble
         if (report := probe_report(node.attributes, rsc.id)) is not None and report.ip == node_ip:
             probes[node.name] = report
@@ -163,7 +171,7 @@ def obstacle_reason(addresses: Sequence[AddressState], rsc: Resource) -> Localiz
         for address in addresses
         if address.rsc.top is rsc.top and not address.rsc.running_on
         for node, trouble in address.troubles.items()
-        if trouble.obstacle is not None
+        if trouble.obstacle is not None or address.failing_nodes >= {node, *address.probes}
     )
     return next(reasons, "")
 
@@ -197,10 +205,14 @@ def _unreachable_point(ws: WorkingSet, address: AddressState) -> VerdictPoint:
     )
     if address.agent_change and has_other_node:
         return replace(point, next_step=say("cluster.stock-stays"), commands=(address.agent_change,))
-    return replace(point, next_step=_advise_on(address.troubles[holder]), commands=(f"quorate explain {rsc.id}",))
+    return replace(
+        point, next_step=_advise_on(holder, address.troubles[holder]), commands=(f"quorate explain {rsc.id}",)
+    )
 
 
-def _advise_on(trouble: AddressTrouble) -> Sentence:
+def _advise_on(node: str, trouble: AddressTrouble) -> Sentence:
+    if trouble.failed_checks and not trouble.cannot_serve:
+        return say("address.repair-check", node=node)
     lacks_interface = trouble.is_nic_missing or trouble.is_nic_gone or not trouble.nic
     return say("outage.check-interface") if lacks_interface else say("cluster.check-cable")
 
@@ -214,8 +226,26 @@ def standby_points(addresses: Sequence[AddressState]) -> Iterator[VerdictPoint]:
                     make_point("warning", "next-carrier", name=address.rsc.id, ip=address.ip, node=node),
                     services=(address.rsc.top.id,),
                     reason=format_disconnection(node, address.troubles[node]),
-                    next_step=_advise_on(address.troubles[node]),
+                    next_step=_advise_on(node, address.troubles[node]),
                 )
+
+
+def unfit_points(addresses: Sequence[AddressState]) -> list[VerdictPoint]:
+    """Return a point for each node whose check fails or whose NIC flaps. A group gets one for each reason."""
+    points: dict[tuple[str, str], VerdictPoint] = {}
+    for address in addresses:
+        for node, trouble in address.troubles.items():
+            if trouble.is_degraded and not trouble.cannot_serve and address.rsc.target_role is not Role.STOPPED:
+                code, reason = (
+                    "unfit-holder" if node in address.holders else "unfit-standby",
+                    format_trouble(node, trouble),
+                )
+                point = make_point("warning", code, name=address.rsc.id, ip=address.ip, node=node)
+                point = replace(
+                    point, services=(address.rsc.top.id,), reason=reason, next_step=_advise_on(node, trouble)
+                )
+                points.setdefault((address.rsc.top.id, in_words(reason)), point)
+    return sorted(points.values(), key=lambda point: point.code != "unfit-holder")
 
 
 def conflict_points(addresses: Sequence[AddressState]) -> Iterator[VerdictPoint]:

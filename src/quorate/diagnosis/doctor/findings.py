@@ -188,6 +188,11 @@ class VerdictPoint(msgspec.Struct, frozen=True, kw_only=True):
         )
 
     @property
+    def is_unfit_node(self) -> bool:
+        """Whether the point says that a check of a virtual IP fails, or that its NIC flaps."""
+        return self.code in ("unfit-holder", "unfit-standby")
+
+    @property
     def is_crash_loop(self) -> bool:
         return isinstance(self.cause, Sentence) and self.cause.code == "outage.crash-loop"
 

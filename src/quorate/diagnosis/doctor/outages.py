@@ -58,6 +58,8 @@ _FINDING_CODE_BY_POINT: Mapping[str, str] = {
     "not-joined": "not-joined",
     "unreachable": "address-unreachable",
     "next-carrier": "address-no-standby",
+    "unfit-holder": "address-unfit",
+    "unfit-standby": "address-unfit",
     "served-there": "address-awaited",
     "address-conflict": "address-conflict",
     "overlap": "overlap-now",
@@ -87,7 +89,14 @@ _REMEDIES_BY_POINT: Mapping[str, str] = {
     "next-resting": "doctor.bring-nodes-back",
 }
 # The findings whose remedy is the next step of their point.
-_CODES_WITH_OWN_STEP = ("service-twice", "address-unreachable", "address-no-standby", "address-conflict", "overlap-now")
+_CODES_WITH_OWN_STEP = (
+    "service-twice",
+    "address-unreachable",
+    "address-no-standby",
+    "address-unfit",
+    "address-conflict",
+    "overlap-now",
+)
 # The doctor has its own words for this advice, because it lists the commands below the remedy.
 _REWORDED_KINDS = (AdviceKind.CLEAN_UP, AdviceKind.RESUME_NODES)
 _CLUSTER_WIDE_REASONS = (

@@ -48,6 +48,7 @@ def risk_points(cluster: ClusterStates, outages: Sequence[VerdictPoint]) -> Iter
     """Yield the points about what the next node failure would take down."""
     reply = cluster.reply
     yield from _update_points(reply)
+    yield from address_states.unfit_points(cluster.addresses)
     if reply.pending_decisions:
         lost_nodes = {
             name
@@ -252,6 +253,13 @@ def _pinned_points(cluster: ClusterStates, pinned_services: Sequence[PinnedServi
         yield replace(
             point, services=_service_names(services_on_last_node), next_step=bring_back_step(cluster, off_nodes)
         )
+    # A node that a failed check bans has a point of its own, and the constraints are not at fault.
+    failing = {(address.rsc.top.id, node) for address in cluster.addresses for node in address.failing_nodes}
+    pinned_services = [
+        pinned
+        for pinned in pinned_services
+        if pinned.reason != "configured" or failing.isdisjoint((pinned.service, node) for node in pinned.obstacles)
+    ]
     for reason, level in _PIN_REASONS:
         if matching_services := [pinned for pinned in pinned_services if pinned.reason == reason]:
             current_nodes = tuple(dict.fromkeys(pinned.node for pinned in matching_services))

@@ -1,11 +1,13 @@
 """What each node reports about a virtual IP, in two transient node attributes that hold JSON.
 
-- `AddressTrouble` says why the node cannot serve the address. The attribute exists only while there is such a reason,
-  and the scheduler acts on it. For the stock IPaddr2, only a missing carrier is reported, and nothing is moved.
+- `AddressTrouble` says why the node cannot serve the address, or is a poor choice for it. The attribute exists only
+  while there is such a reason, and the scheduler acts on it. For the stock IPaddr2, only a missing carrier is reported,
+  and nothing is moved.
 - `ProbeReport` says whether ARP or NDP probes can find a holder on this network. The nodes also compare in it whom
   they reach. A change causes no scheduler run.
 
-Older releases ignore the fields that they do not know.
+Older releases ignore the fields that they do not know. They would move the address for any trouble, so one that only
+ranks the node is wrapped in a list, which they cannot read.
 """
 
 from __future__ import annotations
@@ -19,6 +21,9 @@ from quorate.model.encoding.untrusted import decode_attribute
 
 ADDRESS_AGENT = "ocf:quorate:address"
 STOCK_ADDRESS_AGENTS = frozenset({"ocf:heartbeat:IPaddr2", "ocf:heartbeat:IPaddr"})
+FAILURE_ATTRIBUTE_PREFIX = (
+    "#failure-"  # followed by the attribute of an ocf:quorate:check, which says here why it fails
+)
 TROUBLE_ATTRIBUTE_PREFIX = "#address-trouble-"  # followed by the resource's ID
 PROBE_ATTRIBUTE_PREFIX = "#address-probe-"
 MACS_MAX = 8
@@ -45,8 +50,16 @@ class Obstacle(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     mac: str = ""
 
 
+class FailedCheck(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A tracked script, process, file or interface whose result speaks against a node."""
+
+    name: str
+    result: str
+    is_fatal: bool = False  # it bans the node, and does not just lower its score
+
+
 class AddressTrouble(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """Why one node cannot serve one address."""
+    """Why one node cannot serve one address, or ranks behind other nodes."""
 
     ip: str
     nic: str = ""  # "" if no interface is on the address's network
@@ -57,6 +70,18 @@ class AddressTrouble(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
     is_nic_gone: bool = False  # the address cannot be added until its interface is back
     is_nic_missing: bool = False  # the node has no interface with the name `nic`
     is_alone: bool = False  # a harmless address has no carrier, and this node cannot see who else could serve it
+    failed_checks: tuple[FailedCheck, ...] = ()
+    is_flapping: bool = False  # the NIC keeps losing its carrier
+    is_settling: bool = False  # the node has not been fit for long enough to take the address from one that serves
+
+    @property
+    def cannot_serve(self) -> bool:
+        """Whether the network keeps this node from serving."""
+        return self.obstacle is not None or self.is_disconnected
+
+    @property
+    def is_degraded(self) -> bool:
+        return self.is_flapping or bool(self.failed_checks)
 
     @property
     def is_disconnected(self) -> bool:
@@ -88,8 +113,14 @@ class ProbeReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
 
 
 def address_trouble(attributes: Mapping[str, str], resource: str) -> AddressTrouble | None:
-    """Return the trouble that a node with these attributes reports for the resource, or None."""
+    """Return the verdict of a node with these attributes if the network keeps it from serving, or else None."""
     return decode_attribute(attributes.get(TROUBLE_ATTRIBUTE_PREFIX + resource), AddressTrouble)
+
+
+def address_verdict(attributes: Mapping[str, str], resource: str) -> AddressTrouble | None:
+    """Return the verdict of a node with these attributes, or None if it is entirely fit."""
+    wrapped = decode_attribute(attributes.get(TROUBLE_ATTRIBUTE_PREFIX + resource), tuple[AddressTrouble])
+    return wrapped[0] if wrapped else address_trouble(attributes, resource)
 
 
 def probe_report(attributes: Mapping[str, str], resource: str) -> ProbeReport | None:
@@ -104,4 +135,5 @@ def combined_verdict(reports: Iterable[ProbeReport]) -> ProbeVerdict:
 
 
 def attribute_value(report: AddressTrouble | ProbeReport | None) -> str | None:
-    return None if report is None else msgspec.json.encode(report).decode()
+    is_wrapped = isinstance(report, AddressTrouble) and not report.cannot_serve
+    return None if report is None else msgspec.json.encode([report] if is_wrapped else report).decode()

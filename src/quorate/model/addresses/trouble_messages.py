@@ -8,7 +8,14 @@ from .reports import AddressTrouble
 
 
 def format_trouble(node: str, trouble: AddressTrouble) -> Sentence:
-    """Return why `node` cannot serve the address."""
+    """Return why `node` cannot serve the address, or ranks behind other nodes."""
+    if not trouble.cannot_serve:
+        reasons = [
+            say("address.check-fails", check=check.name, node=node, result=check.result)
+            for check in trouble.failed_checks
+        ]
+        reasons += [say("address.flapping", nic=trouble.nic, node=node)] * trouble.is_flapping
+        return say("address.degraded", reasons=tuple(reasons)) if reasons else say("address.settling", node=node)
     obstacle = trouble.obstacle
     if obstacle is None or trouble.is_nic_gone:
         return format_disconnection(node, trouble)

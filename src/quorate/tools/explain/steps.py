@@ -175,6 +175,8 @@ def format_operator_decision(fact: Fact) -> str:
 
 
 def format_attribute(fact: Fact) -> str:
+    if fact.reason_message:
+        return format_reason(fact)
     return f"attribute {fact.reason_text}" + (f" on {fact.node}" if fact.node else "")
 
 

@@ -46,11 +46,13 @@ _SHOWN_NOTICES = ("served-there", "in-part", "unmanaged", "unwatched")
 
 
 def headlines(cib: etree._Element, now: int, reply: StatusReply, *, outages_only: bool = False) -> tuple[str, ...]:
-    """Return the headlines, the most important first. With `outages_only`, return only those about what is down."""
+    """Return the headlines, the most important first. With `outages_only`, only those for monitoring systems."""
     # imported late: it loads much of the core, and only a live status needs it
     from quorate.diagnosis.doctor import summarize_health
 
-    return format_points(summarize_health(Cib(cib), now, reply), now, outages_only=outages_only)
+    points = summarize_health(Cib(cib), now, reply)
+    unfit_points = [point for point in points if point.is_unfit_node and outages_only]
+    return format_points(points, now, outages_only=outages_only) + format_points(unfit_points, now)
 
 
 def is_service_down(cib: etree._Element, now: int, reply: StatusReply) -> bool:

@@ -76,7 +76,7 @@ class ClusterStatus(msgspec.Struct, kw_only=True):
 
     @property
     def outages(self) -> tuple[str, ...]:
-        """The headlines that report what is down."""
+        """The headlines that report what is down, or which node is not fit for a virtual IP."""
         return () if self.reply is None else headlines(self.cib, self.now, self.reply, outages_only=True)
 
     @property

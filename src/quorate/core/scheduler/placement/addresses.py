@@ -1,16 +1,18 @@
-"""Bans an `ocf:quorate:address` from the nodes that report that they cannot serve it."""
+"""Bans an `ocf:quorate:address` from the nodes that report that they cannot serve it, and ranks the others."""
 
 from __future__ import annotations
 
-from quorate.model.addresses.reports import ADDRESS_AGENT, AddressTrouble, address_trouble
+from quorate.model.addresses.reports import ADDRESS_AGENT, AddressTrouble, address_trouble, address_verdict
+from quorate.model.cib.detour import PREFER_ID_PREFIX
 from quorate.model.values import INFINITY
 
 from ..facts.activity import add_node_score
 from ..facts.healing import is_free_of_data, is_running_on
 from ..working_set import Node, Resource, ResourceVariant, Role, WorkingSet
+from ..working_set.parts import current_node
 from ..working_set.reasons import Cause, Reason
 from .colocations import is_node_available
-from .readiness import awaited_clones, required_clones
+from .readiness import available_nodes, awaited_clones, required_clones, running_followers
 
 
 def apply_address_troubles(ws: WorkingSet) -> None:
@@ -53,6 +55,55 @@ def apply_address_troubles(ws: WorkingSet) -> None:
                 _ban(rsc, node, trouble)
             elif foreign is not None and node.online and node not in rsc.running_on:
                 _ban(rsc, node, foreign)
+
+
+def ban_less_fit_nodes(ws: WorkingSet, rsc: Resource) -> None:
+    """Keep the primitive and its addresses off nodes that flap or have only just recovered.
+
+    It chooses among the nodes that all other rules allow, and bans one only for another that remains.
+    """
+    if rsc.enclosing_clone is not None or not is_free_of_data(ws, rsc) or len(nodes := available_nodes(ws, rsc)) < 2:
+        return
+    members = dict.fromkeys([*running_followers(rsc), *rsc.top.children])
+    addresses = [
+        member for member in members if member.agent == ADDRESS_AGENT and member.target_role is not Role.STOPPED
+    ]
+    verdicts = {
+        node: [verdict for address in addresses if (verdict := address_verdict(node.attributes, address.id))]
+        for node in nodes
+    }
+    holder = current_node(rsc) if all(address.running_on and not address.failed for address in addresses) else None
+    for node, troubles in verdicts.items():
+        # A node that has kept its copy through a split needs no move to serve.
+        is_arriving = node is not holder and node not in rsc.surplus_nodes
+        trouble = next((trouble for trouble in troubles if trouble.is_flapping), None)
+        trouble = trouble or next((trouble for trouble in troubles if trouble.is_settling and is_arriving), None)
+        if trouble is None or any(_is_moved_to(member, node) for member in members):
+            continue
+        rivals = [other for other in nodes if other is not node and _is_no_worse(verdicts[other], troubles)]
+        has_steady_rival = any(_is_steady(verdicts[other], is_served=holder is node) for other in rivals)
+        if holder in rivals or (trouble.is_flapping and has_steady_rival):
+            _ban(rsc, node, trouble)
+
+
+def _is_no_worse(troubles: list[AddressTrouble], others: list[AddressTrouble]) -> bool:
+    """Return whether a node with `troubles` can serve, and fails no more checks than one with `others`."""
+    count, other_count = (sum(len(trouble.failed_checks) for trouble in side) for side in (troubles, others))
+    return count <= other_count and not any(trouble.cannot_serve for trouble in troubles)
+
+
+def _is_steady(troubles: list[AddressTrouble], *, is_served: bool) -> bool:
+    return not any(trouble.is_flapping or (trouble.is_settling and is_served) for trouble in troubles)
+
+
+def _is_moved_to(rsc: Resource, node: Node) -> bool:
+    """Return whether the constraint of a `crm resource move` asks for this node."""
+    return any(
+        reason.cause is Cause.LOCATION
+        and reason.node == node.index
+        and str(reason.subject).startswith(PREFER_ID_PREFIX)
+        for reason in rsc.reasons
+    )
 
 
 def _has_better_node(companions: list[Resource], node: Node, alternatives: list[Node]) -> bool:

@@ -22,6 +22,7 @@ from ..working_set import Colocation, Node, QuorumPolicy, Resource, ResourceVari
 from ..working_set.parts import VARIANT_METHODS, current_node
 from ..working_set.reasons import Cause, Reason
 from ..working_set.terms import OPTIONAL, RUNNABLE
+from .addresses import ban_less_fit_nodes
 from .colocations import (
     ColocationEffect,
     add_dependent_scores,
@@ -285,6 +286,7 @@ def _assign_best_node(ws: WorkingSet, rsc: Resource, preferred_node: Node | None
         ws.score_ledger.record_changes(rsc, Cause.UTILIZATION, None, previous_scores)
     if rsc.is_harmless:
         ban_unready_nodes(ws, rsc)
+        ban_less_fit_nodes(ws, rsc)
     if preferred_node is None and emptiest_node is not None:
         preferred_node = emptiest_node
     allowed = rsc.allowed_node_scores

@@ -40,7 +40,7 @@ def ban_unstarted_nodes(ws: WorkingSet, rsc: Resource) -> None:
         return
     if not rsc.managed or rsc.next_role is Role.STOPPED or ws.stop_all:
         return
-    nodes = [node for node in _allowed_nodes(ws, rsc) if node is not current_node(rsc)]
+    nodes = [node for node in available_nodes(ws, rsc) if node is not current_node(rsc)]
     for clone in required_clones(rsc) if nodes else ():
         for node in nodes:
             if not is_running_on(ws, clone, node) and not _starts_after(ws, clone, rsc):
@@ -51,8 +51,8 @@ def ban_unready_nodes(ws: WorkingSet, rsc: Resource) -> None:
     """Leave the primitive only the nodes on which its services work best. Its colocations must have been applied."""
     if rsc.enclosing_clone is not None or not is_free_of_data(ws, rsc):
         return
-    nodes, holder = _allowed_nodes(ws, rsc), current_node(rsc)
-    followers = _reachable(rsc, _running_dependents)
+    nodes, holder = available_nodes(ws, rsc), current_node(rsc)
+    followers = running_followers(rsc)
     services = [clone for follower in followers for clone in required_clones(follower)]
     # Only a start can show whether an uncloned service works again. For an address, the node reports its troubles.
     services += [
@@ -73,6 +73,11 @@ def ban_unready_nodes(ws: WorkingSet, rsc: Resource) -> None:
     for node, (readiness, service) in verdicts.items():
         if readiness > best or (is_move_futile and node is not holder):
             _ban(ws, rsc, node, service, readiness)
+
+
+def running_followers(rsc: Resource) -> list[Resource]:
+    """Return the resource and the running ones that must move with it."""
+    return _reachable(rsc, _running_dependents)
 
 
 def required_clones(rsc: Resource) -> list[Resource]:
@@ -98,7 +103,7 @@ def awaited_clones(ws: WorkingSet) -> list[Resource]:
     return clones
 
 
-def _allowed_nodes(ws: WorkingSet, rsc: Resource) -> list[Node]:
+def available_nodes(ws: WorkingSet, rsc: Resource) -> list[Node]:
     return [node for node in ws.nodes if is_node_available(node, rsc.allowed_node_scores.get(node.index, -1))]
 
 

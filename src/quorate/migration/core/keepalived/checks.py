@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 
+from quorate.model.cib.imported import IS_FILE_ZERO
 from quorate.model.files.keepalived import Statement
 from quorate.model.sentences import say
 from quorate.model.text.patterns import lazy_pattern
@@ -27,7 +28,6 @@ DEFINITIONS = {
 }
 _WEIGHTS = range(-254, 255)
 _SCRIPT_WEIGHTS = range(-(2**31), 2**31)  # keepalived complains about a large weight in vrrp_script, but uses it.
-_IS_FILE_ZERO = 'test ! -e "$0" || ! head -n 1 -- "$0" | grep -Eq "^[[:space:]]*[-+]?0*[1-9]"'
 
 
 class Definitions:
@@ -79,7 +79,7 @@ class Definitions:
         elif keyword == "track_process":
             check = self._process_check(section, subject)
         else:
-            command = Command(words=("/bin/sh", "-c", _IS_FILE_ZERO, argument(subject)), user="root")
+            command = Command(words=("/bin/sh", "-c", IS_FILE_ZERO, argument(subject)), user="root")
             check = Check(name=section.words[1], command=command, timeout_s=10)
         if check is None:
             return None

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from quorate.model.addresses.reports import ADDRESS_AGENT
-from quorate.model.cib.imported import CHECK_AGENT
+from quorate.model.cib.imported import CHECK_AGENT, PORT_AGENT
 
 from .notifications import SCRIPT_META, add_notifications
 from .placement import placement_tracks, stickiness
@@ -59,7 +59,7 @@ def _add_check(writer: ResourceWriter, check: Check, nodes: Sequence[str]) -> No
     writer.attributes[check] = name
     clone = writer.append(writer.resources, "clone", f"{name}-clone")
     writer.append_pairs(clone, "meta_attributes", COMMON_META)
-    agent = "ocf:quorate:NetworkPort" if check.interface else CHECK_AGENT
+    agent = PORT_AGENT if check.interface else CHECK_AGENT
     primitive = writer.append_primitive(clone, name, agent, {nodes[0]: {"name": name, **_check_parameters(check)}})
     timeout_s = _MONITOR_MARGIN_S
     if check.command:

@@ -59,11 +59,12 @@ def with_patient_checks(service: Service) -> Service:
 def with_patient_recoveries(services: Sequence[Service]) -> tuple[Service, ...]:
     """Return the services with unweighted checks that must last for an election before their node preempts.
 
+    Only a service without an address needs this, because `core/addresses/fitness.py` delays the return of an address.
     A check stays one resource, so the instance with the shortest election decides for all that track it.
     """
     silences_ms: dict[Track, int] = {}
     for service in services:
-        for role in service.challengers.values():
+        for role in () if service.ips else service.challengers.values():
             # An address owner needs no election, and preempt_delay has its own timer.
             if role.preempts and role.priority != OWNER_PRIORITY and not role.preempt_delay_ms:
                 for track in role.tracks:

@@ -192,6 +192,8 @@ SENTENCES: Mapping[str, str] = {
     "check-cable": "请检查网线和交换机端口",
     "stock-stays": ("请检查网线和交换机端口。IPaddr2 不会迁移该地址。要让它现在和以后都能迁移，请更换资源代理："),
     "served-there": ("{ip}（{name}）仍由 {holder} 提供服务，它仍在应答。它停止应答后 {node} 会接管"),
+    "unfit-holder": "{ip}（{name}）位于 {node}，但在那里可能无法提供服务",
+    "unfit-standby": "{node} 不适合接管 {ip}（{name}）",
     "next-carrier": "故障转移后 {node} 将无法提供 {ip}（{name}）",
     "address-conflict": ("集群之外的一台机器（{macs:row}）也在应答 {ip}（{name}），客户端可能访问到错误的机器"),
     "remove-foreign": "请从那台机器上删除该地址，或改用其他地址",

@@ -300,6 +300,8 @@ SENTENCES: Mapping[str, str] = {
     "served-there": (
         "{ip} ({name}) is still served by {holder}, which answers for it. {node} takes over when it falls silent"
     ),
+    "unfit-holder": "{ip} ({name}) is on {node}, but may not be served there",
+    "unfit-standby": "{node} is not fit to take over {ip} ({name})",
     "next-carrier": "{node} could not serve {ip} ({name}) after a failover",
     "address-conflict": (
         "A machine that is not a node ({macs:row}) also answers for {ip} ({name}), so clients may reach the wrong one"

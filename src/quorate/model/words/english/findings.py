@@ -173,6 +173,7 @@ SENTENCES: Mapping[str, str] = {
     "old-stack": "commands or systemd units of a node still lead to Pacemaker or Corosync, although quorate runs there",
     "address-unreachable": "a virtual IP is on a NIC that has no carrier",
     "address-no-standby": "a node could not serve a virtual IP, because its NIC has no carrier",
+    "address-unfit": "a check of a virtual IP fails on a node, or its NIC keeps losing the carrier",
     "address-awaited": ("a node that is not in the cluster still answers for a virtual IP, so it is not started here"),
     "address-conflict": "a machine that is not a node also answers for a virtual IP",
     "address-stays": "an IPaddr2 resource would stay on a NIC that has lost its carrier",

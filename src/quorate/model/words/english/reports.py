@@ -78,6 +78,11 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "{node} cannot serve {ip} ({resource}), because nothing answers on {nic} although it has a carrier; check its "
         "switch port and its VLAN",
     ),
+    "address-flapping": (
+        "The interface of {node} for {ip} ({resource}) keeps losing its carrier; check its cable and its switch port",
+    ),
+    "address-check-failed": ("{node} is not fit to serve {ip} ({resource}), because {check} fails: {result}",),
+    "address-recovered": ("No check of {ip} ({resource}) fails on {node} now, and its interface does not flap",),
     "address-foreign": (
         "{resource} is not started on {node}, because a machine that is not a node ({mac}) already answers for {ip}; "
         "remove the address there or choose another one",
