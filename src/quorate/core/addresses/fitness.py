@@ -63,9 +63,9 @@ class FitnessJudge:
         self._follow_carrier(has_carrier, _patience_ms(address, nodes.token_ms) * MILLISECOND)
         # The import has put the time of keepalived's election into the `rise` of each weighted check.
         is_failing = any(check.is_fatal or not address.is_imported for check in address.failed_checks)
-        if is_failing or is_cut_off or self.is_flapping or not has_carrier or nodes.own_name not in nodes.online:
+        if is_failing or is_cut_off or self.is_flapping or not has_carrier:
             self._settled_at = None
-        elif self._settled_at is None:
+        elif self._settled_at is None and nodes.own_name in nodes.online:
             self._settled_at = now + (nodes.token_ms * MILLISECOND if address.is_imported else SETTLING_NS)
         fields = {"resource": address.resource, "ip": address.parameters.ip, "node": nodes.own_name}
         return list(self._report_changes(was_flapping, old_checks, fields))
