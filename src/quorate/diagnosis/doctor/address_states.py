@@ -171,7 +171,7 @@ def obstacle_reason(addresses: Sequence[AddressState], rsc: Resource) -> Localiz
         for address in addresses
         if address.rsc.top is rsc.top and not address.rsc.running_on
         for node, trouble in address.troubles.items()
-        if trouble.obstacle is not None or address.failing_nodes >= {node, *address.probes}
+        if trouble.obstacle is not None
     )
     return next(reasons, "")
 
