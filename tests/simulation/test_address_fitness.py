@@ -111,7 +111,7 @@ def test_flaps_move_no_service_with_data():
     assert not cluster.actions and "keeps losing" in status(cluster)
 
 
-@pytest.mark.parametrize("fields", [{}, {"shares_nic": True, "link_count": 1}], ids=str)
+@pytest.mark.parametrize("fields", [{}, {"shares_nic": True, "link_count": 1, "engine": "heartbeat"}], ids=str)
 def test_a_new_cluster_sits_out_two_seconds_without_a_carrier(fields):
     cluster = preferring_n1(token_ms=TOKEN_MS_VIRTUAL_IP, **fields)
     flap(cluster, "n1", count=1, seconds=2)

@@ -189,21 +189,21 @@ def start_by_hand_during_a_failing_start() -> None:
 def fail_back(layout: str = "recipe", rc: int = 1) -> None:
     """The preferred node's starts fail at first, and are slow."""
     cluster = WebCluster(layout)
-    cluster.seconds["n1", "start"] = 3
+    cluster.seconds["n1", "start"] = 7  # The node has settled before the first start ends.
     cluster.boot_broken("n1", rc=rc)
-    cluster.wait(11)
+    cluster.wait(19)
     cluster.expect_untouched("n2")
     cluster.codes.clear()
-    cluster.wait(12)
+    cluster.wait(16)
     cluster.expect("n1", outage_s=0.3)
     assert not cluster.fail_counts and not cluster.actions["n2", SERVER, "stop"]
 
 
 def take_the_first_server_that_runs() -> None:
     cluster = WebCluster("ordered", node_count=3)
-    cluster.seconds = {("n1", "start"): 15, ("n2", "start"): 15, ("n3", "start"): 2}
+    cluster.seconds = {("n1", "start"): 19, ("n2", "start"): 19, ("n3", "start"): 7}  # All have settled by then.
     cluster.boot_broken("n1", "n2", "n3", rc=0)
-    cluster.wait(9)
+    cluster.wait(14)
     assert cluster.answering_node == "n3", "not served"
 
 

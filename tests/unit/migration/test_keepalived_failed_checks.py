@@ -30,7 +30,7 @@ def imported(directory: Path, definition: str, *lines: str) -> Cib:
 
 
 def failures(cib: Cib, attributes: dict[str, str]) -> list[tuple[str, bool]]:
-    status.ensure_node_state(cib, "1", "n1")
+    status.ensure_node_state(cib, "n1")
     for name, value in attributes.items():
         status.set_attribute(cib, "n1", name, value)
     checks = TrackedChecks(resolved(cib), f"ip-{IP}", "n1").list_failures(resolved(cib))

@@ -236,10 +236,8 @@ def unfit_points(addresses: Sequence[AddressState]) -> list[VerdictPoint]:
     for address in addresses:
         for node, trouble in address.troubles.items():
             if trouble.is_degraded and not trouble.cannot_serve and address.rsc.target_role is not Role.STOPPED:
-                code, reason = (
-                    "unfit-holder" if node in address.holders else "unfit-standby",
-                    format_trouble(node, trouble),
-                )
+                code = "unfit-holder" if node in address.holders else "unfit-standby"
+                reason = format_trouble(node, trouble)
                 point = make_point("warning", code, name=address.rsc.id, ip=address.ip, node=node)
                 point = replace(
                     point, services=(address.rsc.top.id,), reason=reason, next_step=_advise_on(node, trouble)

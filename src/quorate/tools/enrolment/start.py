@@ -157,7 +157,7 @@ def _problems(ws: WorkingSet, rsc: Resource) -> Iterator[str]:
 def _format_trouble(node: str, trouble: AddressTrouble) -> str:
     if trouble.is_unreachable:
         return f"nothing answers on {trouble.nic} of {node}"
-    if not trouble.nic or trouble.is_nic_gone:
+    if not trouble.nic or trouble.is_nic_gone or trouble.is_nic_missing:
         return f"{node} has no interface on that network"
     if trouble.obstacle is None or trouble.obstacle.kind == "no-carrier":
         return f"{trouble.nic} of {node} has no carrier"
