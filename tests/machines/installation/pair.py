@@ -37,7 +37,7 @@ _POLL_SECONDS = 0.5
 _DOCTOR_WARNING = 1  # the exit code of `quorate doctor` for warnings without errors
 
 _DEVICE = re.compile(r"stonith:fence_ipmilan params .*pcmk_host_list=(\w+)")
-_CODE = re.compile(r"quorate join \S+ (\S+)")
+_CODE = re.compile(r"quorate join (?:--start )?\S+ (\S+)")
 
 
 def for_here(command: str, values: Mapping[str, str] = VALUES) -> str:

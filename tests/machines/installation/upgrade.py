@@ -3,23 +3,20 @@
 The pair first stores something of every kind. It also gets a configuration that violates a precondition of the upgrade,
 so the first package's reload is refused, and the old processes must work on with the new files. The second node is
 reloaded by its package. No service may restart, and everything stored must open: after the upgrade, and again after a
-stop of the whole cluster.
+stop of the whole cluster. The cases of a pair without fencing are in upgrade_address.py.
 """
 
 from __future__ import annotations
 
 import argparse
 import os
-import shlex
 import shutil
 import subprocess
 import sys
 import tempfile
-import time
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from tests.machines.storage.machines import CONTROLLERS, TOP, Trouble, make_ready, say
+from tests.machines.storage.machines import CONTROLLERS, Trouble, make_ready, say
 from tests.machines.storage.stack import until
 
 from . import packages
@@ -27,12 +24,9 @@ from .client import Client
 from .containers import Containers
 from .pair import ADDRESS, Pair
 from .releases import build_release_package
+from .upgrade_address import AddressUpgrade, MaintenanceUpgrade, MixedPairFaults
+from .upgrade_case import FIRST, INSTALL, LOGS, RELEASES, SECOND, WAIT_SECONDS, UpgradeCase
 
-RELEASES = {"f90bde2e": "0.1.0", "cea87e147": "0.2.0"}
-FIRST, SECOND = CONTROLLERS
-LOGS = TOP / "build/upgrade"
-_WAIT_SECONDS = 120
-_INSTALL = "apt-get install ./quorate_*.deb"
 _SECRET = "stored-secret"
 
 # The service logs each start and stop, and fails without its secret. The alert agent asks for retries until it is told
@@ -95,28 +89,16 @@ _DAILY_COMMANDS = (
     "stonith_admin --query fence-c1",
     "crm --wait configure primitive late ocf:heartbeat:Dummy",
 )
-# A released updater restarts while the package is half unpacked, and may crash once. Its errors count from the end of
-# the installation, and it must then run the same copy of the build as the node.
-_JOURNAL = (
-    "{ journalctl -o with-unit | grep -vF ' quorate-updater.service['; "
-    "journalctl -u quorate-updater --since @$(stat -c %Y /var/lib/dpkg/status); }"
-)
 _SAME_BUILD = """
 copy() { readlink /proc/$(systemctl show -P MainPID $1)/fd/* | grep -o 'quorate-builds/[0-9a-f]*/'; }
 copy quorate | grep -xF "$(copy quorate-updater)"
 """
-_PYTHON_ERRORS = ("Traceback", "ImportError", "ModuleNotFoundError", "No module named")
 
 
-class Upgrade:
-    """The steps for one pair. Each raises `Trouble` on failure."""
-
-    def __init__(self, commit: str, pair: Pair) -> None:
-        self._commit, self._pair = commit, pair
-        self._failed_checks = 0
+class Upgrade(UpgradeCase):
+    """A pair with fencing and with stored data of every kind."""
 
     def run(self) -> str:
-        """Run all steps, and return the result as a line."""
         self._install_release()
         recorded_at = self._run(FIRST, "sleep 1; date '+%F %T'").strip()
         client = Client(self._pair.machines.name, ADDRESS)
@@ -125,7 +107,7 @@ class Upgrade:
             self._upgrade_second_node()
             self._check_stored(recorded_at)
             answers = client.answers()
-            until("the address answers", lambda: client.answers() > answers, _WAIT_SECONDS)
+            until("the address answers", lambda: client.answers() > answers, WAIT_SECONDS)
         finally:
             gap = client.end()
         actions = [self._run(node, "cat /var/log/actions").split() for node in CONTROLLERS]
@@ -136,27 +118,24 @@ class Upgrade:
             self._check(node, _SAME_BUILD)
         self._restart_cluster()
         self._check_stored(recorded_at)
-        for node in CONTROLLERS:
-            self._check(node, f"! {_JOURNAL} | grep -A20 -E '{'|'.join(_PYTHON_ERRORS)}'")
-        if self._failed_checks:
-            raise Trouble(f"{self._failed_checks} of the checks above")
+        self._finish_checks()
         return f"{answers} requests, all answered; no service restarted; everything stored opens"
 
     def _install_release(self) -> None:
         pair = self._pair
         pair.start()
-        pair.run_on(CONTROLLERS, f"{_INSTALL}\n{_PREPARE}")
+        pair.run_on(CONTROLLERS, f"{INSTALL}\n{_PREPARE}")
         self._run(FIRST, "quorate --version", RELEASES[self._commit])
         key = self._run(FIRST, "quorate keygen >/dev/null 2>&1 && base64 -w0 /etc/quorate/authkey")
         self._run(SECOND, f"umask 077; echo {key} | base64 -d >/etc/quorate/authkey")
         pair.run_on(CONTROLLERS, "systemctl enable --now quorate")
-        until("both nodes are online", pair.are_online, _WAIT_SECONDS)
+        until("both nodes are online", pair.are_online, WAIT_SECONDS)
         self._run(FIRST, f"set -ex\n{_CONFIGURE}")
         pair.say("the release runs")
 
     def _upgrade_first_node(self) -> None:
         self._pair.copy(FIRST, packages.NEXT)
-        output = self._run(FIRST, _INSTALL, "Nothing has changed")
+        output = self._run(FIRST, INSTALL, "Nothing has changed")
         if "[device-bans]" not in output:
             raise Trouble(f"the reload was refused for another reason: {output}")
         self._check(FIRST, "! systemctl reload quorate && systemctl is-active quorate")
@@ -166,7 +145,7 @@ class Upgrade:
         self._check(SECOND, "quorate doctor || [ $? -le 2 ]")
         self._run(FIRST, "crm --wait configure delete stray-ban && quorate alert stored-alert")
         until(
-            "the alert is postponed", lambda: self._pair.says(FIRST, "cat /var/log/alerts", "postponed"), _WAIT_SECONDS
+            "the alert is postponed", lambda: self._pair.says(FIRST, "cat /var/log/alerts", "postponed"), WAIT_SECONDS
         )
         self._run(FIRST, "quorate reload --timeout 90", f"(before: {RELEASES[self._commit]}")
         self._run(FIRST, "touch /etc/may-deliver")
@@ -174,11 +153,11 @@ class Upgrade:
 
     def _upgrade_second_node(self) -> None:
         self._pair.copy(SECOND, packages.NEXT)
-        self._run(SECOND, _INSTALL, f"(before: {RELEASES[self._commit]}")
+        self._run(SECOND, INSTALL, f"(before: {RELEASES[self._commit]}")
         until(
             "the stored alert arrives",
             lambda: self._pair.says(FIRST, "cat /var/log/alerts", "delivered"),
-            _WAIT_SECONDS,
+            WAIT_SECONDS,
         )
         self._pair.say(f"{SECOND} is upgraded")
 
@@ -188,7 +167,7 @@ class Upgrade:
         until(
             "the service runs",
             lambda: self._pair.says(FIRST, "crm resource locate service", "is running on"),
-            _WAIT_SECONDS,
+            WAIT_SECONDS,
         )
         self._pair.say("the cluster has started from its disks")
 
@@ -196,7 +175,7 @@ class Upgrade:
         until(
             "the claim is known",
             lambda: self._pair.says(SECOND, "quorate claim stored-claim --show", FIRST),
-            _WAIT_SECONDS,
+            WAIT_SECONDS,
         )
         for node in CONTROLLERS:
             for command, expected in _STORED.values():
@@ -204,42 +183,38 @@ class Upgrade:
             self._check(node, f"quorate history show '{recorded_at}' --xml", "stray-ban")
         self._check(FIRST, f"quorate replay --at '{recorded_at}' --command 'cibadmin --query'", "stray-ban")
 
-    def _check(self, node: str, command: str, expected: str = "") -> None:
-        """Run a command on which no later step depends, and count its failure."""
-        try:
-            self._run(node, command, expected)
-        except Trouble as error:
-            self._failed_checks += 1
-            self._pair.say(f"FAILED: {error}")
 
-    def _run(self, node: str, command: str, expected: str = "") -> str:
-        """Run a command that must succeed and print `expected`, and return its output."""
-        output = self._pair.type(node, f"timeout {_WAIT_SECONDS} bash -c {shlex.quote(command)}")
-        with open(LOGS / f"{self._commit}.commands", "a") as log:
-            log.write(f"{time.strftime('%T')} {node}# {command}\n{output}\n")
-        if expected not in output or any(error in output for error in _PYTHON_ERRORS):
-            raise Trouble(f"`{command}` on {node} should print {expected!r} and no error: {output[-2000:]}")
-        return output
+# Each name begins with the commit of its release.
+CASES: dict[str, type[UpgradeCase]] = {
+    "f90bde2e": Upgrade,
+    "cea87e147": Upgrade,
+    "cea87e147-address": AddressUpgrade,
+    "cea87e147-mixed": MixedPairFaults,
+    "25be449b0-address": AddressUpgrade,
+    "25be449b0-maintenance": MaintenanceUpgrade,
+    "25be449b0-mixed": MixedPairFaults,
+}
 
 
-def upgrade_release(commit: str, new_package: Path) -> bool:
+def run_case(case: str, new_package: Path) -> bool:
     """Upgrade a pair of one release, print the result, and return whether it passed."""
+    commit = case.partition("-")[0]
     with tempfile.TemporaryDirectory(dir="/var/tmp") as directory:  # holds the machines' disks
         shared = Path(directory) / "packages"
         for name, package in ((packages.FIRST, build_release_package(commit)), (packages.NEXT, new_package)):
             (shared / name).mkdir(parents=True)
             shutil.copy(package, shared / name)
-        machines = Containers(f"upgrade-{os.getpid()}-{commit}", shared, Path(directory))
-        pair = Pair(machines, lambda text: say(f"{commit}: {text}"))
+        machines = Containers(f"upgrade-{os.getpid()}-{case}", shared, Path(directory))
+        pair = Pair(machines, lambda text: say(f"{case}: {text}"))
         try:
-            pair.say(f"passed: {Upgrade(commit, pair).run()}")
+            pair.say(f"passed: {CASES[case](case, commit, pair).run()}")
         except (Trouble, ValueError, subprocess.SubprocessError) as error:
             pair.say(f"FAILED: {error}\nThe logs are in {LOGS}")
             return False
         finally:
             try:
                 for node in CONTROLLERS:
-                    (LOGS / f"{commit}.{node}.journal").write_text(machines.ask(node, "journalctl")[1])
+                    (LOGS / f"{case}.{node}.journal").write_text(machines.ask(node, "journalctl")[1])
             finally:
                 machines.order("down")
     return True
@@ -247,18 +222,19 @@ def upgrade_release(commit: str, new_package: Path) -> bool:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("commits", nargs="*", default=list(RELEASES))
-    commits = parser.parse_args().commits
-    if not RELEASES.keys() >= set(commits):
-        parser.error(f"the releases are {' and '.join(RELEASES)}")
+    parser.add_argument("cases", nargs="*", default=list(CASES))
+    cases = parser.parse_args().cases
+    if not CASES.keys() >= set(cases):
+        parser.error(f"the cases are: {' '.join(CASES)}")
     try:
         make_ready()
         if (package := packages.built()) is None:
             raise Trouble("there is no package in dist/: run `make deb`")
         shutil.rmtree(LOGS, ignore_errors=True)
         LOGS.mkdir(parents=True)
-        with ThreadPoolExecutor() as pool:
-            return 0 if all(list(pool.map(lambda commit: upgrade_release(commit, package), commits))) else 1
+        # The cases run in turn, because one pair's installations could stall another beyond its token timeout of 1 s.
+        results = [run_case(case, package) for case in cases]
+        return 0 if all(results) else 1
     except Trouble as error:
         print(f"upgrade: {error}", file=sys.stderr)
         return 1
