@@ -12,6 +12,7 @@
 # packages.sh emulators: ensure that it has the emulated fence devices of `make parity`, and their agents' helper programs.
 # packages.sh workloads: ensure that it has the programs of `make bench-workloads`, besides the peers of `make parity`.
 # packages.sh booth: unpack booth into build/booth, and ensure that it has what the lab's nodes need.
+# packages.sh daemons: unpack ntpd, BIND and HAProxy into build/daemons, and ensure that it has what the lab's nodes need.
 # packages.sh all: ensure that it has every program without which a test of `make test-all` is skipped. CI calls this.
 # packages.sh [--optional] [ENGINE]: ensure that it has what the lab's nodes need: the stock resource agents, the demo's
 # web server, and the tools that the agents and the lab call.
@@ -109,6 +110,10 @@ unpack() { # a directory below build/, then the packages to unpack into it
 unpack_packages() {
     case $unpacked in *dnf-plugins*) unpack dnf-plugins dnf-plugins-core ;; esac
     case $unpacked in *booth*) unpack booth booth booth-pacemaker ;; esac
+    case $unpacked in *daemons*) # An installed ntpsec would replace the host's time service.
+        unpack daemons ntpsec bind9 haproxy $(apt-get -s install --no-install-recommends ntpsec bind9 haproxy 2>/dev/null |
+            awk '$1 == "Inst" && $2 ~ /lib/ { print $2 }') ;;
+    esac
     case $unpacked in *pacemaker3*)
         sh "$(dirname "$0")/pacemaker3.sh" || echo "Pacemaker 3 could not be unpacked, so its tests are skipped." ;;
     esac
@@ -175,6 +180,7 @@ else
         need /usr/include/stdlib.h libc6-dev glibc-devel glibc-devel glibc
     fi
     [ "$engine" != booth ] || need_booth
+    [ "$engine" != daemons ] || unpacked="$unpacked daemons"
     [ "$engine" != all ] || need_all
     if [ "$engine" = patroni ]; then
         need /usr/lib/postgresql postgresql postgresql-server postgresql-server postgresql
