@@ -11,6 +11,7 @@ from quorate.campaigns.addresses.plan import ADDRESS, NETWORK
 from quorate.core.addresses import announcements
 from quorate.core.addresses.address import VirtualAddress
 from quorate.core.addresses.reachability import NetworkWatch
+from quorate.core.addresses.rivalry import Rivalry
 from quorate.core.scheduler import unpack
 from quorate.diagnosis.doctor.address_states import address_states, standby_points
 from quorate.model.ids import SECOND
@@ -86,14 +87,35 @@ def test_a_standby_that_was_cut_off_does_not_displace_the_holder(holder, do_hear
     assert_undisturbed(cluster, 5)
 
 
-@pytest.mark.parametrize("fault", ["partition", "heartbeat-cut"])
-def test_a_preferred_node_keeps_its_copy_instead_of_starting_it_again(fault):
+@pytest.mark.parametrize("fault", ["partition", "hang", "pause"])
+@pytest.mark.parametrize("layout", ["group", "clone"])
+def test_a_preferred_node_with_a_leftover_copy_must_settle_too(fault, layout):
+    cluster = formed(layout=layout)
+    crm(cluster, f"configure location home {ADDRESS} 1000: {cluster.serving_node}")
+    node = inject(cluster, fault, 5)
+    assert_undisturbed(cluster, 4)
+    cluster.wait(4)
+    assert cluster.holders == [cluster.serving_node] == [node]
+
+
+def test_a_preferred_node_that_was_fit_all_along_keeps_its_copy():
     cluster = formed(layout="group", is_blind=True)
     crm(cluster, f"configure location home web 1000: {cluster.serving_node}")
-    node = inject(cluster, fault, 5)
+    node = inject(cluster, "heartbeat-cut", 5)
     cluster.wait(3)
     assert cluster.holders == [cluster.serving_node] == [node]
     assert not [action for action in cluster.actions if action[0] == node]
+
+
+def test_the_node_that_has_served_keeps_it_although_the_heartbeats_stay_cut():
+    def scenario():
+        cluster = formed()
+        cluster.heartbeat_cut().inject(cluster)
+        old_node = inject(cluster, "dead-port")
+        cluster.wait(6)
+        assert cluster.holders == [cluster.serving_node] != [old_node], "moved back"
+
+    assert_catches(mock.patch.object(Rivalry, "on_split", lambda *_: None), scenario, "moved back")
 
 
 def test_a_failback_waits_until_the_port_forwards():
@@ -173,12 +195,10 @@ def test_a_client_that_misses_what_keepalived_would_repeat_is_healed():
     assert_catches(mock.patch.object(announcements, "REPETITION_COUNT", 1), scenario, "not served")
 
 
-def test_a_holder_that_was_paused_briefly_is_not_touched():
+def test_the_address_does_not_return_to_a_holder_that_was_paused_briefly():
     cluster = formed(layout="group")
-    node = inject(cluster, "pause", 2)
-    cluster.wait(4)
-    assert cluster.actions and not [action for action in cluster.actions if action[0] == node]
-    assert cluster.holders == [cluster.serving_node] == [node]
+    assert inject(cluster, "pause", 2) != cluster.serving_node
+    assert_undisturbed(cluster)
 
 
 def test_a_new_mac_is_announced():

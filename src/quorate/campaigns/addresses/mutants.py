@@ -116,6 +116,9 @@ def last_taker_kept() -> list[Any]:
     return [mock.patch.object(overlaps, "_do_all_report", lambda *_: False)]
 
 
-@bug("a holder does not notice that it serves during a split", "partition")
+@bug("nobody notices which holder serves during a split, and which is cut off", "partition")
 def service_unnoticed() -> list[Any]:
-    return [mock.patch.object(Rivalry, "on_split", lambda *_: None)]
+    return [
+        mock.patch.object(Rivalry, "on_split", lambda *_: None),
+        mock.patch.object(overlaps, "address_verdict", lambda *_: None),
+    ]

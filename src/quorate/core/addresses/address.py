@@ -236,7 +236,8 @@ class VirtualAddress:
             is_nic_missing=self._seen.is_nic_missing,
             is_alone=self._judge.is_carrier_lost and self._may_yield and self._nodes.online == (self._nodes.own_name,),
         )
-        return self._judge.verdict(trouble, is_holder=self.state is State.HELD)
+        # Of two masters, keepalived keeps the preferred one at once.
+        return self._judge.verdict(trouble, is_settled=self.state is State.HELD and self.address.is_imported)
 
     @property
     def probe_report(self) -> ProbeReport | None:
@@ -333,6 +334,7 @@ class VirtualAddress:
 
     def _on_added(self, now: int) -> None:
         self._seen = msgspec.structs.replace(self._seen, is_present=True)
+        self._judge.settle()
         self._hold(now)
         self._announce(now)
         self._advance(now)
@@ -384,6 +386,7 @@ class VirtualAddress:
         before, is_first, was_paused = self._seen, self._observed_at is None, self._was_paused(now)
         self._seen, self._observed_at = seen, now
         is_cut_off = self._obstacle is not None or (self.watch is not None and self.watch.is_unreachable)
+        is_cut_off |= was_paused or (self.watch is not None and self.watch.is_silent and bool(self._nodes.unproven))
         self._effects += self._judge.update(
             self.address, self._nodes, now, has_carrier=seen.has_carrier, is_cut_off=is_cut_off
         )

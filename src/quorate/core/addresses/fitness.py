@@ -70,9 +70,13 @@ class FitnessJudge:
         fields = {"resource": address.resource, "ip": address.parameters.ip, "node": nodes.own_name}
         return list(self._report_changes(was_flapping, old_checks, fields))
 
-    def verdict(self, trouble: AddressTrouble, *, is_holder: bool) -> AddressTrouble | None:
+    def settle(self) -> None:
+        """End the wait, because the cluster has started the address here."""
+        self._settled_at = self._now
+
+    def verdict(self, trouble: AddressTrouble, *, is_settled: bool) -> AddressTrouble | None:
         """Return what the probes have found, completed by what ranks this node. Return None if it is entirely fit."""
-        is_settled = is_holder or trouble.cannot_serve or self._has_passed(self._settled_at)
+        is_settled |= trouble.cannot_serve or self._has_passed(self._settled_at)
         is_settling = self._is_ranked and not is_settled
         trouble = replace(
             trouble, failed_checks=self._failed_checks, is_flapping=self.is_flapping, is_settling=is_settling

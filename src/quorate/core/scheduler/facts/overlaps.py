@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.model.addresses.reports import ADDRESS_AGENT, address_trouble, probe_report
+from quorate.model.addresses.reports import ADDRESS_AGENT, address_trouble, address_verdict, probe_report
 from quorate.model.cib.overlap import FAILOVER_ATTRIBUTE_PREFIX
 from quorate.model.values import score_or_zero
 
@@ -122,9 +122,9 @@ def _best_host(ws: WorkingSet, members: list[Resource], nodes: list[Node]) -> No
 def _claim_rank(ws: WorkingSet, members: list[Resource], node: Node, nodes: list[Node]) -> tuple[int, ...]:
     """Return a key by which the best claim sorts first.
 
-    An address stays where it has served, or else at the higher location score, as in VRRP, or else where it was before
-    the split. Another service stays where the addresses do. Without such reports, as for IPaddr2 or an older release,
-    the copy that failed over last stays, because the clients' ARP caches may point there.
+    An address stays where it has served, or else on a node that has been fit for a while, at the higher location score
+    as in VRRP, or where it was before the split. Another service stays where the addresses do. Without such reports, as
+    for IPaddr2 or an older release, the copy that failed over last stays, because the clients' ARP caches may point there.
     """
     failed_over_at = max(
         parse_score_integer(node.attributes.get(FAILOVER_ATTRIBUTE_PREFIX + rsc.id, "0")) for rsc in members
@@ -132,7 +132,9 @@ def _claim_rank(ws: WorkingSet, members: list[Resource], node: Node, nodes: list
     if _do_all_report(members, nodes):
         locations = [location for rsc in dict.fromkeys([members[0].top, *members]) for location in rsc.locations]
         score = sum(location.scores.get(node.index, 0) for location in locations)
-        return -sum(_service_reports(members, node)), -score, failed_over_at
+        verdicts = filter(None, (address_verdict(node.attributes, rsc.id) for rsc in members))
+        is_settling = any(verdict.is_settling for verdict in verdicts)
+        return -sum(_service_reports(members, node)), is_settling, -score, failed_over_at
     addresses = _addresses_among(ws.all_resources) if _do_all_report(ws.all_resources, nodes) else []
     return -sum(node in rsc.running_on for rsc in addresses), -failed_over_at
 

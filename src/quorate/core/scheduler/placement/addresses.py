@@ -74,10 +74,8 @@ def ban_less_fit_nodes(ws: WorkingSet, rsc: Resource) -> None:
     }
     holder = current_node(rsc) if all(address.running_on and not address.failed for address in addresses) else None
     for node, troubles in verdicts.items():
-        # A node that has kept its copy through a split needs no move to serve.
-        is_arriving = node is not holder and node not in rsc.surplus_nodes
         trouble = next((trouble for trouble in troubles if trouble.is_flapping), None)
-        trouble = trouble or next((trouble for trouble in troubles if trouble.is_settling and is_arriving), None)
+        trouble = trouble or next((trouble for trouble in troubles if trouble.is_settling and node is not holder), None)
         if trouble is None or any(_is_moved_to(member, node) for member in members):
             continue
         rivals = [other for other in nodes if other is not node and _is_no_worse(verdicts[other], troubles)]
