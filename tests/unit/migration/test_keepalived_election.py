@@ -6,9 +6,12 @@ from itertools import product
 from pathlib import Path
 from typing import NamedTuple
 
+import msgspec
 import pytest
 
 from quorate.migration.keepalived.placement import expected_moves, failed_checks, forecast_cib
+from quorate.model.addresses.reports import TROUBLE_ATTRIBUTE_PREFIX, AddressTrouble
+from quorate.model.cib.status import set_attribute
 from quorate.model.messages.peer_requests import KeepalivedInspection
 
 from .keepalived_pairs import IP, NODES, instance, plan_of, script, with_status
@@ -88,6 +91,13 @@ def test_a_forecast_believes_the_nodes_and_not_the_first_probes(
     }
     forecast = forecast_cib(with_status(cib, "n2", {"n1": (), "n2": ()}), inspections, NOW)
     assert list(expected_moves(forecast, NOW)) == [f"{IP} is on {holder}, and would be on {target}"] * bool(target)
+
+
+def test_a_move_is_expected_although_its_target_is_still_settling(tmp_path: Path) -> None:
+    cib = with_status(plan_of(tmp_path, instance(100), instance(90)).initial_cib, "n2", {"n1": (), "n2": ()})
+    verdict = AddressTrouble(ip=IP, nic="eth0", is_settling=True)
+    set_attribute(cib, "n1", f"{TROUBLE_ATTRIBUTE_PREFIX}ip-{IP}", msgspec.json.encode([verdict]).decode())
+    assert list(expected_moves(cib, NOW)) == [f"{IP} is on n2, and would be on n1"]
 
 
 @pytest.mark.parametrize("weight", ["0", "-20", "20"])

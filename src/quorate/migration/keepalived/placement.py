@@ -8,11 +8,12 @@ from lxml import etree
 
 from quorate.core.scheduler import schedule
 from quorate.migration.core.configuration import active_nodes_by_resource
+from quorate.model.addresses.reports import TROUBLE_ATTRIBUTE_PREFIX, address_trouble
 from quorate.model.cib import Cib, apply
 from quorate.model.cib.document import Element
 from quorate.model.cib.nvpairs import cluster_options_location, set_pair
 from quorate.model.cib.resolved import ResolvedResource, resolved
-from quorate.model.cib.status import get_attribute, put_history, set_attribute
+from quorate.model.cib.status import get_attribute, put_history, set_attribute, transient_attributes
 from quorate.model.messages.peer_requests import KeepalivedInspection
 from quorate.tools.doctor.imported_scripts import imported_primitives
 
@@ -44,6 +45,7 @@ def expected_moves(cib: Cib, now: int) -> Iterator[str]:
     for element in imported_elements(future_cib, "group"):
         for pair in element.iterfind(MAINTENANCE_PAIR):
             pair.set("value", "false")
+    _forget_rankings(future_cib)
     targets = dict(_assignments(future_cib, now))
     active_nodes = active_nodes_by_resource(cib)
     for group in imported_groups(cib):
@@ -73,6 +75,14 @@ def failed_checks(cib: Cib, inspections: Mapping[str, KeepalivedInspection]) -> 
                 yield f"{resource.id} fails on {node}"
             elif not any(text.startswith(reason) for text in inspection.obstacles):
                 yield f"{resource.id} fails on {node}: {reason}"
+
+
+def _forget_rankings(cib: Cib) -> None:
+    """Drop the verdicts that only postpone a move, such as that of a node on which quorate has just started."""
+    for address in (member for group in imported_groups(cib) for member in group.ips):
+        for node in resolved(cib).cluster_nodes():
+            if address_trouble(transient_attributes(cib, node), address) is None:
+                set_attribute(cib, node, TROUBLE_ATTRIBUTE_PREFIX + address, None)
 
 
 def _is_cloned(resource: ResolvedResource) -> bool:
