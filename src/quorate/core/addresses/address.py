@@ -181,7 +181,6 @@ class VirtualAddress:
             self._round.record_reply(packet.mac)
         if packet.mac in self._seen.macs:
             return
-        self._forget_probe_ahead()
         node = self.evidence.node_of(packet.mac, self._nodes)
         if node and packet.kind in ("probe", "announcement") and node not in self._nodes.online + self._nodes.unproven:
             # It has booted without finding this node, and may start the address by itself.
@@ -190,6 +189,9 @@ class VirtualAddress:
             self._restart_tests(now)
         if node in self._nodes.unproven:
             self._hangs.on_packet(node, packet.kind, now)
+        self._free_until = 0
+        if packet.kind != "reply" or not self._may_hang(node):
+            self._forget_probe_ahead()
         if packet.kind == "probe":
             self.evidence.on_probe_heard(node, now)
             self._probe_heard_at[node] = now
@@ -503,8 +505,10 @@ class VirtualAddress:
             if self._may_announce:
                 self._announce(now)  # A node that took the address meanwhile may be gone again.
         elif probes.purpose is Purpose.AHEAD:
-            # An answer would have ended the round.
-            if self.watch is not None and not (self.watch.may_be_briefly_cut_off or self._hears_absent_node(now)):
+            # Any answer but that of a node that may hang would have ended the round.
+            if not all(self._is_hung(node) for node, _ in self._owners_in(probes)):
+                self._round = ProbeRound(purpose=Purpose.AHEAD, due_at=now)
+            elif self.watch is not None and not (self.watch.may_be_briefly_cut_off or self._hears_absent_node(now)):
                 self._free_until = probes.due_at + _FREE_NS
         elif probes.purpose is Purpose.RELEASE_TEST:
             self.evidence.judge_release_test(probes, self._seen)
