@@ -2,13 +2,44 @@
 
 from __future__ import annotations
 
+import msgspec
 import pytest
 
-from quorate.campaigns.addresses.plan import ADDRESS, IP, SERVER
+from quorate.analysis.shell import run_crm
+from quorate.campaigns.addresses.cluster import AddressCluster
+from quorate.campaigns.addresses.plan import ADDRESS, IP, SERVER, AddressClusterPlan
 from quorate.campaigns.addresses.scenarios import SCENARIOS
+from quorate.campaigns.daily.configuration import ConfigurationPiece, format_nvset, format_primitive
 from quorate.model.ids import SECOND
+from quorate.simulation.observers import Observer
 
 from .address_helpers import assert_undisturbed, crm, formed, inject
+
+HARMLESS = {"overlap": "harmless"}
+VIP = format_primitive(ADDRESS, "address", {"ip": IP}, HARMLESS).replace('"simulated"', '"quorate"')
+NGINX, EXTRA = (format_primitive(name, "Service", meta=HARMLESS) for name in (SERVER, "extra"))
+GROUP = '<group id="web">{}</group>'
+FOLLOWS = (
+    '<rsc_order id="{0}-after" first="{1}" then="{0}"/>'
+    '<rsc_colocation id="{0}-with" rsc="{0}" with-rsc="{1}" score="INFINITY"/>'
+)
+DEPENDENCIES = {
+    "group": (GROUP.format(VIP + NGINX), ""),
+    "order": (VIP + NGINX, FOLLOWS.format(SERVER, ADDRESS)),
+    "chain": (NGINX + EXTRA + VIP, FOLLOWS.format(SERVER, "extra") + FOLLOWS.format("extra", ADDRESS)),
+    "after a group": (GROUP.format(EXTRA + VIP) + NGINX, FOLLOWS.format(SERVER, "web")),
+    "in a later group": (VIP + GROUP.format(NGINX + EXTRA), FOLLOWS.format("web", ADDRESS)),
+}
+
+
+def form_with(resources: str, constraints: str = "") -> AddressCluster:
+    class Plan(AddressClusterPlan, frozen=True):
+        def _services(self) -> ConfigurationPiece:
+            return ConfigurationPiece(id="web", xml=resources, constraints=constraints)
+
+    cluster = AddressCluster(1, Plan())
+    cluster.form(8)
+    return cluster
 
 
 @pytest.mark.parametrize("are_heartbeats_cut", [False, True])
@@ -22,6 +53,41 @@ def test_the_leftover_copy_goes_after_its_dependents(are_heartbeats_cut):
     assert "address-holder-hangs" in cluster.report_codes
     assert_undisturbed(cluster, 5)
     assert list(cluster.actions) == [(old_node, SERVER, "stop"), (old_node, ADDRESS, "stop")]
+
+
+@pytest.mark.parametrize(("dependency", "is_doubled"), [*((name, True) for name in DEPENDENCIES), ("chain", False)])
+def test_the_leftover_copy_waits_for_the_slow_stop_of_any_dependent(dependency, is_doubled):
+    cluster = form_with(*DEPENDENCIES[dependency])
+    stops, usual_outcome = [], cluster.agents.outcome
+
+    def outcome(node, action, service):
+        result = usual_outcome(node, action, service)
+        is_slow = (action.resource, action.operation) == (SERVER, "stop")
+        return msgspec.structs.replace(result, duration_ns=2 * SECOND) if is_slow else result
+
+    class StopRecorder(Observer):
+        def on_service_stopped(self, node: str, resource: str) -> None:
+            if resource != "extra":
+                stops.append((node, resource))
+
+    old_node = cluster.serving_node
+    (new_node,) = {*cluster.nodes} - {old_node}
+    SCENARIOS["hang"](cluster, old_node, 8 * SECOND).inject(cluster)
+    cluster.wait(4)
+    if not is_doubled:
+        assert run_crm(cluster, new_node, f"resource stop {SERVER}")[0] == 0
+    cluster.wait(3)
+    cluster.agents.outcome = outcome
+    cluster.observers.append(StopRecorder())
+    cluster.wait(8)
+    assert stops == [(old_node, SERVER), (old_node, ADDRESS)]
+
+
+def test_addresses_that_start_in_turn_leave_a_hung_holder_together():
+    addresses = "".join(VIP.replace(ADDRESS, f"vip{number}").replace(IP, f"{IP}{number}") for number in range(9))
+    cluster = form_with(GROUP.format(format_nvset("web", "meta_attributes", {"ordered": "true"}) + addresses + VIP))
+    old_node = inject(cluster, "hang", 2)
+    assert cluster.serving_node not in ("", old_node)
 
 
 def test_a_client_that_the_hung_kernel_has_drawn_is_won_back():

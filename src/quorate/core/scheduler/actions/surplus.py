@@ -9,22 +9,45 @@ from __future__ import annotations
 from quorate.model.cib.overlap import SURVIVOR_META
 
 from ..constraints.new_actions import stop_action
-from ..working_set import Action, WorkingSet
+from ..working_set import Resource, WorkingSet
 from ..working_set.actions import find_actions, op_key, order_actions
+from ..working_set.parts import is_descendant_of, primitives_below
 from ..working_set.terms import ORDERED
 
 
 def schedule_surplus_stops(ws: WorkingSet) -> None:
-    """Stop each surplus copy. The members of a group stop in reverse order, and before any start on the same node."""
-    last_stops: dict[tuple[int, int], Action] = {}  # by (group, node)
-    for rsc in reversed(ws.all_resources):
-        for node in rsc.surplus_nodes:
-            stop = stop_action(ws, rsc, node, False)
-            stop.reason = "being multiply active" if rsc.is_harmless else "another node holding the lock"
-            if rsc.is_harmless and rsc.running_on:
-                stop.meta[SURVIVOR_META] = rsc.running_on[0].name
-            for start in find_actions(rsc, op_key(rsc.id, "start"), node):
-                order_actions(stop, start, ORDERED)
-            place = ((rsc.parent or rsc).index, node.index)
-            order_actions(last_stops.get(place), stop, ORDERED)
-            last_stops[place] = stop
+    """Stop each surplus copy after its dependents on the same node, and before any start there."""
+    copies = [(rsc, node) for rsc in reversed(ws.all_resources) for node in rsc.surplus_nodes]
+    if not copies:
+        return
+    stops = [stop_action(ws, rsc, node, False) for rsc, node in copies]
+    dependents = _direct_dependents(ws)
+    for (rsc, node), stop in zip(copies, stops, strict=True):
+        stop.reason = "being multiply active" if rsc.is_harmless else "another node holding the lock"
+        if rsc.is_harmless and rsc.running_on:
+            stop.meta[SURVIVOR_META] = rsc.running_on[0].name
+        for start in find_actions(rsc, op_key(rsc.id, "start"), node):
+            order_actions(stop, start, ORDERED)
+        pending, visited = list(dependents.get(rsc, ())), {rsc}
+        while pending:
+            if (dependent := pending.pop()) in visited:
+                continue
+            visited.add(dependent)
+            for earlier_stop in dependent.actions_by_task.get("stop", ()):
+                if earlier_stop.node is node:
+                    order_actions(earlier_stop, stop, ORDERED)
+            if node not in dependent.surplus_nodes:  # Otherwise its own stop waits for the rest.
+                pending += dependents.get(dependent, ())
+
+
+def _direct_dependents(ws: WorkingSet) -> dict[Resource, list[Resource]]:
+    """Return for each primitive those that a group or a constraint stops just before it."""
+    dependents: dict[Resource, list[Resource]] = {}
+    for ordering in ws.orderings:
+        first, then = ordering.first_rsc, ordering.then_rsc
+        if first is None or then is None or is_descendant_of(then, first):
+            continue
+        if (ordering.first_key, ordering.then_key) == (op_key(first.id, "stop"), op_key(then.id, "stop")):
+            for primitive in primitives_below(then):
+                dependents.setdefault(primitive, []).extend(primitives_below(first))
+    return dependents
