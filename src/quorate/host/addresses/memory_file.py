@@ -1,6 +1,6 @@
 """Keeps what this node has learned about its virtual IPs in a file (`model/state/addresses`).
 
-The file is written in a thread, because a hanging disk must not stop the renewals. A node works without it, so a
+The file is written in a thread, because a hanging disk must not delay a failover. A node works without it, so a
 failure is only a warning.
 """
 
