@@ -10,7 +10,7 @@ import pytest
 
 from quorate.analysis.shell import SimulatedConnection
 from quorate.migration import steps
-from quorate.migration.keepalived import manage, obstacles
+from quorate.migration.keepalived import manage
 from quorate.model.ids import SECOND
 from quorate.simulation.cluster import SimulatedCluster, manager_configurations
 from quorate.simulation.ground_truth import RunningService
@@ -41,7 +41,6 @@ class Pair:
         )
         monkeypatch.setattr(manage, "local_invocation", lambda _: call)
         monkeypatch.setattr(manage, "is_manager_running", lambda _: True)
-        monkeypatch.setattr(obstacles, "inspect_nodes", lambda *_: ({}, {}))  # There are no machines to inspect.
         monkeypatch.setattr(time, "sleep", self.wait)
         for node in reversed(NODES):
             self.cluster.nodes[node].boot()
@@ -92,13 +91,13 @@ def test_the_group_is_adopted_released_and_adopted_again_and_then_fails_over(pai
 def test_a_notifier_that_does_not_run_is_refused(pair: Pair) -> None:
     arguments = ("--resource=notifier-web-clone", "--meta", "--set-parameter=target-role", "--parameter-value=Stopped")
     manage.run_cluster_command(pair.settings, "crm_resource", *arguments)
-    with pytest.raises(CommandFailed, match="notifier-web would not run on n1"):
+    with pytest.raises(CommandFailed, match="notifier-web does not run on n1"):
         manage.manage_services(pair.settings, force=False)
 
 
 def test_a_move_is_refused_until_it_is_forced(pair: Pair) -> None:
     pair.set_attribute("n1", "check-alive", "0")
-    with pytest.raises(CommandFailed, match="is on n1, and would be on n2\n  note: check-alive fails on n1"):
+    with pytest.raises(CommandFailed, match="is on n1, and would be on n2; check-alive fails on n1"):
         manage.manage_services(pair.settings, force=False)
     assert pair.is_untouched()
     manage.manage_services(pair.settings, force=True)

@@ -43,7 +43,7 @@ from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.node.import_progress import ORIGIN_FILE, command_of
 from quorate.tools.node.node_files import is_manager_running
 
-from .import_other_machines import check_no_other_machine
+from .import_other_machines import check_no_other_machine, probe_addresses
 from .init import format_initial_config
 from .stop import stop
 
@@ -105,7 +105,7 @@ def run_step(step: str, request: ImportRequest, *, undo: bool, is_dry_run: bool,
     if step == "switch" and undo:
         return switch.switch_back(settings, force, lambda: _stop_quorate(request.settings_path))
     if step == "switch":
-        return switch.switch_to_quorate(settings, click.echo, force=force)
+        return switch.switch_to_quorate(settings, click.echo, force=force, probe=probe_addresses)
     if is_manager_running(settings):
         raise CommandFailed(
             Exit.EXISTS, f"quorate runs on this node; go back to keepalived first: {command_of('switch')} --undo"

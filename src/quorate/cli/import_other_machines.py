@@ -58,6 +58,12 @@ def check_no_other_machine(settings: Settings, force: bool, report: Callable[[st
     ]
 
 
+def probe_addresses(settings: Settings, cib: Cib) -> list[str]:
+    """Describe the other machines that answer while keepalived still runs, such as a real server or an ARP proxy."""
+    sightings, _ = asyncio.run(_watch(_targets(cib, settings), 0))  # `manage` reports what cannot be probed.
+    return [f"{sighting}; stop that, or import it with one more --peer" for sighting in sightings]
+
+
 def _targets(cib: Cib, settings: Settings) -> list[_Target]:
     resolver, targets = resolved(cib), []
     peer_attributes = [resolver.node_attributes(node.name) for node in settings.nodes if node.name != settings.node]
@@ -78,7 +84,7 @@ def _targets(cib: Cib, settings: Settings) -> list[_Target]:
 
 
 async def _watch(targets: Sequence[_Target], seconds: int) -> tuple[list[str], Collection[str]]:
-    """Return what other machines do with the addresses, and what could not be checked."""
+    """Return what other machines do with the addresses, and what could not be checked. With 0 s, only probe."""
     sightings: dict[str, str] = {}
     errors: set[str] = set()
 
@@ -101,7 +107,7 @@ async def _watch(targets: Sequence[_Target], seconds: int) -> tuple[list[str], C
                 sighting = f"a machine that is not a node ({' or '.join(sorted(macs))}) answers for {target.ip}"
                 sightings.setdefault(target.ip, sighting)
 
-    networks = {(target.nic, ip_address(target.ip).version) for target in targets}
+    networks = {(target.nic, ip_address(target.ip).version) for target in targets if seconds}
     await asyncio.gather(*(listen(nic, version) for nic, version in networks))
     await asyncio.gather(*map(probe, targets))
     return sorted(sightings.values()), sorted(errors)

@@ -104,4 +104,4 @@ def test_a_move_is_expected_although_its_target_is_still_settling(tmp_path: Path
 def test_a_node_does_not_preempt_before_its_checks_have_run(tmp_path: Path, weight: str) -> None:
     cib = plan_of(tmp_path, Router(100, (weight,)).conf(), Router(90, (weight,)).conf()).initial_cib
     assert list(expected_moves(with_status(cib, "n2", {"n1": (), "n2": (True,)}), NOW)) == []
-    assert list(failed_checks(with_status(cib, "n2", {"n1": (False,), "n2": (True,)}), {})) == ["check-c0 fails on n1"]
+    assert list(failed_checks(with_status(cib, "n2", {"n1": (False,), "n2": (True,)}))) == ["check-c0 fails on n1"]

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.cli.import_other_machines import check_no_other_machine
+from quorate.cli.import_other_machines import check_no_other_machine, probe_addresses
 from quorate.host.probes import ProbeError, neighbour, vrrp
 from quorate.migration.keepalived import addresses, manage, scripts
 from quorate.model.addresses.reports import PROBE_ATTRIBUTE_PREFIX, ProbeReport, attribute_value
@@ -118,7 +118,9 @@ def test_manage_refuses_if_another_machine_advertises_or_answers(
     monkeypatch.setattr(neighbour, "holders", holders)
     monkeypatch.setattr(vrrp, "advertisers", advertisers)
     assert check() == []
+    assert probe_addresses(plan.settings, plan.initial_cib) == []
     macs.add("other-mac")
+    assert "other-mac" in probe_addresses(plan.settings, plan.initial_cib)[0]
     with pytest.raises(CommandFailed, match=r"not a node \(other-mac\)"):
         check()
     assert "other-mac" in check(force=True)[0]

@@ -10,6 +10,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from quorate.base.checks import programs
 from quorate.migration.keepalived import addresses, daemon, dump, inspection, trials
 from quorate.model.messages.peer_requests import KeepalivedInspection
 from quorate.tools.failure import CommandFailed, Exit
@@ -30,9 +31,8 @@ class Node:
         startup = daemon.Startup(program="/bin/true", arguments=(f"-f{self.conf}",))
         monkeypatch.setattr(daemon, "inspect_startup", lambda: startup)
         monkeypatch.setattr(daemon, "find_processes", lambda: [daemon.Process(pid=os.getpid(), parent_pid=0)])
-        monkeypatch.setattr(daemon, "environment_of", lambda _: {"TOKEN": "x", "HOME": "/"})
+        monkeypatch.setattr(daemon, "environment_of", lambda _: dict.fromkeys(("TOKEN", "HOME", "PWD", "LANG"), "x"))
         monkeypatch.setattr(daemon, "has_systemd", lambda: False)
-        monkeypatch.setattr(daemon, "find_blockers", list)
         monkeypatch.setattr(daemon, "list_firewall", lambda: ([], []))
         monkeypatch.setattr(addresses, "machine_addresses", list)
         monkeypatch.setattr(dump, "query_dump", self._query_dump)
@@ -106,6 +106,29 @@ def test_a_check_may_fail_only_if_it_does_under_keepalived(
     assert all(part in text for part, text in zip(expected, found.obstacles, strict=True))
 
 
+def test_a_check_with_a_lock_is_not_run_beside_that_of_keepalived(node: Node) -> None:
+    node.dump_text = dump_with("GOOD")
+    found = node.inspect_check('flock -n "$0.ran" false')
+    assert not found.obstacles and "not tried" in found.warnings[0] and not (node.directory / "script.ran").exists()
+
+
+def test_a_password_in_a_command_is_masked(node: Node) -> None:
+    found = node.inspect(script("up", command="PGPASSWORD=hunter22 psql") + instance(100, "track_script { up }"))
+    assert "is missing" in found.obstacles[0] and "hunter22" not in repr(found)
+
+
+@pytest.mark.parametrize("code", [0, 1])
+def test_a_director_needs_its_module_where_keepalived_does_not_run(
+    node: Node, monkeypatch: pytest.MonkeyPatch, code: int
+) -> None:
+    monkeypatch.setattr(daemon, "inspect_startup", daemon.Startup)
+    monkeypatch.setattr(inspection, "IPVS_TABLE", node.directory / "ip_vs")
+    monkeypatch.setattr(inspection, "run_local_agent", lambda *_: None)
+    monkeypatch.setattr(programs, "run", lambda *_: programs.ProgramResult(code=code))
+    found = node.inspect(instance(100) + f"virtual_server {IP} 80 {{\n real_server 192.0.2.9 80 {{\n }}\n}}\n")
+    assert ["module ip_vs" in text for text in found.obstacles] == [True] * code
+
+
 def test_a_tracked_file_or_process_may_fail(node: Node) -> None:
     node.script.write_text("1\n")
     node.dump_text = "\n Track file = off\n   Status = 1\n"
@@ -128,7 +151,7 @@ def test_a_check_that_passes_only_beside_keepalived_is_an_obstacle(node: Node) -
 
 @pytest.mark.parametrize("first_line", ["", "TOKEN=x", ". /etc/default/keepalived"])
 def test_a_notify_script_must_not_rely_on_a_variable_of_keepalived(node: Node, first_line: str) -> None:
-    node.script.write_text(f"{first_line}\necho $HOME $PATH ${{TOKEN}}\n")
+    node.script.write_text(f"{first_line}\necho $HOME $PWD $LANG $PATH ${{TOKEN}}\n")
     node.script.chmod(0o755)
     found = node.inspect(instance(100, f"notify {node.script}"))
     assert ["reads TOKEN, which" in text for text in found.obstacles] == ([] if first_line else [True])

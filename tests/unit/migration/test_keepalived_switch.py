@@ -16,15 +16,17 @@ from quorate.migration.keepalived import (
     dump,
     inspection,
     manage,
+    mastership,
     obstacles,
     placement,
     switch,
     trials,
 )
+from quorate.model.cib import Cib
 from quorate.model.cib.status import delete_attributes, get_attribute, set_attribute
 from quorate.model.messages.peer_requests import KeepalivedInspection
 from quorate.model.settings import Settings
-from quorate.tools.failure import CommandFailed
+from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.node.import_progress import ORIGIN_FILE
 
 from .keepalived_pairs import IP, instance, plan_of, with_status
@@ -224,10 +226,54 @@ def test_another_node_keeps_this_keepalived_running(
 
 
 def test_force_does_not_begin_what_another_node_cannot_finish(machine: Machine) -> None:
-    machine.holds, machine.peer = False, KeepalivedInspection(blockers=["it runs twice"])
+    machine.holds, machine.peer = False, KeepalivedInspection(blockers={"it runs twice": Exit.UNSAFE})
     with pytest.raises(CommandFailed, match="on n2: it runs twice"):
         switch.switch_to_quorate(machine.settings, pytest.fail, force=True)
     assert machine.actions == ["enable quorate"]
+
+
+def test_a_unit_that_cannot_be_masked_is_refused_before_quorate_starts(
+    machine: Machine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(daemon, "LOCAL_UNIT_DIR", tmp_path)
+    (tmp_path / daemon.UNIT).touch()
+    with pytest.raises(CommandFailed, match="from being masked") as refusal:
+        machine.switch()
+    assert (refusal.value.code, machine.actions) == (Exit.CONFIG, [])
+
+
+@pytest.mark.parametrize(
+    ("error", "code"),
+    [(CommandFailed(Exit.UNAVAILABLE, "no dump"), Exit.UNAVAILABLE), (OSError("no dump"), Exit.ERROR)],
+)
+def test_a_blocker_keeps_its_exit_code(
+    machine: Machine, monkeypatch: pytest.MonkeyPatch, error: Exception, code: int
+) -> None:
+    def fail(*_: object) -> None:
+        raise error
+
+    monkeypatch.setattr(mastership, "master_states", fail)
+    with pytest.raises(CommandFailed, match="on n1: no dump") as refusal:
+        machine.switch()
+    assert refusal.value.code == code
+
+
+@pytest.mark.parametrize("peer", [None, KeepalivedInspection(obstacles=["bad"])])
+def test_an_import_that_release_0_3_0_has_begun_goes_on(
+    machine: Machine, tmp_path: Path, peer: KeepalivedInspection | None
+) -> None:
+    old_file = Path(__file__).with_name("imported-by-0.3.0.xml").read_bytes()
+    (tmp_path / ORIGIN_FILE).write_bytes(old_file)
+    machine.cib, machine.peer = Cib.parse(old_file), peer  # That release answers no inspection.
+    set_attribute(machine.cib, "n2", manage.SWITCH_ATTRIBUTE, manage.ENDED)
+    warning = switch.switch_to_quorate(machine.settings, pytest.fail)[0]
+    assert warning.startswith("warning: ") and "n2" in warning and not machine.has_keepalived
+
+
+def test_another_machine_that_answers_keeps_keepalived_running(machine: Machine) -> None:
+    with pytest.raises(CommandFailed, match="a router answers"):
+        switch.switch_to_quorate(machine.settings, pytest.fail, probe=lambda *_: ["a router answers"])
+    assert machine.has_keepalived
 
 
 def test_the_states_are_found_in_a_dump_that_is_still_being_written() -> None:

@@ -94,13 +94,25 @@ def _program_of(process_directory: Path) -> str:
 
 
 def inspect_startup() -> Startup:
-    """Return how keepalived was started. Raises CommandFailed, OSError."""
+    """Return how keepalived was started, and check that it can be ended for good. Raises CommandFailed, OSError."""
     unit = _unit_properties()
     startup = Startup(
         has_unit=unit.get("LoadState") == "loaded",
         is_unit_enabled=unit.get("UnitFileState") == "enabled",
         is_unit_active=unit.get("ActiveState") == "active",
     )
+    if (LOCAL_UNIT_DIR / UNIT).is_file() and startup.has_unit:
+        raise CommandFailed(
+            Exit.CONFIG,
+            f"{LOCAL_UNIT_DIR / UNIT} keeps this unit from being masked; move it to /usr/local/lib/systemd/system, and "
+            "run `systemctl daemon-reload` and `systemctl reenable keepalived`",
+        )
+    if daemons := list(adopted_daemons(Path("/proc"))):
+        raise CommandFailed(
+            Exit.UNSAFE,
+            f"a script of keepalived has started {', '.join(daemons)}, which systemd would end with {UNIT}; start it from "
+            "a unit of its own, and run this again",
+        )
     processes = find_processes()
     pids = {process.pid for process in processes}
     parents = [Path(f"/proc/{process.pid}") for process in processes if process.parent_pid not in pids]
@@ -110,7 +122,7 @@ def inspect_startup() -> Startup:
         raise CommandFailed(
             Exit.UNSAFE,
             f"keepalived runs more than once or in a container (PID {', '.join(path.name for path in parents)}), so it "
-            "cannot be ended from here; stop it yourself, which removes its addresses",
+            "cannot be ended from here; stop it yourself, which removes its addresses, and run this again",
         )
     arguments = (parents[0] / "cmdline").read_bytes().rstrip(b"\0").split(b"\0")[1:]
     return msgspec.structs.replace(
@@ -119,20 +131,6 @@ def inspect_startup() -> Startup:
         arguments=tuple(map(os.fsdecode, arguments)),
         directory=os.readlink(parents[0] / "cwd"),
     )
-
-
-def find_blockers() -> Iterator[str]:
-    """Describe what keeps keepalived's unit from being masked and stopped. Raises CommandFailed."""
-    if (LOCAL_UNIT_DIR / UNIT).is_file() and _unit_properties().get("LoadState") == "loaded":
-        yield (
-            f"{LOCAL_UNIT_DIR / UNIT} keeps this unit from being masked; move it to /usr/local/lib/systemd/system, and "
-            "run `systemctl daemon-reload` and `systemctl reenable keepalived`"
-        )
-    if daemons := list(adopted_daemons(Path("/proc"))):
-        yield (
-            f"a script of keepalived has started {', '.join(daemons)}, which systemd would end with {UNIT}; start it from "
-            "a unit of its own"
-        )
 
 
 def check_is_unsupervised(proc: Path, main: Process) -> None:

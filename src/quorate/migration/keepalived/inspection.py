@@ -12,19 +12,20 @@ from ipaddress import ip_address
 from pathlib import Path
 
 from quorate.base import kernel
+from quorate.base.checks import programs
 from quorate.migration.core import MigrationError
 from quorate.migration.core.keepalived.director import DIRECTOR_AGENT
 from quorate.migration.core.keepalived.notifications import NOTIFIER_AGENT
 from quorate.migration.core.keepalived.routes import ROUTES_AGENT
 from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.cib import Cib
-from quorate.model.cib.imported import CHECK_AGENT
+from quorate.model.cib.imported import CHECK_AGENT, PORT_AGENT
 from quorate.model.cib.resolved import ResolvedResource
 from quorate.model.files.daemon_uses import UseKind
 from quorate.model.messages.peer_requests import KeepalivedInspection
 from quorate.model.settings import Settings
 from quorate.tools.doctor.imported_scripts import find_script_uses, imported_primitives
-from quorate.tools.failure import CommandFailed
+from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.node.import_progress import SWITCH_FILE
 
 from . import addresses, daemon, director, dump, mastership, origin, scripts, trials
@@ -33,7 +34,7 @@ from .local_agents import run_local_agent
 
 INTERFACES = Path("/sys/class/net")
 IPV6_SETTINGS = Path("/proc/sys/net/ipv6/conf")
-_LINK_AGENT = "ocf:quorate:NetworkPort"
+IPVS_TABLE = Path("/proc/net/ip_vs")
 _PARALLEL_CHECKS_MAX = 8
 
 
@@ -77,8 +78,6 @@ class _Inspector:
 
     def _inspect_daemon(self) -> None:
         with _recording(self._found.blockers):
-            self._found.blockers.extend(daemon.find_blockers())
-        with _recording(self._found.blockers):
             self._startup = daemon.inspect_startup()
         with _recording(self._found.blockers):
             daemon.list_firewall()
@@ -118,14 +117,19 @@ class _Inspector:
         parameters = resource.parameters(self._node)
         if resource.agent == ADDRESS_AGENT and (nic := parameters.get("nic", "").partition(":")[0]):
             self._inspect_interface(nic, parameters.get("ip", ""))
-        elif resource.agent == _LINK_AGENT:
-            self._found.check_failures[resource.id] = _link_failure(parameters.get("interface", ""))
+        elif resource.agent == PORT_AGENT:
+            self._found.check_failures[resource.id] = failure = _link_failure(parameters.get("interface", ""))
+            if failure:
+                self._found.warnings.append(f"{resource.id} fails: {failure}")
         elif resource.agent == NOTIFIER_AGENT:
             for script in trials.notify_scripts(parameters):
                 self._inspect_notify_script(resource, script)
         elif resource.agent == DIRECTOR_AGENT and self._startup.program:
             with _recording(self._found.blockers):
                 parameters = parameters | {"command": director.format_command(self._startup, resource.id)}
+        elif resource.agent == DIRECTOR_AGENT and not has_switched(self._settings) and not _has_ipvs():
+            # keepalived exits if it needs the module and lacks it, so one that runs is proof enough.
+            self._found.obstacles.append(f"the kernel lacks the module ip_vs, which {resource.id} needs; install it")
         if resource.agent in (DIRECTOR_AGENT, ROUTES_AGENT):
             run_local_agent(resource.agent, "validate-all", resource.id, parameters)
             words = parameters.get("routes", "").replace(";", " ").split()
@@ -160,11 +164,16 @@ class _Inspector:
             self._found.warnings.append(f"{failure}, so this node cannot serve {ip} now")
 
     def _try_checks(self, checks: Sequence[ResolvedResource]) -> None:
-        stopping_ids = {use.resource for use in self._uses if use.kind is UseKind.STOPS}
+        untried = {use.resource: "may stop keepalived" for use in self._uses if use.kind is UseKind.STOPS}
+        for check in checks:
+            is_in_use = self._keepalived_status(check) not in (None, trials.SKIPPED, "FILE")
+            with _recording(self._found.obstacles):
+                if is_in_use and trials.takes_lock(check.parameters(self._node)["script"]):
+                    untried.setdefault(check.id, "may take a lock that keepalived's run needs")
 
         def try_check(check: ResolvedResource) -> trials.Trial:
             environment = self._build_environment(check.id, check.parameters(self._node))
-            return trials.try_script(check, environment, may_run=check.id not in stopping_ids)
+            return trials.try_script(check, environment, may_run=check.id not in untried)
 
         with ThreadPoolExecutor(_PARALLEL_CHECKS_MAX) as pool:
             futures = [pool.submit(try_check, check) for check in checks]
@@ -174,10 +183,12 @@ class _Inspector:
                 failure = trial.failure
                 if obstacle := trials.check_obstacle(check.id, trial, status):
                     self._found.obstacles.append(obstacle)
-                elif check.id in stopping_ids and status is not None:
-                    self._found.warnings.append(f"{check.id} was not tried, because it may stop keepalived")
+                elif check.id in untried and status is not None:
+                    self._found.warnings.append(f"{check.id} was not tried, because it {untried[check.id]}")
                     failure = "keepalived reports it" if status == "BAD" else ""
-                elif not failure and status == "BAD":
+                elif failure:
+                    self._found.warnings.append(f"{check.id} fails: {failure}")
+                elif status == "BAD":
                     self._found.warnings.append(f"{check.id} fails under keepalived, but passes under quorate")
                 self._found.check_failures[check.id] = failure
 
@@ -191,14 +202,20 @@ class _Inspector:
 
 
 @contextmanager
-def _recording(findings: list[str]) -> Iterator[None]:
+def _recording(findings: list[str] | dict[str, int]) -> Iterator[None]:
     """Turn the failure of one examination into a finding, so that the others still run."""
     try:
         yield
-    except (CommandFailed, MigrationError) as failure:
-        findings.append(str(failure))
-    except OSError as error:
-        findings.append(f"{error}; correct that")
+    except (CommandFailed, MigrationError, OSError, programs.NotChecked) as error:
+        text = f"{error}; correct that" if isinstance(error, OSError) else str(error)
+        if isinstance(findings, dict):
+            findings[text] = error.code if isinstance(error, CommandFailed) else int(Exit.ERROR)
+        else:
+            findings.append(text)
+
+
+def _has_ipvs() -> bool:
+    return IPVS_TABLE.exists() or programs.run(["/sbin/modprobe", "--dry-run", "ip_vs"]).code == 0
 
 
 def _link_failure(nic: str) -> str:

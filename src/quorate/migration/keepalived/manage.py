@@ -1,7 +1,7 @@
 """The step `quorate import --from keepalived manage`, which lets quorate manage the imported addresses.
 
-The checks start first, while the groups are still in maintenance. The groups are released only if there are no
-`obstacles`, which `switch` has looked for already.
+The checks start first, while the groups are still in maintenance. The scheduler is then asked what it would do, and the
+groups are released only if every address would stay where it is.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ from quorate.tools.node.import_progress import command_of
 from quorate.tools.node.node_files import is_manager_running
 from quorate.tools.pacemaker_commands import execute
 
-from . import obstacles
 from .groups import imported_groups
+from .placement import expected_moves, failed_checks, stopped_clones
 
 SWITCH_ATTRIBUTE = "keepalived"  # A transient attribute in which each node reports how far its switch has come.
 ENDED = "ended"
@@ -65,15 +65,20 @@ def manage_services(settings: Settings, force: bool) -> list[str]:
     for group in groups:  # keepalived may have moved an address since the first probes.
         run_cluster_command(settings, "crm_resource", "--refresh", "--resource", group.id)
     run_cluster_command(settings, "crm_resource", "--wait", f"--timeout={WAIT_SECONDS}")
-    warnings = []
-    if groups:
-        situation = "Nothing has moved, and nothing fails over yet."
-        warnings = obstacles.check_no_obstacles(settings, cluster_cib, situation, is_forecast=False, force=force)
+    cib = cluster_cib(settings)
+    failures, obstacles = list(failed_checks(cib)), list(expected_moves(cib, int(time.time())))
+    obstacles += stopped_clones(cib) if groups else ()
+    if obstacles and not force:
+        raise CommandFailed(
+            Exit.UNSAFE,
+            f"{'; '.join((*obstacles, *failures))}. Nothing has moved, and nothing fails over yet: correct that and run "
+            "this again, or accept it with --force",
+        )
     for group in groups:
         run_cluster_command(
             settings, "crm_resource", "--resource", group.id, "--meta", "--delete-parameter", "maintenance"
         )
-    return [*warnings, "quorate manages the addresses."]
+    return [*(f"warning: {text}" for text in (*obstacles, *failures)), "quorate manages the addresses."]
 
 
 def release_services(settings: Settings) -> list[str]:

@@ -1,7 +1,7 @@
 """Tells one import from another.
 
 If the first step is repeated with other files, a node that has joined still has the earlier result, which may win when
-the cluster forms. So the groups carry a digest of their import, followed by one of each node's keepalived.conf.
+the cluster forms. So the groups carry a digest of their import, and one of each node's keepalived.conf.
 """
 
 from __future__ import annotations
@@ -23,15 +23,15 @@ from . import files
 from .groups import imported_groups
 
 _DIGEST_META = "import-digest"
+_SOURCES_META = "import-sources"
 # The first has a password, and keepalived goes on reading the others itself.
 _UNCOMPARED_BLOCKS = ("authentication", "virtual_server", "virtual_server_group", "SSL")
 
 
 def stamp_groups(cib: Cib, configurations: Sequence[NodeConfiguration]) -> None:
-    """Record the digests of a first CIB and of its sources in its groups."""
-    digest = " ".join((cib.config_digest()[:8], *map(_conf_digest, configurations)))
-    for group in imported_groups(cib):
-        apply(cib, set_pair(cib, resource_location(cib, group.id, "meta_attributes"), _DIGEST_META, digest))
+    """Record in a first CIB's groups the digests of its sources, and then its own, which covers them."""
+    _set_in_groups(cib, _SOURCES_META, " ".join(map(_conf_digest, configurations)))
+    _set_in_groups(cib, _DIGEST_META, cib.config_digest()[:8])
 
 
 def has_other_import(settings: Settings, cib: Cib) -> bool:
@@ -57,7 +57,9 @@ def check_same_import(settings: Settings, cib: Cib) -> None:
 
 def check_same_conf(settings: Settings, cib: Cib, path: Path) -> None:
     """Check that the file of this node's keepalived is the imported one. Raises CommandFailed, MigrationError."""
-    words = {word for digest in _digests(cib) for word in digest.split() if word.startswith(f"{settings.node}:")}
+    words = {
+        word for text in _digests(cib, _SOURCES_META) for word in text.split() if word.startswith(f"{settings.node}:")
+    }
     if not words:
         return  # Release 0.3.0 recorded none. The addresses of the running keepalived are compared all the same.
     peers = (node.name for node in settings.nodes if node.name != settings.node)
@@ -67,6 +69,11 @@ def check_same_conf(settings: Settings, cib: Cib, path: Path) -> None:
             f"{path} or a file that it includes differs from what was imported for this node; unless you have meant "
             f"that, {_format_new_beginning()}",
         )
+
+
+def _set_in_groups(cib: Cib, name: str, value: str) -> None:
+    for group in imported_groups(cib):
+        apply(cib, set_pair(cib, resource_location(cib, group.id, "meta_attributes"), name, value))
 
 
 def _format_new_beginning() -> str:
@@ -85,5 +92,5 @@ def _format_block(statements: Sequence[Statement]) -> str:
     )
 
 
-def _digests(cib: Cib) -> set[str]:
-    return {digest for resource in imported_primitives(cib) if (digest := resource.meta.get(_DIGEST_META))}
+def _digests(cib: Cib, name: str = _DIGEST_META) -> set[str]:
+    return {digest for resource in imported_primitives(cib) if (digest := resource.meta.get(name))}

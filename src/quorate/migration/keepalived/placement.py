@@ -8,12 +8,13 @@ from lxml import etree
 
 from quorate.core.scheduler import schedule
 from quorate.migration.core.configuration import active_nodes_by_resource
-from quorate.model.addresses.reports import TROUBLE_ATTRIBUTE_PREFIX, address_trouble
+from quorate.model.addresses.reports import FAILURE_ATTRIBUTE_PREFIX, TROUBLE_ATTRIBUTE_PREFIX, address_trouble
 from quorate.model.cib import Cib, apply
 from quorate.model.cib.document import Element
 from quorate.model.cib.nvpairs import cluster_options_location, set_pair
 from quorate.model.cib.resolved import ResolvedResource, resolved
 from quorate.model.cib.status import get_attribute, put_history, set_attribute, transient_attributes
+from quorate.model.masking.masks import mask_secrets
 from quorate.model.messages.peer_requests import KeepalivedInspection
 from quorate.tools.doctor.imported_scripts import imported_primitives
 
@@ -60,21 +61,16 @@ def stopped_clones(cib: Cib) -> Iterator[str]:
     active_nodes = active_nodes_by_resource(cib)
     for resource, node in _clone_instances(cib):
         if node not in active_nodes.get(resource.id, ()):
-            yield f"{resource.id} would not run on {node}; see `crm status` and `quorate explain {resource.id}`"
+            yield f"{resource.id} does not run on {node} (see `quorate explain {resource.id}`)"
 
 
-def failed_checks(cib: Cib, inspections: Mapping[str, KeepalivedInspection]) -> Iterator[str]:
-    """Describe each imported check that fails on a node, with the reason that its trial gave.
-
-    A failure that the node has reported as an obstacle is not repeated.
-    """
+def failed_checks(cib: Cib) -> Iterator[str]:
+    """Describe each imported check that fails on a node."""
     for resource, node in _clone_instances(cib):
-        if get_attribute(cib, node, resource.parameters(node).get("name", "")) == "0":
-            inspection = inspections.get(node, KeepalivedInspection())
-            if not (reason := inspection.check_failures.get(resource.id)):
-                yield f"{resource.id} fails on {node}"
-            elif not any(text.startswith(reason) for text in inspection.obstacles):
-                yield f"{resource.id} fails on {node}: {reason}"
+        name = resource.parameters(node).get("name", "")
+        if get_attribute(cib, node, name) == "0":
+            reason = get_attribute(cib, node, FAILURE_ATTRIBUTE_PREFIX + name)
+            yield f"{resource.id} fails on {node}" + (f": {mask_secrets(reason)}" if reason else "")
 
 
 def _forget_rankings(cib: Cib) -> None:

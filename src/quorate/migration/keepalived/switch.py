@@ -46,10 +46,12 @@ class SwitchRecord(msgspec.Struct, frozen=True, kw_only=True):
     is_returning: bool = False  # The undo has passed its checks, and may have stopped quorate.
 
 
-def switch_to_quorate(settings: Settings, report: Callable[[str], None], *, force: bool = False) -> list[str]:
+def switch_to_quorate(
+    settings: Settings, report: Callable[[str], None], *, force: bool = False, probe: obstacles.Probe = lambda *_: []
+) -> list[str]:
     """Start quorate and end keepalived. `report` prints progress. Raises CommandFailed."""
     try:
-        return _switch(settings, report, force)
+        return _switch(settings, report, force, probe)
     except OSError as error:
         raise CommandFailed(Exit.ERROR, f"{error}; correct that, then run `{command_of('switch')}` again") from None
     except KeyboardInterrupt:
@@ -66,9 +68,10 @@ def switch_back(settings: Settings, force: bool, stop_quorate: Callable[[], None
         raise CommandFailed(Exit.ERROR, "interrupted; run this again to go on") from None
 
 
-def _switch(settings: Settings, report: Callable[[str], None], force: bool) -> list[str]:
+def _switch(settings: Settings, report: Callable[[str], None], force: bool, probe: obstacles.Probe) -> list[str]:
     _check_is_root()
     peers, earlier_record = _peer_names(settings), _load_record(settings)
+    startup = daemon.inspect_startup()
     if has_systemd():
         if not is_manager_running(settings):
             check_machine_is_ready(settings)
@@ -84,11 +87,7 @@ def _switch(settings: Settings, report: Callable[[str], None], force: bool) -> l
     groups = imported_groups(cib)
     warnings = []
     if any(group.is_in_maintenance for group in groups) and not inspection.has_switched(settings):
-        situation = _format_situation(cib, peers)
-        warnings = obstacles.check_no_obstacles(settings, manage.cluster_cib, situation, is_forecast=True, force=force)
-    if blockers := list(daemon.find_blockers()):  # With --force, this node may not have been inspected.
-        raise CommandFailed(Exit.UNSAFE, ". ".join(blockers))
-    startup = daemon.inspect_startup()
+        warnings = obstacles.check_no_obstacles(settings, probe, force=force)
     if force:
         scripts.accept_local_scripts(settings, cib)
     ips = tuple(ip for group in groups for ip in group.ips.values())
@@ -120,15 +119,6 @@ def _switch(settings: Settings, report: Callable[[str], None], force: bool) -> l
     if any(group.is_in_maintenance for group in groups):
         lines.append(f"Nothing fails over until all nodes have switched and you run: {command_of('manage')}")
     return lines
-
-
-def _format_situation(cib: Cib, peers: Sequence[str]) -> str:
-    if ended := [peer for peer in peers if get_attribute(cib, peer, SWITCH_ATTRIBUTE) == ENDED]:
-        return (
-            f"keepalived was not touched here, but has ended on {format_list(ended)}, which cannot take over until you "
-            f"go on, or run `{command_of('switch')} --undo` there."
-        )
-    return "keepalived was not stopped on any node."
 
 
 def _wait_until(condition: Callable[[], bool], subject: str, report: Callable[[str], None]) -> None:

@@ -19,6 +19,7 @@ from quorate.base.checks import programs
 from quorate.model.cib.imported import CHECK_AGENT
 from quorate.model.cib.resolved import ResolvedResource
 from quorate.model.encoding.untrusted import decode_json
+from quorate.model.masking.agent_output import collect_secrets, mask_agent_output
 from quorate.tools.doctor.imported_scripts import notifier_entries
 from quorate.tools.failure import CommandFailed, Exit
 
@@ -27,8 +28,8 @@ from .local_agents import agent_path
 # Given a resource and its parameters, returns the environment of its agent.
 EnvironmentBuilder = Callable[[str, Mapping[str, str]], Mapping[str, str]]
 SKIPPED, UNKNOWN = "DISABLED", "UNKNOWN"  # Beside these, keepalived's status of a check is GOOD, BAD or FILE.
-# The agents or the shell set these.
-_PROVIDED_VARIABLES = {"HOME", "USER", "LOGNAME", "HOSTNAME", "SHELL", "SHLVL", "TERM", "OLDPWD", "_"}
+# The agents or the shell set these, or a script does without them.
+_PROVIDED_VARIABLES = {"HOME", "USER", "LOGNAME", "HOSTNAME", "SHELL", "SHLVL", "TERM", "LANG", "PWD", "OLDPWD", "_"}
 _SCRIPT_BYTES_MAX = 128 << 10
 
 
@@ -45,10 +46,12 @@ def try_script(resource: ResolvedResource, environment: Mapping[str, str], *, ma
     command = [sys.executable, "-IBS", str(program), "run" if may_run else "examine"]
     result = programs.run(command, environ=environment, seconds=resource.timeout_ms("start") / 1000)
     try:
-        return decode_json(result.data, Trial)
+        trial = decode_json(result.data, Trial)
     except msgspec.DecodeError:
         reason = result.errors.strip().rpartition("\n")[2] or "no answer"
         raise CommandFailed(Exit.ERROR, f"{resource.id} could not be tried ({reason}); correct that") from None
+    secrets = collect_secrets({"script": environment.get("OCF_RESKEY_script", "")}, resource.parameters())
+    return Trial(can_start=trial.can_start, failure=mask_agent_output(trial.failure, secrets))
 
 
 def notify_scripts(parameters: Mapping[str, str]) -> Iterator[dict[str, str]]:
@@ -69,15 +72,30 @@ def notify_scripts(parameters: Mapping[str, str]) -> Iterator[dict[str, str]]:
 
 def needed_variables(command: str, names: Collection[str]) -> list[str]:
     """Return those of the variables that a shell script reads, and neither sets nor may load. Raises OSError."""
-    if not names or (program := shutil.which(shlex.split(command)[0])) is None:
-        return []
-    with open(program, encoding="utf-8", errors="replace") as file:
-        lines = [line.strip() for line in file.read(_SCRIPT_BYTES_MAX).splitlines()]
-    text = "\n".join(line for line in lines if not line.startswith("#"))
-    if "\0" in text or not {".", "source"}.isdisjoint(text.split()):
+    text = _load_script(command) if names else ""
+    if not {".", "source"}.isdisjoint(text.split()):
         return []
     read_names = set(re.findall(r"\$\{?(\w+)", text)) - _PROVIDED_VARIABLES
     return sorted(name for name in read_names if name in names and f"{name}=" not in text)
+
+
+def takes_lock(command: str) -> bool:
+    """Return whether a check seems to take a lock, so that a trial could make keepalived's run fail. Raises OSError."""
+    text = f"{command}\n{_load_script(command)}"
+    return any(word in text.lower() for word in ("flock", "lockfile", ".lock"))
+
+
+def _load_script(command: str) -> str:
+    """Return a command's script without its comments, or "" if it is missing or binary. Raises OSError."""
+    try:
+        program = shutil.which(shlex.split(command)[0])
+    except (ValueError, IndexError):
+        return ""  # The trial reports an invalid command.
+    if program is None:
+        return ""
+    with open(program, encoding="utf-8", errors="replace") as file:
+        text = file.read(_SCRIPT_BYTES_MAX)
+    return "" if "\0" in text else "\n".join(line for line in text.splitlines() if not line.lstrip().startswith("#"))
 
 
 def keepalived_status(check: str, node: str, results: Mapping[str, str]) -> str:

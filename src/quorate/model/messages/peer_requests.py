@@ -196,7 +196,7 @@ class InspectKeepalivedRequest(msgspec.Struct, frozen=True, kw_only=True, tag="i
 class KeepalivedInspection(msgspec.Struct, frozen=True, kw_only=True):
     """A node's answer to `InspectKeepalivedRequest`. The messages do not include the node's name."""
 
-    blockers: list[str] = []  # The reasons why the node cannot switch at all.
+    blockers: dict[str, int] = {}  # The reasons why the node cannot switch at all, each with its exit code.
     obstacles: list[str] = []  # These can be accepted with --force.
     warnings: list[str] = []
     active_ids: list[str] = []  # The members of the imported groups that run on the node.

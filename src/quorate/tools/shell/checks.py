@@ -73,6 +73,7 @@ _KNOWN_META_ATTRIBUTES = frozenset(RESOURCE_OPTIONS_BY_NAME) | {
     # `quorate import --from keepalived` writes these.
     "imported-from",
     "import-digest",
+    "import-sources",
     "used-keepalived",
 }
 
