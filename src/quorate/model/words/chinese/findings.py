@@ -148,7 +148,7 @@ SENTENCES: Mapping[str, str] = {
     "address-awaited": "不在集群中的节点仍在应答某个虚拟 IP，因此这里不启动它",
     "address-conflict": "集群之外的机器也在应答某个虚拟 IP",
     "address-stays": "IPaddr2 资源会留在失去载波的网卡上",
-    "address-no-lifetime": "无害的虚拟 IP 处于维护状态，集群软件停止后它不会过期",
+    "address-no-lifetime": "仅限 0.3.0 及更早版本：无害的虚拟 IP 处于维护状态，因此不会过期",
     "probe-undecided": "在该网络上探测无法找到虚拟 IP 的持有者，网络分裂后会有两个持有者",
     "probe-untested": "尚不清楚探测能否找到虚拟 IP 的持有者",
     "probe-missing": ("无害的虚拟 IP 使用 IPaddr2 或 probe=false，网络分裂后会有两个持有者"),

@@ -15,7 +15,7 @@ SENTENCES: Mapping[str, str] = {
     "unseen": (
         "{node} 不在集群中。服务不等待它即可启动{effects}。\n请启动 {node}；如果确定它已断电，请确认：`{command}`"
     ),
-    "alive": "{node} 仍在运行，但不在集群中：{sign}{effects}。\n{remedy}",
+    "alive": "{node} 仍在运行，但不在集群中：{sign}。它可能仍持有原先的资源，例如虚拟 IP{effects}。\n{remedy}",
     "fencing-delayed": "{node} 失联。对它的隔离（{devices:row}）正在等待隔离延迟，还剩 {seconds} 秒。没有服务需要等待隔离",
     "being-fenced": "{node} 失联，正在被隔离（{devices:row}）。没有服务需要等待隔离",
     "unfenced-idle": (

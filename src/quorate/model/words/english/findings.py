@@ -177,9 +177,7 @@ SENTENCES: Mapping[str, str] = {
     "address-awaited": ("a node that is not in the cluster still answers for a virtual IP, so it is not started here"),
     "address-conflict": "a machine that is not a node also answers for a virtual IP",
     "address-stays": "an IPaddr2 resource would stay on a NIC that has lost its carrier",
-    "address-no-lifetime": (
-        "a harmless virtual IP is in maintenance, so it does not expire when the cluster software stops"
-    ),
+    "address-no-lifetime": ("only up to 0.3.0: a harmless virtual IP is in maintenance, so it does not expire"),
     "probe-undecided": ("probes cannot find the holder of a virtual IP on this network, so a split gives two holders"),
     "probe-untested": "it is not known yet whether probes find the holder of a virtual IP",
     "probe-missing": "a harmless virtual IP uses IPaddr2 or probe=false, so a split gives two holders",

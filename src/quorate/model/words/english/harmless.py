@@ -20,7 +20,7 @@ SENTENCES: Mapping[str, str] = {
         "{node} is not in the cluster. The services start without it{effects}. \nStart {node}; or, if it is "
         "definitely powered off, confirm that: {command}"
     ),
-    "alive": "{node} is alive, but not in the cluster: {sign}{effects}. \n{remedy}",
+    "alive": "{node} is alive, but not in the cluster: {sign}. It may still hold what it had, such as a virtual IP{effects}. \n{remedy}",
     "fencing-delayed": (
         "{node} was lost. Its fencing ({devices:row}) waits for the fencing delay, which ends in {seconds} s. "
         "No service waits for that"
