@@ -8,7 +8,8 @@ import pytest
 
 from quorate.analysis.shell import run_crm
 from quorate.campaigns.addresses.cluster import AddressCluster
-from quorate.campaigns.addresses.plan import ADDRESS, NETWORK
+from quorate.campaigns.addresses.plan import ADDRESS, DATABASE, NETWORK
+from quorate.campaigns.addresses.scenarios import SCENARIOS
 from quorate.core.addresses import fitness
 from quorate.core.scheduler.placement import addresses
 from quorate.model.ids import SECOND
@@ -122,7 +123,13 @@ def test_a_new_cluster_sits_out_two_seconds_without_a_carrier(fields):
 
 @pytest.mark.parametrize(
     ("fault", "fields"),
-    [("nic-down", {}), ("nic-down", {"shares_nic": True, "link_count": 1}), ("dead-port", {}), ("power-cut", {})],
+    [
+        ("nic-down", {}),
+        ("nic-down", {"shares_nic": True, "link_count": 1}),
+        ("dead-port", {}),
+        ("power-cut", {}),
+        ("power-cut", {"defence": "watchdog", "database": "independent"}),
+    ],
     ids=str,
 )
 def test_a_served_address_returns_only_after_some_seconds(fault, fields):
@@ -141,6 +148,59 @@ def test_an_administrator_does_not_wait_for_that(command):
     cluster.wait(0.5)
     crm(cluster, command)
     assert cluster.serving_node == "n1"
+
+
+@pytest.mark.parametrize(("fault", "lifetime"), [("nic-down", ""), ("power-cut", "PT1H")])
+def test_a_move_from_before_the_fault_does_not_end_the_wait(fault, lifetime):
+    cluster = preferring_n1(layout="group")
+    crm(cluster, f"resource move web n1 {lifetime} force")
+    inject(cluster, fault, 4)
+    cluster.wait(4.5)
+    assert cluster.holders == ["n2"]
+    cluster.wait(5)
+    assert cluster.holders == ["n1"]
+
+
+def test_only_a_new_move_puts_the_address_on_a_flapping_port():
+    cluster = preferring_n1()
+    crm(cluster, f"resource move {ADDRESS} n2")
+    flap(cluster, "n2")
+    assert cluster.holders == ["n1"]
+    crm(cluster, f"resource clear {ADDRESS}")
+    crm(cluster, f"resource move {ADDRESS} n2")
+    assert cluster.holders == ["n2"]
+    flap(cluster, "n2", count=1)
+    assert cluster.holders == ["n1"]
+
+
+@pytest.mark.parametrize("nodes", [["n1"], ["n1", "n2"]], ids=str)
+@pytest.mark.parametrize("fields", [{"engine": "heartbeat"}, {"node_count": 3}], ids=str)
+def test_a_loss_that_the_heartbeats_share_and_sit_out_restarts_nothing(fields, nodes):
+    cluster = preferring_n1(token_ms=3000, shares_nic=True, link_count=1, **fields)
+    crm(cluster, f"-F resource meta {ADDRESS} set imported-from keepalived")
+    flap(cluster, *nodes, count=2, seconds=2)
+    assert not cluster.actions
+
+
+@pytest.mark.parametrize("token_ms", [1000, 2000, 6500])
+def test_other_clusters_wait_one_second_for_the_carrier(token_ms):
+    cluster = preferring_n1(token_ms=token_ms)
+    flap(cluster, "n1", count=1, seconds=0.95)
+    assert not cluster.actions
+    inject(cluster, "nic-down", 3)
+    assert cluster.serving_node == "n2" and cluster.outage_ns <= 1.2 * SECOND
+
+
+def test_settling_interrupts_no_restart_of_a_database_while_the_fencing_fails():
+    cluster = formed(defence="device", database="after")
+    cluster.fence_device.fail_probability = 1.0
+    (owner,) = cluster.owners(DATABASE)
+    SCENARIOS["power-cut"](cluster, cluster.serving_node, 30 * SECOND).inject(cluster)
+    for _ in range(300):
+        cluster.wait(0 if cluster.holders == [owner] else 0.01)
+    assert cluster.actions[owner, DATABASE, "stop"] and not cluster.actions[owner, DATABASE, "start"]
+    flap(cluster, owner, count=1)
+    assert cluster.owners(DATABASE) == [owner]
 
 
 @pytest.mark.parametrize(("score", "last_holder"), [("-2000", "n1"), ("-inf", "")])

@@ -83,6 +83,7 @@ def test_monitoring_is_warned_of_what_is_down_and_not_of_a_node_in_standby() -> 
     for name, line in (
         ("the other nodes are in standby", "CLUSTER OK: 1 node online, 2 standby nodes, "),
         ("a service has failed on every node", "CLUSTER WARN: app is down"),
+        ("the standby of an address has no carrier", "CLUSTER WARN: n2 could not serve"),
     ):
         state, more, _ = MATRIX[name]
         status = build_status(state.cib.root, LocalTime(NOW, UTC), reply=state.reply(**more))

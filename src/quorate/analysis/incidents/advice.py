@@ -174,7 +174,7 @@ def _format_steps(points: Sequence[VerdictPoint], *, with_repairs: bool = False)
         if point.advice is not None and (with_repairs or point.advice.kind not in _REPAIR_KINDS):
             subject = "" if point.is_service_down else f"{in_words(point.message)}. "
             steps.setdefault(point.advice.commands, subject + in_words(point.advice.message))
-        elif point.is_unfit_node or point.code == "next-carrier":
+        elif point.is_unfit_node:
             reason = in_words(point.reason)
             steps[(reason,)] = f"{in_words(point.next_step)}: {reason}"
     return list(steps.values())

@@ -389,9 +389,7 @@ class VirtualAddress:
         self._seen, self._observed_at = seen, now
         is_cut_off = self._obstacle is not None or (self.watch is not None and self.watch.is_unreachable)
         is_cut_off |= was_paused or (self.watch is not None and self.watch.is_silent and bool(self._nodes.unproven))
-        self._effects += self._judge.update(
-            self.address, self._nodes, now, has_carrier=seen.has_carrier, is_cut_off=is_cut_off
-        )
+        self._effects += self._judge.update(self.address, self._nodes, seen, now, is_cut_off=is_cut_off)
         if seen.has_carrier != before.has_carrier and not is_first:
             self._on_carrier_changed(now)
         if self._is_nic_gone and not self._must_wait_for_nic:

@@ -17,7 +17,7 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings.options import TOKEN_MS_VIRTUAL_IP
 from quorate.model.settings.patience import pace_ms
 
-from .interface import ClusterNodes, ConfiguredAddress
+from .interface import ClusterNodes, ConfiguredAddress, Observation
 
 SETTLING_NS = 5 * SECOND
 FLAP_COUNT = 3  # A cable that is pulled and plugged in again often loses the carrier twice.
@@ -29,7 +29,7 @@ class FitnessJudge:
     """The verdict on this node for one address. Only a harmless one gets more than "the carrier is lost"."""
 
     def __init__(self) -> None:
-        self._now = 0
+        self._now = self._dropped_at = 0
         self._had_carrier: bool | None = None
         self._loss_count = 0
         # Each of these times is None if its state has neither begun nor is coming.
@@ -37,7 +37,8 @@ class FitnessJudge:
         self._flapping_at: int | None = None
         self._steady_at: int | None = None
         self._settled_at: int | None = None
-        self._is_ranked = False
+        self._is_ranked = self._has_fault = self._is_settling = self._awaits_fencing = False
+        self._old_moves: tuple[str, ...] = ()
         self._failed_checks: tuple[FailedCheck, ...] = ()
 
     @property
@@ -54,16 +55,20 @@ class FitnessJudge:
         return min((at for at in times if at is not None and at > self._now), default=None)
 
     def update(
-        self, address: ConfiguredAddress, nodes: ClusterNodes, now: int, *, has_carrier: bool, is_cut_off: bool = False
+        self, address: ConfiguredAddress, nodes: ClusterNodes, seen: Observation, now: int, *, is_cut_off: bool = False
     ) -> list[fx.Report]:
         """Take in the present state, and return the log entries about what has changed."""
         was_flapping, old_checks = self.is_flapping, self._failed_checks
         self._now, self._failed_checks = now, address.failed_checks
         self._is_ranked = address.is_harmless and not address.is_stock and len(nodes.ids) > 1
-        self._follow_carrier(has_carrier, _patience_ms(address, nodes.token_ms) * MILLISECOND)
+        self._awaits_fencing = bool(nodes.unproven) and not address.may_start_late
         # The import has put the time of keepalived's election into the `rise` of each weighted check.
         is_failing = any(check.is_fatal or not address.is_imported for check in address.failed_checks)
-        if is_failing or is_cut_off or self.is_flapping or not has_carrier:
+        had_fault, self._has_fault = self._has_fault, is_failing or is_cut_off or not seen.has_carrier
+        is_new_fault = self._had_carrier is None or (self._has_fault and not had_fault)
+        self._old_moves = tuple(move for move in address.moves if is_new_fault or move in self._old_moves)
+        self._follow_carrier(seen.has_carrier, _patience_ms(address, nodes, seen) * MILLISECOND)
+        if self._has_fault or self.is_flapping:
             self._settled_at = None
         elif self._settled_at is None and nodes.own_name in nodes.online:
             self._settled_at = now + (nodes.token_ms * MILLISECOND if address.is_imported else SETTLING_NS)
@@ -77,11 +82,13 @@ class FitnessJudge:
     def verdict(self, trouble: AddressTrouble, *, is_settled: bool) -> AddressTrouble | None:
         """Return what the probes have found, completed by what ranks this node. Return None if it is entirely fit."""
         is_settled |= trouble.cannot_serve or self._has_passed(self._settled_at)
-        is_settling = self._is_ranked and not is_settled
-        trouble = replace(
-            trouble, failed_checks=self._failed_checks, is_flapping=self.is_flapping, is_settling=is_settling
-        )
-        return trouble if trouble.cannot_serve or trouble.is_degraded or is_settling else None
+        # A change aborts the transition. A database that is being restarted would then stay down until the fencing.
+        if not self._awaits_fencing:
+            self._is_settling = self._is_ranked and not is_settled
+        trouble = replace(trouble, failed_checks=self._failed_checks, is_flapping=self.is_flapping)
+        if (self._is_settling or self.is_flapping) and not trouble.cannot_serve:
+            return replace(trouble, is_settling=self._is_settling, old_moves=self._old_moves)
+        return trouble if trouble.cannot_serve or trouble.is_degraded else None
 
     def _has_passed(self, at: int | None) -> bool:
         return at is not None and self._now >= at
@@ -90,12 +97,14 @@ class FitnessJudge:
         if self._has_passed(self._steady_at):
             self._loss_count, self._flapping_at, self._steady_at = 0, None, None
         if not has_carrier and self._lost_at is None:
-            self._lost_at, self._steady_at = self._now + patience_ns, None
+            self._dropped_at, self._lost_at, self._steady_at = self._now, self._now + patience_ns, None
             self._loss_count += bool(self._had_carrier)
         elif has_carrier and self._lost_at is not None:
             self._lost_at, self._steady_at = None, self._now + STEADY_NS
             if self._loss_count >= FLAP_COUNT and self._flapping_at is None:
                 self._flapping_at = self._now + FLAP_DELAY_NS
+        elif self._lost_at is not None and not self.is_carrier_lost:  # A switch drops its ports one after the other.
+            self._lost_at = max(self._lost_at, self._dropped_at + patience_ns)
         self._had_carrier = has_carrier
 
     def _report_changes(
@@ -111,8 +120,9 @@ class FitnessJudge:
             yield fx.Report(severity="notice", code="address-recovered", fields=fields)
 
 
-def _patience_ms(address: ConfiguredAddress, token_ms: int) -> int:
+def _patience_ms(address: ConfiguredAddress, nodes: ClusterNodes, seen: Observation) -> int:
     """Return how long the carrier may be missing before it counts as lost."""
-    if address.is_stock or not address.is_harmless:
-        return token_ms  # A move would take a service with data along.
-    return pace_ms(token_ms) if address.is_imported else min(token_ms, TOKEN_MS_VIRTUAL_IP)
+    may_move_data = address.is_stock or not address.is_harmless
+    is_unheard = seen.are_links_down and len(nodes.online) > 1  # The cluster could only act when the loss is over.
+    is_patient = nodes.token_ms == TOKEN_MS_VIRTUAL_IP and not address.is_imported
+    return nodes.token_ms if may_move_data or is_unheard or is_patient else pace_ms(nodes.token_ms)

@@ -28,6 +28,7 @@ class ConfiguredAddress(msgspec.Struct, frozen=True, kw_only=True):
     is_managed: bool = True
     is_imported: bool = False  # it comes from keepalived, whose election took as long as the token timeout
     failed_checks: tuple[FailedCheck, ...] = ()
+    moves: tuple[str, ...] = ()  # the IDs of the constraints with which `crm resource move` asks for this node
     may_start_late: bool = False  # the cluster has no service with data, which might wait for this start
     holders: tuple[str, ...] = ()  # the online nodes on which the status has it as running
     # (node, call ID) for each other online node whose last result says that it does not have the address
@@ -58,6 +59,7 @@ class Observation(msgspec.Struct, frozen=True, kw_only=True):
 
     nic: str = ""  # the interface that has the address or would get it; "" if there is none
     has_carrier: bool = False  # the interface exists, is up and has a carrier
+    are_links_down: bool = False  # neither this interface nor that of any heartbeat link has a carrier
     can_probe: bool = False  # the interface has ARP or NDP
     macs: tuple[str, ...] = ()  # the MACs with which this machine may answer, first that of `nic`
     is_present: bool = False  # the machine has the address

@@ -29,6 +29,7 @@ from quorate.model.addresses.reports import (
     probe_report,
 )
 from quorate.model.cib import Cib
+from quorate.model.cib.detour import PREFER_ID_PREFIX
 from quorate.model.cib.document import element_xpath
 from quorate.model.cib.holdings import may_be_running, newest_record, numeric_attribute
 from quorate.model.cib.imported import IMPORTED_META, IMPORTED_VALUE
@@ -47,6 +48,10 @@ _ADDRESS_TEST = " or ".join(f"@type='{agent.rpartition(':')[2]}'" for agent in s
 _top_level_candidates = element_xpath(f"resources/primitive[@template or {_ADDRESS_TEST}]")
 _grouped_candidates = element_xpath(f"resources/group/primitive[@template or {_ADDRESS_TEST}]")
 _services = element_xpath("resources//primitive[not(@class='stonith')] | resources/bundle")
+_moves = element_xpath(
+    f"constraints/rsc_location[starts-with(@id, '{PREFER_ID_PREFIX}')]"
+    f"[@node=$node or rule[starts-with(@id, '{PREFER_ID_PREFIX}')]/expression/@value=$node]"
+)
 
 
 class AddressPlanner:
@@ -140,6 +145,7 @@ class AddressPlanner:
             for resource, _, is_stock in found
             if resource in harmless_ids and not is_stock
         }
+        moves = tuple(move.get("id", "") for move in _moves(cib.configuration, node=self._node)) if self._checks else ()
         self._addresses = tuple(
             ConfiguredAddress(
                 resource=resource,
@@ -149,6 +155,7 @@ class AddressPlanner:
                 is_managed=resource not in unmanaged,
                 is_imported=resource in self._checks
                 and IMPORTED_VALUE in find_possible_meta(cib, resource, IMPORTED_META),
+                moves=moves,
                 may_start_late=has_no_data,
             )
             for resource, parameters, is_stock in found

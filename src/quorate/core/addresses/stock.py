@@ -29,7 +29,7 @@ class StockAddress:
     def on_tick(self, seen: Observation, now: int) -> list[AddressEffect]:
         self._nic = seen.nic
         # Without a NIC on the address's network, the agent may still find one by the routing table.
-        self._judge.update(self.address, self._nodes, now, has_carrier=seen.has_carrier or not seen.nic)
+        self._judge.update(self.address, self._nodes, seen if seen.nic else Observation(has_carrier=True), now)
         if not (seen.is_present and seen.can_probe):
             self._announcer.cancel()
         if self._announcer.take_announcement(now):

@@ -222,12 +222,13 @@ def standby_points(addresses: Sequence[AddressState]) -> Iterator[VerdictPoint]:
     for address in addresses:
         for node in address.disconnected_nodes if address.holders else ():
             if node not in address.holders:
-                yield replace(
-                    make_point("warning", "next-carrier", name=address.rsc.id, ip=address.ip, node=node),
-                    services=(address.rsc.top.id,),
-                    reason=format_disconnection(node, address.troubles[node]),
-                    next_step=_advise_on(node, address.troubles[node]),
-                )
+                yield _node_point("next-carrier", address, node, format_disconnection(node, address.troubles[node]))
+
+
+def _node_point(code: str, address: AddressState, node: str, reason: Sentence) -> VerdictPoint:
+    point = make_point("warning", code, name=address.rsc.id, ip=address.ip, node=node)
+    step = _advise_on(node, address.troubles[node])
+    return replace(point, services=(address.rsc.top.id,), reason=reason, next_step=step)
 
 
 def unfit_points(addresses: Sequence[AddressState]) -> list[VerdictPoint]:
@@ -238,11 +239,7 @@ def unfit_points(addresses: Sequence[AddressState]) -> list[VerdictPoint]:
             if trouble.is_degraded and not trouble.cannot_serve and address.rsc.target_role is not Role.STOPPED:
                 code = "unfit-holder" if node in address.holders else "unfit-standby"
                 reason = format_trouble(node, trouble)
-                point = make_point("warning", code, name=address.rsc.id, ip=address.ip, node=node)
-                point = replace(
-                    point, services=(address.rsc.top.id,), reason=reason, next_step=_advise_on(node, trouble)
-                )
-                points.setdefault((address.rsc.top.id, in_words(reason)), point)
+                points.setdefault((address.rsc.top.id, in_words(reason)), _node_point(code, address, node, reason))
     return sorted(points.values(), key=lambda point: point.code != "unfit-holder")
 
 

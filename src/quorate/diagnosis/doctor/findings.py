@@ -189,8 +189,8 @@ class VerdictPoint(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_unfit_node(self) -> bool:
-        """Whether the point says that a check of a virtual IP fails, or that its NIC flaps."""
-        return self.code in ("unfit-holder", "unfit-standby")
+        """Whether the point says that a check of a virtual IP fails, its NIC flaps, or a standby is cut off."""
+        return self.code in ("unfit-holder", "unfit-standby", "next-carrier")
 
     @property
     def is_crash_loop(self) -> bool:

@@ -120,7 +120,7 @@ class LocalAddresses:
             raise AddressError(say("addressing.kernel-unreadable", error=error.strerror or str(error))) from None
         return tuple(ip for ip in ips if ip not in self.virtual_ips)
 
-    def observe(self, parameters: AddressParameters) -> Observation:
+    def observe(self, parameters: AddressParameters, link_ips: tuple[str, ...] = ()) -> Observation:
         nic = self._find_nic(parameters)
         interface = self.interface(nic)
         if interface is None:
@@ -132,6 +132,7 @@ class LocalAddresses:
         return Observation(
             nic=nic,
             has_carrier=interface.has_carrier,
+            are_links_down=not interface.has_carrier and self._lack_carrier(link_ips),
             can_probe=interface.has_arp,
             macs=tuple(dict.fromkeys(macs)),
             is_present=bool(entries),
@@ -140,6 +141,10 @@ class LocalAddresses:
             own_ip=self.own_ip(interface, parameters.ip),
             path_change_count=self._path_change_counts.get(interface.index, 0),
         )
+
+    def _lack_carrier(self, ips: tuple[str, ...]) -> bool:
+        dead_ips = {str(entry.ip) for entry in self._entries if not self._interfaces[entry.index].has_carrier}
+        return bool(ips) and dead_ips.issuperset(ips)
 
     def add(self, parameters: AddressParameters) -> None:
         """Add the address, or make it permanent. An IPv6 address skips duplicate address detection."""

@@ -40,7 +40,7 @@ from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.bounded import put_bounded
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.return_codes import OCF_ERROR, OCF_NOT_CONFIGURED
-from quorate.model.settings import Settings
+from quorate.model.settings import SerialLink, Settings
 
 from .agent_times import AgentRunnerProtocol
 from .own_attributes import AttributePublisher
@@ -55,6 +55,8 @@ _LOGGED_FAILURES_MAX = 4096
 
 class PlanSource(Protocol):
     """What the driver needs to know about the cluster."""
+
+    link_ips: tuple[str, ...]  # this node's address on each heartbeat link; "" for a serial one
 
     def apply_settings(self, settings: Settings) -> None: ...
 
@@ -72,6 +74,9 @@ class ManagerPlans:
     def apply_settings(self, settings: Settings) -> None:
         self._ids = {node.name: node.id for node in settings.nodes}
         self._token_ms = settings.token_ms
+        self.link_ips = tuple(
+            "" if isinstance(link, SerialLink) else link.addresses.get(settings.node, "") for link in settings.my_links
+        )
 
     def changed_plan(self) -> io.AddressPlan | None:
         manager = self._manager
@@ -244,7 +249,7 @@ class AddressDriver:
         self._handle(io.Tick(observations={resource: self._observe(watched[resource]) for resource in watched}), now)
 
     def _observe(self, parameters: AddressParameters) -> io.Observation:
-        observation = self._addresses.observe(parameters)
+        observation = self._addresses.observe(parameters, self._plans.link_ips)
         is_deaf = clock.now() < self._deaf_until
         return msgspec.structs.replace(observation, can_probe=False) if is_deaf else observation
 

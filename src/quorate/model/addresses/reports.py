@@ -73,6 +73,7 @@ class AddressTrouble(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
     failed_checks: tuple[FailedCheck, ...] = ()
     is_flapping: bool = False  # the NIC keeps losing its carrier
     is_settling: bool = False  # the node has not been fit for long enough to take the address from one that serves
+    old_moves: tuple[str, ...] = ()  # the constraints of `crm resource move` to this node that predate its last fault
 
     @property
     def cannot_serve(self) -> bool:

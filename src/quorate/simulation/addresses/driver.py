@@ -130,6 +130,8 @@ class SimulatedAddressDriver:
             can_add=True,
             own_ip=nic.own_ip,
             has_carrier=nic.has_carrier,
+            are_links_down=bool(nic.dead_links)
+            and {*nic.dead_links} >= {*self._node.manager_configuration.network_links},
             can_probe=True,
             macs=(nic.mac,),
             is_present=nic.has_address(parameters.ip),

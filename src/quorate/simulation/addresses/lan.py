@@ -57,6 +57,7 @@ class Nic(msgspec.Struct, kw_only=True):
     own_ip: str
     exists: bool = True
     has_carrier: bool = True
+    dead_links: tuple[str, ...] = ()  # the heartbeat links that have lost their carrier with this interface
     knows_client: bool = False  # the client is in the kernel's neighbour cache
     partition: int = 0  # packets pass only within a partition; the client is in partition 0
     on_packet: Callable[[str, str, PacketKind], None] | None = None  # takes the IP address, the MAC and the kind

@@ -46,6 +46,7 @@ class NicDown(LanCut, frozen=True, kw_only=True):
 
     def _set_broken(self, cluster: SimulatedCluster, is_broken: bool) -> None:
         self._nic(cluster).has_carrier = not is_broken
+        self._nic(cluster).dead_links = self.links if is_broken else ()
         cluster.nodes[self.node].on_interface_changed()
 
 

@@ -42,6 +42,7 @@ class Node:
         self.faults: list[str] = []
         self._plan: AddressPlan | None = None
         self.ip = ""
+        self.link_ips: tuple[str, ...] = ()
         self.start_manager()
 
     def start_manager(self) -> None:

@@ -124,6 +124,8 @@ def test_the_nic_has_the_longest_prefix_and_is_remembered_while_it_is_off(first:
     first.ip("link set eth0 down")
     seen = observe(first, addresses, address)
     assert (seen.nic, seen.has_carrier) == ("eth0", False)
+    for link_ips, are_down in ((("192.0.2.1",), True), (("192.0.2.1", ""), False), ((), False)):
+        assert first.call(addresses.observe, address, link_ips).are_links_down is are_down
 
 
 @pytest.mark.parametrize(

@@ -76,7 +76,7 @@ def ban_less_fit_nodes(ws: WorkingSet, rsc: Resource) -> None:
     for node, troubles in verdicts.items():
         trouble = next((trouble for trouble in troubles if trouble.is_flapping), None)
         trouble = trouble or next((trouble for trouble in troubles if trouble.is_settling and node is not holder), None)
-        if trouble is None or any(_is_moved_to(member, node) for member in members):
+        if trouble is None or any(_is_moved_to(member, node, trouble) for member in members):
             continue
         rivals = [other for other in nodes if other is not node and _is_no_worse(verdicts[other], troubles)]
         has_steady_rival = any(_is_steady(verdicts[other], is_served=holder is node) for other in rivals)
@@ -94,12 +94,13 @@ def _is_steady(troubles: list[AddressTrouble], *, is_served: bool) -> bool:
     return not any(trouble.is_flapping or (trouble.is_settling and is_served) for trouble in troubles)
 
 
-def _is_moved_to(rsc: Resource, node: Node) -> bool:
-    """Return whether the constraint of a `crm resource move` asks for this node."""
+def _is_moved_to(rsc: Resource, node: Node, trouble: AddressTrouble) -> bool:
+    """Return whether a `crm resource move` has asked for this node since its last fault."""
     return any(
         reason.cause is Cause.LOCATION
         and reason.node == node.index
         and str(reason.subject).startswith(PREFER_ID_PREFIX)
+        and reason.subject not in trouble.old_moves
         for reason in rsc.reasons
     )
 
