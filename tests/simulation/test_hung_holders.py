@@ -7,7 +7,7 @@ import pytest
 
 from quorate.analysis.shell import run_crm
 from quorate.campaigns.addresses.cluster import AddressCluster
-from quorate.campaigns.addresses.plan import ADDRESS, IP, SERVER, AddressClusterPlan
+from quorate.campaigns.addresses.plan import ADDRESS, DATABASE, IP, SERVER, AddressClusterPlan
 from quorate.campaigns.addresses.scenarios import SCENARIOS
 from quorate.campaigns.daily.configuration import ConfigurationPiece, format_nvset, format_primitive
 from quorate.model.ids import SECOND
@@ -145,3 +145,15 @@ def test_an_address_that_was_withdrawn_during_the_hang_does_not_stay(command, is
     assert cluster.holders == ["n2"]
     cluster.wait(25)
     assert cluster.holders == []
+
+
+@pytest.mark.parametrize("layout", ["alone", "group"])
+def test_a_second_copy_goes_although_a_database_on_an_unfenced_node_is_ordered_after_it(layout):
+    cluster = formed(defence="device", database="after", layout=layout)
+    cluster.fence_device.fail_probability = 1.0
+    crm(cluster, f"resource move {DATABASE} {cluster.serving_node}")
+    (standby,) = {*cluster.nodes} - {cluster.serving_node}
+    cluster.heartbeat_cut().inject(cluster)
+    inject(cluster, "dead-port", node=standby)
+    assert len(cluster.owners(ADDRESS)) == 2
+    assert_undisturbed(cluster)

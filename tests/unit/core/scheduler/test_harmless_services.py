@@ -251,3 +251,12 @@ def test_it_leaves_a_dead_port_only_for_a_node_whose_server_runs(on_n1, expected
     root = pair(resources, on_n1, "vip server", colocation)
     report(root, "n2", AddressTrouble(ip="10.0.0.9", nic="eth0", is_unreachable=True))
     assert {step for step in steps(root) if "vip" in step} == expected
+
+
+def test_a_second_copy_of_the_address_waits_for_the_probe_of_its_dependent():
+    root = pair(WEB, "vip server", "vip")
+    record = root.find("status/node_state[@id='2']//lrm_resource[@id='server']")
+    record.getparent().remove(record)
+    assert steps(root) == {"monitor server n2", "stop vip n2"}
+    (stop,) = (synapse for synapse in schedule(root, NOW).graph.synapses if synapse.actions[0].resource == "vip")
+    assert stop.inputs

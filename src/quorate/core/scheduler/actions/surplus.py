@@ -33,9 +33,13 @@ def schedule_surplus_stops(ws: WorkingSet) -> None:
             if (dependent := pending.pop()) in visited:
                 continue
             visited.add(dependent)
-            for earlier_stop in dependent.actions_by_task.get("stop", ()):
-                if earlier_stop.node is node:
-                    order_actions(earlier_stop, stop, ORDERED)
+            # A probe may find that the dependent runs there too.
+            for action in (
+                *dependent.actions_by_task.get("stop", ()),
+                *find_actions(dependent, op_key(dependent.id, "monitor"), node),
+            ):
+                if action.node is node:
+                    order_actions(action, stop, ORDERED)
             if node not in dependent.surplus_nodes:  # Otherwise its own stop waits for the rest.
                 pending += dependents.get(dependent, ())
 

@@ -7,6 +7,7 @@ made before the constraints are known, so it is revised when they are, and again
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import dropwhile
 
 from quorate.model.addresses.reports import ADDRESS_AGENT, address_trouble, address_verdict, probe_report
 from quorate.model.cib.overlap import FAILOVER_ATTRIBUTE_PREFIX
@@ -51,12 +52,15 @@ def resolve_overlaps(ws: WorkingSet) -> None:
         if doubled:
             survivor = _best_host(ws, members, _online_hosts(doubled[0]))
             _keep_only(ws, unit, [member for member in doubled if survivor in member.running_on], survivor)
+        elif yielded := list(dropwhile(lambda member: not _has_yielded(member), members)):
+            # The survivor is in another partition. An ordinary stop might wait for a dependent on a lost node.
+            _keep_only(ws, unit, [member for member in yielded if member.running_on == yielded[0].running_on], None)
 
 
 def keep_preferred_copies(ws: WorkingSet) -> None:
     """Choose again, now that the location constraints are known. Call this before the stickiness is applied."""
     for unit, members in _harmless_units(ws):
-        if doubled := [member for member in members if member.surplus_nodes]:
+        if doubled := [member for member in members if member.surplus_nodes and member.running_on]:
             survivor = _best_host(ws, members, _online_hosts(doubled[0]) + doubled[0].surplus_nodes)
             _change_survivor(ws, unit, doubled, survivor)
 
@@ -65,7 +69,7 @@ def keep_assigned_copies(ws: WorkingSet) -> None:
     """Keep a surplus copy on whose node the service has been placed, as in a failback. It would only be restarted."""
     for unit, members in _harmless_units(ws):
         for member in members:
-            if member.surplus_nodes and member.assigned_node is not None:
+            if member.surplus_nodes and member.running_on and member.assigned_node is not None:
                 _change_survivor(ws, unit, [member], member.assigned_node)
 
 
@@ -81,6 +85,11 @@ def _harmless_units(ws: WorkingSet) -> list[tuple[Resource, list[Resource]]]:
 
 def _addresses_among(resources: list[Resource]) -> list[Resource]:
     return [rsc for rsc in resources if rsc.is_harmless and rsc.agent == ADDRESS_AGENT]
+
+
+def _has_yielded(rsc: Resource) -> bool:
+    troubles = filter(None, (address_trouble(node.attributes, rsc.id) for node in _online_hosts(rsc)))
+    return any(trouble.has_yielded and trouble.obstacle and trouble.obstacle.kind == "node" for trouble in troubles)
 
 
 def _service_reports(resources: list[Resource], node: Node) -> Iterator[bool]:
@@ -156,7 +165,7 @@ def _change_survivor(ws: WorkingSet, unit: Resource, members: list[Resource], no
     _keep_only(ws, unit, members, node)
 
 
-def _keep_only(ws: WorkingSet, unit: Resource, members: list[Resource], survivor: Node) -> None:
+def _keep_only(ws: WorkingSet, unit: Resource, members: list[Resource], survivor: Node | None) -> None:
     for member in members:
         member.surplus_nodes = [node for node in _online_hosts(member) if node is not survivor]
         other_hosts = [node for node in _copy_hosts(member) if node is not survivor]
@@ -168,6 +177,6 @@ def _keep_only(ws: WorkingSet, unit: Resource, members: list[Resource], survivor
                 for task, rsc, node, text in ws.early_actions
                 if not (task == "stop" and rsc is member and node in other_hosts)
             ]
-        member.start_pending &= is_changing_on(ws, member, survivor)
+        member.start_pending &= survivor is not None and is_changing_on(ws, member, survivor)
     if unit.children:
         unit.running_on = [node for node in unit.running_on if any(node in rsc.running_on for rsc in unit.children)]
