@@ -222,11 +222,11 @@ def standby_points(addresses: Sequence[AddressState]) -> Iterator[VerdictPoint]:
     for address in addresses:
         for node in address.disconnected_nodes if address.holders else ():
             if node not in address.holders:
-                yield _node_point("next-carrier", address, node, format_disconnection(node, address.troubles[node]))
+                point = make_point("warning", "next-carrier", name=address.rsc.id, ip=address.ip, node=node)
+                yield _with_advice(point, address, node, format_disconnection(node, address.troubles[node]))
 
 
-def _node_point(code: str, address: AddressState, node: str, reason: Sentence) -> VerdictPoint:
-    point = make_point("warning", code, name=address.rsc.id, ip=address.ip, node=node)
+def _with_advice(point: VerdictPoint, address: AddressState, node: str, reason: Sentence) -> VerdictPoint:
     step = _advise_on(node, address.troubles[node])
     return replace(point, services=(address.rsc.top.id,), reason=reason, next_step=step)
 
@@ -238,8 +238,9 @@ def unfit_points(addresses: Sequence[AddressState]) -> list[VerdictPoint]:
         for node, trouble in address.troubles.items():
             if trouble.is_degraded and not trouble.cannot_serve and address.rsc.target_role is not Role.STOPPED:
                 code = "unfit-holder" if node in address.holders else "unfit-standby"
+                point = make_point("warning", code, name=address.rsc.id, ip=address.ip, node=node)
                 reason = format_trouble(node, trouble)
-                points.setdefault((address.rsc.top.id, in_words(reason)), _node_point(code, address, node, reason))
+                points.setdefault((address.rsc.top.id, in_words(reason)), _with_advice(point, address, node, reason))
     return sorted(points.values(), key=lambda point: point.code != "unfit-holder")
 
 
