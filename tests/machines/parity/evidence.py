@@ -148,6 +148,7 @@ def _check_duplicates(evidence: Evidence) -> Iterator[Finding]:
     if evidence.is_harmless:
         if len(_final_holders(evidence)) > 1:
             yield Harm.DUPLICATE, ADDRESS
+            yield Harm.RESTART, ADDRESS  # It is still to come. Otherwise removing a leftover copy would count as worse.
         return
     subjects = {
         old.subject

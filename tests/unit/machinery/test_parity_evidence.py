@@ -88,7 +88,8 @@ def test_a_harmless_address_may_overlap_but_not_until_the_end():
     passing = [period(ADDRESS, "n1"), period(ADDRESS, "n2", 20, 30, is_excused=True)]
     assert harms(periods=passing) == [Harm.DUPLICATE]
     assert harms(periods=passing, is_harmless=True) == []
-    assert harms(periods=[period(ADDRESS, "n1"), period(ADDRESS, "n2", 20)], is_harmless=True) == [Harm.DUPLICATE]
+    lasting = [period(ADDRESS, "n1"), period(ADDRESS, "n2", 20)]
+    assert harms(periods=lasting, is_harmless=True) == [Harm.DUPLICATE, Harm.RESTART]
 
 
 def test_a_storage_fence_may_open_only_after_a_reboot():
