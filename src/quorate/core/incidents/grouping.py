@@ -343,7 +343,22 @@ class IncidentBuilder:
         return draft
 
     def _find_related(self, fact: Fact) -> IncidentDraft | None:
-        return next((draft for draft in reversed(self._drafts) if draft.is_related_to(fact)), None)
+        found = next((draft for draft in reversed(self._drafts) if draft.is_related_to(fact)), None)
+        if found is None and fact.kind is FactKind.FENCING_REQUESTED and _inherent_cause(fact) is None:
+            return self._find_last_failure(fact.node, fact.at)
+        return found
+
+    def _find_last_failure(self, node: str, now: int) -> IncidentDraft | None:
+        """Return the draft with the latest failed action on a node, among those that are recent or unresolved."""
+        failure_times = {
+            draft: fact.at
+            for draft in self._drafts
+            for fact in draft.facts
+            if fact.kind is FactKind.ACTION_FAILED
+            and fact.node == node
+            and (now - fact.at <= QUIET_PERIOD_NS or draft.is_related_to(fact))
+        }
+        return max(failure_times, key=failure_times.__getitem__, default=None)
 
     def _find_recent(self, now: int) -> IncidentDraft | None:
         return next((draft for draft in reversed(self._drafts) if draft.is_recent(now)), None)

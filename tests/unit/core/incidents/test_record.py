@@ -17,7 +17,7 @@ from quorate.model.ids import SECOND
 from quorate.model.incidents import Fact, FactKind, Placement
 from quorate.model.state.incidents import StoredRecord, decode_record, encode_record
 
-from .told import begun, dies, done, fact
+from .told import begun, dies, done, fact, typed
 
 
 def make_record(count: int = 2) -> IncidentRecord:
@@ -137,3 +137,19 @@ def test_a_crash_for_another_reason_is_another_incident(reason: str, count: int)
         for step in (replace(dies(second, "n1", "r0"), reason_text=text), *done(second, "start", "n1", "r0")):
             record.add(step, str(second))
     assert len(record.list_incidents(170 * SECOND)) == count
+
+
+@pytest.mark.parametrize("operation", ["stop", "start", "monitor"])
+@pytest.mark.parametrize("between", [typed(101, "crm resource move r0 n2 force"), dies(101, "n2", "r1")])
+def test_a_fencing_belongs_to_the_failure_on_its_target_whatever_comes_between(operation: str, between: Fact) -> None:
+    record = make_record()
+    for step in (
+        begun(100, operation, "n1", "r0"),
+        fact(100.5, FactKind.ACTION_FAILED, node="n1", resource="r0", operation=operation, rc=1),
+        between,
+        fact(102, FactKind.FENCING_REQUESTED, node="n1"),
+        fact(103, FactKind.FENCED, node="n1"),
+    ):
+        record.add(step, str(step.at))
+    (incident,) = (item for item in record.list_incidents(104 * SECOND) if item.facts[0].resource == "r0")
+    assert [step.kind for step in incident.facts[-2:]] == [FactKind.FENCING_REQUESTED, FactKind.FENCED]
