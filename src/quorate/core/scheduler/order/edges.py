@@ -1,0 +1,47 @@
+"""The edges between steps. See "Edges" in docs/dev/scheduler/order.md."""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+from ..cluster import Message
+from ..steps.terms import Step
+
+
+class EdgeKind(enum.Enum):
+    """What an edge says. Only `PRECEDES` says anything about time."""
+
+    PRECEDES = enum.auto()  # If both are taken, `then` waits for `first`.
+    ENABLES = enum.auto()  # If `first` is impossible, so is `then`.
+    SUPPORTS = enum.auto()  # `then` is impossible unless `then.supporters_min` such steps are possible.
+    FORCES = enum.auto()  # If `first` is needed, so is `then`.
+    TRIGGERS = enum.auto()  # If `first` is needed and possible, `then` is needed.
+    SPARES = enum.auto()  # If `first` is impossible, `then` is needed.
+
+
+PRECEDES, ENABLES, SUPPORTS = EdgeKind.PRECEDES, EdgeKind.ENABLES, EdgeKind.SUPPORTS
+FORCES, TRIGGERS, SPARES = EdgeKind.FORCES, EdgeKind.TRIGGERS, EdgeKind.SPARES
+
+
+class Edge(NamedTuple):
+    """One statement about two steps. It reads as a sentence, such as "`first` precedes `then`"."""
+
+    first: Step
+    kind: EdgeKind
+    then: Step
+
+
+class Addition(NamedTuple):
+    """What one rule contributes to a plan."""
+
+    steps: Sequence[Step] = ()
+    edges: Sequence[Edge] = ()
+    messages: Sequence[Message] = ()
+    recheck_at: int | None = None
+
+
+def link(firsts: Iterable[Step], thens: Sequence[Step], *kinds: EdgeKind) -> list[Edge]:
+    """Return an edge of each kind from each of `firsts` to each of `thens`."""
+    return [Edge(first, kind, then) for first in firsts for then in thens for kind in kinds]
