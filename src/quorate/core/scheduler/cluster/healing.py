@@ -1,0 +1,59 @@
+"""Decides which services heal by themselves, and where a service is seen to run.
+
+Source: docs/decisions/0631-harmless-services-heal.md.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from quorate.model.cib.healing import HealingMark, placement_mark
+
+from .queries import fail_count_name
+from .terms import ResourceVariant
+from .values import Cluster, Node, Resource
+
+
+def is_free_of_data(cluster: Cluster, rsc: Resource) -> bool:
+    """Return whether the primitive is harmless, as is everything that groups, orders and colocations tie to it."""
+    return rsc.id in cluster.data_free_ids
+
+
+def can_heal(cluster: Cluster, rsc: Resource) -> bool:
+    """Return whether the primitive's failures expire by themselves, because the user has not said what follows them."""
+    if not is_free_of_data(cluster, rsc) or "failure-timeout" in rsc.meta:
+        return False
+    operations = [("start", 0), ("stop", 0), *((op.name or "", op.interval_ms) for op in rsc.configured_operations)]
+    return all(
+        rsc.definition.operation_meta(*operation).get("on-fail", "restart").lower() in ("restart", "ignore")
+        for operation in operations
+    )
+
+
+def is_being_retried(cluster: Cluster, rsc: Resource, node: Node) -> bool:
+    """Return whether the primitive's start has failed on the node, which will try it again by itself."""
+    has_failed_start = f"fail-count-{fail_count_name(rsc)}#start_0" in node.attributes
+    return has_failed_start and not node.is_remote_or_guest and can_heal(cluster, rsc)
+
+
+def is_running_on(cluster: Cluster, rsc: Resource, node: Node) -> bool:
+    """Return whether a primitive, all of a group, or an instance of a clone runs there, and is not starting or stopping."""
+    if rsc.children:
+        combine = any if rsc.kind is ResourceVariant.CLONE else all
+        return combine(is_running_on(cluster, child, node) for child in rsc.children)
+    return node in rsc.running_on and not rsc.failed and not is_changing_on(cluster, rsc, node)
+
+
+def is_changing_on(cluster: Cluster, rsc: Resource, node: Node) -> bool:
+    return any(
+        pending.rsc is rsc and pending.node is node and pending.op.task in ("start", "stop")
+        for pending in cluster.pending_operations
+    )
+
+
+def marks_on(rsc: Resource, node: Node) -> Iterator[HealingMark]:
+    """Yield what the node reports about the resource or its members."""
+    for child in rsc.children:
+        yield from marks_on(child, node)
+    if rsc.is_harmless and (mark := placement_mark(node.attributes, fail_count_name(rsc))) is not None:
+        yield mark

@@ -1,0 +1,1 @@
+"""Reads the configuration section of a CIB into values."""
