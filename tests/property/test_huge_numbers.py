@@ -8,7 +8,7 @@ from lxml import etree
 from quorate.campaigns.life.cluster import AdministeredCluster
 from quorate.core.quorum import last_man
 from quorate.core.scheduler import schedule
-from quorate.core.scheduler.working_set.actions import split_key, split_resource_key
+from quorate.core.scheduler.cluster.actions import split_key, split_resource_key
 from quorate.model.agents import parse_metadata
 from quorate.model.cib import Cib
 from quorate.model.dates.time import parse_duration, parse_interval_ms
@@ -159,7 +159,7 @@ def test_thousands_of_digits_in_cluster_data_are_clamped() -> None:
 def test_the_scheduler_accepts_thousands_of_digits_as_a_join_time() -> None:
     state = f'<node_state id="1" uname="n1" in_ccm="true" crmd="{"9" * 5_000}" join="member" expected="member"/>'
     text = f'<cib><configuration><nodes><node id="1" uname="n1"/></nodes></configuration><status>{state}</status></cib>'
-    assert [node.online for node in schedule(etree.fromstring(text), 1).working_set.nodes] == [True]
+    assert [node.online for node in schedule(etree.fromstring(text), 1).cluster.nodes] == [True]
 
 
 def test_an_injected_exit_code_of_thousands_of_digits_is_a_usage_error() -> None:

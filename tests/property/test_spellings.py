@@ -47,16 +47,16 @@ def configuration(speller: Speller) -> Cib:
 
 
 def meaning(cib: Cib) -> dict[str, object]:
-    ws = unpack(cib.root, NOW)
+    cluster = unpack(cib.root, NOW)
     return {
         "calls": {
             (rsc.id, node.name, task): (
-                operation_parameters(ws, rsc, node, task, interval_ms),
-                operation_settings(ws, rsc, node, task, interval_ms).timeout_ms,
+                operation_parameters(cluster, rsc, node, task, interval_ms),
+                operation_settings(cluster, rsc, node, task, interval_ms).timeout_ms,
             )
-            for rsc in ws.all_resources
+            for rsc in cluster.all_resources
             if rsc.agent_type
-            for node in ws.nodes
+            for node in cluster.nodes
             for task, interval_ms in (("start", 0), ("stop", 0), ("monitor", 0), ("monitor", 10_000))
         },
         "devices": [(read_devices(cib, node, NOW), disabled_devices(cib, node, NOW)) for node in (None, "n1")],

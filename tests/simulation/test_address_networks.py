@@ -29,8 +29,8 @@ def standby_of(cluster: AddressCluster) -> str:
 
 def warning_reasons(cluster: AddressCluster) -> list[str]:
     node = cluster.nodes["n1"]
-    ws = unpack(node.manager.state.cib.root, node.wall_time)
-    return [point.reason.code for point in standby_points(address_states(ws))]
+    unpacked = unpack(node.manager.state.cib.root, node.wall_time)
+    return [point.reason.code for point in standby_points(address_states(unpacked))]
 
 
 @pytest.mark.parametrize("fields", [{}, {"node_count": 3}, {"is_blind": True}], ids=str)

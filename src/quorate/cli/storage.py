@@ -248,7 +248,7 @@ def status(as_json: bool) -> int:
     invocation = current_invocation()
     backend = open_backend(invocation)
     try:
-        set_states = storage_set_states(resources.load_working_set(backend, invocation.now()))
+        set_states = storage_set_states(resources.load_cluster(backend, invocation.now()))
     finally:
         backend.close()
     if as_json:

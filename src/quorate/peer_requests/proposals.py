@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import msgspec
 
-from quorate.core.scheduler import WorkingSet
+from quorate.core.scheduler import Cluster
 from quorate.model.readiness import Candidate, CouldStart, Look, ParameterTrial, Readiness
 from quorate.model.sentences import say
 
@@ -14,12 +14,12 @@ from quorate.model.sentences import say
 def validate_proposals(
     request: CouldStart,
     plan: Look,
-    working_set: WorkingSet,
+    cluster: Cluster,
     describe: Callable[..., Candidate],
     run_check: Callable[[Look], Readiness],
 ) -> Readiness:
     """Return the verdicts on the proposals for this node. Only the agent of a resource that runs here is asked."""
-    node = working_set.node_by_name.get(plan.node)
+    node = cluster.node_by_name.get(plan.node)
     running = {rsc.id.partition(":")[0]: rsc for rsc in (node.running_resources if node is not None else ())}
     trials, verdicts = [], []
     for proposal in request.proposals:

@@ -23,10 +23,10 @@ import msgspec
 
 from quorate.base.checks import programs
 from quorate.core import effects as fx
-from quorate.core.scheduler import WorkingSet, unpack
+from quorate.core.scheduler import Cluster, unpack
 from quorate.core.scheduler.facts.resource_options import parameters
 from quorate.core.scheduler.outcome import primitives
-from quorate.core.scheduler.working_set import Resource
+from quorate.core.scheduler.cluster import Resource
 from quorate.host.agents.environment import ocf_environment, shared_environment
 from quorate.host.agents.plans import find
 from quorate.host.agents.settings import AgentSettings
@@ -69,14 +69,14 @@ def _inspect_services(request: CouldStart, settings: Settings, store: SecretStor
         status = connection.ask(protocol.StatusQuery(serial=connection.next_serial()), protocol.StatusReply)
     cib_xml = status.cib or b""
     own_identifiers = _node_identifiers(settings, cib_xml.decode(errors="replace"))
-    working_set = unpack(Cib.parse(cib_xml).root, int(time.time()))
+    cluster = unpack(Cib.parse(cib_xml).root, int(time.time()))
     common_plan = Look(
         node=settings.node,
         candidates=(),
         salt=request.salt,
-        disks=_mount_points(working_set, settings.node),
+        disks=_mount_points(cluster, settings.node),
         marks=own_identifiers,
-        virtual_ips=_virtual_ips(working_set, settings.node),
+        virtual_ips=_virtual_ips(cluster, settings.node),
     )
     # The drill compares facts about each service across the nodes. If another node reported a fact that this node did
     # not, a follow-up request lists it in `also`, and only those facts are checked. `marks` has this node's own names
@@ -84,7 +84,7 @@ def _inspect_services(request: CouldStart, settings: Settings, store: SecretStor
     if request.also:
         return _run_check(msgspec.structs.replace(common_plan, also=request.also))
     resources: dict[str, Resource] = {}
-    for top_resource in working_set.resources:
+    for top_resource in cluster.resources:
         for rsc in primitives(top_resource):
             runs_here = any(node.name == settings.node for node in rsc.running_on)
             if (  # `history_id` is the resource's id in the status section
@@ -106,15 +106,15 @@ def _inspect_services(request: CouldStart, settings: Settings, store: SecretStor
 
         describe = partial(
             _describe_primitive,
-            working_set,
+            cluster,
             node_name=settings.node,
             settings=agent_settings,
             store=store,
             cgroups=cgroups,
         )
-        return validate_proposals(request, common_plan, working_set, describe, _run_check)
+        return validate_proposals(request, common_plan, cluster, describe, _run_check)
     candidates = tuple(
-        _describe_primitive(working_set, rsc, settings.node, agent_settings, store, cgroups)
+        _describe_primitive(cluster, rsc, settings.node, agent_settings, store, cgroups)
         for rsc in resources.values()
     )
     return _run_check(
@@ -123,7 +123,7 @@ def _inspect_services(request: CouldStart, settings: Settings, store: SecretStor
 
 
 def _describe_primitive(
-    working_set: WorkingSet,
+    cluster: Cluster,
     rsc: Resource,
     node_name: str,
     settings: AgentSettings,
@@ -134,8 +134,8 @@ def _describe_primitive(
     # A process of 0.1.0 must be able to load this file, and cannot load that one.
     from quorate.model.masking.agent_output import collect_secrets
 
-    node = working_set.node_by_name.get(node_name)
-    values = {**parameters(working_set, rsc, node), **(changes or {})}
+    node = cluster.node_by_name.get(node_name)
+    values = {**parameters(cluster, rsc, node), **(changes or {})}
     params, missing_secret_reason = {name: value for name, value in values.items() if value is not None}, ""
     try:
         params = with_secrets(store, rsc.history_id, params)
@@ -210,13 +210,13 @@ def _parameter_defaults(rsc: Resource, settings: AgentSettings) -> dict[str, str
         return {}  # Then only the configured parameters are checked.
 
 
-def _mount_points(working_set: WorkingSet, node_name: str) -> dict[str, bool]:
+def _mount_points(cluster: Cluster, node_name: str) -> dict[str, bool]:
     """Return the mount points of the cluster's file systems, and whether each is mounted on this node."""
     is_mounted_by_directory = {}
-    for top_resource in working_set.resources:
+    for top_resource in cluster.resources:
         for rsc in primitives(top_resource):
             directory = (
-                parameters(working_set, rsc, working_set.node_by_name.get(node_name)).get("directory", "")
+                parameters(cluster, rsc, cluster.node_by_name.get(node_name)).get("directory", "")
                 if rsc.agent_type in _FILESYSTEM_AGENTS
                 else ""
             )
@@ -227,13 +227,13 @@ def _mount_points(working_set: WorkingSet, node_name: str) -> dict[str, bool]:
     return is_mounted_by_directory
 
 
-def _virtual_ips(working_set: WorkingSet, node_name: str) -> tuple[str, ...]:
+def _virtual_ips(cluster: Cluster, node_name: str) -> tuple[str, ...]:
     """Return the addresses that the cluster's resources would bring up on this node."""
     addresses = []
-    for top_resource in working_set.resources:
+    for top_resource in cluster.resources:
         for rsc in primitives(top_resource):
             if name := _VIRTUAL_IP_PARAMETERS.get(rsc.agent_type):
-                text = parameters(working_set, rsc, working_set.node_by_name.get(node_name)).get(name, "")
+                text = parameters(cluster, rsc, cluster.node_by_name.get(node_name)).get(name, "")
                 with contextlib.suppress(ValueError):  # The agent's own validation reports a malformed address.
                     addresses.append(str(ipaddress.ip_address(text.partition("/")[0])))
     return tuple(dict.fromkeys(addresses))

@@ -178,5 +178,5 @@ def _check_replica_follows_promoted(
 
 def _active_in_status(cluster: SimulatedCluster, dc: Manager) -> set[tuple[str, str]]:
     """Return (node, instance) for everything that the cluster considers active."""
-    working_set = unpack(dc.state.cib.root, WALL_EPOCH + cluster.world.now // SECOND)
-    return {(node.name, rsc.history_id or rsc.id) for rsc in working_set.all_resources for node in rsc.running_on}
+    unpacked = unpack(dc.state.cib.root, WALL_EPOCH + cluster.world.now // SECOND)
+    return {(node.name, rsc.history_id or rsc.id) for rsc in unpacked.all_resources for node in rsc.running_on}

@@ -42,9 +42,8 @@ def targets_of(cib: Cib, holder: str, attributes: Mapping[str, str]) -> dict[str
                 f'interval="0" transition-key="1:1:{rc}:x"/></lrm_resource></lrm_resources></lrm>'
             )
         )
-    working_set = schedule(cib.root, NOW).working_set
-    assert working_set is not None
-    return {resource.id: node.name for node in working_set.nodes for resource in node.assigned_resources}
+    cluster = schedule(cib.root, NOW).cluster
+    return {resource.id: node.name for node in cluster.nodes for resource in node.assigned_resources}
 
 
 def weighted(priority: int, line: str, weight: int = -20) -> str:

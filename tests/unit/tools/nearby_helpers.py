@@ -15,5 +15,5 @@ def places(text: bytes, name: str, *, narrowed: bool) -> list[resources.Resource
     root = etree.fromstring(text)
     if narrowed:
         resource_request.narrow_cib(root, name)
-    ws = unpack(root, NOW)
-    return resources.resource_locations(resources.require_resource(ws, name, anonymous=True), name)
+    cluster = unpack(root, NOW)
+    return resources.resource_locations(resources.require_resource(cluster, name, anonymous=True), name)

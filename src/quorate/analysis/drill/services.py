@@ -10,12 +10,12 @@ from collections.abc import Collection, Iterator, Mapping
 
 import msgspec
 
-from quorate.core.scheduler import WorkingSet, unpack
+from quorate.core.scheduler import Cluster, unpack
 from quorate.core.scheduler.outcome import primitives
-from quorate.core.scheduler.working_set import Node, Resource, Role
-from quorate.core.scheduler.working_set.reasons import Cause
+from quorate.core.scheduler.cluster import Node, Resource, Role
+from quorate.core.scheduler.cluster.reasons import Cause
 from quorate.diagnosis.doctor.fencing import FENCING_TEST_AGE_DAYS_MAX
-from quorate.diagnosis.doctor.next_loss import constrained_working_set
+from quorate.diagnosis.doctor.next_loss import constrained_cluster
 from quorate.diagnosis.prediction import (
     CibChanges,
     Fate,
@@ -57,7 +57,7 @@ def find_services(cib: Cib, now: int, names: tuple[str, ...] = ()) -> tuple[Dril
     `names` selects services by the id of a group, a clone or one of their members. If it is empty, all are returned.
     Raises CommandFailed for an unknown name.
     """
-    ws = constrained_working_set(cib, now)
+    cluster = constrained_cluster(cib, now)
     # A rule on a leader attribute bans the other node only until the primary is there.
     leader_rules = {
         (key.successor, constraint_id)
@@ -66,7 +66,7 @@ def find_services(cib: Cib, now: int, names: tuple[str, ...] = ()) -> tuple[Dril
     }
     top_level_resources = [
         resource
-        for resource in ws.resources
+        for resource in cluster.resources
         if not resource.removed and not resource.is_fencing_device and not resource.is_remote_connection
     ]
     candidates = []
@@ -91,7 +91,7 @@ def find_services(cib: Cib, now: int, names: tuple[str, ...] = ()) -> tuple[Dril
         DrilledService(
             id=resource.id,
             primitive_ids=primitive_ids,
-            allowed_nodes=tuple(_allowed_nodes(ws, resource, leader_rules)),
+            allowed_nodes=tuple(_allowed_nodes(cluster, resource, leader_rules)),
             active_nodes=_active_nodes(resource),
             is_clone=resource.clone is not None,
             is_promotable=resource.promotable,
@@ -113,8 +113,8 @@ def current_node(cib: Cib, now: int, service: DrilledService) -> str | None:
     """Return the one node on which the whole service runs with no pending or failed action, or None if there is no such
     node now.
     """
-    ws = unpack(cib.root, now)
-    service_resource = next((resource for resource in ws.resources if resource.id == service.id), None)
+    cluster = unpack(cib.root, now)
+    service_resource = next((resource for resource in cluster.resources if resource.id == service.id), None)
     service_primitives = list(primitives(service_resource)) if service_resource is not None else []
     if service_resource is not None and service_resource.promotable:
         service_primitives = [primitive for primitive in service_primitives if primitive.role is Role.PROMOTED]
@@ -159,12 +159,12 @@ def _history_entries(cib: Cib, node: str, primitive_id: str) -> set[tuple[str, s
     }
 
 
-def _allowed_nodes(ws: WorkingSet, resource: Resource, ignored_bans: Collection[tuple[str, str]]) -> Iterator[str]:
+def _allowed_nodes(cluster: Cluster, resource: Resource, ignored_bans: Collection[tuple[str, str]]) -> Iterator[str]:
     """Yield the online nodes on which the configuration allows a resource to run.
 
     Failures and manual bans do not count, and neither do the (node, constraint) pairs in `ignored_bans`.
     """
-    for node in ws.ordered_nodes:
+    for node in cluster.ordered_nodes:
         if (
             node.online
             and not node.is_remote_or_guest

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from quorate.core.scheduler import WorkingSet, schedule, unpack
+from quorate.core.scheduler import Cluster, schedule, unpack
 from quorate.core.scheduler.conditions import format_retry
 from quorate.core.scheduler.outcome import primitives
-from quorate.core.scheduler.working_set import Resource, Role
+from quorate.core.scheduler.cluster import Resource, Role
 from quorate.diagnosis.doctor import VerdictPoint, summarize_health
 from quorate.diagnosis.doctor.advice import (
     advise_device_repair,
@@ -101,13 +101,13 @@ def _advise(incident: Incident, status: StatusReply, cib: Cib, now_ns: int, loca
     if incident.is_ongoing and (is_recovering or incident.failed_devices):
         state, step = _advise_open(incident, status, cib, points, now_ns, local_time)
         return state, ". ".join([step, *_format_timeouts(incident, cib)])
-    ws = unpack(cib.root, local_time)
+    cluster = unpack(cib.root, local_time)
     steps = _format_steps([point for point in points if point.code in _FORGOTTEN_SETTING_CODES])
     steps += _format_timeouts(incident, cib)
-    follow_up = _format_follow_up(incident, ws, status)
+    follow_up = _format_follow_up(incident, cluster, status)
     steps.append(f"Also {follow_up}" if steps and follow_up else follow_up)
     steps += _format_steps([point for point in points if point.code not in _FORGOTTEN_SETTING_CODES])
-    return _format_locations(incident, ws), ". ".join(filter(None, steps)) or "nothing"
+    return _format_locations(incident, cluster), ". ".join(filter(None, steps)) or "nothing"
 
 
 def _advise_open(
@@ -115,17 +115,16 @@ def _advise_open(
 ) -> tuple[str, str]:
     """Return why an incident is not over, and what to do."""
     plan = schedule(cib.root, local_time, record_causes=True)
-    ws = plan.working_set
-    assert ws is not None
+    cluster = plan.cluster
     down_names = {outage.resource for outage in incident.open_interruptions}
-    failures = _uncleaned_failures(incident, ws)
+    failures = _uncleaned_failures(incident, cluster)
     failures = [fact for fact in failures if primitive_name(fact.resource) in down_names] or failures
-    repair = _format_repair(incident, failures, ws)
+    repair = _format_repair(incident, failures, cluster)
     steps = _format_steps(points, with_repairs=not repair)
     patience = repair or "wait, and watch `crm status`"
     if fence_targets := [fence.target for fence in status.fences if fence.state == "pending" and fence.action != "on"]:
         return f"{format_names(fence_targets)} must be fenced first, which is in progress", patience
-    online_nodes = {node.name for node in ws.nodes if node.online}
+    online_nodes = {node.name for node in cluster.nodes if node.online}
     actions = [action for action in pending_actions(incident.facts) if action.node in online_nodes]
     if actions and incident.has_work_in_flight:
         action = actions[-1]
@@ -136,7 +135,7 @@ def _advise_open(
         return f"the {action.operation} of {action.resource} on {action.node} has been running for {age}", patience
     failed_names = {primitive_name(fact.resource) for fact in failures}
     names = down_names or failed_names
-    parts = [part for rsc in ws.resources for part in primitives(rsc) if primitive_name(part.id) in names]
+    parts = [part for rsc in cluster.resources for part in primitives(rsc) if primitive_name(part.id) in names]
     for part in sorted(parts, key=lambda part: primitive_name(part.id) not in failed_names):
         name, placement = primitive_name(part.id), causes.explain_placement(plan, part)
         if part.blocked and any(failure.task == "stop" for failure in part.failures):
@@ -190,13 +189,13 @@ def _format_timeouts(incident: Incident, cib: Cib) -> list[str]:
     return []
 
 
-def _find_primitives(ws: WorkingSet, name: str) -> list[Resource]:
-    return [part for rsc in ws.resources for part in primitives(rsc) if primitive_name(part.id) == name]
+def _find_primitives(cluster: Cluster, name: str) -> list[Resource]:
+    return [part for rsc in cluster.resources for part in primitives(rsc) if primitive_name(part.id) == name]
 
 
-def _format_fix(failure: Fact, nodes: Sequence[str], ws: WorkingSet, default: str) -> str:
+def _format_fix(failure: Fact, nodes: Sequence[str], cluster: Cluster, default: str) -> str:
     """Say what to fix after a failed action, and in which log to look."""
-    agents = [part.agent or "" for part in _find_primitives(ws, primitive_name(failure.resource))]
+    agents = [part.agent or "" for part in _find_primitives(cluster, primitive_name(failure.resource))]
     log = "`journalctl -u quorate` and the service's own log"
     if agents and agents[0].startswith("systemd:"):
         log = f"`journalctl -u {agents[0].removeprefix('systemd:')}`"
@@ -211,11 +210,11 @@ def _find_fixes(reason: object) -> Iterator[str]:
             yield from _find_fixes(part)
 
 
-def _uncleaned_failures(incident: Incident, ws: WorkingSet) -> list[Fact]:
+def _uncleaned_failures(incident: Incident, cluster: Cluster) -> list[Fact]:
     """Return the incident's failed actions whose resources still have a failure on that node."""
     failed = {
         (primitive_name(part.id), failure.node.name)
-        for rsc in ws.resources
+        for rsc in cluster.resources
         for part in primitives(rsc)
         for failure in part.failures
     }
@@ -226,13 +225,13 @@ def _uncleaned_failures(incident: Incident, ws: WorkingSet) -> list[Fact]:
     ]
 
 
-def _format_repair(incident: Incident, failures: list[Fact], ws: WorkingSet) -> str:
+def _format_repair(incident: Incident, failures: list[Fact], cluster: Cluster) -> str:
     """Return how to recover from these failed actions, or "" if there are none."""
     if not failures:
         return ""
     name = primitive_name(failures[-1].resource)
     nodes = list(dict.fromkeys(fact.node for fact in failures if primitive_name(fact.resource) == name))
-    fix = _format_fix(failures[-1], nodes, ws, "fix the cause")
+    fix = _format_fix(failures[-1], nodes, cluster, "fix the cause")
     if failures[-1].is_device:
         return in_words(advise_device_repair(name).message)
     change = leading_change(incident)
@@ -243,23 +242,23 @@ def _format_repair(incident: Incident, failures: list[Fact], ws: WorkingSet) -> 
         and not list_started_resources(change)
     ):
         fix = f"{_UNDO_STEP}; otherwise {fix}"
-    parts = _find_primitives(ws, name)
+    parts = _find_primitives(cluster, name)
     if any(outage.is_promoted and outage.resource == name for outage in incident.interruptions):
         parts = [part for part in parts if part.role is Role.PROMOTED]
-    if parts and (retry := format_retry(ws, parts[0], ws.nodes)):
+    if parts and (retry := format_retry(cluster, parts[0], cluster.nodes)):
         return f"{fix}; {in_words(retry)}"
     hosts = {node.name for part in parts for node in part.running_on}
     caution = ", which may move it back" if not incident.is_ongoing and hosts and not hosts.issuperset(nodes) else ""
     return f"{fix}, then run `{format_cleanup(name)}`{caution}"
 
 
-def _format_locations(incident: Incident, ws: WorkingSet) -> str:
+def _format_locations(incident: Incident, cluster: Cluster) -> str:
     """Say where the incident's services are at present, and which of its nodes are offline."""
     names = {outage.resource for outage in incident.interruptions}
     names = names or {primitive_name(fact.resource) for fact in incident.facts if fact.kind is FactKind.ACTION_FAILED}
     promoted_names = {outage.resource for outage in incident.interruptions if outage.is_promoted}
     nodes_by_name: dict[str, list[str]] = {}
-    for part in (part for rsc in ws.resources for part in primitives(rsc) if primitive_name(part.id) in names):
+    for part in (part for rsc in cluster.resources for part in primitives(rsc) if primitive_name(part.id) in names):
         name = primitive_name(part.id)
         is_serving = not (part.failed or part.start_pending or part.maintenance) and (
             name not in promoted_names or part.role is Role.PROMOTED
@@ -270,7 +269,7 @@ def _format_locations(incident: Incident, ws: WorkingSet) -> str:
     names_by_place: dict[str, list[str]] = {}
     for name, nodes in nodes_by_name.items():
         names_by_place.setdefault(f"running on {format_names(nodes)}" if nodes else "not known to run", []).append(name)
-    if offline_nodes := _offline_nodes(incident, ws):
+    if offline_nodes := _offline_nodes(incident, cluster):
         names_by_place["offline"] = offline_nodes
     clauses = (
         f"{format_names(names)} {'is' if len(names) == 1 else 'are'} {place}" for place, names in names_by_place.items()
@@ -278,22 +277,22 @@ def _format_locations(incident: Incident, ws: WorkingSet) -> str:
     return "; ".join(clauses) or "the cluster has nothing left to do about it"
 
 
-def _offline_nodes(incident: Incident, ws: WorkingSet) -> list[str]:
+def _offline_nodes(incident: Incident, cluster: Cluster) -> list[str]:
     return [
-        node.name for node in ws.nodes if not node.online and any(fact.node == node.name for fact in incident.facts)
+        node.name for node in cluster.nodes if not node.online and any(fact.node == node.name for fact in incident.facts)
     ]
 
 
-def _format_follow_up(incident: Incident, ws: WorkingSet, status: StatusReply) -> str:
+def _format_follow_up(incident: Incident, cluster: Cluster, status: StatusReply) -> str:
     """Return what is left to do after an incident, or ""."""
     cause, steps = root_fact(incident), [_format_inquiry(incident)]
-    if repair := _format_repair(incident, _uncleaned_failures(incident, ws), ws):
+    if repair := _format_repair(incident, _uncleaned_failures(incident, cluster), cluster):
         steps.append(repair)
     elif cause.kind is FactKind.ACTION_FAILED:
-        steps.append(_format_fix(cause, [cause.node], ws, "make sure that the cause is fixed"))
+        steps.append(_format_fix(cause, [cause.node], cluster, "make sure that the cause is fixed"))
     if any(fact.kind is FactKind.FENCING_FAILED for fact in independent_failures(incident)):
         steps.append("check the fence devices (`quorate doctor`)")
-    offline_nodes = _offline_nodes(incident, ws)
+    offline_nodes = _offline_nodes(incident, cluster)
     for message in status.banner_messages:
         if "sign" in message.fields and (node := str(message.fields.get("node"))) in offline_nodes:
             offline_nodes.remove(node)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from quorate.core.scheduler import unpack
 from quorate.core.scheduler.outcome import primitives
-from quorate.core.scheduler.working_set import Role
+from quorate.core.scheduler.cluster import Role
 from quorate.model.cib import Cib
 from quorate.model.incidents import primitive_name
 from quorate.model.messages.protocol import StatusReply
@@ -17,8 +17,8 @@ def format_blind_spots(status: StatusReply, local_time: int) -> str:
     cib = Cib.parse(status.cib or b"")
     if cib.root.find("status/node_state") is None:  # ACLs hide it, so every service would appear stopped.
         return ""
-    ws = unpack(cib.root, local_time)
-    parts = [part for rsc in ws.resources for part in primitives(rsc) if not (part.is_fencing_device or part.removed)]
+    cluster = unpack(cib.root, local_time)
+    parts = [part for rsc in cluster.resources for part in primitives(rsc) if not (part.is_fencing_device or part.removed)]
     running_names = {primitive_name(part.id) for part in parts if part.running_on}
     names_by_state: dict[str, dict[str, None]] = {}
     for part in parts:

@@ -56,9 +56,9 @@ def inject(cluster: SimulatedUserCluster, event: PlannedEvent | NodeFails | Stop
             PowerCut(node=event.node, is_unplugged=True).inject(cluster)
         case ServiceMoves():
             cib = cluster.copy_cib()
-            ws = unpack(cib.root, WALL_EPOCH)
-            resource = ws.resource_by_id.get(event.resource) or ws.resource_by_id[f"{event.resource}:0"]
-            add_move(cib, resource, ws.node_by_name[event.node])
+            unpacked = unpack(cib.root, WALL_EPOCH)
+            resource = unpacked.resource_by_id.get(event.resource) or unpacked.resource_by_id[f"{event.resource}:0"]
+            add_move(cib, resource, unpacked.node_by_name[event.node])
             cluster.change_cib("replace", "configuration", cib.configuration)
         case CibChanges():
             _replace_cib(cluster, event.cib, present_cib)
@@ -74,9 +74,9 @@ def _stand_by(cluster: SimulatedUserCluster, nodes: list[str]) -> None:
     if not nodes:
         return
     cib = cluster.copy_cib()
-    ws = unpack(cib.root, WALL_EPOCH)
+    unpacked = unpack(cib.root, WALL_EPOCH)
     for name in nodes:
-        override_attribute(cib, ws.node_by_name[name], "standby", "on")
+        override_attribute(cib, unpacked.node_by_name[name], "standby", "on")
         cluster.set_attribute(name, "standby", "on")
     cluster.change_cib("replace", "configuration", cib.configuration)  # It no longer has a permanent `standby=off`.
 

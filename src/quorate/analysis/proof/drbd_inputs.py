@@ -13,7 +13,7 @@ from lxml import etree
 
 from quorate.core.scheduler.facts.drbd import DrbdObstacle, find_obstacles
 from quorate.diagnosis.doctor import drbd_resources
-from quorate.diagnosis.doctor.next_loss import constrained_working_set
+from quorate.diagnosis.doctor.next_loss import constrained_cluster
 from quorate.model.cib import Cib
 from quorate.simulation.node import WALL_EPOCH
 
@@ -42,5 +42,5 @@ def current_obstacles(cib: Cib) -> list[DrbdObstacle]:
     """Return why DRBD nodes cannot safely be promoted, according to the status section."""
     if not drbd_resources(cib):
         return []
-    ws = constrained_working_set(cib, WALL_EPOCH)
-    return [obstacle for rsc in ws.resources for obstacle in find_obstacles(ws, rsc)]
+    cluster = constrained_cluster(cib, WALL_EPOCH)
+    return [obstacle for rsc in cluster.resources for obstacle in find_obstacles(cluster, rsc)]

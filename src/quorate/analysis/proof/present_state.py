@@ -13,7 +13,7 @@ from lxml import etree
 
 from quorate.core.scheduler import unpack
 from quorate.core.scheduler.outcome import primitives
-from quorate.core.scheduler.working_set import Resource, Role
+from quorate.core.scheduler.cluster import Resource, Role
 from quorate.model.cib import Cib, status
 from quorate.model.cib.document import Element, detach
 from quorate.simulation.node import WALL_EPOCH
@@ -67,14 +67,14 @@ def read_present_state(cib: Cib, member_names: Iterable[str]) -> PresentState:
     """Return the present state. The CIB's date rules must already be frozen (`shifted_status`)."""
     if all(state.get("crmd") in _OFFLINE_VALUES for state in cib.status.iterchildren("node_state")):
         return PresentState()
-    ws = unpack(cib.root, WALL_EPOCH)
-    online_nodes = {node.name for node in ws.nodes if node.online}
+    cluster = unpack(cib.root, WALL_EPOCH)
+    online_nodes = {node.name for node in cluster.nodes if node.online}
     if not online_nodes:
         return PresentState()
     places: dict[str, PresentPlace] = {}
     bundle_hosts: dict[str, tuple[str, ...]] = {}
     scores: dict[str, dict[str, str | None]] = {}
-    for resource in ws.resources:
+    for resource in cluster.resources:
         element = cib.find_id(resource.id)
         if resource.removed or element is None:
             continue
@@ -94,7 +94,7 @@ def read_present_state(cib: Cib, member_names: Iterable[str]) -> PresentState:
             )
             if place.promoted_nodes:
                 scores[name] = {node: _promotion_score(cib, node, name) for node in sorted(place.nodes)}
-    known_nodes = {node.name for node in ws.nodes}
+    known_nodes = {node.name for node in cluster.nodes}
     return PresentState(
         places=places,
         bundle_hosts=bundle_hosts,

@@ -340,12 +340,11 @@ def explain_down_services(
     if not members or members[0].manager is None:
         return {}
     schedule_result = schedule(members[0].manager.state.cib.root, members[0].wall_time, record_causes=True)
-    assert schedule_result.working_set is not None
     reasons: dict[str, tuple[causes.ExplainedCause, ...]] = {}
     explained_top_ids: set[str] = set()
     for name in service_ids:
         top_level_id = cluster.services[name].top_level_id
-        rsc = causes.find_resource_or_clone(schedule_result.working_set, name)
+        rsc = causes.find_resource_or_clone(schedule_result.cluster, name)
         if top_level_id in explained_top_ids or rsc is None or len(reasons) >= EXPLAINED_SERVICES_MAX:
             continue
         explained_top_ids.add(top_level_id)

@@ -65,17 +65,17 @@ def resource_of_fail_count(attribute_name: str) -> str:
 def _expired_failures(cib: Cib, now: int) -> list[Element]:
     if not fail_counts(cib):
         return []
-    ws = unpack(cib.root, now)
+    cluster = unpack(cib.root, now)
     primitives_by_name = {
         primitive_id(fail_count_name(primitive)): primitive
-        for resource in ws.resources
+        for resource in cluster.resources
         for primitive in primitives(resource)
     }
     return [
         pair
-        for node in ws.nodes
+        for node in cluster.nodes
         for name, rsc in primitives_by_name.items()
         if (pairs := fail_counts(cib, name, node.name))
-        and not fail_count(ws, node, rsc, FailCountFlags.EFFECTIVE).count
+        and not fail_count(cluster, node, rsc, FailCountFlags.EFFECTIVE).count
         for pair in pairs
     ]

@@ -14,7 +14,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core.scheduler import unpack
-from quorate.core.scheduler.working_set.exclusive import has_instance_limit
+from quorate.core.scheduler.cluster.exclusive import has_instance_limit
 from quorate.model.cib import Cib
 from quorate.model.ids import MILLISECOND
 from quorate.simulation.cluster import SimulatedCluster
@@ -40,11 +40,11 @@ def _instance_limits(cib: Cib, now: int) -> dict[str, int]:
     """Return `clone-max` for each primitive of an exclusive clone."""
     if next(cib.configuration.iter("clone", "master"), None) is None:
         return {}
-    ws = unpack(cib.copy().root, now)
+    cluster = unpack(cib.copy().root, now)
     return {
         primitive_id(rsc.id): parent.clone.clone_max
-        for rsc in ws.all_resources
-        if (parent := rsc.enclosing_clone) is not None and parent.clone is not None and has_instance_limit(ws, rsc)
+        for rsc in cluster.all_resources
+        if (parent := rsc.enclosing_clone) is not None and parent.clone is not None and has_instance_limit(cluster, rsc)
     }
 
 

@@ -128,9 +128,9 @@ def _refuse_deleting_running(context: PlanContext, current: Cib, target: Cib) ->
     names = [primitive.get("id", "") for primitive in current.configuration.iterfind("resources//primitive")]
     deleted_names = [name for name in names if target.find_configured(name) is None]
     if deleted_names:
-        working_set = build_snapshot(context.full_status, context.now).ws
+        cluster = build_snapshot(context.full_status, context.now).cluster
         for name in deleted_names:
-            if running_nodes(working_set, name):
+            if running_nodes(cluster, name):
                 raise CommandRefused(ExitCode.UNSAFE, say("forms.still-runs", name=name))
 
 

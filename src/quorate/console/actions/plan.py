@@ -170,11 +170,10 @@ def _with_simulated_outages(
 
 
 def _actions_of(transition: Schedule) -> list[Text]:
-    ws = transition.working_set
-    assert ws is not None
-    down_at = Timetable(transition.graph, durations_in_status(ws.cib)).first_start_times(("stop", "migrate_to"))
-    changes = sorted(resource_changes(ws), key=lambda change: down_at.get(change.resource.partition(":")[0], 0))
-    return [*(message_text(fencing, "warning") for fencing in fencing_messages(ws)), *map(_text_of_action, changes)]
+    cluster = transition.cluster
+    down_at = Timetable(transition.graph, durations_in_status(cluster.cib)).first_start_times(("stop", "migrate_to"))
+    changes = sorted(resource_changes(cluster), key=lambda change: down_at.get(change.resource.partition(":")[0], 0))
+    return [*(message_text(fencing, "warning") for fencing in fencing_messages(cluster)), *map(_text_of_action, changes)]
 
 
 def _downtimes_s(

@@ -45,8 +45,8 @@ def plan_restart(context: PlanContext, action: Restart) -> RestartPlan:
         for part in element.iter(*RESOURCE_TAGS)
         if (role := plain_values(part, "meta_attributes").get(TARGET_ROLE, "")) or part is element
     }
-    working_set = build_snapshot(context.full_status, context.now).ws
-    resource = lookup_resource(working_set, name)
+    cluster = build_snapshot(context.full_status, context.now).cluster
+    resource = lookup_resource(cluster, name)
     if resource is None or not resource.managed or roles[name].lower() == "stopped" or not is_running(context, name):
         raise CommandRefused(ExitCode.UNSAFE, say("forms.cannot-restart", name=name))
     difference = _role_difference(context, dict.fromkeys(roles, STOPPED))
@@ -64,7 +64,7 @@ def plan_restart(context: PlanContext, action: Restart) -> RestartPlan:
 
 
 def is_running(context: PlanContext, name: str) -> bool:
-    return bool(running_nodes(build_snapshot(context.full_status, context.now).ws, name))
+    return bool(running_nodes(build_snapshot(context.full_status, context.now).cluster, name))
 
 
 def start_patch(context: PlanContext, previous_roles: Mapping[str, str]) -> bytes:

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from quorate.core.scheduler import WorkingSet
+from quorate.core.scheduler import Cluster
 from quorate.core.scheduler.outcome import primitives
 from quorate.diagnosis.doctor import (
     TRANSITIONAL_STATES,
@@ -235,9 +235,9 @@ def _add_usage_samples(samples: MetricSamples, reply: StatusReply) -> None:
 
 
 def add_resource_samples(samples: MetricSamples, cluster: str, status: ClusterStatus) -> None:
-    failures, unreachable = failed_resource_ids(status.ws), unreachable_resources(status.ws)
+    failures, unreachable = failed_resource_ids(status.cluster), unreachable_resources(status.cluster)
     off_hours = OffHours(Cib(status.cib), status.now)
-    for rsc in status.ws.resources:
+    for rsc in status.cluster.resources:
         if rsc.managed and not (rsc.maintenance or rsc.removed or is_disabled(rsc) or is_off_by_date(rsc, off_hours)):
             is_up = is_serving(rsc) and rsc.id not in unreachable and state_of(rsc, failures) != "unknown"
             samples.put(RESOURCE_UP, is_up, cluster=cluster, resource=rsc.id)
@@ -271,9 +271,9 @@ VOLUME_UP = _storage_family("volume_up", "Whether clients reach the volume, by i
 WRITE_BACK = _storage_family("write_back", "Whether the write cache of the storage set is on")
 
 
-def add_storage_samples(samples: MetricSamples, cluster: str, working_set: WorkingSet) -> None:
-    for state in storage_set_states(working_set):
-        labels = {"cluster": cluster, "set": state.storage_set.name}
+def add_storage_samples(samples: MetricSamples, cluster_name: str, cluster: Cluster) -> None:
+    for state in storage_set_states(cluster):
+        labels = {"cluster": cluster_name, "set": state.storage_set.name}
         if state.location in (StorageSetLocation.HOME, StorageSetLocation.FAILED_OVER):
             samples.put(SET_AT_HOME, state.location is StorageSetLocation.HOME, **labels, node=state.node)
         if state.degraded_reason is not None:

@@ -11,7 +11,7 @@ import time
 
 from lxml import etree
 
-from quorate.core.scheduler.working_set import Node, Resource, ResourceVariant
+from quorate.core.scheduler.cluster import Node, Resource, ResourceVariant
 from quorate.model.values import parse_score
 from quorate.tools.monitor.resources import bundle_parts, display_id, is_active, shown_state
 from quorate.tools.monitor.status import (
@@ -66,13 +66,13 @@ LOCATION_CONSTRAINTS = MetricFamily(
 
 
 def add_samples(samples: MetricSamples, status: ClusterStatus) -> None:
-    working_set = status.ws
-    samples.put(STONITH_ENABLED, working_set.fencing_enabled)
-    samples.put(MAINTENANCE, working_set.maintenance_mode)
+    cluster = status.cluster
+    samples.put(STONITH_ENABLED, cluster.fencing_enabled)
+    samples.put(MAINTENANCE, cluster.maintenance_mode)
     dc = status.reply.dc if status.reply is not None else None
-    for node in sorted_nodes(working_set):
+    for node in sorted_nodes(cluster):
         _add_node_samples(samples, node, dc)
-    for rsc in working_set.resources:
+    for rsc in cluster.resources:
         if not rsc.removed or is_active(rsc, fully=True):
             _add_resource_samples(samples, rsc)
     _add_fail_count_samples(samples, status)
@@ -159,8 +159,8 @@ def _add_constraint_samples(samples: MetricSamples, status: ClusterStatus, locat
             LOCATION_CONSTRAINTS, score, constraint=location.get("id", ""), node=node, resource=resource, role=role
         )
         return
-    names = [resource] if resource else [rsc.id for rsc in constrained_resources(status.ws, location)]
-    for constraint_id, target_node, weight, is_promoted in location_scores(status.ws, location):
+    names = [resource] if resource else [rsc.id for rsc in constrained_resources(status.cluster, location)]
+    for constraint_id, target_node, weight, is_promoted in location_scores(status.cluster, location):
         for name in names:
             samples.put(
                 LOCATION_CONSTRAINTS,

@@ -56,7 +56,7 @@ def format_metrics(inputs: MetricInputs) -> bytes:
     if status is not None:
         pacemaker.add_samples(samples, status)
         own.add_resource_samples(samples, cluster, status)
-        own.add_storage_samples(samples, cluster, status.ws)
+        own.add_storage_samples(samples, cluster, status.cluster)
     if settings is not None:
         quorum.add_disk_samples(samples, settings, reply, inputs.missing_devices)
     if inputs.drbd is not None:

@@ -1,7 +1,7 @@
 """Builds the web console's values for resources: their states, locations and failures, and the explanation of their
 placement.
 
-`ws` is the scheduler's working set. The state of a resource comes from `quorate.diagnosis.doctor.resource_state`. A
+The state of a resource comes from `quorate.diagnosis.doctor.resource_state`. A
 short string such as "failed-there" is the code of a message in `quorate.model.words.english.cluster`.
 
 A placement explanation gives each node a *verdict*, which says whether the resource can run there. A *trial* is a
@@ -17,8 +17,8 @@ from msgspec.structs import replace
 
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.outcome import primitives
-from quorate.core.scheduler.working_set import Resource as ScheduledResource
-from quorate.core.scheduler.working_set import ResourceVariant
+from quorate.core.scheduler.cluster import Resource as ScheduledResource
+from quorate.core.scheduler.cluster import ResourceVariant
 from quorate.diagnosis.doctor import (
     OverallState,
     VerdictPoint,
@@ -57,9 +57,9 @@ def is_service(resource: Resource) -> bool:
 
 def top_level_resources(snapshot: ClusterSnapshot) -> Iterator[Resource]:
     """Yield the top-level resources in configuration order, followed by removed resources that are still running."""
-    recorded_failures, failed_names = all_failures(snapshot), failed_resource_ids(snapshot.ws)
-    unreachable = unreachable_resources(snapshot.ws)
-    for rsc in snapshot.ws.resources:
+    recorded_failures, failed_names = all_failures(snapshot), failed_resource_ids(snapshot.cluster)
+    unreachable = unreachable_resources(snapshot.cluster)
+    for rsc in snapshot.cluster.resources:
         if not rsc.removed or rsc.running_on:
             yield _resource(rsc, recorded_failures, failed_names, unreachable)
 
@@ -196,21 +196,20 @@ def explain_placement(snapshot: ClusterSnapshot, name: str) -> Why | None:
     For a clone, each node is described by the instance that fits it best.
     """
     wait_reasons = snapshot.reply.wait_reasons  # What the cluster is waiting for before it can act.
-    if causes.find_resource_or_clone(snapshot.ws, name) is None:
+    if causes.find_resource_or_clone(snapshot.cluster, name) is None:
         return None
     if (
         scheduler_failure := next((reason for reason in wait_reasons if reason.code == "scheduler"), None)
     ) is not None:  # The cluster's last scheduler run failed, so a run here would fail too.
         return Why(resource=name, text=manager_text(scheduler_failure.text, scheduler_failure.localized_text, "error"))
     schedule_result = schedule(parse_cib(snapshot.reply).root, snapshot.now, record_causes=True)
-    ws = schedule_result.working_set
-    assert ws is not None
-    rsc = causes.find_resource_or_clone(ws, name)
+    cluster = schedule_result.cluster
+    rsc = causes.find_resource_or_clone(cluster, name)
     assert rsc is not None
     explanations = [causes.explain_placement(schedule_result, part) for part in primitives(rsc)]
     move_trials = trials.find_moves(schedule_result, rsc, explanations, snapshot.now)
     for explanation in explanations:
-        if is_start_delayed_by_wait(ws, explanation, wait_reasons):
+        if is_start_delayed_by_wait(cluster, explanation, wait_reasons):
             explanation.not_running.append(causes.ExplainedCause(kind="waiting", resource=explanation.resource))
     obstacles = [
         cause
@@ -220,13 +219,13 @@ def explain_placement(snapshot: ClusterSnapshot, name: str) -> Why | None:
     return Why(
         resource=name,
         text=_placement_summary(name, explanations),
-        nodes=tuple(_node_reasons(node.name, explanations, move_trials) for node in ws.ordered_nodes),
+        nodes=tuple(_node_reasons(node.name, explanations, move_trials) for node in cluster.ordered_nodes),
         reasons=(
             *_reasons_from_causes(obstacles),
-            *(Reason(kind="address", text=explanation_text(note)) for note in unreachable_notes(ws, rsc)),
+            *(Reason(kind="address", text=explanation_text(note)) for note in unreachable_notes(cluster, rsc)),
             *(
                 Reason(kind="drbd-advice", text=explanation_text(advice))
-                for advice in drbd.ways_out(ws, rsc)
+                for advice in drbd.ways_out(cluster, rsc)
                 if isinstance(advice, Sentence)
             ),
             *_reasons_from_causes(list_former_causes(obstacles)),

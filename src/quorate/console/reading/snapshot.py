@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.core.scheduler.working_set import WorkingSet
+from quorate.core.scheduler.cluster import Cluster
 from quorate.model.cib import Cib
 from quorate.model.dates.zones import LocalTime
 from quorate.model.messages.protocol import StatusReply
@@ -23,9 +23,9 @@ class ClusterSnapshot(msgspec.Struct, frozen=True, kw_only=True):
     status: ClusterStatus  # That CIB as `crm_mon` interprets it.
 
     @property
-    def ws(self) -> WorkingSet:
+    def cluster(self) -> Cluster:
         """The scheduler's working set: the nodes and resources that it has read from the CIB."""
-        return self.status.ws
+        return self.status.cluster
 
 
 def build_snapshot(reply: StatusReply, now: LocalTime) -> ClusterSnapshot:

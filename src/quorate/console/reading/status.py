@@ -16,8 +16,8 @@ from typing import Any, Literal
 import msgspec
 from msgspec.structs import replace
 
-from quorate.core.scheduler.working_set import Node as ScheduledNode
-from quorate.core.scheduler.working_set import WorkingSet
+from quorate.core.scheduler.cluster import Node as ScheduledNode
+from quorate.core.scheduler.cluster import Cluster
 from quorate.diagnosis.doctor import (
     NodeState,
     VerdictPoint,
@@ -73,8 +73,8 @@ def build_console_status(snapshot: ClusterSnapshot, console_urls: Mapping[str, s
         votes=reply.votes,
         expected_votes=reply.expected_votes,
         dc=reply.dc or "",
-        is_idle=not _has_pending_operation(snapshot.ws) and not any(fence.state == "pending" for fence in reply.fences),
-        is_maintenance=snapshot.ws.maintenance_mode,
+        is_idle=not _has_pending_operation(snapshot.cluster) and not any(fence.state == "pending" for fence in reply.fences),
+        is_maintenance=snapshot.cluster.maintenance_mode,
         notes=(*other_verdict_texts, *warnings),
         questions=tuple(questions(reply)),
         nodes=tuple(nodes(snapshot, console_urls)),
@@ -194,11 +194,11 @@ def _text(message: LocalizedText, level: Level) -> Text:
     return manager_text(in_words(message), message if isinstance(message, Sentence) else None, level)
 
 
-def _has_pending_operation(ws: WorkingSet) -> bool:
+def _has_pending_operation(cluster: Cluster) -> bool:
     """Return whether an operation is pending on any node, not counting the first run of a recurring monitor."""
     return any(
         record.get("op-status") == str(OP_STATUS_PENDING) and record.get("interval", "0") == "0"
-        for record in ws.cib.iterfind("status/node_state/lrm/lrm_resources/lrm_resource/lrm_rsc_op")
+        for record in cluster.cib.iterfind("status/node_state/lrm/lrm_resources/lrm_resource/lrm_rsc_op")
     )
 
 
@@ -223,7 +223,7 @@ def nodes(snapshot: ClusterSnapshot, console_urls: Mapping[str, str]) -> Iterato
     promises = {promise_entry.node: promise_entry for promise_entry in reply.promises}
     for member in sorted(reply.nodes, key=lambda node: node.id):
         state = state_of_node(member, fencings_in_progress)
-        scheduler_node = snapshot.ws.node_by_name.get(member.name)
+        scheduler_node = snapshot.cluster.node_by_name.get(member.name)
         promise_entry = promises.get(member.name)
         yield Node(
             name=member.name,
@@ -244,7 +244,7 @@ def nodes(snapshot: ClusterSnapshot, console_urls: Mapping[str, str]) -> Iterato
             self_fence_ms=promise_entry.promise.off_ms if promise_entry is not None else 0,
             **_memory_fields(usage.get(member.name)),
         )
-    for node in sorted_nodes(snapshot.ws):
+    for node in sorted_nodes(snapshot.cluster):
         if node.is_remote_or_guest:
             yield _remote_node(node, state_of_remote_node(node, fencings_in_progress))
 

@@ -13,7 +13,7 @@ from lxml import etree
 from msgspec.structs import replace
 
 from quorate.core.scheduler.outcome import primitives
-from quorate.core.scheduler.working_set import ResourceVariant, Role, WorkingSet
+from quorate.core.scheduler.cluster import ResourceVariant, Role, Cluster
 from quorate.model import entries
 from quorate.model.addresses.reports import (
     TROUBLE_ATTRIBUTE_PREFIX,
@@ -36,9 +36,9 @@ from quorate.model.sentences import LocalizedText, say
 from quorate.model.words import in_words, message_or_fallback
 
 
-def summarize_configuration(ws: WorkingSet, *, with_placements: bool = True) -> ConfigurationSummary:
+def summarize_configuration(cluster: Cluster, *, with_placements: bool = True) -> ConfigurationSummary:
     enabled, single_instance, promotable, ignored, placements = set(), set(), set(), set(), set()
-    for top_resource in ws.resources:
+    for top_resource in cluster.resources:
         for primitive in primitives(top_resource):
             name = primitive_name(primitive.history_id)
             if primitive.is_fencing_device or primitive.removed:
@@ -59,7 +59,7 @@ def summarize_configuration(ws: WorkingSet, *, with_placements: bool = True) -> 
     return ConfigurationSummary(
         enabled_primitives=frozenset(enabled),
         single_instance=frozenset(single_instance),
-        harmless=ws.overlaps.harmless_ids,
+        harmless=cluster.overlaps.harmless_ids,
         promotable=frozenset(promotable),
         ignored_failures=frozenset(ignored),
         placements=frozenset(placements) if with_placements else None,

@@ -1,7 +1,6 @@
 """What the nodes of a running cluster report about its virtual IPs, and the points of the health summary about that.
 
-A report counts only if its node is online and it is about the IP that is configured now. `ws` is the scheduler's
-working set.
+A report counts only if its node is online and it is about the IP that is configured now.
 """
 
 from __future__ import annotations
@@ -13,7 +12,7 @@ import msgspec
 from msgspec.structs import replace
 
 from quorate.core.scheduler.facts.resource_options import parameters
-from quorate.core.scheduler.working_set import Node, Resource, Role, WorkingSet
+from quorate.core.scheduler.cluster import Node, Resource, Role, Cluster
 from quorate.model.addresses.parameters import AddressParameterError, parse_address_parameters
 from quorate.model.addresses.remedies import agent_change_command
 from quorate.model.addresses.reports import (
@@ -77,73 +76,73 @@ class AddressState(msgspec.Struct, frozen=True, kw_only=True):
         return "" if self.rsc.running_on else next(waiting_nodes, "")
 
 
-def address_states(ws: WorkingSet) -> tuple[AddressState, ...]:
+def address_states(cluster: Cluster) -> tuple[AddressState, ...]:
     """Return the state of each virtual IP that the nodes report on. Clones and invalid addresses are left out."""
     return tuple(
-        _address_state(ws, rsc, ip)
-        for rsc in ws.all_resources
+        _address_state(cluster, rsc, ip)
+        for rsc in cluster.all_resources
         if (rsc.agent == ADDRESS_AGENT or rsc.agent in STOCK_ADDRESS_AGENTS)
         and not rsc.removed
         and rsc.top_with_bundle.bundle is None
         and rsc.enclosing_clone is None
-        and (ip := next(filter(None, (_configured_ip(ws, rsc, node) for node in (*rsc.running_on, *ws.nodes))), ""))
+        and (ip := next(filter(None, (_configured_ip(cluster, rsc, node) for node in (*rsc.running_on, *cluster.nodes))), ""))
     )
 
 
-def _address_state(ws: WorkingSet, rsc: Resource, ip: str) -> AddressState:
+def _address_state(cluster: Cluster, rsc: Resource, ip: str) -> AddressState:
     troubles, probes = {}, {}
-    for node in (node for node in ws.ordered_nodes if node.online):
-        node_ip = _configured_ip(ws, rsc, node)
+    for node in (node for node in cluster.ordered_nodes if node.online):
+        node_ip = _configured_ip(cluster, rsc, node)
         if (trouble := address_verdict(node.attributes, rsc.id)) is not None and trouble.ip == node_ip:
             troubles[node.name] = trouble
         if (report := probe_report(node.attributes, rsc.id)) is not None and report.ip == node_ip:
             probes[node.name] = report
-    return AddressState(rsc=rsc, ip=ip, troubles=troubles, probes=probes, agent_change=_agent_change(ws, rsc))
+    return AddressState(rsc=rsc, ip=ip, troubles=troubles, probes=probes, agent_change=_agent_change(cluster, rsc))
 
 
-def _configured_ip(ws: WorkingSet, rsc: Resource, node: Node) -> str:
+def _configured_ip(cluster: Cluster, rsc: Resource, node: Node) -> str:
     """Return the canonical form of the resource's IP on this node, or "" if it is invalid."""
     try:
-        return str(ip_address(parameters(ws, rsc, node).get("ip", "")))
+        return str(ip_address(parameters(cluster, rsc, node).get("ip", "")))
     except ValueError:
         return ""
 
 
-def _agent_change(ws: WorkingSet, rsc: Resource) -> str:
+def _agent_change(cluster: Cluster, rsc: Resource) -> str:
     if rsc.agent == ADDRESS_AGENT:
         return ""
     try:
-        for node in ws.nodes:
-            parse_address_parameters(parameters(ws, rsc, node))
+        for node in cluster.nodes:
+            parse_address_parameters(parameters(cluster, rsc, node))
     except AddressParameterError:
         return ""
     # The working set has a copy into which the template is merged.
-    primitives = ws.cib.iterfind("configuration/resources//primitive")
+    primitives = cluster.cib.iterfind("configuration/resources//primitive")
     return next((agent_change_command(primitive) for primitive in primitives if primitive.get("id") == rsc.id), "")
 
 
-def unreachable_resources(ws: WorkingSet) -> dict[str, Sentence]:
+def unreachable_resources(cluster: Cluster) -> dict[str, Sentence]:
     """Return the addresses that run but cannot be reached, and their groups: the reason, by resource ID."""
     return {
-        rsc.id: format_point(replace(_unreachable_point(ws, address), next_step=""), ws.now)
-        for address in address_states(ws)
+        rsc.id: format_point(replace(_unreachable_point(cluster, address), next_step=""), cluster.now)
+        for address in address_states(cluster)
         if address.is_unreachable
         for rsc in (address.rsc, address.rsc.top)
     }
 
 
-def unreachable_notes(ws: WorkingSet, rsc: Resource) -> Iterator[Sentence]:
+def unreachable_notes(cluster: Cluster, rsc: Resource) -> Iterator[Sentence]:
     """Yield a message for each address of the resource that cannot be reached, with the command that moves it."""
-    for address in address_states(ws):
+    for address in address_states(cluster):
         if address.is_unreachable and rsc in (address.rsc, address.rsc.top):
-            point = _unreachable_point(ws, address)
-            yield format_point_with_command(point, ws.now) if point.has_condition else format_point(point, ws.now)
+            point = _unreachable_point(cluster, address)
+            yield format_point_with_command(point, cluster.now) if point.has_condition else format_point(point, cluster.now)
 
 
-def address_notes(ws: WorkingSet, rsc: Resource) -> Iterator[LocalizedText]:
+def address_notes(cluster: Cluster, rsc: Resource) -> Iterator[LocalizedText]:
     """Yield why an address of the resource cannot be reached, or what keeps it from starting."""
-    yield from unreachable_notes(ws, rsc)
-    if reason := obstacle_reason(address_states(ws), rsc):
+    yield from unreachable_notes(cluster, rsc)
+    if reason := obstacle_reason(address_states(cluster), rsc):
         yield reason
 
 
@@ -176,9 +175,9 @@ def obstacle_reason(addresses: Sequence[AddressState], rsc: Resource) -> Localiz
     return next(reasons, "")
 
 
-def unreachable_points(ws: WorkingSet, addresses: Sequence[AddressState]) -> Iterator[VerdictPoint]:
+def unreachable_points(cluster: Cluster, addresses: Sequence[AddressState]) -> Iterator[VerdictPoint]:
     """Yield a point for each address that is started and cannot be reached."""
-    return (_unreachable_point(ws, address) for address in addresses if address.is_unreachable)
+    return (_unreachable_point(cluster, address) for address in addresses if address.is_unreachable)
 
 
 def awaited_points(addresses: Sequence[AddressState]) -> Iterator[VerdictPoint]:
@@ -193,7 +192,7 @@ def awaited_points(addresses: Sequence[AddressState]) -> Iterator[VerdictPoint]:
             yield replace(point, services=(address.rsc.top.id,))
 
 
-def _unreachable_point(ws: WorkingSet, address: AddressState) -> VerdictPoint:
+def _unreachable_point(cluster: Cluster, address: AddressState) -> VerdictPoint:
     rsc, holder = address.rsc, address.holders[0]
     point = replace(
         make_point("error", "unreachable", name=rsc.id, ip=address.ip),
@@ -201,7 +200,7 @@ def _unreachable_point(ws: WorkingSet, address: AddressState) -> VerdictPoint:
         reason=format_disconnection(holder, address.troubles[holder]),
     )
     has_other_node = any(
-        node.online and not node.is_remote_or_guest and node.name not in address.troubles for node in ws.nodes
+        node.online and not node.is_remote_or_guest and node.name not in address.troubles for node in cluster.nodes
     )
     if address.agent_change and has_other_node:
         return replace(point, next_step=say("cluster.stock-stays"), commands=(address.agent_change,))

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 
 from quorate.core.scheduler import unpack
 from quorate.core.scheduler.facts.resource_options import parameters
-from quorate.core.scheduler.working_set import WorkingSet
+from quorate.core.scheduler.cluster import Cluster
 from quorate.model.addresses.reports import combined_verdict
 from quorate.model.cib import Cib
 from quorate.model.sentences import LocalizedText, say
@@ -34,17 +34,17 @@ def findings(facts: DoctorFacts) -> Iterator[Finding]:
         return
     if all(agent_spec_of(cib, primitive)[2] not in _ADDRESS_TYPES for primitive in all_primitives(cib)):
         return
-    ws = unpack(cib.root, facts.now)
+    cluster = unpack(cib.root, facts.now)
     is_running = facts.running_cluster is not None and not facts.is_planned
     may_miss_dead_nic = len(facts.settings.links) > 1 and not _has_network_rule(cib)
-    for address in address_states(ws):
+    for address in address_states(cluster):
         if address.is_stock and address.rsc.skips_fencing:
             yield _note("probe-missing", address, say("harmless.stock-no-probe", name=address.rsc.id, ip=address.ip))
         elif address.agent_change and may_miss_dead_nic and not address.is_unreachable:
             yield _carrier_advice(address)
         if address.is_stock or not address.rsc.is_harmless or not is_running or not address.holders:
             continue
-        yield from _probe_findings(ws, address)
+        yield from _probe_findings(cluster, address)
 
 
 def _has_network_rule(cib: Cib) -> bool:
@@ -90,9 +90,9 @@ def _note(code: str, address: AddressState, problem: LocalizedText) -> Finding:
     )
 
 
-def _probe_findings(ws: WorkingSet, address: AddressState) -> Iterator[Finding]:
+def _probe_findings(cluster: Cluster, address: AddressState) -> Iterator[Finding]:
     name, ip = address.rsc.id, address.ip
-    if not is_true(parameters(ws, address.rsc, address.rsc.running_on[0]).get("probe"), True):
+    if not is_true(parameters(cluster, address.rsc, address.rsc.running_on[0]).get("probe"), True):
         yield _note("probe-missing", address, say("harmless.probe-off", name=name, ip=ip))
         return
     lines: tuple[str, ...] = ()

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
-from quorate.core.scheduler.working_set import Node, Resource, WorkingSet
+from quorate.core.scheduler.cluster import Node, Resource, Cluster
 from quorate.model.cib import Cib
 from quorate.model.sentences import say
 from quorate.model.values import is_true
@@ -97,9 +97,9 @@ def advise_resuming(nodes: Sequence[Node]) -> Advice:
     return Advice(AdviceKind.RESUME_NODES, UNDO_STEP, tuple(commands))
 
 
-def advise_managing(ws: WorkingSet, primitives: Iterable[Resource]) -> Advice | None:
+def advise_managing(cluster: Cluster, primitives: Iterable[Resource]) -> Advice | None:
     """Return the advice for primitives that a setting takes from the cluster's control, or None if none does."""
-    if ws.maintenance_mode:
+    if cluster.maintenance_mode:
         return advise_resetting("maintenance-mode")
     commands: list[str] = []
     for part in primitives:

@@ -1,8 +1,7 @@
 """The states of the nodes and services of a running cluster, and the causes that the CIB status shows.
 
 `summary.summarize_health` builds its summary of the cluster from these. A *point* (`VerdictPoint`) is one statement of
-that summary, and its `next_step` is what the operator should do. `reply` is the status reply of the manager, and `ws`
-is the scheduler's working set.
+that summary, and its `next_step` is what the operator should do. `reply` is the status reply of the manager, and
 """
 
 from __future__ import annotations
@@ -13,16 +12,16 @@ from typing import Literal
 
 from msgspec.structs import replace
 
-from quorate.core.scheduler import WorkingSet, schedule
+from quorate.core.scheduler import Cluster, schedule
 from quorate.core.scheduler.facts.operations import operation_settings
 from quorate.core.scheduler.facts.unseen import UnseenResource, unseen_resources_of
 from quorate.core.scheduler.outcome import will_run
 from quorate.core.scheduler.placement.colocations import is_node_available
 from quorate.core.scheduler.placement.promotable import promotion_score_on
 from quorate.core.scheduler.placement.readiness import find_awaited_service
-from quorate.core.scheduler.working_set import Node, Operation, Resource, Role
-from quorate.core.scheduler.working_set.reasons import Cause
-from quorate.core.scheduler.working_set.terms import MultipleActive
+from quorate.core.scheduler.cluster import Node, Operation, Resource, Role
+from quorate.core.scheduler.cluster.reasons import Cause
+from quorate.core.scheduler.cluster.terms import MultipleActive
 from quorate.model.cib import Cib
 from quorate.model.cib.fencing_needs import fencing_needs
 from quorate.model.cib.off_hours import OffHours
@@ -36,7 +35,7 @@ from quorate.model.words import in_words, message_or_fallback
 
 from .address_states import address_states, obstacle_reason
 from .findings import PendingAction, VerdictPoint, make_point
-from .next_loss import UnfenceableServiceNode, constrained_working_set, find_unfenceable_service_nodes
+from .next_loss import UnfenceableServiceNode, constrained_cluster, find_unfenceable_service_nodes
 from .recorded_outages import RecordedOutage, action_start, recorded_outages
 from .resource_state import (
     OverallState,
@@ -100,14 +99,14 @@ class ClusterStates:
 
     def __init__(self, cib: Cib, now: int, reply: StatusReply) -> None:
         self.cib, self.reply = cib, reply
-        self.ws: WorkingSet = constrained_working_set(cib, now)
-        self.needs, self.addresses = fencing_needs(cib), address_states(self.ws)
+        self.cluster: Cluster = constrained_cluster(cib, now)
+        self.needs, self.addresses = fencing_needs(cib), address_states(self.cluster)
         fence_targets = pending_fencings(reply)
         self.nodes = {node.name: state_of_node(node, fence_targets) for node in reply.nodes}
-        remote_nodes = [node for node in self.ws.ordered_nodes if node.is_remote_or_guest and not node.is_bundle_node]
+        remote_nodes = [node for node in self.cluster.ordered_nodes if node.is_remote_or_guest and not node.is_bundle_node]
         self.nodes |= {node.name: state_of_remote_node(node, fence_targets) for node in remote_nodes}
-        failures = failed_resource_ids(self.ws)
-        configured_services = [rsc for rsc in self.ws.resources if is_service(rsc) and not rsc.removed]
+        failures = failed_resource_ids(self.cluster)
+        configured_services = [rsc for rsc in self.cluster.resources if is_service(rsc) and not rsc.removed]
         # services that are not started because they lack a ticket
         self.services_without_ticket = tuple(
             rsc for rsc in configured_services if not is_disabled(rsc) and not _has_ticket(rsc)
@@ -139,7 +138,7 @@ class ClusterStates:
                 operation=operation.task,
                 node=operation.node.name,
                 began_at=operation.last_change or action_start(self.reply.incidents or (), operation),
-                timeout_ms=operation_settings(self.ws, part, operation.node, operation.task, 0).timeout_ms,
+                timeout_ms=operation_settings(self.cluster, part, operation.node, operation.task, 0).timeout_ms,
                 delay_cause=_delay_cause(self.reply, part) if operation.node.name == self.reply.node else "",
             )
             for rsc, _ in self.services
@@ -170,18 +169,17 @@ class ClusterStates:
         return tuple(name for name in self.nodes_in_states("absent", "fencing") if name not in members)
 
     @cached_property
-    def planned_working_set(self) -> WorkingSet:
+    def planned_cluster(self) -> Cluster:
         """The scheduler's plan for the next transition. It is computed only if nothing else explains why a service is
         not running.
         """
-        working_set = schedule(self.cib.root, self.ws.now).working_set
-        assert working_set is not None
-        return working_set
+        cluster = schedule(self.cib.root, self.cluster.now).cluster
+        return cluster
 
     @cached_property
     def unfenceable_nodes(self) -> tuple[UnfenceableServiceNode, ...]:
         """The nodes that run services and cannot be fenced."""
-        return tuple(find_unfenceable_service_nodes(self.cib, self.ws, self.reply))
+        return tuple(find_unfenceable_service_nodes(self.cib, self.cluster, self.reply))
 
     @property
     def lost_since(self) -> int | None:
@@ -194,7 +192,7 @@ class ClusterStates:
     @property
     def inactive_nodes(self) -> tuple[Node, ...]:
         """The online nodes that accept no services, because they are in standby or maintenance."""
-        return tuple(node for node in self.ws.ordered_nodes if node.online and (node.standby or node.maintenance))
+        return tuple(node for node in self.cluster.ordered_nodes if node.online and (node.standby or node.maintenance))
 
     def nodes_in_states(self, *states: NodeState) -> tuple[str, ...]:
         return tuple(name for name, state in self.nodes.items() if state in states)
@@ -254,27 +252,27 @@ def failures_of(rsc: Resource) -> list[Operation]:
     return [operation for part in primitives_of(rsc) for operation in part.failures if operation.node.online]
 
 
-def placement_obstacle(cluster: ClusterStates, rsc: Resource) -> LocalizedText:
+def placement_obstacle(states: ClusterStates, rsc: Resource) -> LocalizedText:
     """Return why a service is not started, or "" if only the scheduler's reasons can explain it."""
-    if obstacle := obstacle_reason(cluster.addresses, rsc):
+    if obstacle := obstacle_reason(states.addresses, rsc):
         return obstacle
-    if not any(is_node_available(node) for node in cluster.ws.nodes):
-        all_standby = all(node.online and node.standby for node in cluster.ws.nodes)
+    if not any(is_node_available(node) for node in states.cluster.nodes):
+        all_standby = all(node.online and node.standby for node in states.cluster.nodes)
         return say("cluster.all-standby") if all_standby else say("cluster.no-node")
     if lacks_promoted_instance(rsc) and any(primitive.running_on for primitive in primitives_of(rsc)):
-        return _unpromoted_reason(cluster, rsc)
+        return _unpromoted_reason(states, rsc)
     can_run = [
-        any(is_node_available(node, primitive.allowed_node_scores.get(node.index, -1)) for node in cluster.ws.nodes)
+        any(is_node_available(node, primitive.allowed_node_scores.get(node.index, -1)) for node in states.cluster.nodes)
         for primitive in primitives_of(rsc)
     ]
     if any(can_run):
-        return format_planned_start(cluster, rsc)
+        return format_planned_start(states, rsc)
     reasons = [reason for primitive in primitives_of(rsc) for reason in primitive.reasons]
     for primitive in primitives_of(rsc):
         if primitive.lock_node is not None and not primitive.lock_node.online:
             return say("cluster.shutdown-locked", node=primitive.lock_node.name)
     bans = [reason for reason in reasons if reason.cause is Cause.LOCATION and reason.score <= -INFINITY]
-    if {node.index for node in cluster.ws.nodes if is_node_available(node)} <= {reason.node for reason in bans}:
+    if {node.index for node in states.cluster.nodes if is_node_available(node)} <= {reason.node for reason in bans}:
         return say("cluster.kept-away", constraints=tuple(dict.fromkeys(str(reason.subject) for reason in bans)))
     return say("cluster.forbidden")
 
@@ -323,10 +321,10 @@ def failure_reason(failed_operation: Operation) -> LocalizedText:
     return say("cluster.timed-out") if timed_out else _EXIT_CODE_MESSAGES.get(rc) or say("cluster.exit-code", rc=rc)
 
 
-def _unpromoted_reason(cluster: ClusterStates, rsc: Resource) -> LocalizedText:
+def _unpromoted_reason(states: ClusterStates, rsc: Resource) -> LocalizedText:
     """Return why no instance is promoted, according to the agent's promotion scores, or "" if they allow a promotion."""
     scores = [
-        promotion_score_on(cluster.ws, child, node)
+        promotion_score_on(states.cluster, child, node)
         for child in rsc.children
         for part in primitives_of(child)
         for node in part.running_on
@@ -340,21 +338,21 @@ def _unpromoted_reason(cluster: ClusterStates, rsc: Resource) -> LocalizedText:
     )
 
 
-def format_planned_start(cluster: ClusterStates, rsc: Resource) -> LocalizedText:
+def format_planned_start(states: ClusterStates, rsc: Resource) -> LocalizedText:
     """Return a message if the cluster is about to start this service, or else ""."""
-    if any(wait.blocks_all_starts for wait in cluster.reply.wait_reasons) and not cluster.needs.exempt_ids:
+    if any(wait.blocks_all_starts for wait in states.reply.wait_reasons) and not states.needs.exempt_ids:
         return ""
-    if cluster.needs.exempt_ids and any(wait.code == "takeover" for wait in cluster.reply.wait_reasons):
+    if states.needs.exempt_ids and any(wait.code == "takeover" for wait in states.reply.wait_reasons):
         return ""  # The failover is postponed. The status does not show that, so the plan would be wrong.
-    if cluster.ws.fencing_enabled and any(node.is_remote and node.unclean for node in cluster.ws.ordered_nodes):
+    if states.cluster.fencing_enabled and any(node.is_remote and node.unclean for node in states.cluster.ordered_nodes):
         return ""  # The plan assumes that the remote node gets fenced.
-    if not cluster.needs.exempt_ids and any(node.presence == "unseen" for node in cluster.reply.nodes):
+    if not states.needs.exempt_ids and any(node.presence == "unseen" for node in states.reply.nodes):
         return ""  # That node must join or be fenced first.
-    messages = (wait.localized_text for wait in cluster.reply.wait_reasons)
+    messages = (wait.localized_text for wait in states.reply.wait_reasons)
     if any(message is not None and message.code == "manager.unprobed-remote" for message in messages):
         return ""
     parts = [
-        cluster.planned_working_set.resource_by_id.get(part.id) for part in primitives_of(rsc) if not part.running_on
+        states.planned_cluster.resource_by_id.get(part.id) for part in primitives_of(rsc) if not part.running_on
     ]
     node = next(
         (
@@ -366,19 +364,19 @@ def format_planned_start(cluster: ClusterStates, rsc: Resource) -> LocalizedText
     )
     if not node and parts and parts[0] is not None and (service := find_awaited_service(parts[0])) is not None:
         return say("healing.awaits", resource=service.id)
-    return say("cluster.starts-soon", node=node, dc=cluster.reply.dc or cluster.reply.node) if node else ""
+    return say("cluster.starts-soon", node=node, dc=states.reply.dc or states.reply.node) if node else ""
 
 
-def untried_nodes(cluster: ClusterStates, rsc: Resource) -> tuple[str, ...]:
+def untried_nodes(states: ClusterStates, rsc: Resource) -> tuple[str, ...]:
     """Return the nodes that are off and might run a failed service if they were started.
 
     These are the allowed nodes on which it has not failed. The result is empty if the service has not failed anywhere.
     """
     failed_nodes = {operation.node.name for part in primitives_of(rsc) for operation in part.failures}
     off_nodes = [
-        cluster.ws.node_by_name[name]
-        for name in cluster.nodes_in_states("off")
-        if name in cluster.ws.node_by_name and name not in failed_nodes
+        states.cluster.node_by_name[name]
+        for name in states.nodes_in_states("off")
+        if name in states.cluster.node_by_name and name not in failed_nodes
     ]
     allowed_nodes = [
         node.name
@@ -392,20 +390,20 @@ def untried_nodes(cluster: ClusterStates, rsc: Resource) -> tuple[str, ...]:
 # data.
 
 
-def _duplicates(cluster: ClusterStates) -> Iterator[tuple[Resource, Resource, tuple[str, ...]]]:
+def _duplicates(states: ClusterStates) -> Iterator[tuple[Resource, Resource, tuple[str, ...]]]:
     """Yield (service, primitive, nodes) for each primitive or clone instance that runs on more than one node, except
     during a live migration.
     """
-    for rsc, _ in cluster.services:
+    for rsc, _ in states.services:
         for primitive in primitives_of(rsc):
             nodes = tuple(node.name for node in primitive.running_on if node.online)
             if len(nodes) > 1 and primitive.partial_migration_source is None and primitive.pending_task != "Migrating":
                 yield rsc, primitive, nodes
 
 
-def multiple_active_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
+def multiple_active_points(states: ClusterStates) -> Iterator[VerdictPoint]:
     """Yield a point for each primitive that runs on several nodes and is not harmless."""
-    for rsc, primitive, nodes in _duplicates(cluster):
+    for rsc, primitive, nodes in _duplicates(states):
         if not primitive.is_harmless:
             yield replace(
                 make_point("error", "found-twice", name=primitive.id, nodes=nodes),
@@ -415,9 +413,9 @@ def multiple_active_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
             )
 
 
-def overlap_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
+def overlap_points(states: ClusterStates) -> Iterator[VerdictPoint]:
     """Yield a notice for each harmless primitive that runs on several nodes."""
-    for rsc, primitive, nodes in _duplicates(cluster):
+    for rsc, primitive, nodes in _duplicates(states):
         if primitive.is_harmless:
             step = say("cluster.keeps-one") if primitive.managed else say("cluster.keeps-all", name=primitive.id)
             point = make_point("notice", "overlap", name=primitive.id, nodes=nodes)
@@ -439,7 +437,7 @@ def _multiple_active_step(rsc: Resource, primitive: Resource) -> Sentence:
     return say("cluster.ended-twice", name=rsc.id, ends=say("cluster.ends-others" if keeps_one else "cluster.ends-all"))
 
 
-def possibly_active_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
+def possibly_active_points(states: ClusterStates) -> Iterator[VerdictPoint]:
     """Yield a point for services that run on one node and may also be running on a second.
 
     On the second node, the agent has returned nothing but errors since the boot, so no probe has shown the service's
@@ -447,7 +445,7 @@ def possibly_active_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
     """
     suspects = [
         suspect
-        for suspect in unseen_resources_of(cluster.ws)
+        for suspect in unseen_resources_of(states.cluster)
         if suspect.is_active_elsewhere
         and suspect.has_failed_reprobe
         and suspect.node.online

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from quorate.core.scheduler.working_set import Resource, ResourceVariant
+from quorate.core.scheduler.cluster import Resource, ResourceVariant
 from quorate.model.cib.crash_loops import CrashLoop, find_crash_loops, find_crashes, list_waivable_bans
 from quorate.model.messages.protocol import WaitReason
 from quorate.model.sentences import Sentence, say
@@ -18,40 +18,40 @@ from .next_loss import find_allowed_nodes
 from .resource_state import is_disabled
 
 
-def crash_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
+def crash_points(states: ClusterStates) -> Iterator[VerdictPoint]:
     """Yield a point for each service that the cluster keeps restarting."""
-    all_loops = find_crash_loops(cluster.cib.root, cluster.ws.now)
-    for rsc, state in cluster.services if all_loops else ():
+    all_loops = find_crash_loops(states.cib.root, states.cluster.now)
+    for rsc, state in states.services if all_loops else ():
         parts = [part for part in primitives_of(rsc) if part.managed and not is_disabled(part)]
         loops = [loop for loop in all_loops if any(part.history_id == loop.resource for part in parts)]
         if not loops or state in ("blocked", "unknown"):
             continue
-        loops += _find_sequels(cluster, loops)
-        allowed_nodes = find_allowed_nodes(cluster.ws, rsc)
+        loops += _find_sequels(states, loops)
+        allowed_nodes = find_allowed_nodes(states.cluster, rsc)
         hosts = {node.name for part in parts for node in part.running_on}
         is_single = rsc.kind in (ResourceVariant.PRIMITIVE, ResourceVariant.GROUP)
         current_nodes = (hosts or allowed_nodes) if is_single else hosts | allowed_nodes
-        current_nodes = current_nodes or _find_retry_nodes(cluster, loops)
+        current_nodes = current_nodes or _find_retry_nodes(states, loops)
         if current_loops := [loop for loop in loops if loop.node in current_nodes]:
             loop = max(current_loops, key=lambda loop: loop.last_at)
             is_down = is_single or current_nodes == {loop.node for loop in current_loops}
             point = _crash_point(rsc, loop, loops, allowed_nodes, is_down=is_down)
-            outage = cluster.outages.get(rsc.id)
+            outage = states.outages.get(rsc.id)
             yield point if outage is None else replace(point, since=min(outage.since, point.since or outage.since))
 
 
-def _find_retry_nodes(cluster: ClusterStates, loops: Sequence[CrashLoop]) -> set[str]:
+def _find_retry_nodes(states: ClusterStates, loops: Sequence[CrashLoop]) -> set[str]:
     """Return the nodes whose bans the scheduler waives if no other node remains."""
     names = {loop.resource for loop in loops}
-    nodes = (node for node in cluster.ws.nodes if node.online and not node.standby)
+    nodes = (node for node in states.cluster.nodes if node.online and not node.standby)
     return {node.name for node in nodes if names.intersection(list_waivable_bans(node.attributes))}
 
 
-def _find_sequels(cluster: ClusterStates, loops: Sequence[CrashLoop]) -> list[CrashLoop]:
+def _find_sequels(states: ClusterStates, loops: Sequence[CrashLoop]) -> list[CrashLoop]:
     """Return the first crashes on the node to which a looping resource has moved. They continue the loop."""
     names = dict.fromkeys(loop.resource for loop in loops)
-    all_series = (find_crashes(cluster.cib, node.name, name) for node in cluster.ws.nodes for name in names)
-    return [series for series in all_series if series and series not in loops and cluster.ws.now <= series.ends_at]
+    all_series = (find_crashes(states.cib, node.name, name) for node in states.cluster.nodes for name in names)
+    return [series for series in all_series if series and series not in loops and states.cluster.now <= series.ends_at]
 
 
 def is_pause_of_loop(wait: WaitReason, points: Sequence[VerdictPoint]) -> bool:

@@ -215,9 +215,9 @@ def objection_to_leaving(
     `stoppable_primitives` has the primitives that need not run elsewhere. `silent_arbiters` has the arbiters that do
     not answer. A primary on the node is no objection, because an update waits until it has moved.
     """
-    ws = unpack(cib.root, now)
+    cluster = unpack(cib.root, now)
     primitives_by_resource = {
-        top.id: [part for part in primitives(top) if not part.is_fencing_device] for top in ws.resources
+        top.id: [part for part in primitives(top) if not part.is_fencing_device] for top in cluster.resources
     }
     local_primitives = [
         part

@@ -52,8 +52,8 @@ def unfenced_ids(facts: DoctorFacts) -> frozenset[str]:
     """Return the primitives that fail over without fencing: the harmless ones, unless they have `requires=fencing`."""
     if facts.cib is None or not overlap_declarations(facts.cib.root).harmless_ids:
         return frozenset()
-    ws = unpack(facts.cib.root, facts.now)
-    return frozenset(rsc.id.partition(":")[0] for rsc in ws.all_resources if rsc.skips_fencing)
+    cluster = unpack(facts.cib.root, facts.now)
+    return frozenset(rsc.id.partition(":")[0] for rsc in cluster.all_resources if rsc.skips_fencing)
 
 
 def services_if_all_unfenced(facts: DoctorFacts) -> tuple[str, ...]:

@@ -14,12 +14,12 @@ from typing import Any, Literal
 
 import msgspec
 
-from quorate.core.scheduler import WorkingSet, unpack
+from quorate.core.scheduler import Cluster, unpack
 from quorate.core.scheduler.placement.colocations import is_node_available
 from quorate.core.scheduler.placement.promotable import promotion_score_on
-from quorate.core.scheduler.working_set import Node, Resource, ResourceVariant, Role
-from quorate.core.scheduler.working_set.parts import current_role, is_colocated
-from quorate.core.scheduler.working_set.reasons import Cause
+from quorate.core.scheduler.cluster import Node, Resource, ResourceVariant, Role
+from quorate.core.scheduler.cluster.parts import current_role, is_colocated
+from quorate.core.scheduler.cluster.reasons import Cause
 from quorate.diagnosis.prediction import (
     Fate,
     LiveState,
@@ -76,29 +76,29 @@ class UnfenceableServiceNode(msgspec.Struct, frozen=True, kw_only=True):
     has_booted: bool = False  # whether it has booted since that failure
 
 
-def constrained_working_set(cib: Cib, now: int) -> WorkingSet:
+def constrained_cluster(cib: Cib, now: int) -> Cluster:
     """Return the working set with all constraints and node scores applied, before any resource is placed."""
     from quorate.core.scheduler.constraints.locations import apply_node_health
     from quorate.core.scheduler.pipeline import apply_node_criteria, unpack_constraints
 
-    ws = unpack(cib.root, now)
-    ws.can_create_actions = True
-    apply_node_health(ws)
-    unpack_constraints(ws)
-    apply_node_criteria(ws)
-    return ws
+    cluster = unpack(cib.root, now)
+    cluster.can_create_actions = True
+    apply_node_health(cluster)
+    unpack_constraints(cluster)
+    apply_node_criteria(cluster)
+    return cluster
 
 
-def find_pinned_service(ws: WorkingSet, rsc: Resource, status: StatusReply | None = None) -> PinnedService | None:
-    """Return why a running resource can run on no other node, or None if it can. `ws` comes from
-    `constrained_working_set`. `status` names the attributes of the store's leader keys.
+def find_pinned_service(cluster: Cluster, rsc: Resource, status: StatusReply | None = None) -> PinnedService | None:
+    """Return why a running resource can run on no other node, or None if it can. `cluster` comes from
+    `constrained_cluster`. `status` names the attributes of the store's leader keys.
     """
-    pinned = _pinned_by_constraints(ws, rsc)
+    pinned = _pinned_by_constraints(cluster, rsc)
     if pinned is None or pinned.reason == "alone":
         return pinned
-    if (followers_by_node := ws.stage_cache.get("moving_followers")) is None:
-        state = LiveState(cib=Cib(ws.cib), now=ws.now, status=status)
-        followers_by_node = ws.stage_cache["moving_followers"] = _moving_followers(state)
+    if (followers_by_node := cluster.stage_cache.get("moving_followers")) is None:
+        state = LiveState(cib=Cib(cluster.cib), now=cluster.now, status=status)
+        followers_by_node = cluster.stage_cache["moving_followers"] = _moving_followers(state)
     return None if rsc.id in followers_by_node.get(pinned.node, ()) else pinned
 
 
@@ -119,24 +119,24 @@ def _moving_followers(state: LiveState) -> dict[str, set[str]]:
     return followers_by_node
 
 
-def _pinned_by_constraints(ws: WorkingSet, rsc: Resource) -> PinnedService | None:
+def _pinned_by_constraints(cluster: Cluster, rsc: Resource) -> PinnedService | None:
     serving_nodes = _serving_nodes(rsc)
     if len(serving_nodes) != 1:
         return None
     (node,) = serving_nodes
-    if _allowed_nodes(ws, rsc, {rsc.index: _all_node_indexes(ws)}) - {node.index}:
-        return _pinned_by_promotion(ws, rsc, node)
-    if _allowed_nodes(ws, rsc, None) - {node.index}:
+    if _allowed_nodes(cluster, rsc, {rsc.index: _all_node_indexes(cluster)}) - {node.index}:
+        return _pinned_by_promotion(cluster, rsc, node)
+    if _allowed_nodes(cluster, rsc, None) - {node.index}:
         return None  # this is reported for the resource that it must run with
     other_nodes = [
         other_node
-        for other_node in ws.ordered_nodes
+        for other_node in cluster.ordered_nodes
         if other_node is not node and is_node_available(other_node) and not other_node.is_remote_or_guest
     ]
     if not other_nodes:
         return PinnedService(service=rsc.id, node=node.name, reason="alone")
     reasons = [reason for part in _with_descendants(rsc) for reason in part.reasons if reason.score <= -INFINITY]
-    failed_indexes = {ws.node_by_name[name].index for name in nodes_barred_by_failures(ws, rsc)}
+    failed_indexes = {cluster.node_by_name[name].index for name in nodes_barred_by_failures(cluster, rsc)}
     banned_indexes = {
         reason.node
         for reason in reasons
@@ -173,13 +173,13 @@ def _pinned_by_constraints(ws: WorkingSet, rsc: Resource) -> PinnedService | Non
     )
 
 
-def nodes_barred_by_failures(ws: WorkingSet, rsc: Resource) -> tuple[str, ...]:
+def nodes_barred_by_failures(cluster: Cluster, rsc: Resource) -> tuple[str, ...]:
     """Return the nodes on which the resource may not run until its failures are cleaned up."""
     reasons = (reason for part in _with_descendants(rsc) for reason in part.reasons)
     barred_indexes = {
         reason.node for reason in reasons if reason.score <= -INFINITY and reason.cause in _FAILURE_CAUSES
     }
-    return tuple(node.name for node in ws.ordered_nodes if node.index in barred_indexes)
+    return tuple(node.name for node in cluster.ordered_nodes if node.index in barred_indexes)
 
 
 def _running_dependents(rsc: Resource) -> tuple[str, ...]:
@@ -211,16 +211,16 @@ def _running_nodes(rsc: Resource) -> set[Node]:
     return {node for part in direct_children_of(rsc) for node in _running_nodes(part)}
 
 
-def _all_node_indexes(ws: WorkingSet) -> set[int]:
-    return {node.index for node in ws.nodes}
+def _all_node_indexes(cluster: Cluster) -> set[int]:
+    return {node.index for node in cluster.nodes}
 
 
-def find_allowed_nodes(ws: WorkingSet, rsc: Resource) -> set[str]:
+def find_allowed_nodes(cluster: Cluster, rsc: Resource) -> set[str]:
     """Return the names of the nodes that may run the resource now."""
-    return {ws.nodes[index].name for index in _allowed_nodes(ws, rsc, {rsc.index: _all_node_indexes(ws)})}
+    return {cluster.nodes[index].name for index in _allowed_nodes(cluster, rsc, {rsc.index: _all_node_indexes(cluster)})}
 
 
-def _allowed_nodes(ws: WorkingSet, rsc: Resource, cache: dict[int, set[int]] | None) -> set[int]:
+def _allowed_nodes(cluster: Cluster, rsc: Resource, cache: dict[int, set[int]] | None) -> set[int]:
     """Return the indexes of the nodes that may run the resource now.
 
     A mandatory colocation limits the result to the nodes that are allowed for the primary resource. `cache` holds the
@@ -229,11 +229,11 @@ def _allowed_nodes(ws: WorkingSet, rsc: Resource, cache: dict[int, set[int]] | N
     """
     if rsc.kind is ResourceVariant.PRIMITIVE:
         allowed = {
-            index for index, score in rsc.allowed_node_scores.items() if is_node_available(ws.nodes[index], score)
+            index for index, score in rsc.allowed_node_scores.items() if is_node_available(cluster.nodes[index], score)
         }
     else:
         parts = [
-            _allowed_nodes(ws, part, cache)
+            _allowed_nodes(cluster, part, cache)
             for part in (enabled_members(rsc) if rsc.kind is ResourceVariant.GROUP else direct_children_of(rsc))
         ]
         is_colocated_group = rsc.kind is ResourceVariant.GROUP and is_colocated(rsc)
@@ -246,18 +246,18 @@ def _allowed_nodes(ws: WorkingSet, rsc: Resource, cache: dict[int, set[int]] | N
         elif colocation.score >= INFINITY and cache is not None:
             primary = colocation.primary
             if primary.index not in cache:
-                cache[primary.index] = _all_node_indexes(ws)
-                cache[primary.index] = _allowed_nodes(ws, primary, cache)
+                cache[primary.index] = _all_node_indexes(cluster)
+                cache[primary.index] = _allowed_nodes(cluster, primary, cache)
             allowed &= cache[primary.index]
     return allowed
 
 
-def _pinned_by_promotion(ws: WorkingSet, rsc: Resource, node: Node) -> PinnedService | None:
+def _pinned_by_promotion(cluster: Cluster, rsc: Resource, node: Node) -> PinnedService | None:
     """Return a `PinnedService` if the promotion scores forbid promoting any other instance, or else None."""
     if rsc.kind is not ResourceVariant.CLONE or not rsc.promotable:
         return None
     scores = {
-        host.name: promotion_score_on(ws, child, host) for child in rsc.children for host in _running_nodes(child)
+        host.name: promotion_score_on(cluster, child, host) for child in rsc.children for host in _running_nodes(child)
     }
     other_node_names = tuple(name for name in scores if name != node.name)
     promotable_nodes = [name for name, score in scores.items() if score is not None and score >= 0]
@@ -272,12 +272,12 @@ def _with_descendants(rsc: Resource) -> Iterator[Resource]:
         yield from _with_descendants(part)
 
 
-def find_unfenceable_service_nodes(cib: Cib, ws: WorkingSet, reply: StatusReply) -> Iterator[UnfenceableServiceNode]:
+def find_unfenceable_service_nodes(cib: Cib, cluster: Cluster, reply: StatusReply) -> Iterator[UnfenceableServiceNode]:
     """Yield the nodes that would have to be fenced before their services fail over, but cannot be.
 
     A configuration that has no device for a node is reported by the doctor's fencing rules instead.
     """
-    options = options_at(cib, ws.now)
+    options = options_at(cib, cluster.now)
     enabled_devices = read_devices(cib)
     devices = (*enabled_devices, *disabled_devices(cib))
     if not options.stonith_enabled or not devices:
@@ -295,7 +295,7 @@ def find_unfenceable_service_nodes(cib: Cib, ws: WorkingSet, reply: StatusReply)
         for fence in reply.fences
         if fence.action != "on" and (fence.device, fence.state) != (MANUAL_DEVICE, "failed")
     }
-    for node in ws.ordered_nodes:
+    for node in cluster.ordered_nodes:
         if not node.online or node.is_remote_or_guest:
             continue
         if all(rsc.is_fencing_device or rsc.skips_fencing for rsc in node.running_resources):
@@ -431,10 +431,10 @@ def _needed_mib(node: NodeUsage, services: frozenset[str], sizes: Mapping[str, i
     return node.non_service_mib + sum(sizes.get(name, 0) for name in services)
 
 
-def _current_placement(ws: WorkingSet) -> dict[str, frozenset[str]]:
+def _current_placement(cluster: Cluster) -> dict[str, frozenset[str]]:
     return {
         node.name: frozenset(part.id.partition(":")[0] for part in node.running_resources if not part.is_fencing_device)
-        for node in ws.ordered_nodes
+        for node in cluster.ordered_nodes
         if node.online and not node.is_remote_or_guest
     }
 
@@ -442,6 +442,5 @@ def _current_placement(ws: WorkingSet) -> dict[str, frozenset[str]]:
 def _placement_without(cib: Cib, lost_node: str, now: int) -> dict[str, frozenset[str]]:
     """Return where all services would run without the node `lost_node`."""
     _, transitions = predict_with_transitions(LiveState(cib=cib, now=now), NodesStandBy(nodes=(lost_node,)))
-    final_ws = transitions[-1].working_set
-    assert final_ws is not None
-    return _current_placement(final_ws)
+    final_cluster = transitions[-1].cluster
+    return _current_placement(final_cluster)

@@ -6,9 +6,9 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from quorate.core.scheduler.working_set import Node, Resource, WorkingSet
-from quorate.core.scheduler.working_set.reasons import Cause
-from quorate.core.scheduler.working_set.terms import UNRUNNABLE_FIRST_BLOCKS
+from quorate.core.scheduler.cluster import Node, Resource, Cluster
+from quorate.core.scheduler.cluster.reasons import Cause
+from quorate.core.scheduler.cluster.terms import UNRUNNABLE_FIRST_BLOCKS
 from quorate.model.sentences import Sentence, say
 from quorate.model.values import INFINITY
 
@@ -22,11 +22,11 @@ _BAN_PREFIX = "cli-ban-"
 _LOCAL_KINDS = (AdviceKind.CLEAN_UP, AdviceKind.RAISE_AND_RETRY, AdviceKind.CLEAR_BAN)
 
 
-def find_missing_dependency(ws: WorkingSet, rsc: Resource) -> Resource | None:
+def find_missing_dependency(cluster: Cluster, rsc: Resource) -> Resource | None:
     """Return a failed or disabled resource without which this one cannot start, directly or through others."""
     chain = [rsc.top]
     for service in chain:
-        for needed in _needed_resources(ws, service):
+        for needed in _needed_resources(cluster, service):
             if is_serving(needed) or needed.top in chain:
                 continue
             if is_disabled(needed) or failures_of(needed.top):
@@ -35,45 +35,45 @@ def find_missing_dependency(ws: WorkingSet, rsc: Resource) -> Resource | None:
     return None
 
 
-def _needed_resources(ws: WorkingSet, service: Resource) -> Iterator[Resource]:
+def _needed_resources(cluster: Cluster, service: Resource) -> Iterator[Resource]:
     for part in (service, *service.children):
         yield from (colocation.primary for colocation in part.this_with if colocation.score >= INFINITY)
-    for order in ws.orderings:
+    for order in cluster.orderings:
         first, then = order.first_rsc, order.then_rsc
         if first and then and then.top is service and order.flags & UNRUNNABLE_FIRST_BLOCKS:
             if (order.first_key or "").endswith(("_start_0", "_running_0", "_promote_0", "_promoted_0")):
                 yield first
 
 
-def find_manual_bans(ws: WorkingSet, rsc: Resource) -> dict[str, list[str]]:
+def find_manual_bans(cluster: Cluster, rsc: Resource) -> dict[str, list[str]]:
     """Return the online nodes from which `crm resource ban` or `move` keeps a service, by the resource that it named."""
     bans: dict[str, list[str]] = {}
     for part in (rsc.top, *primitives_of(rsc.top)):
         for reason in part.reasons:
             if reason.cause is Cause.LOCATION and reason.score <= -INFINITY and reason.node is not None:
-                node, constraint = ws.nodes[reason.node], str(reason.subject)
+                node, constraint = cluster.nodes[reason.node], str(reason.subject)
                 name, separator, _ = constraint.removeprefix(_BAN_PREFIX).rpartition(f"-on-{node.name}")
                 if node.online and separator and constraint.startswith(_BAN_PREFIX):
                     bans.setdefault(name, []).append(node.name)
     return bans
 
 
-def spare_node_points(cluster: ClusterStates, outages: Sequence[VerdictPoint]) -> Iterator[VerdictPoint]:
+def spare_node_points(states: ClusterStates, outages: Sequence[VerdictPoint]) -> Iterator[VerdictPoint]:
     """Yield the points about online nodes that an operator has closed to a service that is down."""
     advised_kinds = {point.advice.kind for point in outages if point.advice is not None}
     for outage in outages:
         if not outage.is_service_down or outage.advice is None or outage.advice.kind not in _LOCAL_KINDS:
             continue
         names = outage.services
-        services = [cluster.ws.resource_by_id[name] for name in names]
+        services = [states.cluster.resource_by_id[name] for name in names]
         failed_nodes = {failure.node.name for rsc in services for failure in failures_of(rsc)}
-        nodes = [node for node in cluster.inactive_nodes if node.name not in failed_nodes]
+        nodes = [node for node in states.inactive_nodes if node.name not in failed_nodes]
         if nodes and AdviceKind.RESUME_NODES not in advised_kinds:
             advised_kinds.add(AdviceKind.RESUME_NODES)
             others = tuple(node.name for node in nodes)
             point = make_point("warning", "spare-inactive", names=names, nodes=others, how=format_inactivity(nodes))
             yield with_advice(replace(point, services=names), advise_resuming(nodes))
-        bans = {name: hosts for rsc in services for name, hosts in find_manual_bans(cluster.ws, rsc).items()}
+        bans = {name: hosts for rsc in services for name, hosts in find_manual_bans(states.cluster, rsc).items()}
         others = tuple(sorted({host for hosts in bans.values() for host in hosts} - failed_nodes))
         if others and outage.advice.kind is not AdviceKind.CLEAR_BAN:
             point = make_point("warning", "spare-banned", names=names, nodes=others)

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from quorate.core.scheduler.working_set import ResourceVariant
+from quorate.core.scheduler.cluster import ResourceVariant
 from quorate.model.arbiters import POWER_BY_KIND, Nature, Verdict
 from quorate.model.cib import options_at
 from quorate.model.fencing.configuration import read_devices
@@ -41,17 +41,17 @@ _DELIBERATE_WARNINGS = (  # warnings about settings that the operator chose
 )
 
 
-def other_points(cluster: ClusterStates, earlier_points: Sequence[VerdictPoint]) -> Iterator[VerdictPoint]:
+def other_points(states: ClusterStates, earlier_points: Sequence[VerdictPoint]) -> Iterator[VerdictPoint]:
     """Yield the remaining points, or an overall statement if there are none at all."""
-    reply = cluster.reply
-    points = list(address_states.awaited_points(cluster.addresses))
+    reply = states.reply
+    points = list(address_states.awaited_points(states.addresses))
     all_run_note: LocalizedText = (
-        "" if earlier_points or points or incomplete_unique_clones(cluster) else say("cluster.all-run")
+        "" if earlier_points or points or incomplete_unique_clones(states) else say("cluster.all-run")
     )
-    online_nodes = cluster.nodes_in_states("online")
-    points += (*address_states.conflict_points(cluster.addresses), *overlap_points(cluster))
+    online_nodes = states.nodes_in_states("online")
+    points += (*address_states.conflict_points(states.addresses), *overlap_points(states))
     partly_running_services = []
-    for rsc in (rsc for rsc, state in cluster.services if state == "partly" and is_serving(rsc)):
+    for rsc in (rsc for rsc, state in states.services if state == "partly" and is_serving(rsc)):
         running_nodes, lost_nodes = running_and_lost_nodes(rsc)
         if running_nodes and lost_nodes:
             point = make_point("warning", "may-still-run", name=rsc.id, nodes=running_nodes, lost=lost_nodes)
@@ -61,18 +61,18 @@ def other_points(cluster: ClusterStates, earlier_points: Sequence[VerdictPoint])
     if partly_running_services:
         points.append(
             with_details(
-                cluster,
+                states,
                 partly_running_services,
                 make_point("warning", "partly", names=tuple(rsc.id for rsc in partly_running_services)),
             )
         )
     if transitioning_names := tuple(
-        rsc.id for rsc, state in cluster.services if state in TRANSITIONAL_STATES and is_serving(rsc)
+        rsc.id for rsc, state in states.services if state in TRANSITIONAL_STATES and is_serving(rsc)
     ):
-        points.append(transition_point(cluster, transitioning_names))
+        points.append(transition_point(states, transitioning_names))
     if silent_arbiters := [arbiter for arbiter in reply.arbiters if arbiter.last_verdict == Verdict.SILENT.value]:
         can_veto = any(POWER_BY_KIND.get(arbiter.kind) is Nature.VETO for arbiter in silent_arbiters)
-        risk: LocalizedText = say("cluster.arbiter-needed") if _needs_arbiter(cluster, can_veto=can_veto) else ""
+        risk: LocalizedText = say("cluster.arbiter-needed") if _needs_arbiter(states, can_veto=can_veto) else ""
         point = make_point(
             "warning", "arbiter", names=tuple(arbiter.name for arbiter in silent_arbiters), runs=all_run_note, risk=risk
         )
@@ -89,47 +89,47 @@ def other_points(cluster: ClusterStates, earlier_points: Sequence[VerdictPoint])
     quorum_risk_nodes = (
         absent_nodes_risking_quorum(reply) if any(point.code == "next-quorum" for point in earlier_points) else ()
     )
-    if (off_nodes := tuple(name for name in cluster.nodes_in_states("off") if name not in quorum_risk_nodes)) and all(
+    if (off_nodes := tuple(name for name in states.nodes_in_states("off") if name not in quorum_risk_nodes)) and all(
         point.code != "next-alone" for point in earlier_points
     ):
         points.append(
             replace(
                 make_point("notice", "off", nodes=off_nodes, runs=all_run_note),
-                next_step=bring_back_step(cluster, off_nodes),
+                next_step=bring_back_step(states, off_nodes),
             )
         )
-    if doubtful_nodes := tuple(entry.node for entry in cluster.unfenceable_nodes if entry.has_booted):
+    if doubtful_nodes := tuple(entry.node for entry in states.unfenceable_nodes if entry.has_booted):
         points.append(
             replace(
                 make_point("notice", "fencing-doubtful", nodes=doubtful_nodes, runs=all_run_note),
                 commands=("quorate doctor",),
             )
         )
-    points += _partly_stopped_points(cluster)
-    points += _past_failure_points(cluster, earlier_points, all_run_note)
+    points += _partly_stopped_points(states)
+    points += _past_failure_points(states, earlier_points, all_run_note)
     yield from points
     if earlier_points or points:
         return
     if warnings := [message for message in reply.banner_messages if message.code not in _DELIBERATE_WARNINGS]:
         yield make_point("warning", "warned", count=len(warnings), first=warnings[0])
-    elif cluster.services:
-        yield make_point("ok", "well", services=len(cluster.services), nodes=len(online_nodes))
-    elif cluster.services_without_ticket:
-        names = tuple(rsc.id for rsc in cluster.services_without_ticket)
+    elif states.services:
+        yield make_point("ok", "well", services=len(states.services), nodes=len(online_nodes))
+    elif states.services_without_ticket:
+        names = tuple(rsc.id for rsc in states.services_without_ticket)
         tickets = tuple(
-            dict.fromkeys(dependency.ticket.id for rsc in cluster.services_without_ticket for dependency in rsc.tickets)
+            dict.fromkeys(dependency.ticket.id for rsc in states.services_without_ticket for dependency in rsc.tickets)
         )
         point = make_point("notice", "no-ticket", names=names, tickets=tickets)
         yield replace(point, services=names, next_step=say("cluster.on-other-site"), commands=("crm_ticket --info",))
-    elif cluster.off_by_date_ids:
-        yield make_point("ok", "off-by-date", names=cluster.off_by_date_ids)
-    elif cluster.disabled_service_ids:
-        point = make_point("notice", "none-wanted", names=cluster.disabled_service_ids)
+    elif states.off_by_date_ids:
+        yield make_point("ok", "off-by-date", names=states.off_by_date_ids)
+    elif states.disabled_service_ids:
+        point = make_point("notice", "none-wanted", names=states.disabled_service_ids)
         yield with_advice(
-            replace(point, services=cluster.disabled_service_ids), advise_enabling(cluster.disabled_service_ids[:1])
+            replace(point, services=states.disabled_service_ids), advise_enabling(states.disabled_service_ids[:1])
         )
     else:
-        is_fencing_ok = not cluster.ws.fencing_enabled or bool(read_devices(cluster.cib))
+        is_fencing_ok = not states.cluster.fencing_enabled or bool(read_devices(states.cib))
         yield (
             make_point("ok", "nothing")
             if is_fencing_ok
@@ -137,21 +137,21 @@ def other_points(cluster: ClusterStates, earlier_points: Sequence[VerdictPoint])
         )
 
 
-def _needs_arbiter(cluster: ClusterStates, *, can_veto: bool) -> bool:
+def _needs_arbiter(states: ClusterStates, *, can_veto: bool) -> bool:
     """Return whether the cluster needs an arbiter (an external tie-breaker) to survive one more node failure.
 
     If the arbiter `can_veto`, its silence counts as a veto as soon as a node is lost. The partition then may no longer
     run services or fence, regardless of votes and policy.
     """
-    reply = cluster.reply
+    reply = states.reply
     if not reply.quorate or absent_nodes_risking_quorum(reply):
         return False
-    if cluster.needs.are_all_exempt:
+    if states.needs.are_all_exempt:
         return False
     if can_veto or not reply.expected_votes:
         return can_veto
     max_votes = max((node.votes for node in reply.nodes if node.in_view), default=0)
-    stops_without_quorum = options_at(cluster.cib, cluster.ws.now).effective_no_quorum_policy not in (
+    stops_without_quorum = options_at(states.cib, states.cluster.now).effective_no_quorum_policy not in (
         "ignore",
         "freeze",
     )
@@ -174,9 +174,9 @@ def _dead_links_message(reply: StatusReply, dead_links: Sequence[LinkState]) -> 
     return say("cluster.link-silent", nodes=peers, link=dead_links[0].link, risk=risk)
 
 
-def _partly_stopped_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
+def _partly_stopped_points(states: ClusterStates) -> Iterator[VerdictPoint]:
     """Yield a point for each group in which the operator has stopped a member while the rest runs."""
-    for rsc, _ in cluster.services:
+    for rsc, _ in states.services:
         stopped_members = (
             [part.id for part in rsc.children if is_disabled(part) and not part.running_on]
             if rsc.kind is ResourceVariant.GROUP
@@ -188,7 +188,7 @@ def _partly_stopped_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
 
 
 def _past_failure_points(
-    cluster: ClusterStates, earlier_points: Sequence[VerdictPoint], all_run_note: LocalizedText
+    states: ClusterStates, earlier_points: Sequence[VerdictPoint], all_run_note: LocalizedText
 ) -> Iterator[VerdictPoint]:
     """Yield a point for the running services whose failures have not been cleaned up."""
     mentioned_services = {name for point in earlier_points for name in point.services}
@@ -198,7 +198,7 @@ def _past_failure_points(
                 failure.node.name for part in primitives_of(rsc) for failure in part.failures if failure.node.online
             )
         )
-        for rsc, state in cluster.services
+        for rsc, state in states.services
         if state == "running" and is_serving(rsc) and rsc.id not in mentioned_services
     }
     if names := tuple(name for name, nodes in failed_nodes.items() if nodes):
@@ -206,9 +206,9 @@ def _past_failure_points(
         barred_nodes = tuple(
             dict.fromkeys(
                 node
-                for rsc, _ in cluster.services
+                for rsc, _ in states.services
                 if rsc.id in names
-                for node in nodes_barred_by_failures(cluster.ws, rsc)
+                for node in nodes_barred_by_failures(states.cluster, rsc)
             )
         )
         point = make_point(

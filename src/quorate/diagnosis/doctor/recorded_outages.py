@@ -6,7 +6,7 @@ from collections.abc import Collection, Sequence
 
 import msgspec
 
-from quorate.core.scheduler.working_set import Operation
+from quorate.core.scheduler.cluster import Operation
 from quorate.model.ids import SECOND
 from quorate.model.incidents import Fact, FactKind, Incident, primitive_name
 from quorate.model.incidents.incident_reasons import list_clause_keys, list_started_resources

@@ -13,8 +13,8 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import Literal
 
 from quorate.core.scheduler.facts.history_entries import is_masked_probe
-from quorate.core.scheduler.working_set import BundleReplica, Resource, ResourceVariant, Role, WorkingSet
-from quorate.core.scheduler.working_set.parts import current_role, is_ordered
+from quorate.core.scheduler.cluster import BundleReplica, Resource, ResourceVariant, Role, Cluster
+from quorate.core.scheduler.cluster.parts import current_role, is_ordered
 from quorate.model.cib.off_hours import OffHours
 
 OverallState = Literal[
@@ -30,12 +30,12 @@ _STATE_BY_PENDING_TASK: Mapping[str, OverallState] = {
 _BAD_STATES: tuple[OverallState, ...] = ("blocked", "unknown", "failed", "stopped")  # the worst first
 
 
-def failed_resource_ids(ws: WorkingSet) -> frozenset[str]:
+def failed_resource_ids(cluster: Cluster) -> frozenset[str]:
     """Return the history ids of the resources that have failed on an online node. A probe that reports "cannot run
     here" is not a failure.
     """
     return frozenset(
-        failure.history_id for failure in ws.failures if failure.node.online and not is_masked_probe(failure)
+        failure.history_id for failure in cluster.failures if failure.node.online and not is_masked_probe(failure)
     )
 
 

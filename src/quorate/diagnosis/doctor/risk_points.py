@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from quorate.core.scheduler.conditions import format_retry
 from quorate.core.scheduler.facts.drbd import find_obstacles
-from quorate.core.scheduler.working_set import Resource
+from quorate.core.scheduler.cluster import Resource
 from quorate.model.fencing.configuration import disabled_devices, nodes_running_device, read_devices
 from quorate.model.incidents import primitive_name
 from quorate.model.messages.protocol import StatusReply
@@ -44,15 +44,15 @@ _PIN_REASONS: tuple[tuple[str, Level], ...] = (
 )
 
 
-def risk_points(cluster: ClusterStates, outages: Sequence[VerdictPoint]) -> Iterator[VerdictPoint]:
+def risk_points(states: ClusterStates, outages: Sequence[VerdictPoint]) -> Iterator[VerdictPoint]:
     """Yield the points about what the next node failure would take down."""
-    reply = cluster.reply
+    reply = states.reply
     yield from _update_points(reply)
-    yield from address_states.unfit_points(cluster.addresses)
+    yield from address_states.unfit_points(states.addresses)
     if reply.pending_decisions:
         lost_nodes = {
             name
-            for rsc, state in cluster.services
+            for rsc, state in states.services
             if state == "unknown"
             for part in primitives_of(rsc)
             for name in _running_node_names(part)
@@ -61,62 +61,62 @@ def risk_points(cluster: ClusterStates, outages: Sequence[VerdictPoint]) -> Iter
             dict.fromkeys(question.node for question in reply.pending_decisions if question.node not in lost_nodes)
         ):
             yield replace(make_point("warning", "question", nodes=nodes), next_step=lost_node_step(reply, nodes))
-    if cluster.ws.maintenance_mode:
+    if states.cluster.maintenance_mode:
         yield with_advice(make_point("notice", "unwatched"), advice.advise_resetting("maintenance-mode"))
         return
-    if not cluster.may_start and "fence" not in reply.rights:  # with no-quorum-policy=ignore, everything continues
+    if not states.may_start and "fence" not in reply.rights:  # with no-quorum-policy=ignore, everything continues
         return
-    yield from _startup_fencing_points(cluster)
-    yield from possibly_active_points(cluster)
+    yield from _startup_fencing_points(states)
+    yield from possibly_active_points(states)
     # Nodes that cannot be fenced come before the quorum risk, because they remain a risk when all nodes are back.
-    yield from _unfenceable_points(cluster)
-    yield from _failed_device_points(cluster)
+    yield from _unfenceable_points(states)
+    yield from _failed_device_points(states)
     # With these nodes absent, any further node failure is an outage, whether or not the failed node is fenced.
     if missing_nodes := absent_nodes_risking_quorum(reply):
         yield replace(
             make_point(
-                "warning", "next-quorum", nodes=missing_nodes, absence=_describe_absence(cluster.reply, missing_nodes)
+                "warning", "next-quorum", nodes=missing_nodes, absence=_describe_absence(states.reply, missing_nodes)
             ),
-            reason=say("harmless.keep-running") if cluster.needs.exempt_ids else "",
-            next_step=bring_back_step(cluster, missing_nodes),
+            reason=say("harmless.keep-running") if states.needs.exempt_ids else "",
+            next_step=bring_back_step(states, missing_nodes),
         )
-    yield from address_states.standby_points(cluster.addresses)
-    yield from _drbd_points(cluster)
+    yield from address_states.standby_points(states.addresses)
+    yield from _drbd_points(states)
     looping_names = {name for point in outages if point.is_crash_loop for name in point.services}
     running_services = [
-        rsc for rsc, state in cluster.services if is_serving(rsc) and state != "unknown" and rsc.id not in looping_names
+        rsc for rsc, state in states.services if is_serving(rsc) and state != "unknown" and rsc.id not in looping_names
     ]
     yield from _pinned_points(
-        cluster,
+        states,
         [
             pinned
             for rsc in running_services
-            if rsc.managed and (pinned := find_pinned_service(cluster.ws, rsc, reply)) is not None
+            if rsc.managed and (pinned := find_pinned_service(states.cluster, rsc, reply)) is not None
         ],
     )
-    yield from _memory_points(cluster)
-    yield from _unmanaged_points(cluster, running_services)
-    if is_ignoring_quorum(reply) and not cluster.needs.are_all_exempt:
+    yield from _memory_points(states)
+    yield from _unmanaged_points(states, running_services)
+    if is_ignoring_quorum(reply) and not states.needs.are_all_exempt:
         yield make_point("warning", "quorum-ignored")
 
 
-def bring_back_step(cluster: ClusterStates, nodes: Collection[str]) -> LocalizedText:
+def bring_back_step(states: ClusterStates, nodes: Collection[str]) -> LocalizedText:
     """Return the advice on bringing back nodes that are off, or "".
 
     There is no advice for a node that was lost unexpectedly, or for one that a rolling update will bring back. With
     no-quorum-policy=ignore the advice differs, because a node that boots and sees no peer may start services on its
     own.
     """
-    if not {*nodes} <= {*cluster.nodes_in_states("off")} or any(
-        node.is_drained_for_update and node.name in nodes for node in cluster.ws.nodes
+    if not {*nodes} <= {*states.nodes_in_states("off")} or any(
+        node.is_drained_for_update and node.name in nodes for node in states.cluster.nodes
     ):
         return ""
-    if not (nodes := [name for name in nodes if name not in find_living_nodes(cluster.reply)]):
+    if not (nodes := [name for name in nodes if name not in find_living_nodes(states.reply)]):
         return ""
-    if all(node.presence == "left" for node in cluster.reply.nodes if node.name in nodes):
+    if all(node.presence == "left" for node in states.reply.nodes if node.name in nodes):
         return say("cluster.bring-back-left", nodes=tuple(nodes))
-    if is_ignoring_quorum(cluster.reply):
-        return say("cluster.bring-back-seen", node=cluster.reply.node, nodes=tuple(nodes))
+    if is_ignoring_quorum(states.reply):
+        return say("cluster.bring-back-seen", node=states.reply.node, nodes=tuple(nodes))
     return say("cluster.bring-back", nodes=tuple(nodes))
 
 
@@ -126,10 +126,10 @@ def absent_nodes_risking_quorum(reply: StatusReply) -> tuple[str, ...]:
     return () if warning is None else tuple(map(str, warning.fields["nodes"]))  # type: ignore[arg-type]  # names
 
 
-def _drbd_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
+def _drbd_points(states: ClusterStates) -> Iterator[VerdictPoint]:
     """Yield a point for each DRBD node that cannot safely be promoted."""
-    for rsc, _ in cluster.services:
-        for obstacle in {obstacle.node: obstacle for obstacle in find_obstacles(cluster.ws, rsc)}.values():
+    for rsc, _ in states.services:
+        for obstacle in {obstacle.node: obstacle for obstacle in find_obstacles(states.cluster, rsc)}.values():
             yield VerdictPoint(
                 level="warning",
                 message=say("cluster.next-drbd", name=rsc.id, node=obstacle.node, why=obstacle.message),
@@ -168,10 +168,10 @@ def _describe_absence(reply: StatusReply, nodes: tuple[str, ...]) -> LocalizedTe
     return say("cluster.absent-lost", nodes=lost_nodes) if lost_nodes else say("cluster.absent-offline", nodes=nodes)
 
 
-def _unmanaged_points(cluster: ClusterStates, services: Sequence[Resource]) -> Iterator[VerdictPoint]:
+def _unmanaged_points(states: ClusterStates, services: Sequence[Resource]) -> Iterator[VerdictPoint]:
     """Yield a point for the services that were last seen running, and that the cluster has been told to leave alone."""
     parts = [part for rsc in services for part in primitives_of(rsc) if not (part.managed or part.blocked)]
-    if (repair := advice.advise_managing(cluster.ws, parts)) is not None:
+    if (repair := advice.advise_managing(states.cluster, parts)) is not None:
         names = tuple(dict.fromkeys(part.top_with_bundle.id for part in parts))
         unmonitored = tuple(dict.fromkeys(part.history_id for part in parts if part.maintenance))
         reason = say("outage.not-monitored", names=unmonitored) if unmonitored else ""
@@ -180,57 +180,57 @@ def _unmanaged_points(cluster: ClusterStates, services: Sequence[Resource]) -> I
         )
 
 
-def _startup_fencing_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
+def _startup_fencing_points(states: ClusterStates) -> Iterator[VerdictPoint]:
     """Yield a point for the nodes that are about to be fenced, because they have not joined since the cluster began."""
-    reply, ws = cluster.reply, cluster.ws
+    reply, cluster = states.reply, states.cluster
     nodes = tuple(node.name for node in reply.nodes if node.presence == "unseen" and not node.in_view)
     will_fence = (
-        ws.fencing_enabled and ws.options.startup_fencing and ws.have_fencing_device and "fence" in reply.rights
+        cluster.fencing_enabled and cluster.options.startup_fencing and cluster.have_fencing_device and "fence" in reply.rights
     )
     if nodes and will_fence and not reply.wait_reasons:
         yield replace(make_point("warning", "unseen", nodes=nodes), next_step=say("outage.start-unseen", nodes=nodes))
 
 
-def _failed_device_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
+def _failed_device_points(states: ClusterStates) -> Iterator[VerdictPoint]:
     """Yield a point for each fence device that has failed and runs nowhere, unless a point on its node has said so."""
-    named_devices = {device for entry in cluster.unfenceable_nodes for device in entry.stopped_devices}
-    for device in read_devices(cluster.cib) if cluster.ws.fencing_enabled else ():
-        if device.id not in named_devices and not nodes_running_device(cluster.cib, device.id):
-            point = _with_device_failure(cluster, make_point("warning", "device-failed", device=device.id), device.id)
+    named_devices = {device for entry in states.unfenceable_nodes for device in entry.stopped_devices}
+    for device in read_devices(states.cib) if states.cluster.fencing_enabled else ():
+        if device.id not in named_devices and not nodes_running_device(states.cib, device.id):
+            point = _with_device_failure(states, make_point("warning", "device-failed", device=device.id), device.id)
             if point.reason:
                 yield point
 
 
-def _with_device_failure(cluster: ClusterStates, point: VerdictPoint, device: str) -> VerdictPoint:
-    parts = (rsc for rsc in cluster.ws.all_resources if primitive_name(rsc.id) == device)
+def _with_device_failure(states: ClusterStates, point: VerdictPoint, device: str) -> VerdictPoint:
+    parts = (rsc for rsc in states.cluster.all_resources if primitive_name(rsc.id) == device)
     if failures := [failure for rsc in parts for failure in failures_of(rsc) if not failure.interval_ms]:
         return with_advice(replace(point, reason=format_failures(failures)), advice.advise_device_repair(device))
     return replace(point, commands=(f"quorate explain {device}",))
 
 
-def _unfenceable_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
-    unfenceable_nodes = [entry for entry in cluster.unfenceable_nodes if not entry.has_booted]
+def _unfenceable_points(states: ClusterStates) -> Iterator[VerdictPoint]:
+    unfenceable_nodes = [entry for entry in states.unfenceable_nodes if not entry.has_booted]
     if nodes_with_stopped_devices := [entry for entry in unfenceable_nodes if entry.stopped_devices]:
         devices = tuple(
             dict.fromkeys(device for entry in nodes_with_stopped_devices for device in entry.stopped_devices)
         )
         nodes = tuple(entry.node for entry in nodes_with_stopped_devices)
-        all_devices_stopped = {device.id for device in read_devices(cluster.cib)} <= {*devices}
+        all_devices_stopped = {device.id for device in read_devices(states.cib)} <= {*devices}
         point = make_point(
             "warning", "next-none-fenced" if all_devices_stopped else "next-unfenced", nodes=nodes, devices=devices
         )
-        if disabled_ids := [device.id for device in disabled_devices(cluster.cib) if device.id in devices]:
+        if disabled_ids := [device.id for device in disabled_devices(states.cib) if device.id in devices]:
             yield with_advice(point, advice.advise_enabling(disabled_ids))
         else:
-            yield _with_device_failure(cluster, point, devices[0])
+            yield _with_device_failure(states, point, devices[0])
     if failed_nodes := tuple(entry.node for entry in unfenceable_nodes if not entry.stopped_devices):
         yield replace(make_point("warning", "next-untried", nodes=failed_nodes), commands=("quorate doctor",))
 
 
-def _pinned_points(cluster: ClusterStates, pinned_services: Sequence[PinnedService]) -> Iterator[VerdictPoint]:
+def _pinned_points(states: ClusterStates, pinned_services: Sequence[PinnedService]) -> Iterator[VerdictPoint]:
     """Yield the points about services that can run on no other node, one for each reason."""
     services_on_last_node = [pinned for pinned in pinned_services if pinned.reason == "alone"]
-    inactive_nodes, off_nodes = cluster.inactive_nodes, cluster.nodes_in_states("off")
+    inactive_nodes, off_nodes = states.inactive_nodes, states.nodes_in_states("off")
     if services_on_last_node and inactive_nodes:
         point = make_point(
             "warning",
@@ -242,7 +242,7 @@ def _pinned_points(cluster: ClusterStates, pinned_services: Sequence[PinnedServi
         )
         point = replace(point, services=_service_names(services_on_last_node))
         yield with_advice(point, advice.advise_resuming(inactive_nodes))
-    elif services_on_last_node and off_nodes and not cluster.nodes_in_states("absent", "fencing", "joining"):
+    elif services_on_last_node and off_nodes and not states.nodes_in_states("absent", "fencing", "joining"):
         point = make_point(
             "warning",
             "next-alone",
@@ -251,10 +251,10 @@ def _pinned_points(cluster: ClusterStates, pinned_services: Sequence[PinnedServi
             others=off_nodes,
         )
         yield replace(
-            point, services=_service_names(services_on_last_node), next_step=bring_back_step(cluster, off_nodes)
+            point, services=_service_names(services_on_last_node), next_step=bring_back_step(states, off_nodes)
         )
     # A node that a failed check bans has a point of its own, and the constraints are not at fault.
-    failing = {(address.rsc.top.id, node) for address in cluster.addresses for node in address.failing_nodes}
+    failing = {(address.rsc.top.id, node) for address in states.addresses for node in address.failing_nodes}
     pinned_services = [
         pinned
         for pinned in pinned_services
@@ -281,24 +281,24 @@ def _pinned_points(cluster: ClusterStates, pinned_services: Sequence[PinnedServi
                     others=other_nodes,
                     needed=say("cluster.needed-by", names=dependents) if dependents else "",
                 )
-            yield _with_pin_advice(cluster, replace(point, services=_service_names(matching_services)))
+            yield _with_pin_advice(states, replace(point, services=_service_names(matching_services)))
 
 
-def _with_pin_advice(cluster: ClusterStates, point: VerdictPoint) -> VerdictPoint:
-    ws, name = cluster.ws, point.services[0]
+def _with_pin_advice(states: ClusterStates, point: VerdictPoint) -> VerdictPoint:
+    cluster, name = states.cluster, point.services[0]
     point = replace(point, commands=(f"quorate explain {name}",))
     if point.code == "next-banned":
-        return with_advice(point, advice.advise_clearing(find_manual_bans(ws, ws.resource_by_id[name]) or [name]))
+        return with_advice(point, advice.advise_clearing(find_manual_bans(cluster, cluster.resource_by_id[name]) or [name]))
     if point.code != "next-failed":
         return point
-    if all(retries := [format_retry(ws, ws.resource_by_id[service], ws.nodes) for service in point.services]):
+    if all(retries := [format_retry(cluster, cluster.resource_by_id[service], cluster.nodes) for service in point.services]):
         return replace(point, next_step=say("healing.fix", retry=retries[0] or ""))
     return with_advice(point, advice.advise_standby_repair(name))
 
 
-def _memory_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
+def _memory_points(states: ClusterStates) -> Iterator[VerdictPoint]:
     """Yield a point for each node whose services would not fit into the memory of the other nodes."""
-    for shortage in memory_shortages(cluster.cib, cluster.ws.now, cluster.reply.usage):
+    for shortage in memory_shortages(states.cib, states.cluster.now, states.reply.usage):
         yield VerdictPoint(
             level="warning", message=shortage.message, services=shortage.services, commands=("quorate usage",)
         )

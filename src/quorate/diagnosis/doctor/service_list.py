@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import msgspec
 
 from quorate.core.scheduler import unpack
-from quorate.core.scheduler.working_set import Role
+from quorate.core.scheduler.cluster import Role
 from quorate.model.cib import Cib
 
 from .cluster_states import is_service, primitives_of
@@ -32,11 +32,11 @@ def list_services(cib: Cib, now: int, points: Sequence[VerdictPoint]) -> list[Li
     """
     if points[0].code in ("not-joined", "nodes-hidden"):
         return None
-    ws = unpack(cib.root, now)
-    failed_ids = failed_resource_ids(ws)
+    cluster = unpack(cib.root, now)
+    failed_ids = failed_resource_ids(cluster)
     down_names = {name for point in points if point.is_service_down for name in point.services}
     services = []
-    for rsc in (rsc for rsc in ws.resources if is_service(rsc) and not rsc.removed):
+    for rsc in (rsc for rsc in cluster.resources if is_service(rsc) and not rsc.removed):
         placements = {(node.name, part.role) for part in primitives_of(rsc) for node in part.running_on}
         service = ListedService(
             name=rsc.id,

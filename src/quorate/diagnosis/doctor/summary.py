@@ -36,8 +36,8 @@ def summarize_health(cib: Cib, now: int, reply: StatusReply) -> tuple[VerdictPoi
         return (make_point("error", "not-joined", node=reply.node),)
     if not reply.nodes or cib.root.find("status/node_state") is None:  # hidden by ACLs
         return (make_point("warning", "nodes-hidden"),)
-    cluster = ClusterStates(without_failure_digests(cib).at(now), now, reply)
-    outages = list(outage_points(cluster))
-    risks = (*spare_node_points(cluster, outages), *risk_points(cluster, outages))
+    states = ClusterStates(without_failure_digests(cib).at(now), now, reply)
+    outages = list(outage_points(states))
+    risks = (*spare_node_points(states, outages), *risk_points(states, outages))
     points = [*outages, *(replace(point, rank=VerdictRank.RISK) for point in risks)]
-    return (*points, *(replace(point, rank=VerdictRank.OTHER) for point in other_points(cluster, points)))
+    return (*points, *(replace(point, rank=VerdictRank.OTHER) for point in other_points(states, points)))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from quorate.core.scheduler import unpack
-from quorate.core.scheduler.working_set import Resource, ResourceVariant
+from quorate.core.scheduler.cluster import Resource, ResourceVariant
 from quorate.model.agents.kinds import holds_data
 from quorate.model.cib import Cib
 from quorate.model.cib.start_requirements import REQUIRES_NOTHING, REQUIRES_QUORUM, has_relaxed_start_requirement

@@ -33,11 +33,11 @@ def is_ignoring_quorum(reply: StatusReply) -> bool:
     return not reply.quorate and "fence" in reply.rights  # `rights` names the partition's permissions
 
 
-def cluster_blocked_point(cluster: ClusterStates) -> VerdictPoint:
+def cluster_blocked_point(states: ClusterStates) -> VerdictPoint:
     """Return the point that the cluster cannot act, with what the manager is waiting for."""
-    reply = cluster.reply
+    reply = states.reply
     blocking_wait = next((wait for wait in reply.wait_reasons if wait.blocks_all_starts), None)
-    if cluster.needs.exempt_ids and (blocking_wait is None or not holds_harmless_services(blocking_wait)):
+    if states.needs.exempt_ids and (blocking_wait is None or not holds_harmless_services(blocking_wait)):
         point = make_point("error", "waits-harmless" if reply.quorate else "no-quorum-harmless")
     else:
         point = make_point("error", "stands-still" if reply.quorate else "no-quorum")

@@ -53,16 +53,15 @@ def estimate_outages(
 
     end_ms: dict[tuple[str, str], int] = {}
     for transition in transitions:
-        assert transition.working_set is not None
         slots = ActionSlots(
-            configured_limit=transition.working_set.options.node_action_limit,
+            configured_limit=transition.cluster.options.node_action_limit,
             cores=recorded_cores(state.cib),
             waves=assign_waves(transition.graph, 0, {}, state.cib, is_planned=not lost_node),
         )
         timetable, offset_ms = Timetable(transition.graph, durations, slots), max(end_ms.values(), default=0)
         bundle_by_container = {
             replica.container.id: resource.id
-            for resource in transition.working_set.resources
+            for resource in transition.cluster.resources
             for replica in (resource.bundle.replicas if resource.bundle is not None else ())
         }
         for operation in ("demote", "stop", "start", "promote"):

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 import msgspec
 
-from quorate.core.scheduler import WorkingSet
+from quorate.core.scheduler import Cluster
 from quorate.core.scheduler.outcome import primitives
-from quorate.core.scheduler.working_set import Node, Resource, Role
+from quorate.core.scheduler.cluster import Node, Resource, Role
 from quorate.model.cib import status
 from quorate.model.values import parse_integer
 
@@ -34,7 +34,7 @@ class _Service(msgspec.Struct, kw_only=True):
 
 def service_impacts(rehearsal: Rehearsal) -> tuple[ServiceImpact, ...]:
     """Return the impact on each service that the rehearsal has affected, in the order of the configuration."""
-    before, after = _services(rehearsal.initial_ws), _services(rehearsal.final_ws)
+    before, after = _services(rehearsal.initial_cluster), _services(rehearsal.final_cluster)
     impacts = (_impact(name, before.get(name), after.get(name), rehearsal) for name in dict.fromkeys((*before, *after)))
     return tuple(impact for impact in impacts if impact is not None)
 
@@ -96,7 +96,7 @@ def _started_nodes(rehearsal: Rehearsal) -> set[str]:
     """Return the lost remote and guest nodes that are connected again."""
     return {
         node.name
-        for node in map(rehearsal.final_ws.node_by_name.get, rehearsal.lost_nodes)
+        for node in map(rehearsal.final_cluster.node_by_name.get, rehearsal.lost_nodes)
         if node is not None and node.is_remote_or_guest and node.online and not node.unclean
     }
 
@@ -123,9 +123,9 @@ def _nodes_of(instances: list[_Instance]) -> tuple[str, ...]:
     return tuple(sorted({instance.shown_node for instance in instances}))
 
 
-def _services(ws: WorkingSet) -> dict[str, _Service]:
+def _services(cluster: Cluster) -> dict[str, _Service]:
     services: dict[str, _Service] = {}
-    for top in ws.resources:
+    for top in cluster.resources:
         for name, primitive in _serving_primitives(top):
             services.setdefault(name, _Service(resource=top.id)).instances += [
                 _Instance(

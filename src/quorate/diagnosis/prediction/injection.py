@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from lxml import etree
 
-from quorate.core.scheduler import WorkingSet
+from quorate.core.scheduler import Cluster
 from quorate.core.scheduler.execution import TransitionSimulator
-from quorate.core.scheduler.working_set import Node, Resource
+from quorate.core.scheduler.cluster import Node, Resource
 from quorate.model.cib import Cib, status
 from quorate.model.cib.detour import PREFER_ID_PREFIX
 from quorate.model.cib.document import detach
@@ -26,7 +26,7 @@ def override_attribute(cib: Cib, node: Node, name: str, value: str) -> None:
     status.set_attribute(cib, node.name, name, value)
 
 
-def mark_lost(cib: Cib, ws: WorkingSet, node: Node) -> None:
+def mark_lost(cib: Cib, cluster: Cluster, node: Node) -> None:
     """Record that the node is lost unexpectedly. For a remote or guest node, its connection or container fails."""
     connection = node.remote_resource
     if connection is None:
@@ -50,7 +50,7 @@ def mark_lost(cib: Cib, ws: WorkingSet, node: Node) -> None:
             key=f"{failed_resource.history_id}_monitor_{_MONITOR_INTERVAL_MS}",
             resource=failed_resource.history_id,
         )
-        TransitionSimulator(cib.root, ws, lambda _: None, now=ws.now).record_result(
+        TransitionSimulator(cib.root, cluster, lambda _: None, now=cluster.now).record_result(
             host.name, monitor, OCF_ERROR, 0, False, ""
         )
 

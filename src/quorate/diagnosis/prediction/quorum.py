@@ -12,7 +12,7 @@ import msgspec
 from quorate.core.quorum import last_man
 from quorate.core.quorum.conditions import Presence
 from quorate.core.quorum.rights import ArbiterAnswers, QuorumFacts, compute_rights
-from quorate.core.scheduler import WorkingSet
+from quorate.core.scheduler import Cluster
 from quorate.model.arbiters import POWER_BY_KIND, Nature, Verdict
 from quorate.model.cib import Cib, options_at
 from quorate.model.messages import protocol
@@ -25,17 +25,17 @@ from .state import LiveState
 _REFUSAL_VERDICTS = (Verdict.SILENT.value, Verdict.STALE.value, Verdict.HELD.value)
 
 
-def quorum_after(state: LiveState, ws: WorkingSet, gone_nodes: Collection[str]) -> tuple[bool, tuple[str, ...]]:
+def quorum_after(state: LiveState, cluster: Cluster, gone_nodes: Collection[str]) -> tuple[bool, tuple[str, ...]]:
     """Return whether the cluster has quorum without `gone_nodes`, and the arbiters whose votes it needs for that.
 
-    `ws` is the unpacked CIB of the state. Without a status, each node has one vote and either of two nodes has quorum.
+    `cluster` is the unpacked CIB of the state. Without a status, each node has one vote and either of two nodes has quorum.
     """
     if state.status is not None:
         return quorum_without(state.cib, state.status, state.settings, gone_nodes, state.now, state.silent_arbiters)
-    members = [node for node in ws.nodes if not node.is_remote_or_guest]
+    members = [node for node in cluster.nodes if not node.is_remote_or_guest]
     remaining_count = sum(node.online and node.name not in gone_nodes for node in members)
     needed_count = 1 if len(members) == 2 else len(members) // 2 + 1
-    return ws.has_quorum and remaining_count >= needed_count, ()
+    return cluster.has_quorum and remaining_count >= needed_count, ()
 
 
 def quorum_without(

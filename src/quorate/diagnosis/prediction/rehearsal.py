@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from typing import TYPE_CHECKING
 
-from quorate.core.scheduler import WorkingSet, schedule
+from quorate.core.scheduler import Cluster, schedule
 from quorate.core.scheduler.execution import TransitionSimulator
 from quorate.model.cib import Cib, options_at, status
 from quorate.model.cib.clearing import clear_history
@@ -39,10 +39,10 @@ _CLEANUPS = ("clear_failcount", "delete", "lrm_delete")
 
 
 class Rehearsal:
-    """The course of one event on a private copy of the CIB. `initial_ws` is the unpacked CIB of the live state."""
+    """The course of one event on a private copy of the CIB. `initial_cluster` is the unpacked CIB of the live state."""
 
-    def __init__(self, state: LiveState, initial_ws: WorkingSet, cib: Cib, keys: Collection[LeaderKey]) -> None:
-        self.state, self.initial_ws, self.cib = state, initial_ws, cib
+    def __init__(self, state: LiveState, initial_cluster: Cluster, cib: Cib, keys: Collection[LeaderKey]) -> None:
+        self.state, self.initial_cluster, self.cib = state, initial_cluster, cib
         self.transitions: list[Schedule] = []
         self.failing_primitive = ""  # the primitive whose next stop fails
         self.has_stop_failed = False
@@ -54,23 +54,22 @@ class Rehearsal:
         # (operation, history ID, node) of each executed action that changes the state of a resource
         self.operations: set[tuple[str, str, str]] = set()
         self.holders = {key: key.node for key in keys}  # "" once no node holds the key
-        self.has_quorum = initial_ws.has_quorum
+        self.has_quorum = initial_cluster.has_quorum
         self.needed_arbiters: tuple[str, ...] = ()
         self.is_settled = False
 
     @property
-    def final_ws(self) -> WorkingSet:
+    def final_cluster(self) -> Cluster:
         """The working set of the last scheduler run."""
-        ws = self.transitions[-1].working_set
-        assert ws is not None
-        return ws
+        cluster = self.transitions[-1].cluster
+        return cluster
 
     def run(self) -> None:
         """Execute transitions until one changes nothing."""
         self._apply_departures()
         while not self.is_settled and len(self.transitions) < TRANSITIONS_MAX:
             self.transitions.append(schedule(self.cib.copy().root, self.state.now))
-            executor = _Executor(self.cib, self.final_ws, self._may_succeed)
+            executor = _Executor(self.cib, self.final_cluster, self._may_succeed)
             executor.run(self.transitions[-1].graph)
             has_changed = any([self._record(action) for action in executor.completed_actions])
             has_changed |= self._complete_shutdowns() if not has_changed and not executor.has_failed_stop else False
@@ -79,7 +78,7 @@ class Rehearsal:
 
     def mark_off(self, name: str) -> None:
         """Record that the node is known to be off, with everything that ran on it."""
-        node = self.initial_ws.node_by_name.get(name)
+        node = self.initial_cluster.node_by_name.get(name)
         self.lost_nodes.add(name)
         status.erase_node_history_and_attributes(self.cib, name)
         if node is not None and not node.is_guest:  # a guest returns with its container
@@ -94,7 +93,7 @@ class Rehearsal:
         if (has_watchdog and is_member and self.state.status is None) or self.will_self_fence(node):
             return True
         executors = {
-            member.name for member in self.initial_ws.nodes if member.online and not member.is_remote_or_guest
+            member.name for member in self.initial_cluster.nodes if member.online and not member.is_remote_or_guest
         } - {*self.lost_nodes, *self.down_nodes}
         return any(
             way and all(executors - device.banned_nodes for device in way)
@@ -128,7 +127,7 @@ class Rehearsal:
             if action.kind is not ActionKind.PSEUDO and action.node not in self.fenced_nodes:
                 self.fenced_nodes.append(action.node)
             for node_id in action.downed_nodes or (action.node,):
-                node = self.final_ws.node_by_id.get(node_id)
+                node = self.final_cluster.node_by_id.get(node_id)
                 self.mark_off(node.name if node is not None else node_id)
             return True
         if action.operation in _CLEANUPS:
@@ -144,7 +143,7 @@ class Rehearsal:
         """Let the leaving nodes go on which nothing is left to stop. Return whether that can change anything."""
         gone_nodes = [
             node
-            for node in self.final_ws.nodes
+            for node in self.final_cluster.nodes
             if node.name in self.leaving_nodes - self.down_nodes
             and not any(rsc.managed or rsc.blocked for rsc in node.running_resources if not rsc.is_fencing_device)
         ]
@@ -159,9 +158,9 @@ class Rehearsal:
         gone_nodes = self.lost_nodes | self.down_nodes
         before = (self.has_quorum, dict(self.holders))
         if any(
-            node.name in gone_nodes and node.online and not node.is_remote_or_guest for node in self.initial_ws.nodes
+            node.name in gone_nodes and node.online and not node.is_remote_or_guest for node in self.initial_cluster.nodes
         ):
-            self.has_quorum, self.needed_arbiters = quorum_after(self.state, self.initial_ws, gone_nodes)
+            self.has_quorum, self.needed_arbiters = quorum_after(self.state, self.initial_cluster, gone_nodes)
             self.cib.root.set("have-quorum", "1" if self.has_quorum else "0")
         for key, holder in self.holders.items():
             if key.node not in gone_nodes:
@@ -182,8 +181,8 @@ class Rehearsal:
 class _Executor(TransitionSimulator):
     """Executes one transition on the CIB. An action fails if `may_succeed` says so."""
 
-    def __init__(self, cib: Cib, ws: WorkingSet, may_succeed: Callable[[Action], bool]) -> None:
-        super().__init__(cib.root, ws, lambda _: None, now=ws.now)
+    def __init__(self, cib: Cib, cluster: Cluster, may_succeed: Callable[[Action], bool]) -> None:
+        super().__init__(cib.root, cluster, lambda _: None, now=cluster.now)
         self._cib, self._may_succeed = cib, may_succeed
         self.completed_actions: list[Action] = []
         self.has_failed_stop = False

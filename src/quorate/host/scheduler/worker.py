@@ -274,9 +274,8 @@ def schedule(cib: bytes, wall_seconds: int) -> tuple[Graph, tuple[str | Placemen
     warnings = tuple(
         f"{message.text} ({message.object_id})" if message.object_id else message.text for message in problems
     )
-    assert result.working_set is not None
     try:
-        return result.graph, (*warnings, *find_placement_problems(result.working_set))
+        return result.graph, (*warnings, *find_placement_problems(result.cluster))
     except Exception as error:  # A line for the log must not cost a recovery.
         return result.graph, (*warnings, f"the placement cannot be explained: {format_error(error)}")
 

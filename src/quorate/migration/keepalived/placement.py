@@ -92,9 +92,8 @@ def _clone_instances(cib: Cib) -> Iterator[tuple[ResolvedResource, str]]:
 
 def _assignments(cib: Cib, now: int) -> list[tuple[str, str]]:
     """Return each primitive with each node that the scheduler gives it."""
-    working_set = schedule(cib.root, now).working_set
-    assert working_set is not None
-    return [(resource.definition.id, node.name) for node in working_set.nodes for resource in node.assigned_resources]
+    cluster = schedule(cib.root, now).cluster
+    return [(resource.definition.id, node.name) for node in cluster.nodes for resource in node.assigned_resources]
 
 
 def _probed_history(resource: ResolvedResource, code: str) -> Element:

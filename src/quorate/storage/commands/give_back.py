@@ -16,8 +16,8 @@ from collections.abc import Callable, Iterator
 
 import click
 
-from quorate.core.scheduler import WorkingSet
-from quorate.core.scheduler.working_set import Node
+from quorate.core.scheduler import Cluster
+from quorate.core.scheduler.cluster import Node
 from quorate.diagnosis.prediction import LiveState, ServiceMoves, predict_with_transitions
 from quorate.model.cib import Cib
 from quorate.model.ids import SECOND
@@ -37,7 +37,7 @@ from quorate.tools.simulate import summary as simulate_summary
 MOVE_OPERATIONS = ("stop", "start", "demote", "promote")
 
 
-def give_back_problems(ws: WorkingSet, state: StorageSetState) -> list[str]:
+def give_back_problems(cluster: Cluster, state: StorageSetState) -> list[str]:
     """Return the reasons why a set cannot be given back, or an empty list. If the home node is unavailable, nothing
     else is checked.
     """
@@ -53,7 +53,7 @@ def give_back_problems(ws: WorkingSet, state: StorageSetState) -> list[str]:
             ]
         case _:
             pass
-    node = ws.node_by_name.get(home)
+    node = cluster.node_by_name.get(home)
     if node is None:
         return [
             f"{name} belongs to {home}, and there is no such node; correct {state.storage_set.resource}'s location constraint"
@@ -61,8 +61,8 @@ def give_back_problems(ws: WorkingSet, state: StorageSetState) -> list[str]:
     node_problems = list(_node_problems(node))
     return (
         node_problems
-        or [*_network_problems(state, node), *_disk_problems(state), *_past_failure_problems(ws, state, node)]
-        or list(_scheduler_problems(ws, state))
+        or [*_network_problems(state, node), *_disk_problems(state), *_past_failure_problems(cluster, state, node)]
+        or list(_scheduler_problems(cluster, state))
     )
 
 
@@ -108,11 +108,11 @@ def _disk_problems(state: StorageSetState) -> Iterator[str]:
         yield f"{state.degraded_reason}; wait until it has recovered, or fix it"
 
 
-def _past_failure_problems(ws: WorkingSet, state: StorageSetState, home: Node) -> Iterator[str]:
-    if fail_count_and_last_failure(home, state.storage_set.resource, ws.cib.get("crm_feature_set"))[0]:
+def _past_failure_problems(cluster: Cluster, state: StorageSetState, home: Node) -> Iterator[str]:
+    if fail_count_and_last_failure(home, state.storage_set.resource, cluster.cib.get("crm_feature_set"))[0]:
         failures = [
             failure
-            for failure in ws.failures
+            for failure in cluster.failures
             if failure.node is home and failure.history_id == state.storage_set.resource
         ]
         reasons = [failure.exit_reason for failure in failures if failure.exit_reason]
@@ -123,12 +123,12 @@ def _past_failure_problems(ws: WorkingSet, state: StorageSetState, home: Node) -
         )
 
 
-def _scheduler_problems(ws: WorkingSet, state: StorageSetState) -> Iterator[str]:
+def _scheduler_problems(cluster: Cluster, state: StorageSetState) -> Iterator[str]:
     """Yield a problem if the scheduler would not move the set for another reason: a ban, maintenance, or fencing that
     must come first.
     """
-    simulated_ws = simulate_give_back(ws, state)
-    resource = simulated_ws.resource_by_id[state.storage_set.resource]
+    simulated_cluster = simulate_give_back(cluster, state)
+    resource = simulated_cluster.resource_by_id[state.storage_set.resource]
     if (
         resource.assigned_node is None
         or resource.assigned_node.name != state.storage_set.home_node
@@ -140,19 +140,18 @@ def _scheduler_problems(ws: WorkingSet, state: StorageSetState) -> Iterator[str]
         )
 
 
-def simulate_give_back(ws: WorkingSet, state: StorageSetState) -> WorkingSet:
+def simulate_give_back(cluster: Cluster, state: StorageSetState) -> Cluster:
     """Return the scheduler's result if the set were told to move home.
 
     The move replaces any constraint left by an earlier one. Bans still apply.
     """
     move = ServiceMoves(resource=state.storage_set.resource, node=state.storage_set.home_node, lifts_ban=False)
-    _, transitions = predict_with_transitions(LiveState(cib=Cib(ws.cib), now=ws.now), move)
-    simulated_ws = transitions[0].working_set
-    assert simulated_ws is not None
-    return simulated_ws
+    _, transitions = predict_with_transitions(LiveState(cib=Cib(cluster.cib), now=cluster.now), move)
+    simulated_cluster = transitions[0].cluster
+    return simulated_cluster
 
 
-def expected_pause_ms(ws: WorkingSet, state: StorageSetState) -> int | None:
+def expected_pause_ms(cluster: Cluster, state: StorageSetState) -> int | None:
     """Estimate how long clients would wait, from how long the operations last took on either node. Return None if
     nothing is recorded.
 
@@ -160,7 +159,7 @@ def expected_pause_ms(ws: WorkingSet, state: StorageSetState) -> int | None:
     """
     longest_ms: dict[tuple[str, str], int] = {}
     names = {state.storage_set.resource, *(volume.export_resource for volume in state.storage_set.volumes)}
-    for entry in ws.cib.iterfind("status/node_state/lrm/lrm_resources/lrm_resource"):
+    for entry in cluster.cib.iterfind("status/node_state/lrm/lrm_resources/lrm_resource"):
         name = (entry.get("id") or "").partition(":")[0]
         for record in entry.iterfind("lrm_rsc_op") if name in names else ():
             exec_time, operation = record.get("exec-time") or "", record.get("operation") or ""
@@ -188,32 +187,32 @@ def give_back(backend: Backend, name: str | None, wall_clock: Clock, *, dry_run:
 
     Raises CommandFailed; sets that have not been moved by then stay where they are.
     """
-    ws = resources.load_working_set(backend, wall_clock())
-    selected_sets = _select_sets(ws, name)
+    cluster = resources.load_cluster(backend, wall_clock())
+    selected_sets = _select_sets(cluster, name)
     if not selected_sets:
         click.echo(f"Nothing to do: {name or 'every set'} is at home")
         return Exit.OK
-    problems = [text for state in selected_sets for text in give_back_problems(ws, state)]
+    problems = [text for state in selected_sets for text in give_back_problems(cluster, state)]
     if problems:
         raise CommandFailed(Exit.UNSAFE, "\n".join([*dict.fromkeys(problems), "nothing was changed"]))
     if dry_run:
         for state in selected_sets:
-            _announce_move(ws, state)
-            print_lines([f"  {line}" for line in simulate_summary.format_summary(simulate_give_back(ws, state))])
+            _announce_move(cluster, state)
+            print_lines([f"  {line}" for line in simulate_summary.format_summary(simulate_give_back(cluster, state))])
         return Exit.OK
     if not backend.live:
         raise CommandFailed(
             Exit.DISCONNECT, "A set can be given back only in a running cluster; CIB_file or CIB_shadow is set"
         )
     for state in selected_sets:
-        _announce_move(ws, state)
+        _announce_move(cluster, state)
         _move_home(backend, state, wall_clock)
     return Exit.OK
 
 
-def _select_sets(ws: WorkingSet, name: str | None) -> list[StorageSetState]:
+def _select_sets(cluster: Cluster, name: str | None) -> list[StorageSetState]:
     """Return the sets that are not at home: all of them, or only the one called `name`."""
-    set_states = storage_set_states(ws)
+    set_states = storage_set_states(cluster)
     if name is None:
         return [state for state in set_states if state.location is not StorageSetLocation.HOME]
     matches = [state for state in set_states if name in (state.storage_set.name, state.storage_set.resource)]
@@ -223,12 +222,12 @@ def _select_sets(ws: WorkingSet, name: str | None) -> list[StorageSetState]:
     return [state for state in matches if state.location is not StorageSetLocation.HOME]
 
 
-def _announce_move(ws: WorkingSet, state: StorageSetState) -> None:
+def _announce_move(cluster: Cluster, state: StorageSetState) -> None:
     """Print where a set will move and how long its clients will wait.
 
     Warn if open NFS files could get the node fenced.
     """
-    pause_ms = expected_pause_ms(ws, state)
+    pause_ms = expected_pause_ms(cluster, state)
     # without the resource that holds the NFS client state, a file system with open files cannot be unmounted
     if any(not share.nfs_state_resource for share in state.storage_set.shares):
         detail = f"if a client has a file open, {state.storage_set.name} cannot leave {state.node}, and {state.node} is fenced"
@@ -249,42 +248,42 @@ def _move_home(backend: Backend, state: StorageSetState, wall_clock: Clock) -> N
     """
     name, home, resource = state.storage_set.name, state.storage_set.home_node, state.storage_set.resource
     start_ns = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
-    ws = resources.load_working_set(backend, wall_clock())
+    cluster = resources.load_cluster(backend, wall_clock())
     try:
         constraints.move_resource(
             backend,
-            ws,
-            resources.require_resource(ws, resource),
+            cluster,
+            resources.require_resource(cluster, resource),
             home,
             until=wall_clock() + CONSTRAINT_LIFETIME_SECONDS,
         )
         is_home = resources.wait_for_condition(
-            backend, lambda current_ws, _: _has_arrived(current_ws, name), MOVE_TIMEOUT_MS, wall_clock
+            backend, lambda current_cluster, _: _has_arrived(current_cluster, name), MOVE_TIMEOUT_MS, wall_clock
         )
     finally:
-        constraints.clear_move_constraints(backend, ws, resource, node=home)
+        constraints.clear_move_constraints(backend, cluster, resource, node=home)
     elapsed_s = (time.clock_gettime_ns(time.CLOCK_BOOTTIME) - start_ns) / SECOND
     if not is_home:
-        raise CommandFailed(Exit.ERROR, _format_failure(resources.load_working_set(backend, wall_clock()), name, home))
+        raise CommandFailed(Exit.ERROR, _format_failure(resources.load_cluster(backend, wall_clock()), name, home))
     click.echo(f"{name} is on {home} again, after {elapsed_s:.1f} s")
 
 
-def _has_arrived(ws: WorkingSet, name: str) -> bool:
+def _has_arrived(cluster: Cluster, name: str) -> bool:
     """Return whether a set runs at home, and the direct path of each of its volumes goes through the home controller."""
-    state = next((candidate for candidate in storage_set_states(ws) if candidate.storage_set.name == name), None)
+    state = next((candidate for candidate in storage_set_states(cluster) if candidate.storage_set.name == name), None)
     if state is None or state.location is not StorageSetLocation.HOME or state.pending_task:
         return False
     return all(any(path.is_direct and path.node == state.node for path in paths) for paths in state.paths.values())
 
 
-def _format_failure(ws: WorkingSet, name: str, home: str) -> str:
-    state = next((candidate for candidate in storage_set_states(ws) if candidate.storage_set.name == name), None)
+def _format_failure(cluster: Cluster, name: str, home: str) -> str:
+    state = next((candidate for candidate in storage_set_states(cluster) if candidate.storage_set.name == name), None)
     if state is None:
         return f"{name} is no longer configured"
     resource_ids = {state.storage_set.resource, *(volume.export_resource for volume in state.storage_set.volumes)}
     reasons = [
         failure.exit_reason
-        for failure in ws.failures
+        for failure in cluster.failures
         if failure.node.name == home and failure.history_id in resource_ids and failure.exit_reason
     ]
     detail = f": {reasons[-1]}" if reasons else f"; see why: quorate explain {state.storage_set.resource}"

@@ -10,8 +10,8 @@ from contextlib import contextmanager, nullcontext
 
 import click
 
-from quorate.core.scheduler import WorkingSet
-from quorate.core.scheduler.working_set import Resource
+from quorate.core.scheduler import Cluster
+from quorate.core.scheduler.cluster import Resource
 from quorate.model.cib.document import Element
 from quorate.model.values import INFINITY, score_or_zero
 from quorate.tools.command_line.staging import ask_confirmation, print_lines, show_change
@@ -114,7 +114,7 @@ def stopped_resources(
             )
         click.echo("Waiting until it is stopped")
         if not resources.wait_for_condition(
-            backend, lambda ws, _: _are_stopped(ws, names), STOP_TIMEOUT_MS, wall_clock
+            backend, lambda cluster, _: _are_stopped(cluster, names), STOP_TIMEOUT_MS, wall_clock
         ):
             raise CommandFailed(
                 Exit.ERROR,
@@ -132,9 +132,9 @@ def stopped_resources(
         raise
 
 
-def _are_stopped(ws: WorkingSet, names: Sequence[str]) -> bool:
+def _are_stopped(cluster: Cluster, names: Sequence[str]) -> bool:
     ids = set(names)
-    return not any(rsc.running_on for rsc in ws.all_resources if ids & {rsc.id.partition(":")[0], *_ancestor_ids(rsc)})
+    return not any(rsc.running_on for rsc in cluster.all_resources if ids & {rsc.id.partition(":")[0], *_ancestor_ids(rsc)})
 
 
 def _ancestor_ids(rsc: Resource) -> list[str]:

@@ -16,7 +16,7 @@ from collections.abc import Sequence
 
 import click
 
-from quorate.core.scheduler import WorkingSet
+from quorate.core.scheduler import Cluster
 from quorate.model.storage.storage_sets import MOVE_CONSTRAINT_PREFIX, StorageSet, storage_of
 from quorate.tools.command_line.staging import ask_confirmation, print_lines, show_change
 from quorate.tools.commands import resources
@@ -60,7 +60,7 @@ def rename_set(
         if not yes and not ask_confirmation():
             return Exit.ERROR
         if not _apply_rename(call, session, old_name, new_name):
-            reason = _format_failure_reason(resources.load_working_set(session.backend, call.now()), new_name)
+            reason = _format_failure_reason(resources.load_cluster(session.backend, call.now()), new_name)
             is_running = _apply_rename(call, session, new_name, old_name)
             outcome = "and runs" if is_running else f"and does not run either; see why: quorate explain {old_name}"
             raise CommandFailed(
@@ -207,13 +207,13 @@ def _apply_rename(call: Invocation, session: Session, old_name: str, new_name: s
         staged.commit()
     click.echo(f"Waiting until {new_name} runs")
     return resources.wait_for_condition(
-        session.backend, lambda ws, _: _is_serving_clients(ws, new_name), STOP_TIMEOUT_MS, call.now
+        session.backend, lambda cluster, _: _is_serving_clients(cluster, new_name), STOP_TIMEOUT_MS, call.now
     )
 
 
-def _is_serving_clients(ws: WorkingSet, name: str) -> bool:
+def _is_serving_clients(cluster: Cluster, name: str) -> bool:
     """Return whether the set is running and clients can reach all its volumes."""
-    state = next((candidate for candidate in storage_set_states(ws) if candidate.storage_set.name == name), None)
+    state = next((candidate for candidate in storage_set_states(cluster) if candidate.storage_set.name == name), None)
     if (
         state is None
         or state.location not in (StorageSetLocation.HOME, StorageSetLocation.FAILED_OVER, StorageSetLocation.NO_HOME)
@@ -225,9 +225,9 @@ def _is_serving_clients(ws: WorkingSet, name: str) -> bool:
     )
 
 
-def _format_failure_reason(ws: WorkingSet, name: str) -> str:
+def _format_failure_reason(cluster: Cluster, name: str) -> str:
     """Return ": " and the last exit reason of the set's failed resources, or "" if there is none."""
-    state = next((candidate for candidate in storage_set_states(ws) if candidate.storage_set.name == name), None)
+    state = next((candidate for candidate in storage_set_states(cluster) if candidate.storage_set.name == name), None)
     if state is None:
         return ""
     resource_ids = {
@@ -236,6 +236,6 @@ def _format_failure_reason(ws: WorkingSet, name: str) -> str:
         *(share.mount for share in state.storage_set.shares),
     }
     reasons = [
-        failure.exit_reason for failure in ws.failures if failure.history_id in resource_ids and failure.exit_reason
+        failure.exit_reason for failure in cluster.failures if failure.history_id in resource_ids and failure.exit_reason
     ]
     return f": {reasons[-1]}" if reasons else ""

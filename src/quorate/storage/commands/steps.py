@@ -143,7 +143,7 @@ def require_local_set(backend: Backend, name: str, now: int) -> StorageSetState:
 
 def find_set_state(backend: Backend, name: str, now: int) -> StorageSetState:
     """Return the state of the set with this name or resource id. Raises CommandFailed if there is none."""
-    set_states = storage_set_states(resources.load_working_set(backend, now))
+    set_states = storage_set_states(resources.load_cluster(backend, now))
     state = next(
         (candidate for candidate in set_states if name in (candidate.storage_set.name, candidate.storage_set.resource)),
         None,

@@ -10,9 +10,9 @@ from collections.abc import Iterator
 
 import msgspec
 
-from quorate.core.scheduler import WorkingSet
+from quorate.core.scheduler import Cluster
 from quorate.core.scheduler.outcome import primitives
-from quorate.core.scheduler.working_set import Role
+from quorate.core.scheduler.cluster import Role
 from quorate.diagnosis.prediction import (
     CibChanges,
     Fate,
@@ -61,8 +61,8 @@ def predict_outage(state: LiveState, new_cib: Cib, timer: OutageTimer | None) ->
     event = CibChanges(cib=new_cib)
     prediction, transitions = predict_with_transitions(state, event)
     timed = estimate_outages(state, prediction, transitions) if timer is None else timer(state, event, prediction)
-    working_sets = [transition.working_set for transition in transitions if transition.working_set is not None]
-    stopped_names = _names_stopped_on_purpose(working_sets[0])
+    clusters = [transition.cluster for transition in transitions if transition.cluster is not None]
+    stopped_names = _names_stopped_on_purpose(clusters[0])
     returning = [impact for impact in timed.services if impact.fate in (Fate.MOVES, Fate.RESTARTS)]
     ending = [impact for impact in timed.services if impact.fate in (Fate.STOPS, Fate.BLOCKED)]
     stops = tuple(
@@ -74,7 +74,7 @@ def predict_outage(state: LiveState, new_cib: Cib, timer: OutageTimer | None) ->
         if primary.successor != primary.node
     }
     return Outage(
-        actions=tuple(action for working_set in working_sets for action in _format_actions(working_set)),
+        actions=tuple(action for cluster in clusters for action in _format_actions(cluster)),
         downtime_s={
             name: round(max(milliseconds, _SHORTEST_OUTAGE_MS) / 1000, 1)
             for name, milliseconds in durations_ms.items()
@@ -85,29 +85,29 @@ def predict_outage(state: LiveState, new_cib: Cib, timer: OutageTimer | None) ->
         unplaceable=tuple(impact.primitive for impact in ending if impact.primitive not in stops),
         starts=tuple(impact.primitive for impact in (*timed.services, *timed.pending) if impact.fate is Fate.STARTS),
         interrupted_after_maintenance=_deferred_services(state, new_cib, prediction),
-        unknowns=(*map(in_words, prediction.unknowns), *_unfenced_node_reasons(working_sets[-1])),
+        unknowns=(*map(in_words, prediction.unknowns), *_unfenced_node_reasons(clusters[-1])),
         timing_notes=tuple(in_words(note) for note in timed.unknowns if note not in prediction.unknowns),
     )
 
 
-def _unfenced_node_reasons(final_working_set: WorkingSet) -> Iterator[str]:
+def _unfenced_node_reasons(final_cluster: Cluster) -> Iterator[str]:
     """Yield a reason for each node that stays unclean, because the scheduler holds back actions until it is fenced."""
-    for node in final_working_set.nodes:
+    for node in final_cluster.nodes:
         if node.unclean:
             yield f"actions may wait until {node.name} is fenced"
 
 
-def _format_actions(working_set: WorkingSet) -> Iterator[str]:
-    yield from map(in_words, fencing_messages(working_set))
+def _format_actions(cluster: Cluster) -> Iterator[str]:
+    yield from map(in_words, fencing_messages(cluster))
     masker = SecretMasker()
-    for action in resource_changes(working_set):
+    for action in resource_changes(cluster):
         yield masker.mask_text(f"{action.verb} {action.resource} ({action.details}) {action.reason.strip()}".strip())
 
 
-def _names_stopped_on_purpose(working_set: WorkingSet) -> set[str]:
+def _names_stopped_on_purpose(cluster: Cluster) -> set[str]:
     """Return the primitives and bundles that the configuration removes, stops or demotes."""
     names = set()
-    for top_resource in working_set.resources:
+    for top_resource in cluster.resources:
         parts = (top_resource, *primitives(top_resource))
         # Surplus instances of a clone count as removed too, although the clone is still wanted.
         wanted_names = {

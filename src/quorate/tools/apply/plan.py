@@ -166,12 +166,12 @@ class ApplyRun:
                 raise
             problem = f"the cluster is still busy after {self._limits.wait_s} s"
             raise CommandFailed(Exit.TIMEOUT, f"{problem}; `crm status` shows what it is doing") from None
-        working_set = resource_reading.load_working_set(self._backend, self._invocation.now())
+        cluster = resource_reading.load_cluster(self._backend, self._invocation.now())
         configured_ids = plan.change.new_cib.ids()
         if not_started := [
             name
             for name in (*plan.outage.starts, *plan.outage.downtime_s, *plan.outage.untimed)
-            if name in configured_ids and not resource_reading.count_active(working_set, name.partition(":")[0])[0]
+            if name in configured_ids and not resource_reading.count_active(cluster, name.partition(":")[0])[0]
         ]:
             raise CommandFailed(
                 Exit.UNSATISFIED, f"{', '.join(not_started)} did not start; `quorate explain {not_started[0]}` says why"

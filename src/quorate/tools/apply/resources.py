@@ -464,9 +464,9 @@ def _check_running_removals(staged: StagedCib, now: int, force: bool) -> Iterato
     A resource without a definition is stopped in arbitrary order, and in maintenance mode it is not stopped at all.
     """
     removed_ids = staged.removed_resources()
-    working_set = unpack(staged.original.copy().root, now) if removed_ids else None
+    cluster = unpack(staged.original.copy().root, now) if removed_ids else None
     running_ids = [
-        name for name in removed_ids if working_set is not None and resources.running_nodes(working_set, name)
+        name for name in removed_ids if cluster is not None and resources.running_nodes(cluster, name)
     ]
     if running_ids and not force:
         raise CommandFailed(

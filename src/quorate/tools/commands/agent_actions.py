@@ -15,9 +15,9 @@ import msgspec
 
 from quorate.base.checks.programs import NotChecked, require_trusted
 from quorate.base.checks.trusted_paths import with_interpreter
-from quorate.core.scheduler import WorkingSet
+from quorate.core.scheduler import Cluster
 from quorate.core.scheduler.facts.resource_options import parameters
-from quorate.core.scheduler.working_set import Resource, ResourceVariant
+from quorate.core.scheduler.cluster import Resource, ResourceVariant
 from quorate.model import python
 
 from ..failure import CommandFailed, Exit
@@ -59,7 +59,7 @@ class AgentResult(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def build_agent_call(
-    working_set: WorkingSet, rsc: Resource, action: str, overrides: Mapping[str, str], node: str
+    cluster: Cluster, rsc: Resource, action: str, overrides: Mapping[str, str], node: str
 ) -> AgentCall:
     """Build the agent call for a resource, using the first instance of a clone. Raises CommandFailed for a group or
     bundle.
@@ -69,7 +69,7 @@ def build_agent_call(
     if rsc.kind is not ResourceVariant.PRIMITIVE:
         kind = rsc.kind.name.lower()
         raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, f"Sorry, the {action} option doesn't support {kind} resources")
-    values = dict(parameters(working_set, rsc, working_set.node_by_name.get(node)))
+    values = dict(parameters(cluster, rsc, cluster.node_by_name.get(node)))
     values.update(overrides)
     return AgentCall(
         action=action,

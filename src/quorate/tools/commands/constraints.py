@@ -1,7 +1,7 @@
 """List the constraints that affect a resource (crm_resource --constraints), and manage the constraints that move or ban
 it.
 
-The command-line tools and the crm shell share these functions. `ws` is the scheduler's working set (the unpacked CIB),
+The command-line tools and the crm shell share these functions. `cluster` is the scheduler's working set (the unpacked CIB),
 and a `Backend` is the live cluster or a CIB file.
 """
 
@@ -12,8 +12,8 @@ from collections.abc import Iterator
 import msgspec
 from lxml import etree
 
-from quorate.core.scheduler import WorkingSet
-from quorate.core.scheduler.working_set import Resource, ResourceVariant, Role
+from quorate.core.scheduler import Cluster
+from quorate.core.scheduler.cluster import Resource, ResourceVariant, Role
 from quorate.model.cib import parse_fragment
 from quorate.model.dates.time import add_duration, calendar_moment, parse_duration
 from quorate.model.node_names import is_same_name
@@ -65,16 +65,16 @@ def outermost_resource(rsc: Resource) -> Resource:
     return rsc.top_with_bundle
 
 
-def constraint_tree(ws: WorkingSet, rsc: Resource, *, recursive: bool) -> ConstraintTree:
-    links = list(all_colocations(ws))
-    root = ConstraintTree(resource=rsc.id, locations=node_preferences(ws, rsc.id))
-    root.dependents = _colocation_branches(ws, links, rsc.id, True, recursive, {rsc.id})
-    root.primaries = _colocation_branches(ws, links, rsc.id, False, recursive, {rsc.id})
+def constraint_tree(cluster: Cluster, rsc: Resource, *, recursive: bool) -> ConstraintTree:
+    links = list(all_colocations(cluster))
+    root = ConstraintTree(resource=rsc.id, locations=node_preferences(cluster, rsc.id))
+    root.dependents = _colocation_branches(cluster, links, rsc.id, True, recursive, {rsc.id})
+    root.primaries = _colocation_branches(cluster, links, rsc.id, False, recursive, {rsc.id})
     return root
 
 
 def _colocation_branches(
-    ws: WorkingSet,
+    cluster: Cluster,
     links: list[ColocationLink],
     resource_id: str,
     follows_dependents: bool,
@@ -89,9 +89,9 @@ def _colocation_branches(
         if target in path_ids:
             branches.append((link, ConstraintTree(resource=target, is_loop=True)))
             continue
-        subtree = ConstraintTree(resource=target, locations=node_preferences(ws, target))
+        subtree = ConstraintTree(resource=target, locations=node_preferences(cluster, target))
         if recursive:
-            sub_branches = _colocation_branches(ws, links, target, follows_dependents, True, path_ids | {target})
+            sub_branches = _colocation_branches(cluster, links, target, follows_dependents, True, path_ids | {target})
             if follows_dependents:
                 subtree.dependents = sub_branches
             else:
@@ -100,25 +100,25 @@ def _colocation_branches(
     return branches
 
 
-def node_preferences(ws: WorkingSet, resource_id: str) -> list[NodePreference]:
+def node_preferences(cluster: Cluster, resource_id: str) -> list[NodePreference]:
     """Return a resource's location scores by constraint and node, evaluated at the current time."""
     preferences = []
     # in the order that Pacemaker lists them
-    for location in reversed(ws.cib.findall("configuration/constraints/rsc_location")):
-        if not any(rsc.id == resource_id for rsc in constrained_resources(ws, location)):
+    for location in reversed(cluster.cib.findall("configuration/constraints/rsc_location")):
+        if not any(rsc.id == resource_id for rsc in constrained_resources(cluster, location)):
             continue
-        for id, node, weight, _ in reversed(list(location_scores(ws, location))):
+        for id, node, weight, _ in reversed(list(location_scores(cluster, location))):
             preferences.append(NodePreference(id=id, resource=resource_id, node=node.name, score=format_score(weight)))
     return preferences
 
 
-def all_colocations(ws: WorkingSet) -> Iterator[ColocationLink]:
+def all_colocations(cluster: Cluster) -> Iterator[ColocationLink]:
     """Yield all colocations in configuration order. In a resource set, each member is colocated with the previous one."""
-    for constraint in ws.cib.iterfind("configuration/constraints/rsc_colocation"):
+    for constraint in cluster.cib.iterfind("configuration/constraints/rsc_colocation"):
         id, score = constraint.get("id", ""), format_score(parse_score(constraint.get("score"), 1_000_000) or 0)
         if constraint.get("rsc") and constraint.get("with-rsc"):
-            for dependent in _expand_name(ws, constraint.get("rsc", "")):
-                for primary in _expand_name(ws, constraint.get("with-rsc", "")):
+            for dependent in _expand_name(cluster, constraint.get("rsc", "")):
+                for primary in _expand_name(cluster, constraint.get("with-rsc", "")):
                     yield ColocationLink(
                         id=id,
                         dependent=dependent,
@@ -131,10 +131,10 @@ def all_colocations(ws: WorkingSet) -> Iterator[ColocationLink]:
             continue
         sets = constraint.findall("resource_set")
         for resource_set in sets:
-            yield from _colocations_within_set(ws, id, score, resource_set)
+            yield from _colocations_within_set(cluster, id, score, resource_set)
         for left, right in zip(sets, sets[1:], strict=False):
-            for dependent in _set_members(ws, left):
-                for primary in _set_members(ws, right):
+            for dependent in _set_members(cluster, left):
+                for primary in _set_members(cluster, right):
                     yield ColocationLink(
                         id=id,
                         dependent=dependent,
@@ -146,11 +146,11 @@ def all_colocations(ws: WorkingSet) -> Iterator[ColocationLink]:
 
 
 def _colocations_within_set(
-    ws: WorkingSet, id: str, score: str, resource_set: etree._Element
+    cluster: Cluster, id: str, score: str, resource_set: etree._Element
 ) -> Iterator[ColocationLink]:
     if not is_true(resource_set.get("sequential"), True):
         return
-    members = _set_members(ws, resource_set)
+    members = _set_members(cluster, resource_set)
     for earlier, later in zip(members, members[1:], strict=False):
         yield ColocationLink(
             id=id,
@@ -162,13 +162,13 @@ def _colocations_within_set(
         )
 
 
-def _set_members(ws: WorkingSet, resource_set: etree._Element) -> list[str]:
-    return [name for ref in resource_set.iterfind("resource_ref") for name in _expand_name(ws, ref.get("id", ""))]
+def _set_members(cluster: Cluster, resource_set: etree._Element) -> list[str]:
+    return [name for ref in resource_set.iterfind("resource_ref") for name in _expand_name(cluster, ref.get("id", ""))]
 
 
-def _expand_name(ws: WorkingSet, name: str) -> list[str]:
+def _expand_name(cluster: Cluster, name: str) -> list[str]:
     """Return the resources that a tag or template stands for, or else `name` itself."""
-    return ws.tags.get(name) or ws.templates.get(name) or [name]
+    return cluster.tags.get(name) or cluster.templates.get(name) or [name]
 
 
 def _normalize_role(text: str | None) -> str | None:
@@ -210,11 +210,11 @@ def lifetime_end(text: str | None, now: float) -> int | None:
     return end
 
 
-def require_node(ws: WorkingSet, name: str) -> str:
+def require_node(cluster: Cluster, name: str) -> str:
     """Return a node's name as the cluster spells it. Raises NotFound."""
-    if name not in ws.node_by_name:
+    if name not in cluster.node_by_name:
         raise NotFound(f"Node '{name}' not found")
-    return ws.node_by_name[name].name
+    return cluster.node_by_name[name].name
 
 
 def _active_nodes(rsc: Resource, promoted: bool) -> list[str]:
@@ -226,7 +226,7 @@ def _active_nodes(rsc: Resource, promoted: bool) -> list[str]:
 
 def move_resource(
     backend: Backend,
-    ws: WorkingSet,
+    cluster: Cluster,
     rsc: Resource,
     node: str,
     *,
@@ -238,7 +238,7 @@ def move_resource(
 
     With `force`, also ban the node on which the resource runs now, unless that is `node`, and return the ban.
     """
-    node = require_node(ws, node)
+    node = require_node(cluster, node)
     if promoted and not rsc.promotable:
         if rsc.top.promotable:
             rsc = rsc.top
@@ -253,7 +253,7 @@ def move_resource(
         )
     if len(active_nodes) == 1 and active_nodes[0] == node and not force:
         raise CommandFailed(Exit.EXISTS, f"{name} is already active on {node}: Requested item already exists")
-    _delete_conflicting(backend, name, delete_preference=True, banned_nodes=(node,), ws=ws)
+    _delete_conflicting(backend, name, delete_preference=True, banned_nodes=(node,), cluster=cluster)
     location = _new_location(f"cli-prefer-{name}", name, promoted)
     if until is None:
         location.set("node", node)
@@ -264,12 +264,12 @@ def move_resource(
         _add_end_date(rule, f"cli-prefer-lifetime-end-{name}", until)
     backend.change("modify", section="constraints", xml=_serialize_in_section(location), allow_create=True)
     if force and len(active_nodes) == 1 and active_nodes[0] != node:
-        return ban_resource(backend, ws, rsc, active_nodes[0], promoted=promoted, until=until)
+        return ban_resource(backend, cluster, rsc, active_nodes[0], promoted=promoted, until=until)
     return None
 
 
 def ban_from_current_node(
-    backend: Backend, ws: WorkingSet, rsc: Resource, *, promoted: bool = False, until: int | None = None
+    backend: Backend, cluster: Cluster, rsc: Resource, *, promoted: bool = False, until: int | None = None
 ) -> CreatedBan:
     """Ban a resource from the node on which it runs. Fail with CommandFailed(64) unless there is exactly one such node."""
     name = display_id(rsc)
@@ -283,13 +283,13 @@ def ban_from_current_node(
             f"{' (promoted in ' + str(len(_active_nodes(rsc, True))) + ')' if rsc.promotable else ''}.\n"
             f"Name the node that it should avoid: crm_resource --resource {name} --ban --node NODE",
         )
-    return ban_resource(backend, ws, rsc, active_nodes[0], promoted=promoted, until=until)
+    return ban_resource(backend, cluster, rsc, active_nodes[0], promoted=promoted, until=until)
 
 
 def ban_resource(
-    backend: Backend, ws: WorkingSet, rsc: Resource, node: str, *, promoted: bool = False, until: int | None = None
+    backend: Backend, cluster: Cluster, rsc: Resource, node: str, *, promoted: bool = False, until: int | None = None
 ) -> CreatedBan:
-    node = require_node(ws, node)
+    node = require_node(cluster, node)
     name = display_id(rsc)
     id = f"cli-ban-{name}-on-{node}"
     location = _new_location(id, name, promoted)
@@ -306,7 +306,7 @@ def ban_resource(
 
 def clear_move_constraints(
     backend: Backend,
-    ws: WorkingSet,
+    cluster: Cluster,
     resource: str | None,
     *,
     node: str | None = None,
@@ -318,7 +318,7 @@ def clear_move_constraints(
     ids: list[str] = []
     for location in constraints.iterfind("rsc_location"):
         id = str(location.get("id", ""))
-        if not _is_move_or_ban(location, resource) or (only_expired and not _has_expired(location, ws.now)):
+        if not _is_move_or_ban(location, resource) or (only_expired and not _has_expired(location, cluster.now)):
             continue
         if node is None or _refers_to_node(location, node) or (force and id.startswith("cli-prefer-")):
             ids.append(id)
@@ -342,7 +342,7 @@ def _is_move_or_ban(location: etree._Element, resource: str | None) -> bool:
 
 
 def _delete_conflicting(
-    backend: Backend, resource: str, *, delete_preference: bool, banned_nodes: tuple[str, ...], ws: WorkingSet
+    backend: Backend, resource: str, *, delete_preference: bool, banned_nodes: tuple[str, ...], cluster: Cluster
 ) -> None:
     """Delete the constraints that conflict with a new preference: the old preference, and any ban of the target node."""
     existing_ids = {str(e.get("id")) for e in _constraints_section(backend).iterfind("rsc_location")}

@@ -17,9 +17,9 @@ from collections.abc import Callable, Iterator
 import msgspec
 from lxml import etree
 
-from quorate.core.scheduler import WorkingSet
+from quorate.core.scheduler import Cluster
 from quorate.core.scheduler.facts.activity import departed_node_running, format_departed_node_advice
-from quorate.core.scheduler.working_set.parts import primitives_below
+from quorate.core.scheduler.cluster.parts import primitives_below
 from quorate.model.cib import Operation, parse_fragment
 from quorate.model.cib.nvpairs import pairs_in
 from quorate.model.cib.resolved import resolve_resource
@@ -161,9 +161,9 @@ def revert_changes(backend: Backend, changes: list[ParameterChange], kind: str) 
             )
 
 
-def require_meta_in_effect(ws: WorkingSet, resource: str, name: str, value: str) -> None:
+def require_meta_in_effect(cluster: Cluster, resource: str, name: str, value: str) -> None:
     """Raise CommandFailed if a primitive in `resource` still uses another value of a meta attribute that was just set."""
-    rsc = lookup_resource(ws, resource)
+    rsc = lookup_resource(cluster, resource)
     if name not in CHECKED_META_ATTRIBUTES or rsc is None:  # a template runs nowhere
         return
     overriding_ids = sorted(
@@ -181,12 +181,12 @@ def require_meta_in_effect(ws: WorkingSet, resource: str, name: str, value: str)
         )
 
 
-def format_no_effect_reason(ws: WorkingSet, resource: str, role: str) -> str:
+def format_no_effect_reason(cluster: Cluster, resource: str, role: str) -> str:
     """Explain why a target-role that was just set has no effect yet, or return "" if it has one.
 
     It has no effect on primitives that are unmanaged or blocked.
     """
-    rsc = lookup_resource(ws, resource)
+    rsc = lookup_resource(cluster, resource)
     unmanaged_primitives = (
         [
             primitive
@@ -203,7 +203,7 @@ def format_no_effect_reason(ws: WorkingSet, resource: str, role: str) -> str:
         (
             node
             for primitive in unmanaged_primitives
-            if primitive.blocked and (node := departed_node_running(ws, primitive))
+            if primitive.blocked and (node := departed_node_running(cluster, primitive))
         ),
         None,
     ):

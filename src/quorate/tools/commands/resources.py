@@ -1,7 +1,7 @@
 """Resource operations that the command-line tools share: lookup by name, locations, parameters and operation history.
 
 Configuration changes go through the CIB. Whatever needs the running cluster (cleanup, refresh, fail, wait) is sent to
-it as a request. New attribute sets and pairs get the ids that crm_resource would give them. `ws` is the scheduler's
+it as a request. New attribute sets and pairs get the ids that crm_resource would give them. `cluster` is the scheduler's
 working set (the unpacked CIB), and a `Backend` is the live cluster or a CIB file. The behaviour follows crm_resource's
 manual and its output for CIB files.
 """
@@ -14,8 +14,8 @@ from collections.abc import Callable, Iterator
 import msgspec
 from lxml import etree
 
-from quorate.core.scheduler import WorkingSet, unpack
-from quorate.core.scheduler.working_set import Node, Resource, ResourceVariant, Role
+from quorate.core.scheduler import Cluster, unpack
+from quorate.core.scheduler.cluster import Node, Resource, ResourceVariant, Role
 from quorate.model.cib import parse_fragment
 from quorate.model.ids import MILLISECOND
 from quorate.model.sentences import say
@@ -54,57 +54,57 @@ class RecordedOperation(msgspec.Struct, frozen=True, kw_only=True):
     agent: str
 
 
-def load_working_set(backend: Backend, now: int) -> WorkingSet:
+def load_cluster(backend: Backend, now: int) -> Cluster:
     """Fetch the CIB and unpack it into the scheduler's working set."""
     return unpack(backend.cib().root, now)
 
 
-def require_status_visible(backend: Backend, ws: WorkingSet) -> WorkingSet:
-    """Return `ws` if the user may see the cluster's status, else raise CommandFailed(4).
+def require_status_visible(backend: Backend, cluster: Cluster) -> Cluster:
+    """Return `cluster` if the user may see the cluster's status, else raise CommandFailed(4).
 
     If ACLs hide the status section, every resource would wrongly appear stopped. An empty status section is not an
     error on a node that has not joined the cluster yet.
     """
-    if backend.live and ws.cib.find("status/node_state") is None:
+    if backend.live and cluster.cib.find("status/node_state") is None:
         reply = backend.status()
         if reply.configuration_synced and b"<node_state" not in (reply.cib or b""):
             raise CommandFailed(Exit.INSUFFICIENT_PRIV, in_words(say("cluster.nodes-hidden")))
-    return ws
+    return cluster
 
 
 def not_found_error(name: str) -> CommandFailed:
     return NotFound(f"Resource '{name}' not found")
 
 
-def require_resource(ws: WorkingSet, name: str, *, anonymous: bool = False) -> Resource:
+def require_resource(cluster: Cluster, name: str, *, anonymous: bool = False) -> Resource:
     """Return the resource with this id, or an instance of the clone whose instances share this name.
 
     With `anonymous`, a shared name matches anonymous clones only. Raises CommandFailed(105).
     """
-    rsc = lookup_resource(ws, name, anonymous=anonymous)
+    rsc = lookup_resource(cluster, name, anonymous=anonymous)
     if rsc is None:
         raise not_found_error(name)
     return rsc
 
 
-def require_whole_resource(ws: WorkingSet, name: str) -> Resource:
+def require_whole_resource(cluster: Cluster, name: str) -> Resource:
     """Return the resource with this id, but refuse a single clone instance.
 
     Constraints and target roles cannot apply to a single instance. Raises CommandFailed(2, 105).
     """
-    rsc = require_resource(ws, name, anonymous=True)
+    rsc = require_resource(cluster, name, anonymous=True)
     if ":" in name and rsc.enclosing_clone is not None:
         clone_id = rsc.enclosing_clone.id
         raise CommandFailed(Exit.INVALID_PARAM, f"'{name}' is only one instance: give the whole clone, {clone_id}")
     return rsc
 
 
-def lookup_resource(ws: WorkingSet, name: str, *, anonymous: bool = False) -> Resource | None:
+def lookup_resource(cluster: Cluster, name: str, *, anonymous: bool = False) -> Resource | None:
     """Look a resource up like `require_resource`, but return None if there is none."""
-    exact_match = ws.resource_by_id.get(name)
+    exact_match = cluster.resource_by_id.get(name)
     if exact_match is not None:
         return exact_match
-    for rsc in ws.all_resources:
+    for rsc in cluster.all_resources:
         if not (anonymous and rsc.unique) and name in (rsc.history_id, rsc.xml.get("id")):
             return rsc
     return None
@@ -135,10 +135,10 @@ def _location(node: Node, rsc: Resource) -> ResourceLocation:
     )
 
 
-def all_primitive_ids(ws: WorkingSet) -> list[str]:
+def all_primitive_ids(cluster: Cluster) -> list[str]:
     """Return the ids of all primitives. Each clone instance is listed under its own id."""
     names: list[str] = []
-    for rsc in ws.resources:
+    for rsc in cluster.resources:
         _collect_primitive_ids(rsc, names)
     return names
 
@@ -157,26 +157,26 @@ def _collect_primitive_ids(rsc: Resource, names: list[str]) -> None:
 
 
 def recorded_operations(
-    ws: WorkingSet, *, resource: str | None, node: str | None, since_last_start: bool
+    cluster: Cluster, *, resource: str | None, node: str | None, since_last_start: bool
 ) -> Iterator[RecordedOperation]:
     """Yield the recorded operations node by node, in call order."""
-    for state in ws.cib.iterfind("status/node_state"):
-        state_node = ws.node_by_name.get(state.get("uname", "")) or ws.node_by_id.get(state.get("id", ""))
+    for state in cluster.cib.iterfind("status/node_state"):
+        state_node = cluster.node_by_name.get(state.get("uname", "")) or cluster.node_by_id.get(state.get("id", ""))
         if state_node is None or (node is not None and state_node.name != node):
             continue
-        if not state_node.online and not ws.fencing_enabled:
+        if not state_node.online and not cluster.fencing_enabled:
             continue
         for entry in state.iterfind("lrm/lrm_resources/lrm_resource"):
             if resource is not None and entry.get("id") != resource:
                 continue
-            yield from _entry_operations(ws, state_node, entry, since_last_start)
+            yield from _entry_operations(cluster, state_node, entry, since_last_start)
 
 
 def _entry_operations(
-    ws: WorkingSet, node: Node, entry: etree._Element, since_last_start: bool
+    cluster: Cluster, node: Node, entry: etree._Element, since_last_start: bool
 ) -> Iterator[RecordedOperation]:
     name = entry.get("id", "")
-    rsc = lookup_resource(ws, name)
+    rsc = lookup_resource(cluster, name)
     agent = ":".join(p for p in (entry.get("class"), entry.get("provider"), entry.get("type")) if p)
     ordered_ops = sorted(entry.iterfind("lrm_rsc_op"), key=lambda op: parse_integer(op.get("call-id", "")) or 0)
     if since_last_start:
@@ -201,7 +201,7 @@ def _entry_operations(
         )
 
 
-def parameter_value(ws: WorkingSet, rsc: Resource, name: str, kind: str) -> tuple[str | None, bool]:
+def parameter_value(cluster: Cluster, rsc: Resource, name: str, kind: str) -> tuple[str | None, bool]:
     """Return an attribute's value, and whether the resource is active on several nodes.
 
     In that case, node-specific rules are not evaluated for any particular node."""
@@ -216,7 +216,7 @@ def parameter_value(ws: WorkingSet, rsc: Resource, name: str, kind: str) -> tupl
         return rsc.definition.own_values(UTILIZATION).get(name), is_on_several_nodes
     from quorate.core.scheduler.facts.resource_options import parameters
 
-    return parameters(ws, rsc, node).get(name), is_on_several_nodes
+    return parameters(cluster, rsc, node).get(name), is_on_several_nodes
 
 
 def resource_element(backend: Backend, name: str) -> etree._Element:
@@ -285,9 +285,9 @@ def wait_until_idle(backend: Backend, timeout_ms: int) -> None:
 
 
 def wait_for_condition(
-    backend: Backend, is_reached: Callable[[WorkingSet, bool], bool], timeout_ms: int, wall_clock: Callable[[], int]
+    backend: Backend, is_reached: Callable[[Cluster, bool], bool], timeout_ms: int, wall_clock: Callable[[], int]
 ) -> bool:
-    """Wait until `is_reached(ws, is_idle)` is true, even if the cluster is still busy with other things.
+    """Wait until `is_reached(cluster, is_idle)` is true, even if the cluster is still busy with other things.
 
     Return False on timeout, or if the cluster is idle and the condition does not hold.
     """
@@ -301,24 +301,24 @@ def wait_for_condition(
             if failure.code != Exit.TIMEOUT:
                 raise
             is_idle = False
-        if is_reached(load_working_set(backend, wall_clock()), is_idle):
+        if is_reached(load_cluster(backend, wall_clock()), is_idle):
             return True
         if is_idle or remaining_ms <= POLL_INTERVAL_MS:
             return False
 
 
-def _instances(ws: WorkingSet, name: str) -> list[Resource]:
+def _instances(cluster: Cluster, name: str) -> list[Resource]:
     """Return all instances of the configured resource, even if `name` is the id of only one of them."""
     base_id = name.partition(":")[0]
-    return [rsc for rsc in ws.all_resources if rsc.id.partition(":")[0] == base_id]
+    return [rsc for rsc in cluster.all_resources if rsc.id.partition(":")[0] == base_id]
 
 
-def running_nodes(ws: WorkingSet, name: str) -> list[Node]:
+def running_nodes(cluster: Cluster, name: str) -> list[Node]:
     """Return the nodes on which the instances of a resource run."""
-    return [node for rsc in _instances(ws, name) for node in active_nodes_of(rsc)]
+    return [node for rsc in _instances(cluster, name) for node in active_nodes_of(rsc)]
 
 
-def is_running_again(current: WorkingSet, before: WorkingSet, name: str, *, is_idle: bool) -> bool:
+def is_running_again(current: Cluster, before: Cluster, name: str, *, is_idle: bool) -> bool:
     """Return whether at least as many instances of a resource run, and are promoted, as in `before`.
 
     Promotions are awaited only while the cluster is busy, because an agent may not set its promotion score until a
@@ -329,9 +329,9 @@ def is_running_again(current: WorkingSet, before: WorkingSet, name: str, *, is_i
     return running_count >= old_running_count and (promoted_count >= old_promoted_count or is_idle)
 
 
-def count_active(ws: WorkingSet, name: str) -> tuple[int, int]:
+def count_active(cluster: Cluster, name: str) -> tuple[int, int]:
     """Return how many primitives and instances of a resource run, and how many of these are promoted."""
-    running_primitives = [part for rsc in _instances(ws, name) for part in _running_primitives(rsc)]
+    running_primitives = [part for rsc in _instances(cluster, name) for part in _running_primitives(rsc)]
     return len(running_primitives), sum(part.role is Role.PROMOTED for part in running_primitives)
 
 

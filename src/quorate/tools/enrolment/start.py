@@ -13,7 +13,7 @@ import msgspec
 
 from quorate.base.locations import config_path
 from quorate.core.scheduler import unpack
-from quorate.core.scheduler.working_set import Resource, Role, WorkingSet
+from quorate.core.scheduler.cluster import Resource, Role, Cluster
 from quorate.model.addresses.reports import ADDRESS_AGENT, AddressTrouble, address_trouble
 from quorate.model.cib import Cib
 from quorate.model.cib.resolved import resolve_resource
@@ -108,17 +108,17 @@ def query_full_status(settings: Settings) -> protocol.StatusReply | None:
 
 def address_states(cib: Cib, now: int) -> list[AddressState]:
     """Return the state of each `ocf:quorate:address`."""
-    ws = unpack(cib.copy().root, now)
+    cluster = unpack(cib.copy().root, now)
     states = []
     for primitive in cib.configuration.iterfind("resources//primitive"):
-        rsc = ws.resource_by_id.get(primitive.get("id", ""))
+        rsc = cluster.resource_by_id.get(primitive.get("id", ""))
         if rsc is not None and agent_of(primitive) == ADDRESS_AGENT:
             is_started = rsc.role is Role.STARTED and not rsc.failed and not rsc.start_pending
             states.append(
                 AddressState(
                     ip=resolve_resource(primitive).parameters().get("ip", rsc.id),
                     nodes=tuple(node.name for node in rsc.running_on if node.online and is_started),
-                    problems=tuple(_problems(ws, rsc)),
+                    problems=tuple(_problems(cluster, rsc)),
                     resource=rsc.id,
                 )
             )
@@ -141,13 +141,13 @@ def _membership_obstacle(status: protocol.StatusReply | None, *, awaits_peer: bo
 
 def _has_joined(status: protocol.StatusReply) -> bool:
     """Return whether the CIB shows this node and another one online. Until then, it may be this node's empty one."""
-    ws = unpack(Cib.parse(status.cib or b"").root, int(time.time()))
-    online_nodes = {node.name for node in ws.nodes if node.online}
+    cluster = unpack(Cib.parse(status.cib or b"").root, int(time.time()))
+    online_nodes = {node.name for node in cluster.nodes if node.online}
     return status.node in online_nodes and len(online_nodes) > 1
 
 
-def _problems(ws: WorkingSet, rsc: Resource) -> Iterator[str]:
-    for node in ws.nodes:
+def _problems(cluster: Cluster, rsc: Resource) -> Iterator[str]:
+    for node in cluster.nodes:
         if node.online and (trouble := address_trouble(node.attributes, rsc.id)) is not None:
             # A standby finds the holder when it probes. That is how it should be.
             if not (rsc.running_on and trouble.obstacle is not None and trouble.obstacle.kind == "node"):

@@ -3,7 +3,7 @@
 The scheduler records a `Reason` for each change of a score. This module turns those into causes (`ExplainedCause`),
 each of which names its constraint, attribute, failure or option. `quorate explain` formats the result as text or JSON.
 
-`ws` is the scheduler's working set (the unpacked CIB). A node's `verdict` is "chosen", "possible", "forbidden" or
+A node's `verdict` is "chosen", "possible", "forbidden" or
 "unavailable".
 """
 
@@ -16,8 +16,8 @@ from quorate.core.scheduler.facts.failcounts import fail_count, fail_count_name
 from quorate.core.scheduler.outcome import primitives, will_run
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.core.scheduler.placement.colocations import is_node_available
-from quorate.core.scheduler.working_set import Colocation, Node, Resource, Role, WorkingSet
-from quorate.core.scheduler.working_set.reasons import Cause, Reason
+from quorate.core.scheduler.cluster import Colocation, Node, Resource, Role, Cluster
+from quorate.core.scheduler.cluster.reasons import Cause, Reason
 from quorate.model.addresses.reports import AddressTrouble
 from quorate.model.sentences import say
 from quorate.model.values import INFINITY
@@ -31,12 +31,12 @@ NO_NODE = cause_kind(Cause.NO_NODE)
 _CLONE_WIDE_CAUSES = (Cause.FAIL_COUNT, Cause.FAILURE)
 
 
-def find_resource_or_clone(ws: WorkingSet, name: str) -> Resource | None:
+def find_resource_or_clone(cluster: Cluster, name: str) -> Resource | None:
     """Return the resource with this id. The plain name of an anonymous clone's primitive gives the clone."""
-    rsc = ws.resource_by_id.get(name)
+    rsc = cluster.resource_by_id.get(name)
     if rsc is not None:
         return rsc
-    first_instance = ws.resource_by_id.get(f"{name}:0")
+    first_instance = cluster.resource_by_id.get(f"{name}:0")
     return first_instance.enclosing_clone if first_instance is not None else None
 
 
@@ -46,27 +46,26 @@ def explain_placement(plan: Schedule, rsc: Resource, visited_indexes: frozenset[
     `plan` must have been scheduled with `record_causes=True`, and `rsc` is a primitive of its working set. This
     function recurses into the resources that `rsc` depends on; `visited_indexes` holds the resources that led here.
     """
-    ws = plan.working_set
-    assert ws is not None
+    cluster = plan.cluster
     assigned_node = rsc.assigned_node
     is_stopped = assigned_node is None or rsc.next_role <= Role.STOPPED
     placement = Explanation(
         resource=rsc.id,
         role=rsc.role.text,
-        running_on=[node.name for node in ws.present_nodes(rsc)],
+        running_on=[node.name for node in cluster.present_nodes(rsc)],
         next_role=rsc.next_role.text,
         has_failed=rsc.failed and bool(rsc.running_on),
         is_starting=rsc.start_pending,
         node=assigned_node.name if assigned_node is not None and not is_stopped else None,
         score=rsc.allowed_node_scores.get(assigned_node.index) if assigned_node is not None else None,
     )
-    recorded_reasons = _recorded_reasons(ws, rsc)
-    for node in _nodes_to_explain(ws, rsc):
-        placement.nodes.append(_rate_node(ws, rsc, node, None if is_stopped else assigned_node, recorded_reasons))
+    recorded_reasons = _recorded_reasons(cluster, rsc)
+    for node in _nodes_to_explain(cluster, rsc):
+        placement.nodes.append(_rate_node(cluster, rsc, node, None if is_stopped else assigned_node, recorded_reasons))
     if is_stopped:
-        placement.not_running = list(stopped.why_stopped(ws, rsc, placement))
+        placement.not_running = list(stopped.why_stopped(cluster, rsc, placement))
     elif not will_run(rsc):  # this includes a running resource that may not keep running
-        placement.not_running = list(stopped.why_not_started(ws, rsc))
+        placement.not_running = list(stopped.why_not_started(cluster, rsc))
     elif assigned_node not in rsc.running_on and stopped.is_unsupported(rsc):
         placement.not_running = [ExplainedCause(kind="unsupported", resource=rsc.id)]
     elif assigned_node not in rsc.running_on:
@@ -75,9 +74,9 @@ def explain_placement(plan: Schedule, rsc: Resource, visited_indexes: frozenset[
     if dependency_cause is not None:
         placement.not_running = [dependency_cause, *(cause for cause in placement.not_running if cause.kind != NO_NODE)]
     if rsc.next_role is Role.UNPROMOTED and rsc.enclosing_clone is not None:
-        placement.not_promoted = list(stopped.why_not_promoted(ws, rsc.enclosing_clone))
-    drbd.add_causes(ws, rsc, placement)
-    placement.blocked = list(stopped.why_blocked(ws, rsc))
+        placement.not_promoted = list(stopped.why_not_promoted(cluster, rsc.enclosing_clone))
+    drbd.add_causes(cluster, rsc, placement)
+    placement.blocked = list(stopped.why_blocked(cluster, rsc))
     reported_failures = {
         (cause.subject, cause.node)
         for cause in (*placement.blocked, *(cause for rating in placement.nodes for cause in rating.causes))
@@ -88,7 +87,7 @@ def explain_placement(plan: Schedule, rsc: Resource, visited_indexes: frozenset[
     return placement
 
 
-def _nodes_to_explain(ws: WorkingSet, rsc: Resource) -> list[Node]:
+def _nodes_to_explain(cluster: Cluster, rsc: Resource) -> list[Node]:
     """Return the nodes that a resource's explanation covers.
 
     Each container of a bundle is a guest node that runs exactly one instance. For such an instance, only its own guest
@@ -100,9 +99,9 @@ def _nodes_to_explain(ws: WorkingSet, rsc: Resource) -> list[Node]:
         if bundle is not None
         else []
     )
-    candidates = container_nodes or [node for node in ws.ordered_nodes if not node.is_bundle_node]
+    candidates = container_nodes or [node for node in cluster.ordered_nodes if not node.is_bundle_node]
     return [
-        node for node in ws.ordered_nodes if node in candidates or node in rsc.running_on or node is rsc.assigned_node
+        node for node in cluster.ordered_nodes if node in candidates or node in rsc.running_on or node is rsc.assigned_node
     ]
 
 
@@ -114,8 +113,7 @@ def _dependency_cause(
     The cause names that resource and says why it does not run. If A needs B and B needs C, the cause for A names C.
     `placement` is the explanation of `rsc`.
     """
-    ws = plan.working_set
-    assert ws is not None
+    cluster = plan.cluster
     names = [cause.resource for cause in placement.not_running if cause.kind == "ordering"]
     if placement.node is None or not will_run(rsc):
         names += _bundle_dependencies(rsc)
@@ -127,7 +125,7 @@ def _dependency_cause(
             if cause.kind == "colocation" and _is_ban(cause)
         ]
     for name in dict.fromkeys(names):
-        dependency = ws.resource_by_id.get(name or "")
+        dependency = cluster.resource_by_id.get(name or "")
         dependency_primitives = (
             [] if dependency is None or stopped.is_within(rsc, dependency) else list(primitives(dependency))
         )
@@ -188,31 +186,31 @@ def _relevance_key(node: NodeRating) -> tuple[bool, bool]:
     return node.score is None, any(cause.kind in ("node-offline", "node-unclean") for cause in node.causes)
 
 
-def _recorded_reasons(ws: WorkingSet, rsc: Resource) -> list[Reason]:
+def _recorded_reasons(cluster: Cluster, rsc: Resource) -> list[Reason]:
     """Return the reasons behind the resource's own scores. For a colocation, the reason holds the actual change of the
     score, not the constraint's configured score.
     """
     reasons = [reason for reason in rsc.reasons if reason.cause is not Cause.COLOCATION]
     for ancestor in list(stopped.self_and_ancestors(rsc))[1:]:  # a failure of one instance applies to its whole clone
         reasons += [reason for reason in ancestor.reasons if reason.cause in _CLONE_WIDE_CAUSES]
-    if rsc.blocked or stopped.why_unmanaged(ws, rsc) is None:
+    if rsc.blocked or stopped.why_unmanaged(cluster, rsc) is None:
         reasons = [reason for reason in reasons if reason.cause is not Cause.UNMANAGED]
-    if ws.score_ledger is not None:  # The ledger records the cause of each score change.
-        reasons += ws.score_ledger.reasons_for(rsc)
+    if cluster.score_ledger is not None:  # The ledger records the cause of each score change.
+        reasons += cluster.score_ledger.reasons_for(rsc)
         if rsc.parent is not None:
             # bans on the parent; its location constraints are already among the instance's reasons
-            reasons += [reason for reason in ws.score_ledger.reasons_for(rsc.parent) if reason.score <= -INFINITY]
+            reasons += [reason for reason in cluster.score_ledger.reasons_for(rsc.parent) if reason.score <= -INFINITY]
     return reasons
 
 
 def _rate_node(
-    ws: WorkingSet, rsc: Resource, node: Node, assigned_node: Node | None, recorded_reasons: list[Reason]
+    cluster: Cluster, rsc: Resource, node: Node, assigned_node: Node | None, recorded_reasons: list[Reason]
 ) -> NodeRating:
     score = rsc.allowed_node_scores.get(node.index)
     node_causes: list[ExplainedCause] = []
     for reason in recorded_reasons:
         if reason.node == node.index:
-            node_causes += _to_causes(ws, rsc, reason)
+            node_causes += _to_causes(cluster, rsc, reason)
     node_causes = list(dict.fromkeys(node_causes))
     state_causes = list(_node_state_causes(node))
     if node is assigned_node:
@@ -237,16 +235,16 @@ def _rate_node(
     return NodeRating(node=node.name, verdict="possible", score=score, causes=node_causes)
 
 
-def _retry_causes(ws: WorkingSet, rsc: Resource, node: Node) -> Iterator[ExplainedCause]:
-    if (retry := format_retry(ws, rsc, [node])) is not None:
+def _retry_causes(cluster: Cluster, rsc: Resource, node: Node) -> Iterator[ExplainedCause]:
+    if (retry := format_retry(cluster, rsc, [node])) is not None:
         yield explanation.with_detail(
             ExplainedCause(kind="retry", resource=fail_count_name(rsc), node=node.name), retry
         )
 
 
-def _to_causes(ws: WorkingSet, rsc: Resource, reason: Reason) -> Iterator[ExplainedCause]:
+def _to_causes(cluster: Cluster, rsc: Resource, reason: Reason) -> Iterator[ExplainedCause]:
     """Convert one of the scheduler's reasons to the causes that are shown for it."""
-    node = ws.nodes[reason.node].name if reason.node >= 0 else None
+    node = cluster.nodes[reason.node].name if reason.node >= 0 else None
     kind, subject, score = cause_kind(reason.cause), reason.subject, reason.score
     if isinstance(subject, Colocation):
         other_resource = subject.primary if stopped.is_within(rsc, subject.dependent) else subject.dependent
@@ -265,8 +263,8 @@ def _to_causes(ws: WorkingSet, rsc: Resource, reason: Reason) -> Iterator[Explai
     elif reason.cause is Cause.STICKINESS:
         yield ExplainedCause(kind=kind, subject="resource-stickiness", resource=rsc.id, node=node, score=score)
     elif reason.cause is Cause.FAIL_COUNT:
-        failed_resource = ws.resource_by_id.get(str(subject), rsc)
-        count = fail_count(ws, ws.nodes[reason.node], failed_resource).count
+        failed_resource = cluster.resource_by_id.get(str(subject), rsc)
+        count = fail_count(cluster, cluster.nodes[reason.node], failed_resource).count
         cause = ExplainedCause(
             kind=kind,
             subject=f"fail-count-{fail_count_name(failed_resource)}",
@@ -281,7 +279,7 @@ def _to_causes(ws: WorkingSet, rsc: Resource, reason: Reason) -> Iterator[Explai
             else say("why.threshold", count=count, threshold=failed_resource.migration_threshold),
         )
         yield from explanation.newest_failures(explanation.resources_sharing_failures(failed_resource), reason.node)
-        yield from _retry_causes(ws, failed_resource, ws.nodes[reason.node])
+        yield from _retry_causes(cluster, failed_resource, cluster.nodes[reason.node])
     elif reason.cause is Cause.FAILURE:
         parts, related_primitives = explanation.resources_sharing_failures(rsc), primitives(rsc.top)
         failures = (
@@ -292,20 +290,20 @@ def _to_causes(ws: WorkingSet, rsc: Resource, reason: Reason) -> Iterator[Explai
         yield from failures or [
             ExplainedCause(kind=kind, subject=str(subject), resource=rsc.id, node=node, score=score)
         ]
-        yield from _retry_causes(ws, rsc, ws.nodes[reason.node])
+        yield from _retry_causes(cluster, rsc, cluster.nodes[reason.node])
     elif reason.cause is Cause.LOCATION and node is not None:
         # not a configured constraint, so it comes from node-health-strategy
-        if explanation.find_constraint(ws, str(subject)) is None:
-            detail = explanation.format_health_attributes(ws.nodes[reason.node])
+        if explanation.find_constraint(cluster, str(subject)) is None:
+            detail = explanation.format_health_attributes(cluster.nodes[reason.node])
             yield ExplainedCause(
                 kind=cause_kind(Cause.HEALTH), subject=str(subject), node=node, score=score, detail=detail
             )
         else:
-            detail = explanation.format_rule_attributes(ws, str(subject), ws.nodes[reason.node])
+            detail = explanation.format_rule_attributes(cluster, str(subject), cluster.nodes[reason.node])
             yield ExplainedCause(kind=kind, subject=str(subject), node=node, score=score, detail=detail)
     elif reason.cause is Cause.UTILIZATION and node is not None:
         yield ExplainedCause(
-            kind=kind, node=node, score=score, detail=explanation.format_capacity_shortage(rsc, ws.nodes[reason.node])
+            kind=kind, node=node, score=score, detail=explanation.format_capacity_shortage(rsc, cluster.nodes[reason.node])
         )
     elif reason.cause not in (Cause.BEST, Cause.NO_NODE):
         yield ExplainedCause(kind=kind, subject=None if subject is None else str(subject), node=node, score=score)

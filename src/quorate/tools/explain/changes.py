@@ -1,8 +1,7 @@
 """Hypothetical edits to a copy of the CIB, such as removing a constraint or ending a standby.
 
 `quorate explain` applies one and reruns the scheduler, to learn whether it would move a resource (see `trials`). Some
-functions edit the CIB `root` directly. Those whose names end in `_edit` return a function that does so. `ws` is the
-scheduler's working set (the unpacked CIB).
+functions edit the CIB `root` directly. Those whose names end in `_edit` return a function that does so.
 """
 
 from __future__ import annotations
@@ -13,7 +12,7 @@ from lxml import etree
 
 from quorate.core.scheduler.facts.failcounts import fail_count_name
 from quorate.core.scheduler.outcome import primitives
-from quorate.core.scheduler.working_set import Resource, Role, WorkingSet
+from quorate.core.scheduler.cluster import Resource, Role, Cluster
 from quorate.model.cib.document import detach
 from quorate.model.cib.trial_edits import ensure_ticket_state
 
@@ -149,20 +148,20 @@ def standby_edit(node: str, is_standby: bool) -> Callable[[etree._Element], None
     return apply
 
 
-def mark_online(ws: WorkingSet, root: etree._Element, node: str) -> None:
+def mark_online(cluster: Cluster, root: etree._Element, node: str) -> None:
     state = next(
         (candidate for candidate in root.iterfind("status/node_state") if candidate.get("uname") == node), None
     )
     if state is None:
         status = root.find("status")
-        known_node = ws.node_by_name.get(node)
+        known_node = cluster.node_by_name.get(node)
         if status is None or known_node is None:
             return
         state = etree.SubElement(status, "node_state", {"id": known_node.id, "uname": node})
     state.attrib.update({"in_ccm": "true", "crmd": "online", "join": "member", "expected": "member"})
 
 
-def simulate_cleanup(ws: WorkingSet, root: etree._Element, rsc: Resource, node: str) -> None:
+def simulate_cleanup(cluster: Cluster, root: etree._Element, rsc: Resource, node: str) -> None:
     """Simulate a cleanup of `rsc` on `node`: remove its fail counts and its operation history there."""
     fail_count_names = {fail_count_name(part) for part in primitives(rsc)}
     history_ids = {part.history_id for part in primitives(rsc)} | fail_count_names

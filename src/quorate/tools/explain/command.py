@@ -10,8 +10,8 @@ from lxml import etree
 
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.outcome import primitives
-from quorate.core.scheduler.working_set import WorkingSet
-from quorate.core.scheduler.working_set.terms import Requires
+from quorate.core.scheduler.cluster import Cluster
+from quorate.core.scheduler.cluster.terms import Requires
 from quorate.diagnosis.doctor import holds_harmless_services, unreachable_notes
 from quorate.model.dates.time import clamp_to_calendar
 from quorate.model.dates.zones import LocalTime
@@ -101,21 +101,20 @@ def format_explanation(
             )
         return "\n".join([f"{name}: nothing can be planned for it", *(f"! {wait.text}" for wait in wait_reasons)])
     plan = schedule(root, now, record_causes=True)
-    ws = plan.working_set
-    assert ws is not None
-    rsc = causes.find_resource_or_clone(ws, name)
+    cluster = plan.cluster
+    rsc = causes.find_resource_or_clone(cluster, name)
     if rsc is None:
-        known_ids = ", ".join(sorted(top_level.id for top_level in ws.resources)[:20]) or "none"
+        known_ids = ", ".join(sorted(top_level.id for top_level in cluster.resources)[:20]) or "none"
         raise CommandFailed(Exit.NOSUCH, f"there is no resource '{name}'; there are: {known_ids}")
-    if node is not None and node not in ws.node_by_name:
-        raise CommandFailed(Exit.NOSUCH, f"there is no node '{node}'; there are: {', '.join(sorted(ws.node_by_name))}")
+    if node is not None and node not in cluster.node_by_name:
+        raise CommandFailed(Exit.NOSUCH, f"there is no node '{node}'; there are: {', '.join(sorted(cluster.node_by_name))}")
     explanations = [causes.explain_placement(plan, part) for part in primitives(rsc)]
     moves = trials.find_moves(plan, rsc, explanations, now, node)
     for explanation in explanations:
-        if is_start_delayed_by_wait(ws, explanation, wait_reasons):
+        if is_start_delayed_by_wait(cluster, explanation, wait_reasons):
             explanation.not_running.append(causes.ExplainedCause(kind="waiting", resource=explanation.resource))
-    advice = [in_words(message) for message in drbd.ways_out(ws, rsc, inspect_drbd)]
-    address_notes = [in_words(message) for message in unreachable_notes(ws, rsc)]
+    advice = [in_words(message) for message in drbd.ways_out(cluster, rsc, inspect_drbd)]
+    address_notes = [in_words(message) for message in unreachable_notes(cluster, rsc)]
     if as_json:
         explanation_dicts = [msgspec.to_builtins(explanation_for_programs(explanation)) for explanation in explanations]
         if node is not None:
@@ -154,7 +153,7 @@ def _wait_reasons_as_json(wait_reasons: tuple[protocol.WaitReason, ...]) -> list
 
 
 def is_start_delayed_by_wait(
-    ws: WorkingSet, explanation: causes.Explanation, wait_reasons: tuple[protocol.WaitReason, ...]
+    cluster: Cluster, explanation: causes.Explanation, wait_reasons: tuple[protocol.WaitReason, ...]
 ) -> bool:
     """Return whether a planned start is held up because the cluster is waiting.
 
@@ -162,7 +161,7 @@ def is_start_delayed_by_wait(
     """
     if explanation.node is None or explanation.node in explanation.running_on or explanation.not_running:
         return False
-    rsc = ws.resource_by_id.get(explanation.resource)
+    rsc = cluster.resource_by_id.get(explanation.resource)
     if rsc is not None and rsc.is_harmless and rsc.requires is Requires.NOTHING:
         return any(map(holds_harmless_services, wait_reasons))
     relevant_nodes = {*explanation.running_on, *(cause.node for cause in explanation.prerequisites if cause.node)}

@@ -8,8 +8,8 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from quorate.core.scheduler.facts.drbd import DrbdObstacle, find_obstacles, is_drbd
-from quorate.core.scheduler.working_set import Resource, Role, WorkingSet
-from quorate.core.scheduler.working_set.parts import primitives_below
+from quorate.core.scheduler.cluster import Resource, Role, Cluster
+from quorate.core.scheduler.cluster.parts import primitives_below
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.values import INFINITY
 
@@ -26,7 +26,7 @@ InspectDrbd = Callable[[str], "Sequence[Finding]"]
 """Returns the doctor's findings about the DRBD resources in a clone."""
 
 
-def obstacles_for(ws: WorkingSet, rsc: Resource) -> list[DrbdObstacle]:
+def obstacles_for(cluster: Cluster, rsc: Resource) -> list[DrbdObstacle]:
     """Return the obstacles of the resource's own clone, and of each DRBD clone whose promoted instance it must run with,
     directly or through other resources.
     """
@@ -37,7 +37,7 @@ def obstacles_for(ws: WorkingSet, rsc: Resource) -> list[DrbdObstacle]:
         if (top.index, needs_promotion) in visited_indexes:
             continue
         visited_indexes.add((top.index, needs_promotion))
-        obstacles += find_obstacles(ws, top) if needs_promotion else ()
+        obstacles += find_obstacles(cluster, top) if needs_promotion else ()
         queue += [
             (colocation.primary.top, colocation.primary_role is Role.PROMOTED)
             for part in (top, *top.children)
@@ -47,11 +47,11 @@ def obstacles_for(ws: WorkingSet, rsc: Resource) -> list[DrbdObstacle]:
     return obstacles
 
 
-def add_causes(ws: WorkingSet, rsc: Resource, placement: Explanation) -> None:
+def add_causes(cluster: Cluster, rsc: Resource, placement: Explanation) -> None:
     """Add DRBD's obstacles to the explanation of a primitive."""
-    if not has_drbd(ws):
+    if not has_drbd(cluster):
         return
-    for obstacle in obstacles_for(ws, rsc):
+    for obstacle in obstacles_for(cluster, rsc):
         cause = _cause(obstacle)
         if rsc.top.promotable:
             if obstacle.node == placement.node and rsc.next_role is not Role.PROMOTED:
@@ -62,13 +62,13 @@ def add_causes(ws: WorkingSet, rsc: Resource, placement: Explanation) -> None:
                     rating.causes.insert(0, cause)
 
 
-def has_drbd(ws: WorkingSet) -> bool:
-    return any(is_drbd(part) for top in ws.resources if top.promotable for part in primitives_below(top))
+def has_drbd(cluster: Cluster) -> bool:
+    return any(is_drbd(part) for top in cluster.resources if top.promotable for part in primitives_below(top))
 
 
-def causes_of(ws: WorkingSet, clone: Resource) -> list[ExplainedCause]:
+def causes_of(cluster: Cluster, clone: Resource) -> list[ExplainedCause]:
     """Return a cause for each obstacle of a clone."""
-    return [_cause(obstacle) for obstacle in find_obstacles(ws, clone)]
+    return [_cause(obstacle) for obstacle in find_obstacles(cluster, clone)]
 
 
 def _cause(obstacle: DrbdObstacle) -> ExplainedCause:
@@ -81,15 +81,15 @@ def _cause(obstacle: DrbdObstacle) -> ExplainedCause:
     return with_detail(cause, obstacle.message)
 
 
-def unsafe_targets(ws: WorkingSet, rsc: Resource) -> set[str]:
+def unsafe_targets(cluster: Cluster, rsc: Resource) -> set[str]:
     """Return the places, as a `Trial` names them, at which the resource would use data that may be outdated."""
     suffix = " (promoted)" if rsc.top.promotable else ""
-    return {f"{obstacle.node}{suffix}" for obstacle in obstacles_for(ws, rsc)}
+    return {f"{obstacle.node}{suffix}" for obstacle in obstacles_for(cluster, rsc)}
 
 
-def ways_out(ws: WorkingSet, rsc: Resource, inspect: InspectDrbd | None = None) -> list[LocalizedText]:
+def ways_out(cluster: Cluster, rsc: Resource, inspect: InspectDrbd | None = None) -> list[LocalizedText]:
     """Return the advice for the obstacles that concern a resource. DRBD is inspected only if there are any."""
-    obstacles = obstacles_for(ws, rsc)
+    obstacles = obstacles_for(cluster, rsc)
     advice: list[LocalizedText] = []
     for clone_id in dict.fromkeys(obstacle.clone_id for obstacle in obstacles):
         findings = inspect(clone_id) if inspect is not None else ()

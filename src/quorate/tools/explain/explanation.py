@@ -1,7 +1,7 @@
 """The data types of `quorate explain`, and helpers that find the details of a cause.
 
 An `Explanation` covers one primitive. It consists of causes (`ExplainedCause`), each of which names its constraint,
-attribute, failure or option. `ws` is the scheduler's working set (the unpacked CIB).
+attribute, failure or option.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from quorate.core.scheduler.facts.options import resolve_id_ref
 from quorate.core.scheduler.outcome import primitives, will_run
 from quorate.core.scheduler.placement.promotable import promotion_score_on
 from quorate.core.scheduler.placement.utilization import colocated_resources
-from quorate.core.scheduler.working_set import Node, Operation, Resource, ResourceVariant, WorkingSet
-from quorate.core.scheduler.working_set.reasons import Cause
+from quorate.core.scheduler.cluster import Node, Operation, Resource, ResourceVariant, Cluster
+from quorate.core.scheduler.cluster.reasons import Cause
 from quorate.model.addresses.reports import AddressTrouble
 from quorate.model.addresses.trouble_messages import format_trouble
 from quorate.model.cib.status_marks import exit_reason
@@ -204,23 +204,23 @@ def with_result(cause: ExplainedCause, operation: Operation) -> ExplainedCause:
 HEALTH_PREFIX = "#health"
 
 
-def find_constraint(ws: WorkingSet, constraint_id: str) -> etree._Element | None:
+def find_constraint(cluster: Cluster, constraint_id: str) -> etree._Element | None:
     return next(
-        (element for element in ws.cib.iterfind("configuration/constraints/*") if element.get("id") == constraint_id),
+        (element for element in cluster.cib.iterfind("configuration/constraints/*") if element.get("id") == constraint_id),
         None,
     )
 
 
-def format_rule_attributes(ws: WorkingSet, constraint_id: str, node: Node) -> str | None:
+def format_rule_attributes(cluster: Cluster, constraint_id: str, node: Node) -> str | None:
     """Describe the node attributes that make a location constraint match on `node`, such as "pingd is 0".
 
     Return None if there are none.
     """
-    element = find_constraint(ws, constraint_id)
-    rule_input = RuleInput(now=ws.now, node_attributes=node.attributes)
+    element = find_constraint(cluster, constraint_id)
+    rule_input = RuleInput(now=cluster.now, node_attributes=node.attributes)
     phrases: list[str] = []
     for child in element.iterchildren("rule") if element is not None else ():
-        rule = resolve_id_ref(ws, child)
+        rule = resolve_id_ref(cluster, child)
         if rule is None or not evaluate_rule(rule, rule_input):
             continue
         names = [
@@ -271,14 +271,14 @@ def format_capacity_shortage(rsc: Resource, node: Node) -> str | None:
     return ", ".join(shortages) or None
 
 
-def clone_min_shortfall(ws: WorkingSet, constraint_id: str) -> tuple[str, int, str] | None:
+def clone_min_shortfall(cluster: Cluster, constraint_id: str) -> tuple[str, int, str] | None:
     """Describe an order that needs some instances of a clone to run first.
 
     Return the clone's id, the number of instances required, and a text that says how many can run. Return None if the
     first resource is not a clone.
     """
-    element = find_constraint(ws, constraint_id)
-    clone = find_resource(ws, element.get("first")) if element is not None else None
+    element = find_constraint(cluster, constraint_id)
+    clone = find_resource(cluster, element.get("first")) if element is not None else None
     if clone is None or clone.clone is None:
         return None
     runnable_count = sum(all(will_run(part) for part in primitives(child)) for child in clone.children)
@@ -286,7 +286,7 @@ def clone_min_shortfall(ws: WorkingSet, constraint_id: str) -> tuple[str, int, s
     return clone.id, required_count, f"{runnable_count} can run, {max(required_count - runnable_count, 0)} missing"
 
 
-def promotion_score_problems(ws: WorkingSet, clone: Resource) -> Iterator[tuple[str, str]]:
+def promotion_score_problems(cluster: Cluster, clone: Resource) -> Iterator[tuple[str, str]]:
     """Yield (attribute names, explanation) if all promotion scores are missing or negative."""
     placed_instances = [
         (part, part.assigned_node)
@@ -294,7 +294,7 @@ def promotion_score_problems(ws: WorkingSet, clone: Resource) -> Iterator[tuple[
         for part in primitives(child)
         if part.assigned_node is not None
     ]
-    scores = {node.name: promotion_score_on(ws, part, node) for part, node in placed_instances}
+    scores = {node.name: promotion_score_on(cluster, part, node) for part, node in placed_instances}
     names = ", ".join(dict.fromkeys(f"master-{strip_instance_number(part.id)}" for part, _ in placed_instances))
     if scores and all(score is None for score in scores.values()):
         yield names, "no node has a promotion score"

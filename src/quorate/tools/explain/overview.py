@@ -15,7 +15,7 @@ from lxml import etree
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.pipeline import Schedule
-from quorate.core.scheduler.working_set import Resource, Role
+from quorate.core.scheduler.cluster import Resource, Role
 from quorate.diagnosis.doctor import (
     OverallState,
     VerdictPoint,
@@ -103,15 +103,14 @@ def _are_nodes_hidden(points: tuple[VerdictPoint, ...]) -> bool:
 
 def overview_lines(plan: Schedule) -> Iterator[OverviewLine]:
     """Yield a line for each configured resource, and for each removed one that still runs. Problems come first."""
-    ws = plan.working_set
-    assert ws is not None
-    failed_ids = failed_resource_ids(ws)
+    cluster = plan.cluster
+    failed_ids = failed_resource_ids(cluster)
     lines = [
         _overview_line(plan, rsc, state_of(rsc, failed_ids))
-        for rsc in ws.resources
+        for rsc in cluster.resources
         if not rsc.removed or rsc.running_on
     ]
-    unreachable = unreachable_resources(ws)
+    unreachable = unreachable_resources(cluster)
     lines = [
         msgspec.structs.replace(line, is_serving=False, cause=in_words(unreachable[line.resource]))
         if line.resource in unreachable
@@ -126,8 +125,7 @@ def overview_lines(plan: Schedule) -> Iterator[OverviewLine]:
 def _overview_line(plan: Schedule, rsc: Resource, state: OverallState) -> OverviewLine:
     parts = list(primitives(rsc))
     promoted_nodes = {node.name for part in parts if part.role is Role.PROMOTED for node in part.running_on}
-    assert plan.working_set is not None
-    names = dict.fromkeys(node.name for part in parts for node in plan.working_set.present_nodes(part))
+    names = dict.fromkeys(node.name for part in parts for node in plan.cluster.present_nodes(part))
     nodes = tuple(f"{name} (promoted)" if name in promoted_nodes else name for name in names)
     failed_on = dict.fromkeys(
         failure.node.name for part in parts for failure in part.failures if failure.node.name not in names

@@ -1,7 +1,7 @@
 """Finds out why a resource does not run, what its start waits for, and what keeps the cluster from acting on it.
 
 The module `causes` calls these functions to fill in an `Explanation` for `quorate explain`. Each result is an
-`ExplainedCause`, which describes one cause. `ws` is the scheduler's working set (the unpacked CIB).
+`ExplainedCause`, which describes one cause.
 """
 
 from __future__ import annotations
@@ -12,10 +12,10 @@ from quorate.core.scheduler.constraints.colocations import this_with_colocations
 from quorate.core.scheduler.constraints.defence import REFUSED, TWO_NODE_DEFENCE_OPTION
 from quorate.core.scheduler.facts.activity import departed_node_running, format_departed_node_advice
 from quorate.core.scheduler.facts.bundles import is_unsupported_connection
-from quorate.core.scheduler.working_set import Resource, ResourceVariant, Role, TicketConstraint, WorkingSet
-from quorate.core.scheduler.working_set.actions import find_actions, op_key
-from quorate.core.scheduler.working_set.reasons import Cause
-from quorate.core.scheduler.working_set.terms import OPTIONAL, RUNNABLE, Requires
+from quorate.core.scheduler.cluster import Resource, ResourceVariant, Role, TicketConstraint, Cluster
+from quorate.core.scheduler.cluster.actions import find_actions, op_key
+from quorate.core.scheduler.cluster.reasons import Cause
+from quorate.core.scheduler.cluster.terms import OPTIONAL, RUNNABLE, Requires
 from quorate.model.addresses.reports import AddressTrouble
 from quorate.model.values import INFINITY, is_true
 from quorate.model.words import in_words
@@ -47,7 +47,7 @@ def self_and_ancestors(rsc: Resource) -> Iterator[Resource]:
         current = current.parent
 
 
-def why_stopped(ws: WorkingSet, rsc: Resource, placement: Explanation) -> Iterator[ExplainedCause]:
+def why_stopped(cluster: Cluster, rsc: Resource, placement: Explanation) -> Iterator[ExplainedCause]:
     """Yield why a resource is not meant to run: the setting that stops it, or that no node is left for it."""
     is_explained = False
     stopping_resource = disabling_resource(rsc)
@@ -57,7 +57,7 @@ def why_stopped(ws: WorkingSet, rsc: Resource, placement: Explanation) -> Iterat
     elif (failure_cause := _failure_stop_cause(rsc)) is not None:
         yield failure_cause
         is_explained = True
-    if ws.stop_all:
+    if cluster.stop_all:
         yield ExplainedCause(kind=cause_kind(Cause.OPTION), subject="stop-all-resources")
         is_explained = True
     for ancestor in self_and_ancestors(rsc):
@@ -65,10 +65,10 @@ def why_stopped(ws: WorkingSet, rsc: Resource, placement: Explanation) -> Iterat
             if not constraint.ticket.granted or constraint.ticket.standby:
                 yield _ticket_cause(constraint)
                 is_explained = True
-    if not is_explained and (obstacle_causes := list(_address_obstacles(ws, rsc))):
+    if not is_explained and (obstacle_causes := list(_address_obstacles(cluster, rsc))):
         yield from obstacle_causes
         is_explained = True
-    if not is_explained and (quorum_cause := _quorum_cause(ws, rsc)) is not None:
+    if not is_explained and (quorum_cause := _quorum_cause(cluster, rsc)) is not None:
         yield quorum_cause
         is_explained = True
     if rsc.removed and rsc.parent is None:
@@ -82,7 +82,7 @@ def why_stopped(ws: WorkingSet, rsc: Resource, placement: Explanation) -> Iterat
                 kind=cause_kind(Cause.CLONE_LIMIT), subject="clone-max", resource=rsc.parent.id, score=limit
             )
             is_explained = True
-    if any(reason.cause is Cause.OPTION for reason in rsc.reasons) and not ws.stop_all:
+    if any(reason.cause is Cause.OPTION for reason in rsc.reasons) and not cluster.stop_all:
         yield from (
             ExplainedCause(kind="option", subject=str(reason.subject))
             for reason in rsc.reasons
@@ -90,7 +90,7 @@ def why_stopped(ws: WorkingSet, rsc: Resource, placement: Explanation) -> Iterat
         )
         is_explained = True
     if not is_explained or rsc.assigned_node is None:
-        if _lacks_fence_device(ws, rsc):
+        if _lacks_fence_device(cluster, rsc):
             yield ExplainedCause(
                 kind=cause_kind(Cause.FENCING), subject="fencing-enabled", detail="no fencing device is configured"
             )
@@ -100,25 +100,25 @@ def why_stopped(ws: WorkingSet, rsc: Resource, placement: Explanation) -> Iterat
             for colocation in this_with_colocations(ancestor):
                 if colocation.primary_role is Role.PROMOTED and colocation.score >= INFINITY:
                     if colocation.primary.clone is not None and not colocation.primary.clone.promoted_count:
-                        yield from drbd.causes_of(ws, colocation.primary)
-                    yield from why_not_promoted(ws, colocation.primary)
+                        yield from drbd.causes_of(cluster, colocation.primary)
+                    yield from why_not_promoted(cluster, colocation.primary)
 
 
-def _lacks_fence_device(ws: WorkingSet, rsc: Resource) -> bool:
-    return ws.fencing_enabled and not ws.have_fencing_device and not rsc.skips_fencing
+def _lacks_fence_device(cluster: Cluster, rsc: Resource) -> bool:
+    return cluster.fencing_enabled and not cluster.have_fencing_device and not rsc.skips_fencing
 
 
-def _address_obstacles(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
+def _address_obstacles(cluster: Cluster, rsc: Resource) -> Iterator[ExplainedCause]:
     """Yield what the nodes have met when they tried to start this virtual IP."""
     for reason in rsc.reasons:
         if isinstance(reason.subject, AddressTrouble) and reason.subject.obstacle is not None:
-            yield explanation.address_cause(rsc, ws.nodes[reason.node].name, reason.subject)
+            yield explanation.address_cause(rsc, cluster.nodes[reason.node].name, reason.subject)
 
 
-def _quorum_cause(ws: WorkingSet, rsc: Resource) -> ExplainedCause | None:
-    if ws.has_quorum or ws.quorum_policy.value == "ignore" or (rsc.is_harmless and rsc.requires is Requires.NOTHING):
+def _quorum_cause(cluster: Cluster, rsc: Resource) -> ExplainedCause | None:
+    if cluster.has_quorum or cluster.quorum_policy.value == "ignore" or (rsc.is_harmless and rsc.requires is Requires.NOTHING):
         return None
-    return ExplainedCause(kind=cause_kind(Cause.QUORUM), subject="no-quorum-policy", detail=ws.quorum_policy.value)
+    return ExplainedCause(kind=cause_kind(Cause.QUORUM), subject="no-quorum-policy", detail=cluster.quorum_policy.value)
 
 
 def _failure_stop_cause(rsc: Resource) -> ExplainedCause | None:
@@ -206,7 +206,7 @@ def start_prerequisites(rsc: Resource) -> Iterator[ExplainedCause]:
         queue += [relation.action for relation in action.before if relation.flags]
 
 
-def why_not_promoted(ws: WorkingSet, clone: Resource) -> Iterator[ExplainedCause]:
+def why_not_promoted(cluster: Cluster, clone: Resource) -> Iterator[ExplainedCause]:
     """Yield why no instance of a clone is promoted.
 
     Yield nothing if an instance is promoted, or if the obstacle is already reported for the individual nodes.
@@ -217,7 +217,7 @@ def why_not_promoted(ws: WorkingSet, clone: Resource) -> Iterator[ExplainedCause
     for constraint in clone.tickets:
         if constraint.role is Role.PROMOTED and (not constraint.ticket.granted or constraint.ticket.standby):
             yield _ticket_cause(constraint)
-    for attribute, detail in explanation.promotion_score_problems(ws, clone):
+    for attribute, detail in explanation.promotion_score_problems(cluster, clone):
         yield ExplainedCause(kind="not-promoted", subject=attribute, resource=clone.id, detail=detail)
 
 
@@ -243,27 +243,27 @@ def _freeze_cause(rsc: Resource) -> ExplainedCause | None:
     )
 
 
-def why_not_started(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
+def why_not_started(cluster: Cluster, rsc: Resource) -> Iterator[ExplainedCause]:
     """Yield why a resource that is assigned to a node does not start."""
     starts = find_actions(rsc, op_key(rsc.id, "start"))
     is_explained = False
     # In a two-node cluster without fencing or a tie-breaker, a split could run the resource on both nodes. The
     # scheduler then refuses to start it.
-    if rsc.index in ws.refused_resource_indexes:
+    if rsc.index in cluster.refused_resource_indexes:
         yield ExplainedCause(
             kind=cause_kind(Cause.UNDEFENDED), subject=TWO_NODE_DEFENCE_OPTION, resource=rsc.id, detail=REFUSED
         )
         is_explained = True
-    if (quorum_cause := _quorum_cause(ws, rsc)) is not None:
+    if (quorum_cause := _quorum_cause(cluster, rsc)) is not None:
         yield quorum_cause
         is_explained = True
-    if _lacks_fence_device(ws, rsc):
+    if _lacks_fence_device(cluster, rsc):
         yield ExplainedCause(
             kind=cause_kind(Cause.FENCING), subject="fencing-enabled", detail="no fencing device is configured"
         )
         is_explained = True
     ancestors = list(self_and_ancestors(rsc))
-    for ordering in ws.orderings:
+    for ordering in cluster.orderings:
         first_action = ordering.first
         if (
             ordering.then_rsc in ancestors
@@ -271,7 +271,7 @@ def why_not_started(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
             and first_action.task.startswith("clone-one-or-more:")
             and not first_action.flags & RUNNABLE
         ):
-            shortfall = explanation.clone_min_shortfall(ws, ordering.constraint or "")
+            shortfall = explanation.clone_min_shortfall(cluster, ordering.constraint or "")
             if shortfall is not None:
                 yield ExplainedCause(
                     kind=cause_kind(Cause.ORDERING),
@@ -294,7 +294,7 @@ def why_not_started(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
                 kind=cause_kind(Cause.ORDERING), subject=ordering.constraint, resource=ordering.first_rsc.id
             )
             if "_promote" in (ordering.first_key or ""):
-                yield from why_not_promoted(ws, ordering.first_rsc)
+                yield from why_not_promoted(cluster, ordering.first_rsc)
             is_explained = True
     if not is_explained:
         reason = next((start.reason for start in starts if start.reason), None)
@@ -302,10 +302,10 @@ def why_not_started(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
             yield ExplainedCause(kind=cause_kind(Cause.BLOCKED), resource=rsc.id, detail=in_words(reason))
 
 
-def why_blocked(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
+def why_blocked(cluster: Cluster, rsc: Resource) -> Iterator[ExplainedCause]:
     """Yield what keeps the cluster from acting on a resource, and whether it is active on several nodes."""
     # A node that left or was lost, and on which the resource may still be running.
-    departed_node = departed_node_running(ws, rsc)
+    departed_node = departed_node_running(cluster, rsc)
     if rsc.blocked and departed_node is not None:
         yield ExplainedCause(
             kind=cause_kind(Cause.BLOCKED),
@@ -315,7 +315,7 @@ def why_blocked(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
         )
     elif rsc.blocked and not rsc.failures and (freeze_cause := _freeze_cause(rsc)) is not None:
         yield freeze_cause
-    elif rsc.blocked and (obstacle := _format_awaited(ws, rsc)):
+    elif rsc.blocked and (obstacle := _format_awaited(cluster, rsc)):
         yield ExplainedCause(kind=cause_kind(Cause.BLOCKED), resource=rsc.id, detail=obstacle)
     elif rsc.blocked:
         last_failure = rsc.failures[-1] if rsc.failures else None
@@ -326,7 +326,7 @@ def why_blocked(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
                 kind=cause_kind(Cause.BLOCKED), subject=last_failure.key, resource=rsc.id, node=last_failure.node.name
             )
             yield explanation.with_result(cause, last_failure)
-    elif not rsc.managed and (unmanaged_cause := why_unmanaged(ws, rsc)) is not None:
+    elif not rsc.managed and (unmanaged_cause := why_unmanaged(cluster, rsc)) is not None:
         yield unmanaged_cause
     if len(rsc.running_on) > 1:
         yield ExplainedCause(
@@ -337,21 +337,21 @@ def why_blocked(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
         )
 
 
-def _format_awaited(ws: WorkingSet, rsc: Resource) -> str:
+def _format_awaited(cluster: Cluster, rsc: Resource) -> str:
     """Return the dependent or the joining node for which a blocked resource waits, or "" if its own failure blocks it."""
-    dependent = next((cause for stop, cause in ws.withheld_stops.items() if stop.rsc is rsc), None)
+    dependent = next((cause for stop, cause in cluster.withheld_stops.items() if stop.rsc is rsc), None)
     if dependent is not None:
         return f"{dependent.history_id} needs it, and cannot be stopped"
-    joining_names = [node.name for node in ws.nodes if node.pending] if rsc.serves_while_blocked else []
+    joining_names = [node.name for node in cluster.nodes if node.pending] if rsc.serves_while_blocked else []
     return f"it waits for {', '.join(joining_names)} to join" if joining_names else ""
 
 
-def why_unmanaged(ws: WorkingSet, rsc: Resource) -> ExplainedCause | None:
+def why_unmanaged(cluster: Cluster, rsc: Resource) -> ExplainedCause | None:
     """Return the setting that tells the cluster to leave the resource alone.
 
     Return None if there is none. If the resource is unmanaged nevertheless, another cause explains it.
     """
-    if ws.maintenance_mode:
+    if cluster.maintenance_mode:
         return ExplainedCause(kind=cause_kind(Cause.MAINTENANCE), subject="maintenance-mode")
     if rsc.maintenance:
         node = next((node.name for node in rsc.running_on if node.maintenance), None)

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.core.scheduler.working_set.actions import split_key
+from quorate.core.scheduler.cluster.actions import split_key
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.values import format_score
 from quorate.model.words import in_words

@@ -1,8 +1,7 @@
 """Finds out, for `quorate explain`, which changes would move a resource.
 
 Each likely change, such as removing a constraint, is applied to a copy of the CIB, and the scheduler is run again. One
-such run is a *trial*. Nothing is guessed: a change is reported only if the scheduler decides differently with it. `ws`
-is the scheduler's working set (the unpacked CIB).
+such run is a *trial*. Nothing is guessed: a change is reported only if the scheduler decides differently with it.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from quorate.core.scheduler.constraints.defence import ACCEPTED
 from quorate.core.scheduler.outcome import primitives, will_run
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.core.scheduler.placement.colocations import is_node_available
-from quorate.core.scheduler.working_set import Resource, Role, WorkingSet
+from quorate.core.scheduler.cluster import Resource, Role, Cluster
 from quorate.model.dates.zones import LocalTime, zone_of
 from quorate.model.storage.drbd import is_fence_ban
 from quorate.model.text.patterns import lazy_pattern
@@ -80,14 +79,14 @@ class _Placement(msgspec.Struct, frozen=True):
     allowed_nodes: frozenset[str]  # The available nodes on which it is allowed.
 
 
-def _placement(ws: WorkingSet, rsc: Resource | None) -> _Placement:
+def _placement(cluster: Cluster, rsc: Resource | None) -> _Placement:
     parts = list(primitives(rsc)) if rsc is not None else []
     nodes = {
         node.name
-        for node in ws.nodes
+        for node in cluster.nodes
         if is_node_available(node) and any(part.allowed_node_scores.get(node.index, -1) >= 0 for part in parts)
     }
-    is_blocked = any(part.blocked or stopped.why_unmanaged(ws, part) is not None for part in parts)
+    is_blocked = any(part.blocked or stopped.why_unmanaged(cluster, part) is not None for part in parts)
     running_count = sum(part.assigned_node is not None and will_run(part) for part in parts)
     return _Placement(_target_nodes(rsc) if rsc is not None else (), running_count, is_blocked, frozenset(nodes))
 
@@ -110,16 +109,15 @@ def find_moves(
     With `node`, return only those that move the resource to or from that node, or allow it there again. A change that
     would make it use a DRBD copy that may be outdated is left out.
     """
-    ws = plan.working_set
-    assert ws is not None
-    max_trials = max(6, min(TRIALS_MAX, WORK_MAX // max(1, len(ws.nodes) * len(ws.all_resources))))
-    current_placement = _placement(ws, rsc)
+    cluster = plan.cluster
+    max_trials = max(6, min(TRIALS_MAX, WORK_MAX // max(1, len(cluster.nodes) * len(cluster.all_resources))))
+    current_placement = _placement(cluster, rsc)
     trials: list[Trial] = []
     tried_changes: dict[tuple[str, str, str | None], _CandidateChange] = {}
     has_found_fix = False
     # that node must be fenced first, so neither waiting nor steering the placement would help
     is_on_unclean_node = any(active_node.unclean for part in primitives(rsc) for active_node in part.running_on)
-    if not is_on_unclean_node and (time_trial := _try_waiting(ws, rsc, now, current_placement)) is not None:
+    if not is_on_unclean_node and (time_trial := _try_waiting(cluster, rsc, now, current_placement)) is not None:
         trials.append(time_trial)
     for change in _candidate_changes(plan, rsc, explanations):
         if (has_found_fix or is_on_unclean_node) and change.kind in _PLACEMENT_CHANGE_KINDS:
@@ -130,7 +128,7 @@ def find_moves(
         if len(tried_changes) >= max_trials:
             break
         tried_changes[key] = change
-        outcome = _placement_after([change], ws, rsc, now)
+        outcome = _placement_after([change], cluster, rsc, now)
         unblocks = current_placement.is_blocked and not outcome.is_blocked
         reopened_nodes = {change.node if change.kind == CLEANUP_KIND else node} & (
             outcome.allowed_nodes - current_placement.allowed_nodes - _without_roles(outcome.target_nodes)
@@ -159,23 +157,22 @@ def find_moves(
     if not trials and not current_placement.target_nodes and node is None:
         trials += _try_combined(
             [candidate for candidate in tried_changes.values() if candidate.kind not in _PLACEMENT_CHANGE_KINDS],
-            ws,
+            cluster,
             rsc,
             now,
         )
-    unsafe_targets = drbd.unsafe_targets(ws, rsc) - {*current_placement.target_nodes}
+    unsafe_targets = drbd.unsafe_targets(cluster, rsc) - {*current_placement.target_nodes}
     return [trial for trial in trials if unsafe_targets.isdisjoint(trial.target_nodes)]
 
 
-def _try_waiting(ws: WorkingSet, rsc: Resource, now: int, current_placement: _Placement) -> Trial | None:
+def _try_waiting(cluster: Cluster, rsc: Resource, now: int, current_placement: _Placement) -> Trial | None:
     """Return what the passing of time changes: a failure expires, a start is retried, or a date rule ends."""
-    recheck_at = ws.recheck_at
+    recheck_at = cluster.recheck_at
     for _ in range(RECHECKS_MAX):
         if recheck_at is None:
             return None
-        later_working_set = schedule(deepcopy(ws.cib), LocalTime(recheck_at, zone_of(now))).working_set
-        assert later_working_set is not None
-        outcome = _placement(later_working_set, find_resource_or_clone(later_working_set, rsc.id))
+        later_cluster = schedule(deepcopy(cluster.cib), LocalTime(recheck_at, zone_of(now))).cluster
+        outcome = _placement(later_cluster, find_resource_or_clone(later_cluster, rsc.id))
         if (outcome.target_nodes, outcome.running_count) != (
             current_placement.target_nodes,
             current_placement.running_count,
@@ -183,7 +180,7 @@ def _try_waiting(ws: WorkingSet, rsc: Resource, now: int, current_placement: _Pl
             return Trial(
                 kind="time", subject=str(recheck_at - now), node=None, remedy=None, target_nodes=outcome.target_nodes
             )
-        recheck_at = later_working_set.recheck_at
+        recheck_at = later_cluster.recheck_at
     return None
 
 
@@ -201,27 +198,26 @@ def _make_trial(change: _CandidateChange, rsc: Resource, nodes: tuple[str, ...])
     )
 
 
-def _placement_after(change_set: Sequence[_CandidateChange], ws: WorkingSet, rsc: Resource, now: int) -> _Placement:
-    cib_copy = deepcopy(ws.cib)
+def _placement_after(change_set: Sequence[_CandidateChange], cluster: Cluster, rsc: Resource, now: int) -> _Placement:
+    cib_copy = deepcopy(cluster.cib)
     for change in change_set:
         change.apply(cib_copy)
-    new_working_set = schedule(cib_copy, now).working_set
-    assert new_working_set is not None
-    return _placement(new_working_set, find_resource_or_clone(new_working_set, rsc.id))
+    new_cluster = schedule(cib_copy, now).cluster
+    return _placement(new_cluster, find_resource_or_clone(new_cluster, rsc.id))
 
 
-def _try_combined(change_set: list[_CandidateChange], ws: WorkingSet, rsc: Resource, now: int) -> Iterator[Trial]:
+def _try_combined(change_set: list[_CandidateChange], cluster: Cluster, rsc: Resource, now: int) -> Iterator[Trial]:
     """Try several changes together, for a resource that is stopped for more than one reason.
 
     If the resource then runs, drop each change that is not needed, and yield one trial with the rest.
     """
     change_set = change_set[:COMBINED_CHANGES_MAX]
-    nodes = _placement_after(change_set, ws, rsc, now).target_nodes if len(change_set) > 1 else ()
+    nodes = _placement_after(change_set, cluster, rsc, now).target_nodes if len(change_set) > 1 else ()
     if not nodes:
         return
     for change in list(change_set):
         smaller_set = [other for other in change_set if other is not change]
-        if nodes_with_fewer := _placement_after(smaller_set, ws, rsc, now).target_nodes:
+        if nodes_with_fewer := _placement_after(smaller_set, cluster, rsc, now).target_nodes:
             change_set, nodes = smaller_set, nodes_with_fewer
     parts = tuple(_make_trial(change, rsc, nodes) for change in change_set)
     yield Trial(kind="together", subject=rsc.id, node=None, remedy=None, target_nodes=nodes, parts=parts)
@@ -237,31 +233,30 @@ def _candidate_changes(plan: Schedule, rsc: Resource, explanations: list[Explana
     First remove the obstacles for the resource and for those that it needs, then add preferences, then put the current
     node into standby.
     """
-    ws = plan.working_set
-    assert ws is not None
+    cluster = plan.cluster
     dependencies = [
         dependency
         for primitive_explanation in explanations
         for cause in primitive_explanation.not_running
-        if cause.kind == "needs" and (dependency := find_resource_or_clone(ws, cause.resource or ""))
+        if cause.kind == "needs" and (dependency := find_resource_or_clone(cluster, cause.resource or ""))
     ]
     dependency_explanations = [
         explain_placement(plan, part) for dependency in dependencies for part in primitives(dependency)
     ]
     for primitive_explanation in (*dependency_explanations, *explanations):
         for node_cause in primitive_explanation.not_running + primitive_explanation.blocked:
-            yield from _changes_for_cause(ws, rsc, node_cause, node_cause.node, dependencies)
+            yield from _changes_for_cause(cluster, rsc, node_cause, node_cause.node, dependencies)
     for primitive_explanation in (*dependency_explanations, *explanations):
         for rating in primitive_explanation.nodes:
             if rating.verdict != "chosen":
                 for node_cause in rating.causes:
-                    yield from _changes_for_cause(ws, rsc, node_cause, rating.node, dependencies)
+                    yield from _changes_for_cause(cluster, rsc, node_cause, rating.node, dependencies)
     for primitive_explanation in explanations:
         for rating in primitive_explanation.nodes:
             if rating.verdict == "chosen":
                 for node_cause in rating.causes:
                     if node_cause.kind in ("location", "colocation", "stickiness"):
-                        yield from _changes_for_cause(ws, rsc, node_cause, rating.node, dependencies)
+                        yield from _changes_for_cause(cluster, rsc, node_cause, rating.node, dependencies)
     for primitive_explanation in explanations:
         best_score = primitive_explanation.score if primitive_explanation.score is not None else 0
         for rating in primitive_explanation.nodes:
@@ -279,7 +274,7 @@ def _candidate_changes(plan: Schedule, rsc: Resource, explanations: list[Explana
 
 
 def _changes_for_cause(
-    ws: WorkingSet, rsc: Resource, cause: ExplainedCause, node: str | None, dependencies: list[Resource]
+    cluster: Cluster, rsc: Resource, cause: ExplainedCause, node: str | None, dependencies: list[Resource]
 ) -> Iterator[_CandidateChange]:
     """Yield the changes that remove one cause.
 
@@ -292,8 +287,8 @@ def _changes_for_cause(
     """
     kind, subject, other_id = cause.kind, cause.subject, cause.resource
     stopped_resource = None
-    if kind in ("colocation", "ordering") and other_id in ws.resource_by_id:
-        stopped_resource = stopped.disabling_resource(ws.resource_by_id[other_id])
+    if kind in ("colocation", "ordering") and other_id in cluster.resource_by_id:
+        stopped_resource = stopped.disabling_resource(cluster.resource_by_id[other_id])
         if stopped_resource is not None:
             yield _meta_change(stopped_resource, "target-role", "Started")
     if kind == "health" and node is not None and cause.detail:
@@ -320,7 +315,7 @@ def _changes_for_cause(
         )
     elif kind in ("location", "colocation", "ordering") and subject is not None:
         is_due_to_failed_dependency = kind != "location" and stopped_resource is None and bool(dependencies)
-        element = None if is_due_to_failed_dependency else find_constraint(ws, subject)
+        element = None if is_due_to_failed_dependency else find_constraint(cluster, subject)
         if element is not None and not is_fence_ban(element):
             yield _CandidateChange(
                 "constraint-removed",
@@ -332,17 +327,17 @@ def _changes_for_cause(
     elif kind == "stickiness":
         yield _meta_change(rsc, "resource-stickiness", "0")
     elif kind in FAILURE_KINDS and node is not None:
-        yield from _cleanup_change(ws, rsc, cause, node)
+        yield from _cleanup_change(cluster, rsc, cause, node)
     elif kind == "target-role":
-        yield _meta_change(ws.resource_by_id.get(other_id or "", rsc), "target-role", "Started")
+        yield _meta_change(cluster.resource_by_id.get(other_id or "", rsc), "target-role", "Started")
     elif kind == "unmanaged":
         yield _meta_change(
-            ws.resource_by_id.get(other_id or "", rsc),
+            cluster.resource_by_id.get(other_id or "", rsc),
             subject or "is-managed",
             "false" if subject == "maintenance" else "true",
         )
     elif kind == "clone-limit" and subject == "clone-max" and other_id is not None:
-        yield _meta_change(ws.resource_by_id.get(other_id, rsc), "clone-max", str(len(ws.nodes)))
+        yield _meta_change(cluster.resource_by_id.get(other_id, rsc), "clone-max", str(len(cluster.nodes)))
     elif kind == "standby" and node is not None:
         yield _CandidateChange(
             "not-standby", "standby", node, f"crm_standby -N {node} -v off", changes.standby_edit(node, False)
@@ -361,7 +356,7 @@ def _changes_for_cause(
             "node",
             node,
             f"start the cluster on {node}",
-            lambda root: changes.mark_online(ws, root, node),
+            lambda root: changes.mark_online(cluster, root, node),
         )
     elif kind == "quorum":
         yield _CandidateChange(
@@ -400,16 +395,16 @@ def _format_removal(element: etree._Element, constraint_id: str) -> str:
 
 
 def _cleanup_change(
-    ws: WorkingSet, rsc: Resource, failure_cause: ExplainedCause, node: str
+    cluster: Cluster, rsc: Resource, failure_cause: ExplainedCause, node: str
 ) -> Iterator[_CandidateChange]:
     """Yield the change that cleans up a failure on a node. Yield nothing if the node is offline or unclean.
 
     The failed resource is `rsc`, a part of it, or a resource that it needs.
     """
-    target = ws.node_by_name.get(node)
+    target = cluster.node_by_name.get(node)
     if target is None or not target.online or target.unclean:
         return
-    failed_resource = find_resource_or_clone(ws, failure_cause.resource or "") or rsc
+    failed_resource = find_resource_or_clone(cluster, failure_cause.resource or "") or rsc
     if stopped.is_within(failed_resource, rsc) or stopped.is_within(rsc, failed_resource):
         failed_resource = rsc
     latest_failures = explanation.newest_failures(primitives(failed_resource), target.index)
@@ -419,7 +414,7 @@ def _cleanup_change(
         failed_resource.id,
         node,
         f"crm_resource --cleanup -r {failed_resource.id} -N {node}",
-        lambda root: changes.simulate_cleanup(ws, root, failed_resource, node),
+        lambda root: changes.simulate_cleanup(cluster, root, failed_resource, node),
         cause=cause,
     )
 

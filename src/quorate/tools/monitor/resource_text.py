@@ -3,7 +3,7 @@
 It also writes the sections about storage sets. A storage set is a RAID with its volumes. It normally runs on its home
 node, and fails over to another storage controller (a cluster node).
 
-`ws` is the `WorkingSet`, the scheduler's unpacked view of the CIB. A resource that is `removed` is an orphan: it is no
+`cluster` is the `Cluster`, the scheduler's unpacked view of the CIB. A resource that is `removed` is an orphan: it is no
 longer configured. Its `history_id` is its ID in the CIB's status section.
 """
 
@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 
-from quorate.core.scheduler.working_set import BundleReplica, Node, Resource, ResourceVariant, Role, WorkingSet
+from quorate.core.scheduler.cluster import BundleReplica, Node, Resource, ResourceVariant, Role, Cluster
 from quorate.model.reports import exit_description
 
 from .formatting import ListWriter
@@ -48,7 +48,7 @@ class ResourceListWriter:
 
     def __init__(
         self,
-        ws: WorkingSet,
+        cluster: Cluster,
         writer: ListWriter,
         options: DisplayOptions,
         *,
@@ -56,7 +56,7 @@ class ResourceListWriter:
         only_resources: NameFilter = None,
         with_nodes: bool = True,
     ) -> None:
-        self.ws = ws
+        self.cluster = cluster
         self.writer = writer
         self.options = options
         self.only_nodes = only_nodes
@@ -84,9 +84,9 @@ class ResourceListWriter:
         initial_line_count = len(self.writer.lines)
         if self.options.brief and not self.options.by_node:
             self.write_brief(
-                [r for r in self.ws.resources if r.kind is ResourceVariant.PRIMITIVE and self._matches_filter(r)]
+                [r for r in self.cluster.resources if r.kind is ResourceVariant.PRIMITIVE and self._matches_filter(r)]
             )
-        for rsc in self.ws.resources:
+        for rsc in self.cluster.resources:
             if self._is_listed(rsc):
                 self.write_resource(rsc, self.only_resources)
         return len(self.writer.lines) > initial_line_count
@@ -130,7 +130,7 @@ class ResourceListWriter:
 
     def _format_line(self, rsc: Resource, name: str, node: Node | None) -> str:
         return format_primitive(
-            self.ws, rsc, name, node, with_node=self.with_nodes, with_description=self.options.show_descriptions
+            self.cluster, rsc, name, node, with_node=self.with_nodes, with_description=self.options.show_descriptions
         )
 
     def _description(self, rsc: Resource) -> str:
@@ -215,12 +215,12 @@ class ResourceListWriter:
             return
         running_indexes = {node.index for node in active_nodes_of(rsc)}
         by_reason: dict[str, list[Node]] = {}
-        for node in self.ws.nodes:
+        for node in self.cluster.nodes:
             if node.index in running_indexes or not self._is_candidate_node(rsc, node):
                 continue
             reason = "Stopped (disabled)" if rsc.target_role is Role.STOPPED else "Stopped"
             probe_exit_code = next(
-                (p for c in rsc.children if (p := failed_probe_exit_code(self.ws, c, node.name)) is not None), None
+                (p for c in rsc.children if (p := failed_probe_exit_code(self.cluster, c, node.name)) is not None), None
             )
             if probe_exit_code is not None:
                 reason = f"Stopped ({exit_description(probe_exit_code)})"
@@ -318,10 +318,10 @@ def _in_parentheses(remarks: list[str]) -> str:
 
 
 def write_storage_sets(status: ClusterStatus, writer: ListWriter) -> None:
-    resource_by_id = status.ws.resource_by_id
+    resource_by_id = status.cluster.resource_by_id
     set_states = [
         state
-        for state in storage_set_states(status.ws)
+        for state in storage_set_states(status.cluster)
         if status.shows_resource(resource_by_id.get(state.storage_set.resource), state.storage_set.resource)
     ]
     away_lines = [

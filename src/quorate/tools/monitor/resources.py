@@ -1,7 +1,7 @@
 """Queries about a resource for the status display: whether it is active, on which nodes, in which state, and with which
 remarks.
 
-Everything is read from an unpacked `WorkingSet` (the scheduler's view of the CIB); the renderers only lay it out. The
+Everything is read from an unpacked `Cluster` (the scheduler's view of the CIB); the renderers only lay it out. The
 behaviour follows crm_mon's manual and its output on the test vectors.
 
 Terms:
@@ -16,7 +16,7 @@ from collections.abc import Iterator
 
 from lxml import etree
 
-from quorate.core.scheduler.working_set import BundleReplica, Node, Resource, ResourceVariant, Role, WorkingSet
+from quorate.core.scheduler.cluster import BundleReplica, Node, Resource, ResourceVariant, Role, Cluster
 from quorate.model.reports import exit_description
 from quorate.model.return_codes import OCF_INVALID_PARAMETER, OCF_NOT_INSTALLED, OP_STATUS_NOT_INSTALLED
 
@@ -135,16 +135,16 @@ def pending_monitor_text(rsc: Resource) -> str | None:
     return "Monitoring" if rsc.pending_task == "Monitoring" else None
 
 
-def masked_probes(ws: WorkingSet) -> dict[str, dict[str, int]]:
+def masked_probes(cluster: Cluster) -> dict[str, dict[str, int]]:
     """Return the exit codes of masked probes, by history id and node name.
 
     A masked probe reported that the resource cannot run on the node (agent not installed, or invalid parameters). It
     does not count as a failure and is shown next to the stopped resource.
     """
-    cached = ws.stage_cache.get("masked_probes")
+    cached = cluster.stage_cache.get("masked_probes")
     if cached is None:
-        cached = ws.stage_cache["masked_probes"] = {}
-        for failure in ws.failures:  # does not include expired failures
+        cached = cluster.stage_cache["masked_probes"] = {}
+        for failure in cluster.failures:  # does not include expired failures
             code = masked_probe_exit_code(failure.xml)
             if code is not None:
                 cached.setdefault(failure.history_id, {})[failure.node.name] = code
@@ -162,9 +162,9 @@ def masked_probe_exit_code(op: etree._Element) -> int | None:
     return OCF_NOT_INSTALLED if status == str(OP_STATUS_NOT_INSTALLED) else None
 
 
-def failed_probe_exit_code(ws: WorkingSet, rsc: Resource, node: str | None) -> int | None:
+def failed_probe_exit_code(cluster: Cluster, rsc: Resource, node: str | None) -> int | None:
     """Return the exit code of a stopped resource's masked probe on `node`, or on any node if `node` is None."""
-    by_node = masked_probes(ws).get(rsc.history_id) or masked_probes(ws).get(display_id(rsc)) or {}
+    by_node = masked_probes(cluster).get(rsc.history_id) or masked_probes(cluster).get(display_id(rsc)) or {}
     if node is not None:
         return by_node.get(node)
     return next(iter(by_node.values()), None)
@@ -197,7 +197,7 @@ def primitive_remarks(rsc: Resource, node: Node | None) -> list[str]:
 
 
 def format_primitive(
-    ws: WorkingSet,
+    cluster: Cluster,
     rsc: Resource,
     name: str,
     node: Node | None,
@@ -223,7 +223,7 @@ def format_primitive(
         text += f" {shown_state(rsc)}"
     if node is not None and with_node:
         text += f" {node.name}"
-    probe_exit_code = failed_probe_exit_code(ws, rsc, node.name if node else None) if rsc.role is Role.STOPPED else None
+    probe_exit_code = failed_probe_exit_code(cluster, rsc, node.name if node else None) if rsc.role is Role.STOPPED else None
     if probe_exit_code is not None:
         text += f" ({exit_description(probe_exit_code)}) "
     labels = primitive_remarks(rsc, node)

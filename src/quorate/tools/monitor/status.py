@@ -13,9 +13,9 @@ from collections.abc import Iterator
 import msgspec
 from lxml import etree
 
-from quorate.core.scheduler import WorkingSet, unpack
+from quorate.core.scheduler import Cluster, unpack
 from quorate.core.scheduler.constraints.tickets import unpack_ticket
-from quorate.core.scheduler.working_set import Node, Resource, ResourceVariant, Ticket
+from quorate.core.scheduler.cluster import Node, Resource, ResourceVariant, Ticket
 from quorate.model.cib.status_marks import exit_reason
 from quorate.model.messages import protocol
 from quorate.model.options import invalid_value_messages
@@ -37,7 +37,7 @@ HIDDEN_ATTRIBUTE_PREFIXES = ("fail-count-", "last-failure-", "shutdown", "termin
 class ClusterStatus(msgspec.Struct, kw_only=True):
     """The state of a cluster, together with the selection of what to show."""
 
-    ws: WorkingSet  # the CIB as the scheduler has unpacked it
+    cluster: Cluster  # the CIB as the scheduler has unpacked it
     now: int  # wall-clock time of the snapshot, in seconds
     reply: protocol.StatusReply | None = None  # None if the CIB does not come from a live cluster
     options: DisplayOptions
@@ -48,7 +48,7 @@ class ClusterStatus(msgspec.Struct, kw_only=True):
 
     @property
     def cib(self) -> etree._Element:
-        return self.ws.cib
+        return self.cluster.cib
 
     def shows_node(self, name: str) -> bool:
         return self.node_names is None or name in self.node_names
@@ -168,43 +168,43 @@ def build_status(
 
     Raises CommandFailed(105) if a filter names nothing known.
     """
-    ws = unpack(cib, now)
+    cluster = unpack(cib, now)
     options = options or DisplayOptions()
-    already_blocked = {rsc.id for rsc in ws.all_resources if rsc.blocked}
+    already_blocked = {rsc.id for rsc in cluster.all_resources if rsc.blocked}
     # the effect of a lost ticket on its resources is shown along with the tickets
     if options.has_section("tickets") or options.has_section("bans"):
         for element in cib.iterfind("configuration/constraints/rsc_ticket"):
-            unpack_ticket(ws, element)
+            unpack_ticket(cluster, element)
     for node_status in reply.nodes if reply is not None else ():
-        node = ws.node_by_name.get(node_status.name)
+        node = cluster.node_by_name.get(node_status.name)
         if node is not None and node.feature_set is None and node_status.feature_set:
             node.feature_set = node_status.feature_set
     return ClusterStatus(
-        ws=ws,
+        cluster=cluster,
         now=now,
         reply=reply,
         options=options,
-        node_names=_node_names(ws, options.only_node),
-        resource_names=_expand_filter(ws, options.only_resource),
+        node_names=_node_names(cluster, options.only_node),
+        resource_names=_expand_filter(cluster, options.only_resource),
         blocked_by_ticket=frozenset(
-            rsc.id for rsc in ws.all_resources if rsc.blocked and rsc.id not in already_blocked
+            rsc.id for rsc in cluster.all_resources if rsc.blocked and rsc.id not in already_blocked
         ),
     )
 
 
-def _expand_filter(ws: WorkingSet, name: str | None) -> frozenset[str] | None:
+def _expand_filter(cluster: Cluster, name: str | None) -> frozenset[str] | None:
     """Return `name` plus, if it is a tag, the ids that it refers to. Return None if there is no filter."""
     if name is None or name == "*":
         return None
-    return frozenset((name, *ws.tags.get(name, ())))
+    return frozenset((name, *cluster.tags.get(name, ())))
 
 
-def _node_names(ws: WorkingSet, name: str | None) -> frozenset[str] | None:
+def _node_names(cluster: Cluster, name: str | None) -> frozenset[str] | None:
     """Expand the node filter. A tag refers to nodes by id, so their names are added."""
-    names = _expand_filter(ws, name)
+    names = _expand_filter(cluster, name)
     if names is None:
         return None
-    return names | {ws.node_by_id[node_id].name for node_id in ws.tags.get(name or "", ()) if node_id in ws.node_by_id}
+    return names | {cluster.node_by_id[node_id].name for node_id in cluster.tags.get(name or "", ()) if node_id in cluster.node_by_id}
 
 
 def natural_sort_key(name: str) -> tuple[tuple[int, int, str], ...]:
@@ -216,12 +216,12 @@ def natural_sort_key(name: str) -> tuple[tuple[int, int, str], ...]:
     )
 
 
-def sorted_nodes(ws: WorkingSet) -> list[Node]:
-    return sorted(ws.nodes, key=lambda node: natural_sort_key(node.name))
+def sorted_nodes(cluster: Cluster) -> list[Node]:
+    return sorted(cluster.nodes, key=lambda node: natural_sort_key(node.name))
 
 
 def shown_nodes(status: ClusterStatus) -> list[Node]:
-    return [node for node in sorted_nodes(status.ws) if status.shows_node(node.name)]
+    return [node for node in sorted_nodes(status.cluster) if status.shows_node(node.name)]
 
 
 def guest_host_name(node: Node) -> str:
@@ -257,7 +257,7 @@ def is_mixed_version(status: ClusterStatus) -> bool:
     In a CIB file, a missing feature set means an old version. In a live cluster, it means that the node has not
     reported it yet.
     """
-    members = [node for node in status.ws.nodes if node.online and node.expected_up and not node.is_remote_or_guest]
+    members = [node for node in status.cluster.nodes if node.online and node.expected_up and not node.is_remote_or_guest]
     feature_sets = {node.feature_set if status.reply is not None else feature_set_of(node) for node in members}
     return len(feature_sets - {None}) > 1
 
@@ -272,7 +272,7 @@ def expected_ping_value(status: ClusterStatus, node: Node, name: str) -> int | N
 
     Return None if no ping or pingd resource on the node sets this attribute.
     """
-    for rsc in status.ws.all_resources:
+    for rsc in status.cluster.all_resources:
         if rsc.kind is not ResourceVariant.PRIMITIVE or rsc.agent_type not in ("ping", "pingd"):
             continue
         if not any(n is node for n in rsc.running_on):
@@ -294,7 +294,7 @@ def resource_histories_by_node(
     Without `with_operations`, include only resources that have failed.
     """
     for state in status.cib.iterfind("status/node_state"):
-        node = status.ws.node_by_name.get(state.get("uname", "")) or status.ws.node_by_id.get(state.get("id", ""))
+        node = status.cluster.node_by_name.get(state.get("uname", "")) or status.cluster.node_by_id.get(state.get("id", ""))
         if node is None or not node.online or not status.shows_node(node.name):
             continue
         node_histories = []
@@ -307,7 +307,7 @@ def resource_histories_by_node(
 
 def _history(status: ClusterStatus, node: Node, entry: etree._Element, with_operations: bool) -> ResourceHistory | None:
     name = entry.get("id", "")
-    rsc = find_resource_by_history_id(status.ws, name, node)
+    rsc = find_resource_by_history_id(status.cluster, name, node)
     if not status.shows_resource(rsc, name) and (rsc is None or not _is_in_shown_clone_or_bundle(status, rsc)):
         return None
     shown_operations = tuple(_operations(entry)) if with_operations else ()
@@ -333,15 +333,15 @@ def _is_in_shown_clone_or_bundle(status: ClusterStatus, rsc: Resource) -> bool:
     return top.kind is not ResourceVariant.GROUP and status.shows_any_part_of(top)
 
 
-def find_resource_by_history_id(ws: WorkingSet, history_id: str, node: Node | None = None) -> Resource | None:
+def find_resource_by_history_id(cluster: Cluster, history_id: str, node: Node | None = None) -> Resource | None:
     """Return the resource that a history id refers to, preferring the clone instance that runs on `node`."""
-    exact_match = ws.resource_by_id.get(history_id)
+    exact_match = cluster.resource_by_id.get(history_id)
     candidates = (
         [exact_match]
         if exact_match is not None
         else [
             r
-            for r in ws.all_resources
+            for r in cluster.all_resources
             if r.kind is ResourceVariant.PRIMITIVE and history_id in (r.history_id, r.xml.get("id"))
         ]
     )
@@ -414,12 +414,12 @@ def failed_actions(status: ClusterStatus) -> list[ShownFailure]:
     """Return the failed actions on online nodes that pass the filters, one per operation and node."""
     shown_failures = []
     seen: set[tuple[str, str]] = set()
-    for operation in status.ws.failures:
+    for operation in status.cluster.failures:
         xml, node = operation.xml, operation.node
         if masked_probe_exit_code(xml) is not None or not node.online:
             continue
         key = xml.get("operation_key") or operation.key or operation.id
-        rsc = find_resource_by_history_id(status.ws, operation.history_id)
+        rsc = find_resource_by_history_id(status.cluster, operation.history_id)
         if not status.shows_node(node.name) or not status.shows_resource(rsc, operation.history_id):
             continue
         if (key, node.name) in seen:
@@ -469,10 +469,10 @@ def location_bans(status: ClusterStatus) -> list[LocationBan]:
     for location in reversed(constraints):
         if not location.get("id", "").startswith(status.options.ban_prefix):
             continue
-        for rsc in reversed(constrained_resources(status.ws, location)):
+        for rsc in reversed(constrained_resources(status.cluster, location)):
             if not status.shows_resource(rsc):
                 continue
-            for id, node, weight, promoted_only in reversed(list(location_scores(status.ws, location))):
+            for id, node, weight, promoted_only in reversed(list(location_scores(status.cluster, location))):
                 if weight < 0:
                     shown_bans.append(
                         LocationBan(id=id, resource=rsc.id, node=node.name, weight=weight, promoted_only=promoted_only)
@@ -480,17 +480,17 @@ def location_bans(status: ClusterStatus) -> list[LocationBan]:
     return shown_bans
 
 
-def all_tickets(ws: WorkingSet) -> list[Ticket]:
+def all_tickets(cluster: Cluster) -> list[Ticket]:
     """Return the tickets that have a state, followed by those that only constraints name, which count as revoked."""
     ticket_names = [
         str(constraint.get("ticket"))
-        for constraint in ws.cib.iterfind("configuration/constraints/rsc_ticket")
+        for constraint in cluster.cib.iterfind("configuration/constraints/rsc_ticket")
         if constraint.get("ticket")
     ]
-    return [*ws.tickets.values(), *(Ticket(id=name) for name in dict.fromkeys(ticket_names) if name not in ws.tickets)]
+    return [*cluster.tickets.values(), *(Ticket(id=name) for name in dict.fromkeys(ticket_names) if name not in cluster.tickets)]
 
 
-def constrained_resources(ws: WorkingSet, location: etree._Element) -> list[Resource]:
+def constrained_resources(cluster: Cluster, location: etree._Element) -> list[Resource]:
     """Return the resources that a location constraint applies to, with patterns, tags and templates expanded."""
     names = [location.get("rsc")] if location.get("rsc") else []
     names += [ref.get("id") for ref in location.iterfind("resource_set/resource_ref")]
@@ -501,34 +501,34 @@ def constrained_resources(ws: WorkingSet, location: etree._Element) -> list[Reso
             expression = compile_pattern(pattern.removeprefix("!"))
         except PatternError:  # the scheduler also skips the constraint, and reports that
             return []
-        names += [r.id for r in ws.resources if (expression.search(r.id) is not None) != is_negated]
+        names += [r.id for r in cluster.resources if (expression.search(r.id) is not None) != is_negated]
     resources: list[Resource] = []
     for name in names:
-        for resource_id in ws.tags.get(name or "", None) or ws.templates.get(name or "", None) or [name or ""]:
-            rsc = ws.resource_by_id.get(resource_id)
+        for resource_id in cluster.tags.get(name or "", None) or cluster.templates.get(name or "", None) or [name or ""]:
+            rsc = cluster.resource_by_id.get(resource_id)
             if rsc is not None:
                 resources.append(rsc)
     return resources
 
 
-def location_scores(ws: WorkingSet, location: etree._Element) -> Iterator[tuple[str, Node, int, bool]]:
+def location_scores(cluster: Cluster, location: etree._Element) -> Iterator[tuple[str, Node, int, bool]]:
     """Yield (constraint or rule id, node, score, promoted only) for each node that a location constraint scores.
 
     The constraint either names its node or has rules, which are evaluated for the current time.
     """
     promoted_only = (location.get("role") or "").lower() in ("master", "promoted")
     if location.get("node"):
-        node = ws.node_by_name.get(location.get("node", ""))
+        node = cluster.node_by_name.get(location.get("node", ""))
         if node is not None:
             yield location.get("id", ""), node, parse_score(location.get("score"), 0) or 0, promoted_only
         return
     for rule in location.iterfind("rule"):
         weight = parse_score(rule.get("score"), 0) or 0
         is_promoted_rule = (rule.get("role") or "").lower() in ("master", "promoted")
-        nodes = sorted_nodes(ws)
+        nodes = sorted_nodes(cluster)
         # Pacemaker lists the nodes of an "or" rule in reverse
         for node in reversed(nodes) if (rule.get("boolean-op") or "").lower() == "or" else nodes:
-            if evaluate_rule(rule, RuleInput(now=ws.now, node_attributes=_rule_attributes(node))):
+            if evaluate_rule(rule, RuleInput(now=cluster.now, node_attributes=_rule_attributes(node))):
                 yield rule.get("id", ""), node, weight, is_promoted_rule
 
 

@@ -17,8 +17,8 @@ from collections.abc import Mapping
 
 import msgspec
 
-from quorate.core.scheduler import WorkingSet
-from quorate.core.scheduler.working_set import Node, Resource, Role
+from quorate.core.scheduler import Cluster
+from quorate.core.scheduler.cluster import Node, Resource, Role
 from quorate.model.storage.storage_health import degraded_reason
 from quorate.model.storage.storage_sets import NfsShare, StorageSet, storage_of
 
@@ -103,29 +103,29 @@ class StorageSetState(msgspec.Struct, frozen=True, kw_only=True):
         return f"{text} ({self.pending_task.lower()})" if self.pending_task else text
 
 
-def storage_set_states(ws: WorkingSet) -> list[StorageSetState]:
+def storage_set_states(cluster: Cluster) -> list[StorageSetState]:
     """Return the states of all storage sets, sorted by name."""
     return [
-        _set_state(ws, storage_set)
-        for storage_set in sorted(storage_of(ws.cib).sets, key=lambda storage_set: storage_set.name)
+        _set_state(cluster, storage_set)
+        for storage_set in sorted(storage_of(cluster.cib).sets, key=lambda storage_set: storage_set.name)
     ]
 
 
-def _set_state(ws: WorkingSet, storage_set: StorageSet) -> StorageSetState:
-    resource = ws.resource_by_id.get(storage_set.resource)
+def _set_state(cluster: Cluster, storage_set: StorageSet) -> StorageSetState:
+    resource = cluster.resource_by_id.get(storage_set.resource)
     active_nodes = resource.running_on if resource is not None else []
-    location, node = _locate_set(ws, storage_set, active_nodes)
-    paths = {volume.name: _paths(ws, volume.export_resource) for volume in storage_set.volumes}
-    missing_resources = {share.name: _missing_resources(ws, share) for share in storage_set.shares}
+    location, node = _locate_set(cluster, storage_set, active_nodes)
+    paths = {volume.name: _paths(cluster, volume.export_resource) for volume in storage_set.volumes}
+    missing_resources = {share.name: _missing_resources(cluster, share) for share in storage_set.shares}
     uncertain_volumes = {
         volume.name
         for volume in storage_set.volumes
-        if _is_reachability_unknown(ws, volume.export_resource, paths[volume.name])
+        if _is_reachability_unknown(cluster, volume.export_resource, paths[volume.name])
     }
     uncertain_volumes |= {
         share.name
         for share in storage_set.shares
-        if not missing_resources[share.name] and _inactive_resources(ws, share)
+        if not missing_resources[share.name] and _inactive_resources(cluster, share)
     }
     return StorageSetState(
         storage_set=storage_set,
@@ -135,28 +135,28 @@ def _set_state(ws: WorkingSet, storage_set: StorageSet) -> StorageSetState:
         if resource is not None and resource.pending_task in ("Starting", "Stopping")
         else "",
         port_links={
-            port.interface: {node.name: _has_link(node, port.attribute) for node in controllers(ws)}
+            port.interface: {node.name: _has_link(node, port.attribute) for node in controllers(cluster)}
             for port in storage_set.ports
         },
         paths=paths,
         missing_resources=missing_resources,
         uncertain_volumes=frozenset(uncertain_volumes),
-        degraded_reason=_degraded_reason(ws, storage_set.resource, node),
+        degraded_reason=_degraded_reason(cluster, storage_set.resource, node),
     )
 
 
-def controllers(ws: WorkingSet) -> list[Node]:
-    return [node for node in ws.nodes if not node.is_remote_or_guest]
+def controllers(cluster: Cluster) -> list[Node]:
+    return [node for node in cluster.nodes if not node.is_remote_or_guest]
 
 
-def _locate_set(ws: WorkingSet, storage_set: StorageSet, active_nodes: list[Node]) -> tuple[StorageSetLocation, str]:
+def _locate_set(cluster: Cluster, storage_set: StorageSet, active_nodes: list[Node]) -> tuple[StorageSetLocation, str]:
     lost_nodes = [node.name for node in active_nodes if _is_lost(node)]
     if lost_nodes:
         return StorageSetLocation.UNKNOWN, lost_nodes[0]
     if len(active_nodes) > 1:
         return StorageSetLocation.MULTIPLE_ACTIVE, " and ".join(sorted(node.name for node in active_nodes))
     if not active_nodes:
-        lost_controllers = [node.name for node in controllers(ws) if _is_lost(node)]
+        lost_controllers = [node.name for node in controllers(cluster) if _is_lost(node)]
         return (
             (StorageSetLocation.UNKNOWN, lost_controllers[0]) if lost_controllers else (StorageSetLocation.STOPPED, "")
         )
@@ -175,18 +175,18 @@ def _is_lost(node: Node) -> bool:
     return node.unclean and not node.online
 
 
-def _may_run_on_lost_controller(ws: WorkingSet, rsc: Resource | None) -> bool:
+def _may_run_on_lost_controller(cluster: Cluster, rsc: Resource | None) -> bool:
     """Return whether a resource may still be running on a lost controller."""
     # `lacks_status_entry` means that the status section has no entry for the node, so anything may be running there
     return rsc is not None and any(
-        _is_lost(node) and (node.lacks_status_entry or node in rsc.running_on) for node in controllers(ws)
+        _is_lost(node) and (node.lacks_status_entry or node in rsc.running_on) for node in controllers(cluster)
     )
 
 
-def _degraded_reason(ws: WorkingSet, resource: str, node_name: str) -> str | None:
+def _degraded_reason(cluster: Cluster, resource: str, node_name: str) -> str | None:
     """Return why the resource is degraded on a node: "" if it is healthy, None if that is not known."""
-    node = ws.node_by_name.get(node_name)
-    return None if node is None or not node.online else degraded_reason(ws.cib, resource, node.id)
+    node = cluster.node_by_name.get(node_name)
+    return None if node is None or not node.online else degraded_reason(cluster.cib, resource, node.id)
 
 
 def _has_link(node: Node, attribute: str) -> bool | None:
@@ -194,45 +194,45 @@ def _has_link(node: Node, attribute: str) -> bool | None:
     return None if value is None else value not in ("0", "")
 
 
-def _paths(ws: WorkingSet, export_id: str) -> tuple[VolumePath, ...]:
+def _paths(cluster: Cluster, export_id: str) -> tuple[VolumePath, ...]:
     """Return the paths to a volume, with the direct one first."""
     active_instances = [
         (rsc.role is not Role.PROMOTED, node.name)
-        for rsc in _instances(ws, export_id)
+        for rsc in _instances(cluster, export_id)
         for node in rsc.running_on
         if node.online
     ]
     return tuple(
-        VolumePath(node=name, is_direct=not is_indirect, degraded_reason=_degraded_reason(ws, export_id, name) or "")
+        VolumePath(node=name, is_direct=not is_indirect, degraded_reason=_degraded_reason(cluster, export_id, name) or "")
         for is_indirect, name in sorted(active_instances)
     )
 
 
-def _instances(ws: WorkingSet, export_id: str) -> list[Resource]:
-    return [rsc for rsc in ws.all_resources if rsc.id.partition(":")[0] == export_id]
+def _instances(cluster: Cluster, export_id: str) -> list[Resource]:
+    return [rsc for rsc in cluster.all_resources if rsc.id.partition(":")[0] == export_id]
 
 
-def _is_reachability_unknown(ws: WorkingSet, export_id: str, paths: tuple[VolumePath, ...]) -> bool:
+def _is_reachability_unknown(cluster: Cluster, export_id: str, paths: tuple[VolumePath, ...]) -> bool:
     """Return whether clients may still reach a volume through a lost controller.
 
     If an online controller has the direct path, the answer is no: all I/O ends up at that controller, so the volume's
     state is known.
     """
     return not any(path.is_direct for path in paths) and any(
-        _may_run_on_lost_controller(ws, rsc) for rsc in _instances(ws, export_id)
+        _may_run_on_lost_controller(cluster, rsc) for rsc in _instances(cluster, export_id)
     )
 
 
-def _inactive_resources(ws: WorkingSet, share: NfsShare) -> list[str]:
+def _inactive_resources(cluster: Cluster, share: NfsShare) -> list[str]:
     """Return the ids of the share's resources that run on no online controller."""
-    required_resources = [(name, ws.resource_by_id.get(name)) for name in (share.mount, share.export, *share.addresses)]
+    required_resources = [(name, cluster.resource_by_id.get(name)) for name in (share.mount, share.export, *share.addresses)]
     return [name for name, rsc in required_resources if rsc is None or not any(node.online for node in rsc.running_on)]
 
 
-def _missing_resources(ws: WorkingSet, share: NfsShare) -> tuple[str, ...]:
+def _missing_resources(cluster: Cluster, share: NfsShare) -> tuple[str, ...]:
     """Return the ids of the share's resources that are known not to be running."""
     return tuple(
         name
-        for name in _inactive_resources(ws, share)
-        if not _may_run_on_lost_controller(ws, ws.resource_by_id.get(name))
+        for name in _inactive_resources(cluster, share)
+        if not _may_run_on_lost_controller(cluster, cluster.resource_by_id.get(name))
     )

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.core.scheduler.working_set import Node, Resource, ResourceVariant, Role
+from quorate.core.scheduler.cluster import Node, Resource, ResourceVariant, Role
 from quorate.model.cib.options import STACK
 from quorate.model.values import is_true
 
@@ -34,17 +34,17 @@ class ClusterSummary(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def summarize_cluster(status: ClusterStatus) -> ClusterSummary:
-    ws, root = status.ws, status.cib
+    cluster, root = status.cluster, status.cib
     is_live = status.reply is not None
-    dc = ws.dc
+    dc = cluster.dc
     if status.reply is not None:
-        dc = ws.node_by_name.get(status.reply.dc or "")
+        dc = cluster.node_by_name.get(status.reply.dc or "")
     has_quorum = status.reply.quorate if status.reply is not None else is_true(root.get("have-quorum"))
     counts = _InstanceCounts(blocked_by_ticket=status.blocked_by_ticket)
-    for rsc in ws.resources:
+    for rsc in cluster.resources:
         counts.add(rsc)
     return ClusterSummary(
-        stack=STACK if is_live else ws.options.cluster_infrastructure or "unknown",
+        stack=STACK if is_live else cluster.options.cluster_infrastructure or "unknown",
         pacemaker_running=is_live,
         dc=dc,
         dc_version=_dc_version(status),
@@ -54,7 +54,7 @@ def summarize_cluster(status: ClusterStatus) -> ClusterSummary:
         change_user=root.get("update-user", ""),
         change_client=root.get("update-client", ""),
         change_origin=root.get("update-origin", ""),
-        node_count=len(ws.nodes),
+        node_count=len(cluster.nodes),
         instance_count=counts.instances,
         disabled_count=counts.disabled,
         blocked_count=counts.blocked,
@@ -86,7 +86,7 @@ def _dc_version(status: ClusterStatus) -> str:
     cluster, the release of the node that answers is shown instead. If the DC is known to run another release, it is
     shown as "quorate-older" or "quorate-newer", because managers do not exchange release numbers.
     """
-    stored_version = status.ws.options.dc_version
+    stored_version = status.cluster.options.dc_version
     if status.reply is not None and status.reply.version and (stored_version or "quorate-").startswith("quorate-"):
         relative_release = next(
             (node.relative_release for node in status.reply.nodes if node.name == status.reply.dc), ""

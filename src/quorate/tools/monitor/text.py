@@ -7,7 +7,7 @@ level of --fence-history: 0 shows none, 1 failed and pending fencing, 2 also suc
 from __future__ import annotations
 
 from quorate.base.manual import with_installed_pages
-from quorate.core.scheduler.working_set import Node, WorkingSet
+from quorate.core.scheduler.cluster import Node, Cluster
 from quorate.diagnosis.promise_summary import summarize_promises
 from quorate.model.cib.failures import failed_resource
 from quorate.model.messages import protocol
@@ -97,7 +97,7 @@ def render(status: ClusterStatus) -> str:
 
 def _resource_writer(status: ClusterStatus, writer: ListWriter) -> ResourceListWriter:
     return ResourceListWriter(
-        status.ws, writer, status.options, only_nodes=status.node_names, only_resources=status.resource_names
+        status.cluster, writer, status.options, only_nodes=status.node_names, only_resources=status.resource_names
     )
 
 
@@ -149,7 +149,7 @@ def _format_inactive_counts(disabled: int, blocked: int) -> str:
 
 
 def _write_options(status: ClusterStatus, writer: ListWriter) -> None:
-    ws = status.ws
+    cluster = status.cluster
     policy_labels = {
         "ignore": "Ignore",
         "demote": "Demote non-remote promotable resources",
@@ -158,17 +158,17 @@ def _write_options(status: ClusterStatus, writer: ListWriter) -> None:
         "fence": "Fence",
         "suicide": "Suicide",
     }
-    writer.add_item(f"STONITH of failed nodes {'enabled' if ws.fencing_enabled else 'disabled'}")
-    writer.add_item(f"Cluster is {'symmetric' if ws.symmetric else 'asymmetric'}")
-    writer.add_item(f"No quorum policy: {policy_labels.get(ws.quorum_policy.value, ws.quorum_policy.value)}")
+    writer.add_item(f"STONITH of failed nodes {'enabled' if cluster.fencing_enabled else 'disabled'}")
+    writer.add_item(f"Cluster is {'symmetric' if cluster.symmetric else 'asymmetric'}")
+    writer.add_item(f"No quorum policy: {policy_labels.get(cluster.quorum_policy.value, cluster.quorum_policy.value)}")
 
 
 def _write_maintenance_notice(status: ClusterStatus, writer: ListWriter) -> None:
-    if status.ws.maintenance_mode:
+    if status.cluster.maintenance_mode:
         writer.add_line("")
         writer.add_line("              *** Resource management is DISABLED ***")
         writer.add_line("  The cluster will not attempt to start, stop or recover services")
-    elif status.ws.stop_all:
+    elif status.cluster.stop_all:
         writer.add_line("")
         writer.add_line("    *** Resource management is DISABLED ***")
         writer.add_line("  The cluster will keep all resources stopped")
@@ -191,10 +191,10 @@ def format_node_state(node: Node) -> str:
     return "online" if node.online else "OFFLINE"
 
 
-def node_health(ws: WorkingSet, node: Node) -> str:
+def node_health(cluster: Cluster, node: Node) -> str:
     """Return the worst of the node's health attributes, or "green" if node-health-strategy is "none"."""
     worst = "green"
-    if ws.options.node_health_strategy == "none":
+    if cluster.options.node_health_strategy == "none":
         return worst
     for name, value in node.attributes.items():
         if not name.startswith("#health"):
@@ -218,7 +218,7 @@ def _write_nodes(status: ClusterStatus, writer: ListWriter) -> None:
         return
     writer.begin_section("Node List")
     for node in nodes:
-        health = node_health(status.ws, node)
+        health = node_health(status.cluster, node)
         needs_own_line = (
             node.unclean
             or node.pending
@@ -262,7 +262,7 @@ def _write_node(status: ClusterStatus, writer: ListWriter, node: Node, health: s
         _resource_writer(status, writer).write_brief(running_resources, by_node=True)
     else:
         for rsc in (r for r in running_resources if not is_bundle_connection(r)):
-            writer.add_item(format_primitive(status.ws, rsc, display_id(rsc), None, with_node=False))
+            writer.add_item(format_primitive(status.cluster, rsc, display_id(rsc), None, with_node=False))
     writer.end_list()
     writer.end_list()
 
@@ -444,10 +444,10 @@ def _write_fencing(status: ClusterStatus, writer: ListWriter, title: str, record
 
 
 def _write_tickets(status: ClusterStatus, writer: ListWriter) -> None:
-    if not all_tickets(status.ws):
+    if not all_tickets(status.cluster):
         return
     writer.begin_section("Tickets")
-    for ticket in all_tickets(status.ws):
+    for ticket in all_tickets(status.cluster):
         text = f"{ticket.id}: {'granted' if ticket.granted else 'revoked'}{' [standby]' if ticket.standby else ''}"
         if ticket.last_granted is not None and ticket.last_granted >= 0:
             text += f' last-granted="{format_ctime(ticket.last_granted)}"'
@@ -461,7 +461,7 @@ def _write_bans(status: ClusterStatus, writer: ListWriter) -> None:
         return
     writer.begin_section("Negative Location Constraints")
     for ban in shown_bans:
-        node = status.ws.node_by_name[ban.node]
+        node = status.cluster.node_by_name[ban.node]
         role_text = "as promoted " if ban.promoted_only else ""
         writer.add_item(
             f"{ban.id}\tprevents {ban.resource} from running {role_text}on "
@@ -474,16 +474,16 @@ def format_simple_status(status: ClusterStatus) -> str:
     """Return the one-line status for monitoring systems (crm_mon --simple-status). As in Pacemaker, standby is not a
     warning.
     """
-    ws = status.ws
-    has_node_states = status.reply is None or ws.cib.find("status/node_state") is not None
-    offline_names = [node.name for node in sorted_nodes(ws) if not node.online and has_node_states]
+    cluster = status.cluster
+    has_node_states = status.reply is None or cluster.cib.find("status/node_state") is not None
+    offline_names = [node.name for node in sorted_nodes(cluster) if not node.online and has_node_states]
     problems = ["No DC"] * (summarize_cluster(status).dc is None)
     if offline_names:
         problems.append(" ".join(f"offline node: {name}" for name in offline_names))
     problems += status.outages
     if problems:
         return escape_one_line(f"CLUSTER WARN: {', '.join(problems)}") + "\n"
-    online_nodes = [node for node in ws.nodes if node.online]
+    online_nodes = [node for node in cluster.nodes if node.online]
     standby_count = sum(node.standby for node in online_nodes)
     maintenance_count = sum(node.maintenance and not node.standby for node in online_nodes)
     parts = [f"{format_count(len(online_nodes) - standby_count - maintenance_count, 'node')} online"]
@@ -491,7 +491,7 @@ def format_simple_status(status: ClusterStatus) -> str:
     parts += [format_count(maintenance_count, "maintenance node")] * bool(maintenance_count)
     parts.append(f"{format_count(summarize_cluster(status).instance_count, 'resource instance')} configured")
     # Maintenance is no warning in Pacemaker either, but the line must not vouch for what nobody checks.
-    unmonitored_count = sum(rsc.maintenance and bool(rsc.running_on) and not rsc.children for rsc in ws.all_resources)
+    unmonitored_count = sum(rsc.maintenance and bool(rsc.running_on) and not rsc.children for rsc in cluster.all_resources)
     if unmonitored_count and status.reply is not None:
         parts.append(f"{unmonitored_count} not monitored (maintenance)")
     return f"CLUSTER OK: {', '.join(parts)}\n"

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from lxml import etree
 
-from quorate.core.scheduler.working_set import BundleReplica, Node, Resource, ResourceVariant, WorkingSet
+from quorate.core.scheduler.cluster import BundleReplica, Node, Resource, ResourceVariant, Cluster
 from quorate.model.cib.failures import failed_resource
 from quorate.model.messages import protocol
 
@@ -83,7 +83,7 @@ def _add_child(parent: Element, tag: str, **attributes: str) -> Element:
 
 
 def _add_summary(root: Element, status: ClusterStatus) -> None:
-    display_options, summary, ws = status.options, summarize_cluster(status), status.ws
+    display_options, summary, cluster = status.options, summarize_cluster(status), status.cluster
     section = _add_child(root, "summary")
     if display_options.has_section("stack"):
         _add_child(section, "stack", type=summary.stack)
@@ -120,15 +120,15 @@ def _add_summary(root: Element, status: ClusterStatus) -> None:
             blocked=str(summary.blocked_count),
         )
     if display_options.has_section("options"):
-        policy = ws.quorum_policy.value
+        policy = cluster.quorum_policy.value
         cluster_options = {
-            "stonith-enabled": _format_bool(ws.fencing_enabled),
-            "symmetric-cluster": _format_bool(ws.symmetric),
+            "stonith-enabled": _format_bool(cluster.fencing_enabled),
+            "symmetric-cluster": _format_bool(cluster.symmetric),
             "no-quorum-policy": "suicide" if policy == "fence" else policy,
-            "maintenance-mode": _format_bool(ws.maintenance_mode),
-            "stop-all-resources": _format_bool(ws.stop_all),
-            "stonith-timeout-ms": str(ws.fencing_timeout_ms),
-            "priority-fencing-delay-ms": str(ws.priority_fencing_delay_ms),
+            "maintenance-mode": _format_bool(cluster.maintenance_mode),
+            "stop-all-resources": _format_bool(cluster.stop_all),
+            "stonith-timeout-ms": str(cluster.fencing_timeout_ms),
+            "priority-fencing-delay-ms": str(cluster.priority_fencing_delay_ms),
         }
         if installed_schema_supports(
             FENCING_VERSION, by_default=True
@@ -143,14 +143,14 @@ def _add_summary(root: Element, status: ClusterStatus) -> None:
 def _add_nodes(root: Element, status: ClusterStatus) -> None:
     section = _add_child(root, "nodes")
     for node in shown_nodes(status):
-        element = add_node_element(section, status.ws, node)
+        element = add_node_element(section, status.cluster, node)
         if status.options.by_node:
             for rsc in node.running_resources:
                 if status.shows_any_part_of(rsc.top_with_bundle):
                     _add_primitive(element, rsc, with_description=True)
 
 
-def add_node_element(parent: Element, ws: WorkingSet, node: Node) -> Element:
+def add_node_element(parent: Element, cluster: Cluster, node: Node) -> Element:
     element = _add_child(
         parent,
         "node",
@@ -162,7 +162,7 @@ def add_node_element(parent: Element, ws: WorkingSet, node: Node) -> Element:
         maintenance=_format_bool(node.maintenance),
         pending=_format_bool(node.pending),
         unclean=_format_bool(node.unclean),
-        health=node_health(ws, node),
+        health=node_health(cluster, node),
     )
     feature_set = feature_set_of(node)
     if feature_set is not None and node.online:
@@ -179,12 +179,12 @@ def add_node_element(parent: Element, ws: WorkingSet, node: Node) -> Element:
 
 def add_resources(root: Element, status: ClusterStatus) -> Element | None:
     """Add the resource list to `root`. With `by_node`, list only what is not already shown under the nodes."""
-    options, ws = status.options, status.ws
+    options, cluster = status.options, status.cluster
     if options.by_node and not options.inactive:
         return None
     section = etree.Element("resources")
     any_listed = False
-    for rsc in ws.resources:
+    for rsc in cluster.resources:
         is_fully_active, is_partly_active = is_active(rsc, fully=True), is_active(rsc, fully=False)
         if rsc.removed and not is_fully_active:
             continue
@@ -452,10 +452,10 @@ def add_fence_element(parent: Element, record: protocol.FenceRecord) -> Element:
 
 
 def _add_tickets(root: Element, status: ClusterStatus) -> None:
-    if not all_tickets(status.ws):
+    if not all_tickets(status.cluster):
         return
     section = _add_child(root, "tickets")
-    for ticket in all_tickets(status.ws):
+    for ticket in all_tickets(status.cluster):
         element = _add_child(
             section,
             "ticket",

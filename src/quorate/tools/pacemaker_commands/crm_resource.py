@@ -9,8 +9,8 @@ from __future__ import annotations
 import shlex
 from collections.abc import Callable
 
-from quorate.core.scheduler import WorkingSet
-from quorate.core.scheduler.working_set import Resource, ResourceVariant
+from quorate.core.scheduler import Cluster
+from quorate.core.scheduler.cluster import Resource, ResourceVariant
 from quorate.model.dates.time import parse_interval_ms
 from quorate.model.masking.agent_output import collect_secrets, mask_agent_output
 from quorate.model.masking.masks import mask_commands
@@ -150,17 +150,17 @@ def _interval_ms(context: OperationContext) -> int | None:
 
 def _clear_history(context: OperationContext) -> int:
     """Handle --cleanup and --refresh."""
-    ws = context.load_working_set()
+    cluster = context.load_cluster()
     name, node = context.resource_id or None, context.node
     if name is not None:
-        rsc = resources.require_resource(ws, name)
+        rsc = resources.require_resource(cluster, name)
         if "force" not in context.parsed:
             rsc = rsc.top_with_bundle
         targets: list[str | None] = [*sorted({r.history_id for r in _primitives(rsc)})]
     else:
         targets = [None]
     if node is not None:
-        node = constraints.require_node(ws, node)
+        node = constraints.require_node(cluster, node)
     if not context.backend.live:
         context.call.print_error(
             f"Nothing was changed: only a running cluster can clean up {name or 'all resources'} on {node or 'all nodes'}"
@@ -174,9 +174,9 @@ def _clear_history(context: OperationContext) -> int:
         if "refresh" in context.parsed:
             clear_all_history(context.backend, *selector)
         else:
-            clear_failures(context.backend, ws, *selector)
-    _report_cleanup(context, ws, targets, node)
-    if any(absent.name == node and absent.unclean and not absent.online for absent in ws.nodes):
+            clear_failures(context.backend, cluster, *selector)
+    _report_cleanup(context, cluster, targets, node)
+    if any(absent.name == node and absent.unclean and not absent.online for absent in cluster.nodes):
         context.call.print_error(f"{node} is lost and not fenced: the status keeps what may still run there")
     return 0
 
@@ -188,13 +188,13 @@ def _primitives(rsc: Resource) -> list[Resource]:
     return [leaf for part in parts for leaf in _primitives(part)]
 
 
-def _report_cleanup(context: OperationContext, ws: WorkingSet, targets: list[str | None], node: str | None) -> None:
+def _report_cleanup(context: OperationContext, cluster: Cluster, targets: list[str | None], node: str | None) -> None:
     if context.output.is_xml:
         return
     if targets == [None]:
         context.output.print_line(f"Cleaned up all resources on {node or 'all nodes'}")
         return
-    nodes = [node] if node else [n.name for n in ws.nodes if n.online]
+    nodes = [node] if node else [n.name for n in cluster.nodes if n.online]
     for target in targets:
         for node_name in nodes:
             context.output.print_line(f"Cleaned up {target} on {node_name}")
@@ -208,8 +208,8 @@ def _report_cleanup(context: OperationContext, ws: WorkingSet, targets: list[str
 def _fail_resource(context: OperationContext) -> int:
     if context.node is None and not context.backend.live:
         raise CommandFailed(Exit.USAGE, "--fail needs --node when it works on a file")
-    ws = context.load_working_set_with_state()
-    rsc = resources.require_resource(ws, context.resource_id)
+    cluster = context.load_cluster_with_state()
+    rsc = resources.require_resource(cluster, context.resource_id)
     node = context.node
     if node is None:
         active_nodes = active_nodes_of(rsc)
@@ -218,7 +218,7 @@ def _fail_resource(context: OperationContext) -> int:
                 Exit.USAGE, f"{context.resource_id} is active on {len(active_nodes)} nodes: name one with --node"
             )
         node = active_nodes[0].name
-    node = constraints.require_node(ws, node)
+    node = constraints.require_node(cluster, node)
     resources.fail_resource(context.backend, context.resource_id, node, _agent_failure_reason(context.call))
     return 0
 
@@ -251,16 +251,16 @@ def _restart(context: OperationContext) -> int:
 
     The instance of a clone on one node is restarted with a temporary ban instead.
     """
-    ws = context.load_working_set_with_state()
-    rsc = resources.require_whole_resource(ws, context.resource_id)
-    active_nodes = [node.name for node in resources.running_nodes(ws, context.resource_id)]
+    cluster = context.load_cluster_with_state()
+    rsc = resources.require_whole_resource(cluster, context.resource_id)
+    active_nodes = [node.name for node in resources.running_nodes(cluster, context.resource_id)]
     if not active_nodes or (context.node is not None and context.node not in active_nodes):
         location = f"on {context.node}" if context.node is not None else "anywhere"
         raise CommandFailed(Exit.NOSUCH, f"{context.resource_id} is not running {location} and so cannot be restarted")
     if not context.backend.live:  # refuse now, before making a change that would have to be undone
         raise CommandFailed(Exit.DISCONNECT, "A restart needs a running cluster; CIB_file or CIB_shadow is set")
     if context.node is not None and rsc.top.kind is ResourceVariant.CLONE:
-        return _restart_on_node(context, ws, rsc.top, context.node)
+        return _restart_on_node(context, cluster, rsc.top, context.node)
     name = rsc.id if rsc.parent is None or not rsc.history_id else rsc.history_id
     changes = parameters.set_meta_temporarily(context.backend, name, "target-role", "Stopped")
     # No change means that the role was already Stopped, perhaps because another restart is in progress. If this command
@@ -271,39 +271,39 @@ def _restart(context: OperationContext) -> int:
     if "quiet" not in context.parsed and not context.output.is_xml:
         context.output.print_line(f"Set '{rsc.id}' option: target-role=Stopped until everything is stopped")
     try:
-        _wait_until(context, lambda current_ws, _: not resources.running_nodes(current_ws, name), "stopped")
+        _wait_until(context, lambda current_cluster, _: not resources.running_nodes(current_cluster, name), "stopped")
     finally:
         parameters.revert_changes(context.backend, changes, META)
     _wait_until(
         context,
-        lambda current_ws, is_idle: resources.is_running_again(current_ws, ws, name, is_idle=is_idle),
+        lambda current_cluster, is_idle: resources.is_running_again(current_cluster, cluster, name, is_idle=is_idle),
         "started again",
     )
     return 0
 
 
-def _restart_on_node(context: OperationContext, ws: WorkingSet, clone: Resource, node: str) -> int:
-    ban = constraints.ban_resource(context.backend, ws, clone, node)
+def _restart_on_node(context: OperationContext, cluster: Cluster, clone: Resource, node: str) -> int:
+    ban = constraints.ban_resource(context.backend, cluster, clone, node)
     try:
         _wait_until(
             context,
-            lambda current_ws, _: all(
-                active_node.name != node for active_node in resources.running_nodes(current_ws, clone.id)
+            lambda current_cluster, _: all(
+                active_node.name != node for active_node in resources.running_nodes(current_cluster, clone.id)
             ),
             f"stopped on {node}",
         )
     finally:
-        constraints.clear_move_constraints(context.backend, ws, ban.resource, node=node)
+        constraints.clear_move_constraints(context.backend, cluster, ban.resource, node=node)
     _wait_until(
         context,
-        lambda current_ws, is_idle: resources.is_running_again(current_ws, ws, clone.id, is_idle=is_idle),
+        lambda current_cluster, is_idle: resources.is_running_again(current_cluster, cluster, clone.id, is_idle=is_idle),
         "started again",
     )
     return 0
 
 
-def _wait_until(context: OperationContext, is_reached: Callable[[WorkingSet, bool], bool], goal: str) -> None:
-    """Wait until `is_reached(working_set, is_cluster_idle)` is true. On a timeout, fail with a message that names
+def _wait_until(context: OperationContext, is_reached: Callable[[Cluster, bool], bool], goal: str) -> None:
+    """Wait until `is_reached(cluster, is_cluster_idle)` is true. On a timeout, fail with a message that names
     `goal`.
     """
     if not resources.wait_for_condition(context.backend, is_reached, _timeout_ms(context), context.call.now):
@@ -315,7 +315,7 @@ def _agent_handler(operation: str) -> Callable[[OperationContext], int]:
     def handle(context: OperationContext) -> int:
         node = context.node or context.backend.local_node()
         return resource_agents.run_for_resource(
-            context.call, context.parsed, context.output, context.load_working_set(), operation, context.argument, node
+            context.call, context.parsed, context.output, context.load_cluster(), operation, context.argument, node
         )
 
     return handle
@@ -326,43 +326,43 @@ def _show_digests(context: OperationContext) -> int:
         raise CommandFailed(Exit.USAGE, "--digests needs --node, because parameters can differ between nodes")
     overrides = resource_agents.parse_overrides(context.parsed.positionals)
     return resource_agents.show_digests(
-        context.output, context.load_working_set(), context.resource_id, context.node, overrides
+        context.output, context.load_cluster(), context.resource_id, context.node, overrides
     )
 
 
 _HANDLERS: dict[str, Callable[[OperationContext], int]] = {
     **{kind: _agent_handler(kind) for kind in AGENT_ACTION_BY_OPTION},
     "digests": _show_digests,
-    "list": lambda c: resource_lists.show_resource_list(c.output, c.load_working_set_with_state()),
-    "list-raw": lambda c: resource_lists.show_resource_ids(c.output, c.load_working_set()),
-    "list-cts": lambda c: resource_lists.show_cts(c.output, c.load_working_set_with_state()),
+    "list": lambda c: resource_lists.show_resource_list(c.output, c.load_cluster_with_state()),
+    "list-raw": lambda c: resource_lists.show_resource_ids(c.output, c.load_cluster()),
+    "list-cts": lambda c: resource_lists.show_cts(c.output, c.load_cluster_with_state()),
     "list-operations": lambda c: resource_lists.show_operations(
-        c.output, c.load_working_set_with_state(), c.resource_id, c.node, active_only=True
+        c.output, c.load_cluster_with_state(), c.resource_id, c.node, active_only=True
     ),
     "list-all-operations": lambda c: resource_lists.show_operations(
-        c.output, c.load_working_set_with_state(), c.resource_id, c.node, active_only=False
+        c.output, c.load_cluster_with_state(), c.resource_id, c.node, active_only=False
     ),
-    "query-xml": lambda c: resource_lists.show_xml(c.output, c.load_working_set(), c.backend, c.resource_id, raw=False),
+    "query-xml": lambda c: resource_lists.show_xml(c.output, c.load_cluster(), c.backend, c.resource_id, raw=False),
     "query-xml-raw": lambda c: resource_lists.show_xml(
-        c.output, c.load_working_set(), c.backend, c.resource_id, raw=True
+        c.output, c.load_cluster(), c.backend, c.resource_id, raw=True
     ),
     "get-parameter": lambda c: resource_lists.show_parameter(
-        c.output, c.load_narrowed_working_set(), c.resource_id, c.argument, c.parameter_kind
+        c.output, c.load_narrowed_cluster(), c.resource_id, c.argument, c.parameter_kind
     ),
     "get-property": lambda c: resource_lists.show_property(
-        c.output, c.load_narrowed_working_set(), c.resource_id, c.argument
+        c.output, c.load_narrowed_cluster(), c.resource_id, c.argument
     ),
     "locate": lambda c: resource_lists.show_locations(
         c.output, c.load_narrowed_with_state(), c.resource_id, quiet="quiet" in c.parsed
     ),
     "constraints": lambda c: resource_lists.show_constraints(
-        c.output, c.load_working_set(), c.resource_id, recursive="recursive" in c.parsed, force="force" in c.parsed
+        c.output, c.load_cluster(), c.resource_id, recursive="recursive" in c.parsed, force="force" in c.parsed
     ),
     "stack": lambda c: resource_lists.show_constraints(
-        c.output, c.load_working_set(), c.resource_id, recursive=True, force="force" in c.parsed
+        c.output, c.load_cluster(), c.resource_id, recursive=True, force="force" in c.parsed
     ),
     "why": lambda c: resource_lists.show_state_reasons(
-        c.output, c.load_working_set_with_state(), c.resource_id, c.node
+        c.output, c.load_cluster_with_state(), c.resource_id, c.node
     ),
     "cleanup": _clear_history,
     "refresh": _clear_history,

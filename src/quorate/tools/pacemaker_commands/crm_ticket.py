@@ -9,7 +9,7 @@ import msgspec
 from lxml import etree
 
 from quorate.core.scheduler import unpack
-from quorate.core.scheduler.working_set import Ticket
+from quorate.core.scheduler.cluster import Ticket
 from quorate.model.cib import parse_fragment
 from quorate.model.values import is_true
 from quorate.tools.monitor.formatting import format_ctime

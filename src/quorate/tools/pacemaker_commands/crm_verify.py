@@ -133,8 +133,7 @@ def verify_cib(data: bytes, now: float) -> tuple[list[str], list[str], list[str]
     warnings += [f"{id}: {in_words(problem)}" for id, problem in unsupported_xpaths(cib.configuration)]
     if not errors:
         decisions = schedule(cib.root, int(now))
-        ws = decisions.working_set
-        assert ws is not None
+        cluster = decisions.cluster
         for message in decisions.messages:
             if message.code in _RUNTIME_CODES or message.level == "info":
                 continue
@@ -151,10 +150,10 @@ def verify_cib(data: bytes, now: float) -> tuple[list[str], list[str], list[str]
         notices += format_dangerous_settings(cib, int(now))
         # without a status section, the nodes' state is unknown
         if etree.fromstring(data).find("status") is not None:
-            warnings += [f"Node {node.name} is unclean" for node in ws.nodes if node.unclean]
+            warnings += [f"Node {node.name} is unclean" for node in cluster.nodes if node.unclean]
         warnings += [
             f"Resource {rsc.id} is active but no longer configured"
-            for rsc in ws.resources
+            for rsc in cluster.resources
             if rsc.removed and rsc.running_on
         ]
     return errors, warnings, notices

@@ -6,9 +6,9 @@ from __future__ import annotations
 
 from lxml import etree
 
-from quorate.core.scheduler import WorkingSet
+from quorate.core.scheduler import Cluster
 from quorate.core.scheduler.facts.resource_options import parameters
-from quorate.core.scheduler.working_set import ResourceVariant
+from quorate.core.scheduler.cluster import ResourceVariant
 from quorate.model.cib import operation_digest, restart_digest, secure_digest
 from quorate.model.cib.digests import META_PREFIX, META_TIMEOUT
 from quorate.model.dates.time import parse_interval_ms
@@ -104,14 +104,14 @@ def run_for_resource(
     call: Invocation,
     parsed: ParsedArgs,
     output: CommandOutput,
-    ws: WorkingSet,
+    cluster: Cluster,
     operation: str,
     check_level: str,
     node: str,
 ) -> int:
     """Run an agent action by hand for a configured resource (--force-* and --validate)."""
-    rsc = resources.require_resource(ws, parsed.get_text("resource"))
-    agent_call = agent_actions.build_agent_call(ws, rsc, operation, parse_overrides(parsed.positionals), node)
+    rsc = resources.require_resource(cluster, parsed.get_text("resource"))
+    agent_call = agent_actions.build_agent_call(cluster, rsc, operation, parse_overrides(parsed.positionals), node)
     if (
         operation in ("force-start", "force-promote", "force-demote")
         and rsc.enclosing_clone is not None
@@ -169,20 +169,20 @@ def _add_xml_result(output: CommandOutput, agent_call: AgentCall, result: AgentR
                 etree.SubElement(command, "output", source=source).text = part
 
 
-def show_digests(output: CommandOutput, ws: WorkingSet, name: str, node: str, overrides: dict[str, str]) -> int:
+def show_digests(output: CommandOutput, cluster: Cluster, name: str, node: str, overrides: dict[str, str]) -> int:
     """Print the digests by which the cluster detects parameter changes, for a start of the resource on `node`.
 
     `overrides` replaces parameter values. If it sets CRM_meta_interval (in milliseconds), the digests are those of a
     recurring operation, which also include the timeout.
     """
-    rsc = resources.require_resource(ws, name, anonymous=True)
+    rsc = resources.require_resource(cluster, name, anonymous=True)
     if rsc.kind is not ResourceVariant.PRIMITIVE:
         raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, f"Digests exist for primitive resources only, not for {name}")
-    if node not in ws.node_by_name:
+    if node not in cluster.node_by_name:
         raise NotFound(f"Node '{node}' not found")
     interval_ms = parse_interval_ms(overrides.get("CRM_meta_interval", "0") + "ms") or 0
-    values = dict(parameters(ws, rsc, ws.node_by_name[node])) | overrides
-    private_names, restart_names = _recorded_parameter_sets(ws, rsc.history_id, node)
+    values = dict(parameters(cluster, rsc, cluster.node_by_name[node])) | overrides
+    private_names, restart_names = _recorded_parameter_sets(cluster, rsc.history_id, node)
     if rsc.agent_class == "stonith":
         private_names |= {name for name in values if names_a_secret(name)}
     digest_entries = [
@@ -222,7 +222,7 @@ def show_digests(output: CommandOutput, ws: WorkingSet, name: str, node: str, ov
     return 0
 
 
-def _recorded_parameter_sets(ws: WorkingSet, name: str, node: str) -> tuple[set[str], set[str] | None]:
+def _recorded_parameter_sets(cluster: Cluster, name: str, node: str) -> tuple[set[str], set[str] | None]:
     """Return the private parameters and the parameters whose change requires a restart, according to the node's
     operation history.
 
@@ -230,7 +230,7 @@ def _recorded_parameter_sets(ws: WorkingSet, name: str, node: str) -> tuple[set[
     """
     private_names: set[str] = set()
     restart_names: set[str] | None = None
-    for state in ws.cib.iterfind("status/node_state"):
+    for state in cluster.cib.iterfind("status/node_state"):
         if state.get("uname") != node:
             continue
         for entry in state.iterfind("lrm/lrm_resources/lrm_resource"):

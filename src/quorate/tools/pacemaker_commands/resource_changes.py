@@ -7,7 +7,7 @@ from functools import partial
 
 from lxml import etree
 
-from quorate.core.scheduler import WorkingSet
+from quorate.core.scheduler import Cluster
 from quorate.model.cib import Operation, apply
 from quorate.model.cib.status import is_failed_result
 from quorate.model.entries import matches_resource
@@ -67,7 +67,7 @@ def set_parameter(context: OperationContext) -> int:
         and "set-name" not in context.parsed
         and "nvpair" not in context.parsed
     ):
-        parameters.require_meta_in_effect(context.load_working_set(), context.resource_id, context.argument, value)
+        parameters.require_meta_in_effect(context.load_cluster(), context.resource_id, context.argument, value)
     return 0
 
 
@@ -174,23 +174,23 @@ def _warn_about_ban(context: OperationContext, ban: constraints.CreatedBan | Non
 
 
 def move_resource(context: OperationContext) -> int:
-    ws = context.load_working_set()
-    rsc = resources.require_whole_resource(ws, context.resource_id)
+    cluster = context.load_cluster()
+    rsc = resources.require_whole_resource(cluster, context.resource_id)
     promoted_only = "promoted" in context.parsed
     if context.node is None:
         _warn_about_ban(
             context,
             constraints.ban_from_current_node(
-                context.backend, ws, rsc, promoted=promoted_only, until=_announce_expiry(context)
+                context.backend, cluster, rsc, promoted=promoted_only, until=_announce_expiry(context)
             ),
         )
         return 0
-    constraints.require_node(ws, context.node)
+    constraints.require_node(cluster, context.node)
     _warn_about_ban(
         context,
         constraints.move_resource(
             context.backend,
-            ws,
+            cluster,
             rsc,
             context.node,
             promoted=promoted_only,
@@ -202,17 +202,17 @@ def move_resource(context: OperationContext) -> int:
 
 
 def ban_resource(context: OperationContext) -> int:
-    ws = context.load_working_set()
-    rsc = resources.require_whole_resource(ws, context.resource_id)
+    cluster = context.load_cluster()
+    rsc = resources.require_whole_resource(cluster, context.resource_id)
     promoted_only = "promoted" in context.parsed
     if context.node is None:
         new_ban = constraints.ban_from_current_node(
-            context.backend, ws, rsc, promoted=promoted_only, until=_announce_expiry(context)
+            context.backend, cluster, rsc, promoted=promoted_only, until=_announce_expiry(context)
         )
     else:
-        constraints.require_node(ws, context.node)
+        constraints.require_node(cluster, context.node)
         new_ban = constraints.ban_resource(
-            context.backend, ws, rsc, context.node, promoted=promoted_only, until=_announce_expiry(context)
+            context.backend, cluster, rsc, context.node, promoted=promoted_only, until=_announce_expiry(context)
         )
     _warn_about_ban(context, new_ban)
     return 0
@@ -221,23 +221,23 @@ def ban_resource(context: OperationContext) -> int:
 def clear_expired_moves_and_bans(call: Invocation, output: CommandOutput, node: str | None) -> int:
     """Remove the expired moves and bans of all resources."""
     with closing(open_backend(call)) as backend:
-        ws = resources.load_working_set(backend, call.now())
+        cluster = resources.load_cluster(backend, call.now())
         if node is not None:
-            node = constraints.require_node(ws, node)
-        for id in constraints.clear_move_constraints(backend, ws, None, node=node, only_expired=True):
+            node = constraints.require_node(cluster, node)
+        for id in constraints.clear_move_constraints(backend, cluster, None, node=node, only_expired=True):
             if not output.is_xml:
                 output.print_line(f"Removing constraint: {id}")
     return 0
 
 
 def clear_moves_and_bans(context: OperationContext) -> int:
-    ws = context.load_working_set()
-    resources.require_resource(ws, context.resource_id, anonymous=True)
+    cluster = context.load_cluster()
+    resources.require_resource(cluster, context.resource_id, anonymous=True)
     if context.node is not None:
-        constraints.require_node(ws, context.node)
+        constraints.require_node(cluster, context.node)
     removed_ids = constraints.clear_move_constraints(
         context.backend,
-        ws,
+        cluster,
         context.resource_id,
         node=context.node,
         force="force" in context.parsed,
@@ -266,14 +266,14 @@ def clear_all_history(
 
 def clear_failures(
     backend: Backend,
-    ws: WorkingSet,
+    cluster: Cluster,
     resource: str | None,
     node: str | None,
     operation: str | None,
     interval_ms: int | None,
 ) -> None:
     """Clear the matching failures, and the whole history of each resource that is still failing."""
-    for failing_resource, failing_node in _failing_resources(ws, resource, node, operation, interval_ms):
+    for failing_resource, failing_node in _failing_resources(cluster, resource, node, operation, interval_ms):
         clear_operation_history(backend, resource=failing_resource, node=failing_node, failures_only=False)
     clear_operation_history(
         backend, resource=resource, node=node, operation=operation, interval_ms=interval_ms, failures_only=True
@@ -281,11 +281,11 @@ def clear_failures(
 
 
 def _failing_resources(
-    ws: WorkingSet, resource: str | None, node: str | None, operation: str | None, interval_ms: int | None
+    cluster: Cluster, resource: str | None, node: str | None, operation: str | None, interval_ms: int | None
 ) -> list[tuple[str, str]]:
     """Return (resource, node) for each matching recurring operation whose last result was a failure."""
     pairs = []
-    for state in ws.cib.iterfind("status/node_state"):
+    for state in cluster.cib.iterfind("status/node_state"):
         node_name = state.get("uname", "")
         if node not in (None, node_name):
             continue

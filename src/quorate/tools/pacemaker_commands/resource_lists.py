@@ -6,11 +6,11 @@ from __future__ import annotations
 
 from lxml import etree
 
-from quorate.core.scheduler import WorkingSet, resources_refused_without_protection
+from quorate.core.scheduler import Cluster, resources_refused_without_protection
 from quorate.core.scheduler.constraints.defence import REFUSED, TWO_NODE_DEFENCE_OPTION
 from quorate.core.scheduler.facts.options import update_node_health
-from quorate.core.scheduler.working_set import Requires, Resource, ResourceVariant, Role
-from quorate.core.scheduler.working_set.parts import replicas_of
+from quorate.core.scheduler.cluster import Requires, Resource, ResourceVariant, Role
+from quorate.core.scheduler.cluster.parts import replicas_of
 from quorate.model.cib import parse_fragment
 from quorate.model.values import is_true
 from quorate.model.words import in_words
@@ -37,22 +37,22 @@ from ..monitor.xml import add_resource_element, add_resources
 from .output import CommandOutput, serialize
 
 
-def _status(ws: WorkingSet) -> ClusterStatus:
-    return ClusterStatus(ws=ws, now=ws.now, options=DisplayOptions(inactive=True))
+def _status(cluster: Cluster) -> ClusterStatus:
+    return ClusterStatus(cluster=cluster, now=cluster.now, options=DisplayOptions(inactive=True))
 
 
-def show_resource_list(output: CommandOutput, ws: WorkingSet) -> int:
+def show_resource_list(output: CommandOutput, cluster: Cluster) -> int:
     if output.root is not None:
-        add_resources(output.root, _status(ws))
+        add_resources(output.root, _status(cluster))
         return 0
     writer = ListWriter()
-    ResourceListWriter(ws, writer, DisplayOptions(inactive=True), with_nodes=False).write_list()
+    ResourceListWriter(cluster, writer, DisplayOptions(inactive=True), with_nodes=False).write_list()
     output.call.out.write(writer.text)
     return 0
 
 
-def show_resource_ids(output: CommandOutput, ws: WorkingSet) -> int:
-    names = resources.all_primitive_ids(ws)
+def show_resource_ids(output: CommandOutput, cluster: Cluster) -> int:
+    names = resources.all_primitive_ids(cluster)
     if output.is_xml:
         parent = output.add_element("list", name="resource names", count=str(len(names)))
         for name in names:
@@ -74,13 +74,13 @@ _CTS_CONSTANT_BITS = 0x48100  # bits that are set for every resource
 _CTS_REQUIRES_BITS = {Requires.QUORUM: 0x10000000, Requires.FENCING: 0x20000000, Requires.UNFENCING: 0x40000000}
 
 
-def show_cts(output: CommandOutput, ws: WorkingSet) -> int:
+def show_cts(output: CommandOutput, cluster: Cluster) -> int:
     """Print the resources and colocations for --list-cts, in the format that Pacemaker's Cluster Test Suite reads."""
     if output.is_xml:
         return 0  # Pacemaker has no XML output for this
-    for rsc in ws.resources:
+    for rsc in cluster.resources:
         _print_cts_resource(output, rsc)
-    for link in constraints.all_colocations(ws):
+    for link in constraints.all_colocations(cluster):
         roles = f"{link.dependent_role or 'NA'} {link.primary_role or 'NA'}"
         output.print_line(f"Constraint rsc_colocation {link.id} {link.dependent} {link.primary} {link.score} {roles}")
     return 0
@@ -130,11 +130,11 @@ def _print_cts_resource(output: CommandOutput, rsc: Resource) -> None:
             _print_cts_resource(output, child)
 
 
-def show_operations(output: CommandOutput, ws: WorkingSet, name: str, node: str | None, *, active_only: bool) -> int:
-    if node is not None and node not in ws.node_by_name:
+def show_operations(output: CommandOutput, cluster: Cluster, name: str, node: str | None, *, active_only: bool) -> int:
+    if node is not None and node not in cluster.node_by_name:
         raise NotFound(f"Node '{node}' not found")
     parent: etree._Element | None = None
-    for op in resources.recorded_operations(ws, resource=name or None, node=node, since_last_start=active_only):
+    for op in resources.recorded_operations(cluster, resource=name or None, node=node, since_last_start=active_only):
         if output.is_xml:
             parent = output.add_element("operations") if parent is None else parent
             element = etree.SubElement(
@@ -160,15 +160,15 @@ def show_operations(output: CommandOutput, ws: WorkingSet, name: str, node: str 
         if op.resource is None:
             resource_text = f"{op.resource_id}\t({op.agent}):\t ORPHANED"
         else:
-            resource_text = format_primitive(ws, op.resource, display_id(op.resource), None, with_node=False)
+            resource_text = format_primitive(cluster, op.resource, display_id(op.resource), None, with_node=False)
         output.print_line(
             f"{resource_text}: {op.key} (node={op.node}, call={op.call_id}, rc={op.rc}{timing}): {status_text(op.status)}"
         )
     return 0
 
 
-def show_xml(output: CommandOutput, ws: WorkingSet, backend: Backend, name: str, *, raw: bool) -> int:
-    rsc = resources.require_resource(ws, name)
+def show_xml(output: CommandOutput, cluster: Cluster, backend: Backend, name: str, *, raw: bool) -> int:
+    rsc = resources.require_resource(cluster, name)
     element = rsc.xml
     if raw and rsc.config_xml is not None:  # the XML as configured, which differs only if there is a template
         element = rsc.config_xml
@@ -192,7 +192,7 @@ def show_xml(output: CommandOutput, ws: WorkingSet, backend: Backend, name: str,
         xml.text = etree.CDATA(text)
         return 0
     lines = ListWriter()
-    writer = ResourceListWriter(ws, lines, DisplayOptions(inactive=False))
+    writer = ResourceListWriter(cluster, lines, DisplayOptions(inactive=False))
     writer.write_resource(rsc, None)
     for line in lines.lines:
         if not line.endswith(":"):  # skip the heading lines of collective resources
@@ -215,9 +215,9 @@ def _order_template_attributes(element: etree._Element, template: etree._Element
             element.set(str(name), own_attributes[name])
 
 
-def show_parameter(output: CommandOutput, ws: WorkingSet, name: str, parameter: str, kind: str) -> int:
-    rsc = resources.require_resource(ws, name)
-    value, is_multiply_active = resources.parameter_value(ws, rsc, parameter, kind)
+def show_parameter(output: CommandOutput, cluster: Cluster, name: str, parameter: str, kind: str) -> int:
+    rsc = resources.require_resource(cluster, name)
+    value, is_multiply_active = resources.parameter_value(cluster, rsc, parameter, kind)
     if is_multiply_active and kind != resources.UTILIZATION:  # utilization is the same on every node
         text = f"{rsc.id} runs on several nodes, so {parameter} is read without the rules for any one node"
         output.record_error(text) if output.is_xml else output.call.print_error(text)
@@ -236,8 +236,8 @@ def show_parameter(output: CommandOutput, ws: WorkingSet, name: str, parameter: 
     return 0
 
 
-def show_property(output: CommandOutput, ws: WorkingSet, name: str, key: str) -> int:
-    rsc = resources.require_resource(ws, name)
+def show_property(output: CommandOutput, cluster: Cluster, name: str, key: str) -> int:
+    rsc = resources.require_resource(cluster, name)
     value = rsc.xml.get(key)
     if value is not None and output.is_xml:
         parent = output.add_element("list", name="properties", count="1")
@@ -247,9 +247,9 @@ def show_property(output: CommandOutput, ws: WorkingSet, name: str, key: str) ->
     return 0
 
 
-def show_locations(output: CommandOutput, ws: WorkingSet, name: str, *, quiet: bool) -> int:
+def show_locations(output: CommandOutput, cluster: Cluster, name: str, *, quiet: bool) -> int:
     """Print where a resource runs. With `quiet`, print only the node names, for scripts."""
-    rsc = resources.require_resource(ws, name, anonymous=True)
+    rsc = resources.require_resource(cluster, name, anonymous=True)
     locations = resources.resource_locations(rsc, name)
     if output.is_xml:
         parent = output.add_element("nodes", resource=name)
@@ -268,11 +268,11 @@ def show_locations(output: CommandOutput, ws: WorkingSet, name: str, *, quiet: b
     return 0
 
 
-def show_constraints(output: CommandOutput, ws: WorkingSet, name: str, *, recursive: bool, force: bool) -> int:
-    rsc = resources.require_resource(ws, name)
+def show_constraints(output: CommandOutput, cluster: Cluster, name: str, *, recursive: bool, force: bool) -> int:
+    rsc = resources.require_resource(cluster, name)
     if not force:
         rsc = constraints.outermost_resource(rsc)
-    tree = constraints.constraint_tree(ws, rsc, recursive=recursive)
+    tree = constraints.constraint_tree(cluster, rsc, recursive=recursive)
     if output.is_xml:
         parent = output.add_element("constraints")
         _add_locations_xml(parent, tree)
@@ -366,14 +366,14 @@ def _end_section(writer: ListWriter, is_top_level: bool) -> None:
         writer.end_list()
 
 
-def show_state_reasons(output: CommandOutput, ws: WorkingSet, name: str, node: str | None) -> int:
+def show_state_reasons(output: CommandOutput, cluster: Cluster, name: str, node: str | None) -> int:
     """Print whether each resource runs and, if not, why (--why)."""
-    if node is not None and node not in ws.node_by_name:
+    if node is not None and node not in cluster.node_by_name:
         raise NotFound(f"Node '{node}' not found")
-    selected_resources = [resources.require_resource(ws, name)] if name else list(ws.resources)
+    selected_resources = [resources.require_resource(cluster, name)] if name else list(cluster.resources)
     # Two nodes with neither fencing nor an arbiter (a quorum tie-breaker) could both run a resource after losing
     # contact, so the scheduler refuses to start it.
-    refused_ids = resources_refused_without_protection(ws.cib, int(ws.now)) if ws.lacks_split_brain_protection else ()
+    refused_ids = resources_refused_without_protection(cluster.cib, int(cluster.now)) if cluster.lacks_split_brain_protection else ()
     parent = output.add_element("reason") if output.is_xml else None
     container = etree.SubElement(parent, "resources") if parent is not None and not name else parent
     for rsc in selected_resources:
@@ -387,12 +387,12 @@ def show_state_reasons(output: CommandOutput, ws: WorkingSet, name: str, node: s
                 element.set("running", "true" if is_running else "false")
             if node is not None and is_running:
                 element.set("host", node)
-            reasons = {key: "true" for key, _ in _state_reasons(ws, rsc, node)}
+            reasons = {key: "true" for key, _ in _state_reasons(cluster, rsc, node)}
             etree.SubElement(element, "check", {"id": rsc.top_with_bundle.id} | reasons)
             continue
         host_text = f" on host {node}" if node is not None else ""
         output.print_line(f"Resource {rsc.id} is {'' if is_running else 'not '}running{host_text}")
-        for _, text in _state_reasons(ws, rsc, node):
+        for _, text in _state_reasons(cluster, rsc, node):
             output.print_line(text)
         if rsc.top_with_bundle.id in refused_ids and not is_running:
             output.print_line(
@@ -400,20 +400,20 @@ def show_state_reasons(output: CommandOutput, ws: WorkingSet, name: str, node: s
                 # name the cluster option that controls this refusal
                 f"({TWO_NODE_DEFENCE_OPTION}={REFUSED}; `quorate explain {rsc.id}` gives details)"
             )
-        for note in _address_notes(ws, rsc):
+        for note in _address_notes(cluster, rsc):
             output.print_line(note)
     return 0
 
 
-def _address_notes(ws: WorkingSet, rsc: Resource) -> list[str]:
+def _address_notes(cluster: Cluster, rsc: Resource) -> list[str]:
     """Return why a virtual IP of the resource is not started, or cannot be reached."""
     # imported late: it loads much of the core, and only --why needs it
     from quorate.diagnosis.doctor import address_notes
 
-    return [f"'{rsc.id}': {in_words(note)}" for note in address_notes(ws, rsc)]
+    return [f"'{rsc.id}': {in_words(note)}" for note in address_notes(cluster, rsc)]
 
 
-def _state_reasons(ws: WorkingSet, rsc: Resource, node: str | None) -> list[tuple[str, str]]:
+def _state_reasons(cluster: Cluster, rsc: Resource, node: str | None) -> list[tuple[str, str]]:
     """Return the reasons in the configuration or status that keep a resource in its current state, or off `node`.
 
     Each reason is a pair of an XML attribute name and a message.
@@ -428,10 +428,10 @@ def _state_reasons(ws: WorkingSet, rsc: Resource, node: str | None) -> list[tupl
         )
     if not is_fully_managed(rsc):
         reasons.append(("unmanaged", f"'{rsc.id}' is unmanaged, so the cluster leaves it as it is"))
-    strategy = ws.options.node_health_strategy
+    strategy = cluster.options.node_health_strategy
     if strategy in ("migrate-on-red", "only-green") and not is_true(rsc.meta.get("allow-unhealthy-nodes")):
-        update_node_health(ws)
-        nodes = ws.nodes if node is None else [ws.node_by_name[node]]
+        update_node_health(cluster)
+        nodes = cluster.nodes if node is None else [cluster.node_by_name[node]]
         if nodes and all(candidate.health < 0 for candidate in nodes):
             text = f"node-health-strategy={strategy} keeps '{rsc.id}' off {node or 'every node'}: see the #health attributes"
             reasons.append(("unhealthy", text))

@@ -8,7 +8,7 @@ from __future__ import annotations
 import msgspec
 from lxml import etree
 
-from quorate.core.scheduler import WorkingSet, unpack
+from quorate.core.scheduler import Cluster, unpack
 
 from ..backends import Backend
 from ..command_line.options import (
@@ -260,22 +260,22 @@ class OperationContext(msgspec.Struct, kw_only=True):
         last_option = self.parsed.last_of(*_PARAMETER_KINDS)
         return INSTANCE if last_option is None else _PARAMETER_KINDS[last_option[0]]
 
-    def load_working_set(self) -> WorkingSet:
-        return resources.load_working_set(self.backend, self.call.now())
+    def load_cluster(self) -> Cluster:
+        return resources.load_cluster(self.backend, self.call.now())
 
-    def load_working_set_with_state(self) -> WorkingSet:
+    def load_cluster_with_state(self) -> Cluster:
         """Return the working set for an operation that depends on where resources run. Fail if the user is not allowed
         to see where they run.
         """
-        return resources.require_status_visible(self.backend, self.load_working_set())
+        return resources.require_status_visible(self.backend, self.load_cluster())
 
-    def load_narrowed_working_set(self) -> WorkingSet:
+    def load_narrowed_cluster(self) -> Cluster:
         """Return a working set that is just large enough for queries about this one resource."""
         return _load_narrowed(self.backend, self.resource_id, self.call.now())
 
-    def load_narrowed_with_state(self) -> WorkingSet:
-        """Like `load_narrowed_working_set`, but fail if the user may not see where resources run."""
-        return resources.require_status_visible(self.backend, self.load_narrowed_working_set())
+    def load_narrowed_with_state(self) -> Cluster:
+        """Like `load_narrowed_cluster`, but fail if the user may not see where resources run."""
+        return resources.require_status_visible(self.backend, self.load_narrowed_cluster())
 
 
 # Querying one resource without unpacking the status of all the others. Agents ask where a resource runs every few
@@ -284,7 +284,7 @@ class OperationContext(msgspec.Struct, kw_only=True):
 # of every node, and the operation history of the resources that are kept.
 
 
-def _load_narrowed(backend: Backend, name: str, now: int) -> WorkingSet:
+def _load_narrowed(backend: Backend, name: str, now: int) -> Cluster:
     """Return a working set with only the resource `name` and what affects its state.
 
     If `name` is unknown, return the full working set.

@@ -61,7 +61,7 @@ from .obscured import masked_pairs
 from .structure import MERGED_KEYWORDS, constraints, did_you_mean
 
 if TYPE_CHECKING:
-    from quorate.core.scheduler import WorkingSet
+    from quorate.core.scheduler import Cluster
 
 _KNOWN_META_ATTRIBUTES = frozenset(RESOURCE_OPTIONS_BY_NAME) | {
     "description",
@@ -166,34 +166,34 @@ def _check_with_scheduler(
 ) -> Iterator[ConfigFinding]:
     from quorate.core.scheduler import unpack
 
-    ws = unpack(cib.copy().root, int(now))
-    yield from _check_banned_everywhere(ws, {obj.id for obj in changed_objects if obj.element.tag == "rsc_location"})
-    for message in ws.messages:
+    cluster = unpack(cib.copy().root, int(now))
+    yield from _check_banned_everywhere(cluster, {obj.id for obj in changed_objects if obj.element.tag == "rsc_location"})
+    for message in cluster.messages:
         if message.code == "no-fencing-device":
-            yield error_finding(format_missing_device(cib, ws, {obj.id for obj in changed_objects}, registry, int(now)))
+            yield error_finding(format_missing_device(cib, cluster, {obj.id for obj in changed_objects}, registry, int(now)))
         elif message.level == "error" and message.code != "option-value":  # option values are checked separately
             prefix = f"{message.object_id}: " if message.object_id and message.object_id not in message.text else ""
             yield error_finding(f"{prefix}{message.text}")
 
 
-def _check_banned_everywhere(ws: WorkingSet, changed_ids: Collection[str]) -> Iterator[ConfigFinding]:
+def _check_banned_everywhere(cluster: Cluster, changed_ids: Collection[str]) -> Iterator[ConfigFinding]:
     """Warn if a changed location constraint leaves a resource banned from every node.
 
     Rules that depend on node attributes or on the time are ignored, because their result can change at any moment, as
     with `pingd` before the first ping.
     """
     from quorate.core.scheduler.pipeline import unpack_constraints
-    from quorate.core.scheduler.working_set import Role
+    from quorate.core.scheduler.cluster import Role
 
-    if not changed_ids or not ws.nodes:
+    if not changed_ids or not cluster.nodes:
         return
     transient_ids = {
         constraint.get("id")
-        for constraint in ws.cib.iterfind("configuration/constraints/rsc_location")
+        for constraint in cluster.cib.iterfind("configuration/constraints/rsc_location")
         if _is_transient(constraint)
     }
-    unpack_constraints(ws)
-    for rsc in ws.all_resources:
+    unpack_constraints(cluster)
+    for rsc in cluster.all_resources:
         bans: dict[str, set[int]] = {}
         for location in rsc.locations:
             if location.role is Role.UNKNOWN and location.id not in transient_ids:
@@ -202,7 +202,7 @@ def _check_banned_everywhere(ws: WorkingSet, changed_ids: Collection[str]) -> It
                 )
         bans = {name: nodes for name, nodes in bans.items() if nodes}
         changed_ban = next((name for name in bans if name in changed_ids), None)
-        if changed_ban is not None and len(set().union(*bans.values())) == len(ws.nodes):
+        if changed_ban is not None and len(set().union(*bans.values())) == len(cluster.nodes):
             yield ConfigFinding(
                 is_error=False,
                 text=f"{rsc.id} may run on no node: {', '.join(bans)} forbid them all",

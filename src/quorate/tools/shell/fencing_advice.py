@@ -27,7 +27,7 @@ from .obscured import DEFAULT_HIDDEN_PATTERNS, with_masks
 from .structure import find_object
 
 if TYPE_CHECKING:
-    from quorate.core.scheduler import WorkingSet
+    from quorate.core.scheduler import Cluster
 
 _COMMANDS_MAX = 6
 _WAYS_FOR_DATA = (
@@ -38,12 +38,12 @@ _WAYS_FOR_DATA = (
 
 
 def format_missing_device(
-    cib: Cib, ws: WorkingSet, changed_ids: Collection[str], registry: AgentRegistry, now: int
+    cib: Cib, cluster: Cluster, changed_ids: Collection[str], registry: AgentRegistry, now: int
 ) -> str:
     """Return the refusal, in several lines. `changed_ids` are the objects that the refused commit defines."""
     from quorate.core.scheduler import unpack
 
-    waiting_ids = _waiting_ids(ws)
+    waiting_ids = _waiting_ids(cluster)
     trial = cib.copy()
     configured_ids = [name for name in waiting_ids if trial.find_configured(name) is not None]
     for name in configured_ids:
@@ -66,13 +66,13 @@ def format_missing_device(
     return "\n".join([*lines, *_WAYS_FOR_DATA])
 
 
-def _waiting_ids(ws: WorkingSet) -> list[str]:
-    from quorate.core.scheduler.working_set import ResourceVariant
+def _waiting_ids(cluster: Cluster) -> list[str]:
+    from quorate.core.scheduler.cluster import ResourceVariant
 
     return list(
         dict.fromkeys(
             rsc.id.partition(":")[0]
-            for rsc in ws.all_resources
+            for rsc in cluster.all_resources
             if rsc.kind is ResourceVariant.PRIMITIVE and not rsc.skips_fencing and not rsc.removed
         )
     )

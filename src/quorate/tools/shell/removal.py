@@ -11,7 +11,7 @@ from contextlib import contextmanager
 
 from lxml import etree
 
-from quorate.core.scheduler import WorkingSet, unpack
+from quorate.core.scheduler import Cluster, unpack
 from quorate.diagnosis.prediction import CibChanges, Fate, LiveState, predict
 from quorate.model.cib import Cib, Operation, apply
 
@@ -44,7 +44,7 @@ def stop_removed_services(session: Session, *, replace_all: bool, forced: bool) 
         _edit_stops(staged.original, set_ids, is_stopped=True)  # Otherwise they would count as a concurrent change.
         if not resources.wait_for_condition(
             session.backend,
-            lambda ws, is_idle: is_idle or not _find_stoppable(ws, names),
+            lambda cluster, is_idle: is_idle or not _find_stoppable(cluster, names),
             STOP_WAIT_MS,
             session.call.now,
         ):
@@ -96,15 +96,15 @@ def _choose_set_ids(cib: Cib, names: Collection[str]) -> dict[str, str]:
     return {name: unique_id(f"{name}-before-removal", used_ids) for name in names}
 
 
-def _find_stoppable(ws: WorkingSet, names: Collection[str]) -> list[str]:
+def _find_stoppable(cluster: Cluster, names: Collection[str]) -> list[str]:
     """Return the named services that run where the cluster can stop them.
 
     Fence devices and remote connections need no definition for an orderly stop.
     """
     running_names = {
         rsc.id.partition(":")[0]
-        for rsc in ws.all_resources
-        if ws.has_quorum and rsc.managed and not rsc.is_fencing_device and not rsc.is_remote_connection
+        for rsc in cluster.all_resources
+        if cluster.has_quorum and rsc.managed and not rsc.is_fencing_device and not rsc.is_remote_connection
         if any(node.online and not node.unclean and not node.maintenance for node in rsc.running_on)
     }
     return sorted(running_names.intersection(names))

@@ -19,8 +19,8 @@ from .told import done, fact, runs
 
 @pytest.mark.parametrize(("meta", "causes"), [({}, [IncidentCause.MULTIPLE_ACTIVE]), ({"overlap": "harmless"}, [])])
 def test_a_second_copy_is_an_incident_only_if_it_can_do_harm(meta: dict[str, str], causes: list[IncidentCause]) -> None:
-    ws = unpack(cluster(up("web"), resources=resource("web", **meta)).cib.root, NOW)
-    configured = replace(runs(), configuration=summarize_configuration(ws))
+    unpacked = unpack(cluster(up("web"), resources=resource("web", **meta)).cib.root, NOW)
+    configured = replace(runs(), configuration=summarize_configuration(unpacked))
     found = fact(0, FactKind.MONITOR_RESULT, node="n2", resource="web", operation="monitor", rc=0)
     incidents = group_into_incidents([configured, found, *done(1, "stop", "n2")])
     assert [incident.cause for incident in incidents] == causes

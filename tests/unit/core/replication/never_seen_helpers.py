@@ -147,8 +147,8 @@ class Cluster:
         return {(key, node) for key, node in found if not key.startswith("power_")}
 
     def where(self, resource: str = "svc") -> list[str]:
-        ws = unpack(self.state.cib.root, self.at)
-        return [node.name for node in ws.resource_by_id[resource].running_on]
+        cluster = unpack(self.state.cib.root, self.at)
+        return [node.name for node in cluster.resource_by_id[resource].running_on]
 
     def is_free(self, resource: str = "svc") -> bool:
         rsc = unpack(self.state.cib.root, self.at).resource_by_id[resource]

@@ -270,9 +270,9 @@ def write(cib: Cib, updates: Updates) -> int:
 
 
 def place(document: bytes) -> str:
-    ws = schedule(Cib.parse(document).root, WELL.wall_clock_s).working_set
-    assert ws is not None and ws.resources[0].assigned_node is not None
-    return ws.resources[0].assigned_node.name
+    cluster = schedule(Cib.parse(document).root, WELL.wall_clock_s).cluster
+    assert cluster is not None and cluster.resources[0].assigned_node is not None
+    return cluster.resources[0].assigned_node.name
 
 
 @pytest.mark.parametrize(

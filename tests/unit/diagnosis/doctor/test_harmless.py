@@ -147,7 +147,7 @@ def test_a_stock_address_without_a_carrier_is_down_in_every_view() -> None:
 
 def test_the_reports_do_not_show_among_the_node_attributes() -> None:
     state = pair(ADDRESS_UP, attributes={1: NO_CARRIER | probe() | {"#failed-over-vip": "5", "rack": "a"}})
-    node = build_status(state.cib.root, LocalTime(NOW, UTC)).ws.node_by_name["n1"]
+    node = build_status(state.cib.root, LocalTime(NOW, UTC)).cluster.node_by_name["n1"]
     assert attributes_of(node) == [("rack", "a")]
 
 

@@ -185,11 +185,10 @@ def test_after_a_cleanup_a_service_may_move_at_once() -> None:
                 b'name="resource-stickiness" value="100"', b'name="resource-stickiness" value="0"'
             )
         )
-        working_set = schedule(cib.root, NOW).working_set
-        assert working_set is not None
+        unpacked = schedule(cib.root, NOW).cluster
         return {
             rsc.assigned_node.name
-            for rsc in working_set.resources
+            for rsc in unpacked.resources
             if rsc.id in ("app", "disk") and rsc.assigned_node is not None
         }
 

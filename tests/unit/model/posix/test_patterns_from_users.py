@@ -36,25 +36,25 @@ def with_patterns(constraints: str, node: str = "n1") -> Cib:
 
 def test_a_costly_pattern_in_a_location_constraint() -> None:
     document = with_patterns(f'<rsc_location id="l" rsc-pattern="!{COSTLY}" node="n1" score="5"/>')
-    ws = schedule(document.root, 0).working_set
-    assert ws is not None and [location.scores for location in ws.locations] == [{0: 5}]
-    assert [rsc.id for rsc in constrained_resources(ws, document.configuration.find("constraints/rsc_location"))] == [
+    cluster = schedule(document.root, 0).cluster
+    assert cluster is not None and [location.scores for location in cluster.locations] == [{0: 5}]
+    assert [rsc.id for rsc in constrained_resources(cluster, document.configuration.find("constraints/rsc_location"))] == [
         NAME
     ]
 
 
 def test_a_submatch_becomes_part_of_an_attribute_name() -> None:
     rule = '<rule id="r" score-attribute="weight-%1"><expression id="e" attribute="weight-%1" operation="eq" value="7"/></rule>'
-    ws = schedule(
+    cluster = schedule(
         with_patterns(f'<rsc_location id="l" rsc-pattern="-([a-z])$">{rule}</rsc_location>').root, 0
-    ).working_set
-    assert ws is not None and [location.scores for location in ws.locations] == [{0: 7}]
+    ).cluster
+    assert cluster is not None and [location.scores for location in cluster.locations] == [{0: 7}]
 
 
 def test_an_invalid_pattern_is_reported_and_skipped() -> None:
     document = with_patterns('<rsc_location id="l" rsc-pattern="(a" node="n1" score="5"/>')
-    ws = unpack(document.root, 0)
-    assert constrained_resources(ws, etree.fromstring('<rsc_location id="l" rsc-pattern="(a"/>')) == []
+    cluster = unpack(document.root, 0)
+    assert constrained_resources(cluster, etree.fromstring('<rsc_location id="l" rsc-pattern="(a"/>')) == []
     assert "'(a' is not a pattern (character 1: this ( is not closed)" in " ".join(
         m.text for m in schedule(document.root, 0).messages
     )

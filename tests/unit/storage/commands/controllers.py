@@ -68,8 +68,7 @@ class Controllers(msgspec.Struct):
         root = self.root
         for _ in range(12):
             scheduled = schedule(root, NOW)
-            assert scheduled.working_set is not None
-            execution = TransitionSimulator(root, scheduled.working_set, lambda _: None, (), NOW)
+            execution = TransitionSimulator(root, scheduled.cluster, lambda _: None, (), NOW)
             assert execution.run(scheduled.graph)
             actions = [
                 _act(tag, values) for tag, values, _ in execution.events if tag in ("rsc_action", "fencing_action")

@@ -34,8 +34,7 @@ class LivingManager(FakeManager):
         )  # the real time, which the commands use for the lifetime of a move
         for _ in range(ROUNDS_MAX):
             scheduled = schedule(root, now)
-            assert scheduled.working_set is not None
-            execution = TransitionSimulator(root, scheduled.working_set, lambda _: None, self.failures, now)
+            execution = TransitionSimulator(root, scheduled.cluster, lambda _: None, self.failures, now)
             execution.run(scheduled.graph)
             for pair in root.iterfind("status//nvpair"):  # count a failed start as the controller does
                 if (pair.get("name") or "").startswith("fail-count-") and "#start" in (pair.get("name") or ""):

@@ -49,8 +49,7 @@ def attributes(node: int, **pairs: str) -> str:
 
 def asked(root: etree._Element, name: str, node: str | None = None) -> tuple[causes.Explanation, list[trials.Trial]]:
     done = schedule(root, NOW, record_causes=True)
-    assert done.working_set is not None
-    rsc = causes.find_resource_or_clone(done.working_set, name)
+    rsc = causes.find_resource_or_clone(done.cluster, name)
     assert rsc is not None
     views = [causes.explain_placement(done, part) for part in primitives(rsc)]
     return views[0], trials.find_moves(done, rsc, views, NOW, node)

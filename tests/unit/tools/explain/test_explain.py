@@ -331,7 +331,7 @@ def test_unmanaged_is_what_blocks() -> None:
 
 def test_the_normal_path_keeps_no_ledger() -> None:
     done = schedule(scenario(primitive("a")), NOW)
-    assert done.working_set is not None and done.working_set.score_ledger is None
+    assert done.cluster is not None and done.cluster.score_ledger is None
 
 
 def test_answers_as_text_and_values() -> None:

@@ -75,7 +75,7 @@ def test_a_clones_primitive_is_all_of_its_instances() -> None:
         "</lrm_resource></lrm_resources></lrm></node_state>"
         for n, done in ((1, "stop"), (2, "start"))
     )
-    ws = unpack(
+    cluster = unpack(
         etree.fromstring(
             '<cib have-quorum="1"><configuration><crm_config/><nodes><node id="1" uname="n1"/><node id="2" uname="n2"/></nodes><resources>'
             '<clone id="c"><primitive id="web" class="ocf" provider="pacemaker" type="Dummy"/></clone></resources><constraints/>'
@@ -84,8 +84,8 @@ def test_a_clones_primitive_is_all_of_its_instances() -> None:
         0,
     )
     for name in ("web", "web:0", "web:1", "c"):
-        assert resources.count_active(ws, name) == (1, 0) and [
-            node.name for node in resources.running_nodes(ws, name)
+        assert resources.count_active(cluster, name) == (1, 0) and [
+            node.name for node in resources.running_nodes(cluster, name)
         ] == ["n2"]
 
 

@@ -42,9 +42,9 @@ def refuse_if_running(session: Session, names: list[str]) -> None:
         return
     from ...commands import resources
 
-    working_set = resources.load_working_set(session.backend, session.call.now())
+    cluster = resources.load_cluster(session.backend, session.call.now())
     for name in names:
-        rsc = resources.lookup_resource(working_set, name)
+        rsc = resources.lookup_resource(cluster, name)
         nodes = (
             sorted({location.node for location in resources.resource_locations(rsc, name)}) if rsc is not None else []
         )

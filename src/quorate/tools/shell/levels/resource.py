@@ -62,11 +62,11 @@ def set_meta(session: Session, names: list[str], attribute: str, value: str) -> 
     for name in names:
         parameters.set_parameter(session.backend, name, attribute, value, kind=META_ATTRIBUTES)
     session.record_direct_change()
-    working_set = resources.load_working_set(session.backend, session.call.now())
+    cluster = resources.load_cluster(session.backend, session.call.now())
     for name in names:
         # fail if the value that was just set does not take effect
-        parameters.require_meta_in_effect(working_set, name, attribute, value)
-        if attribute == "target-role" and (warning := parameters.format_no_effect_reason(working_set, name, value)):
+        parameters.require_meta_in_effect(cluster, name, attribute, value)
+        if attribute == "target-role" and (warning := parameters.format_no_effect_reason(cluster, name, value)):
             session.warn_stderr(warning)
     return 0
 
