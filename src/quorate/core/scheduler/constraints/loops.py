@@ -6,83 +6,62 @@ starts anything wrongly, but the operator should learn why nothing happens.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
 
 from quorate.model.sentences import say
-from quorate.model.values import INFINITY
 
-from ..working_set import WorkingSet
-from ..working_set.terms import FIRST_IMPLIES_THEN, UNRUNNABLE_FIRST_BLOCKS
-
-_ACTIVATION_SUFFIXES = ("_start_0", "_promote_0")
-Edge = tuple[str, str, str]  # (from, to, constraint id)
+from ..cluster import Message
+from ..cycles import find_cycles
+from .orders import Order
+from .values import Colocation
 
 
-def warn_about_constraint_loops(ws: WorkingSet) -> None:
-    mandatory_flags = FIRST_IMPLIES_THEN | UNRUNNABLE_FIRST_BLOCKS
-    order_edges = [
-        (ordering.first_key, ordering.then_key, ordering.constraint)
-        for ordering in ws.orderings
-        if ordering.constraint is not None
-        and ordering.flags & mandatory_flags
-        and ordering.first_key is not None
-        and ordering.then_key is not None
-        and ordering.then_key.endswith(_ACTIVATION_SUFFIXES)
-        and ordering.first_key.endswith(_ACTIVATION_SUFFIXES)
+class _Link(NamedTuple):
+    """Each end is a resource's ID, with a task if the constraint is an order."""
+
+    source: tuple[str, str]
+    target: tuple[str, str]
+    constraint: str
+
+
+def find_loops(orders: Sequence[Order], colocations: Sequence[Colocation]) -> list[Message]:
+    binding = [c for c in colocations if c.explicit and c.mandatory and c.dependent_role is c.primary_role]
+    order_links = [
+        _Link((order.first.id, order.first_task), (order.then.id, order.then_task), order.id)
+        for order in orders
+        if order.is_dependency and not order.firsts_min
     ]
-    _warn_about_loops(ws, "order-loop", "order", "warnings.order-loop", order_edges)
-    colocation_edges = [
-        (colocation.dependent.id, colocation.primary.id, colocation.id)
-        for colocation in ws.colocations
-        if colocation.explicit and colocation.score >= INFINITY and colocation.dependent_role is colocation.primary_role
+    colocation_links = [_Link((c.dependent.id, ""), (c.primary.id, ""), c.id) for c in binding if c.score > 0]
+    return [
+        *_describe_loops("order", "warnings.order-loop", order_links),
+        *_describe_loops("colocation", "warnings.colocation-loop", colocation_links),
+        *_describe_contradictions(binding),
     ]
-    _warn_about_loops(ws, "colocation-loop", "colocation", "warnings.colocation-loop", colocation_edges)
-    anti_colocations = {
-        frozenset((colocation.dependent.id, colocation.primary.id)): colocation
-        for colocation in ws.colocations
-        if colocation.explicit
-        and colocation.score <= -INFINITY
-        and colocation.dependent_role is colocation.primary_role
-    }
-    for dependent, primary, identifier in colocation_edges:
-        anti_colocation = anti_colocations.get(frozenset((dependent, primary)))
-        if anti_colocation is not None:
-            ws.warn(
-                "colocation-contradiction",
-                say(
-                    "warnings.colocation-contradiction",
-                    one=identifier,
-                    other=anti_colocation.id,
-                    dependent=dependent,
-                    primary=primary,
-                ),
-                identifier,
-                "error",
+
+
+def _describe_loops(kind: str, message_key: str, links: Sequence[_Link]) -> Iterator[Message]:
+    targets: dict[tuple[str, str], list[tuple[str, str]]] = {}
+    for source, target, name in dict.fromkeys(links):
+        targets.setdefault(source, []).append(target)
+        if source == target:
+            text = say("warnings.constraint-itself", kind=kind, name=name, resource=source[0])
+            yield Message(level="warning", code=f"{kind}-loop", localized_message=text, object_id=name)
+    if ends := {end for cycle in find_cycles(targets) for end in cycle}:
+        names = sorted({name for source, target, name in links if source != target and {source, target} <= ends})
+        text = say(message_key, names=tuple(names), resources=tuple(sorted({resource for resource, _ in ends})))
+        yield Message(level="warning", code=f"{kind}-loop", localized_message=text, object_id=names[0])
+
+
+def _describe_contradictions(colocations: Sequence[Colocation]) -> Iterator[Message]:
+    separations = {frozenset((c.dependent, c.primary)): c for c in colocations if c.score < 0}
+    for one in colocations if separations else ():
+        if one.score > 0 and (other := separations.get(frozenset((one.dependent, one.primary)))):
+            text = say(
+                "warnings.colocation-contradiction",
+                one=one.id,
+                other=other.id,
+                dependent=one.dependent.id,
+                primary=one.primary.id,
             )
-
-
-def _warn_about_loops(ws: WorkingSet, code: str, kind: str, message_key: str, edges: Iterable[Edge]) -> None:
-    loop_edges = edges_in_loops(edges)
-    for self_edge in [edge for edge in loop_edges if edge[0] == edge[1]]:
-        resource = _resource_id(self_edge[0])
-        ws.warn(code, say("warnings.constraint-itself", kind=kind, name=self_edge[2], resource=resource), self_edge[2])
-    loop_edges = [edge for edge in loop_edges if edge[0] != edge[1]]
-    if loop_edges:
-        names = tuple(sorted({edge[2] for edge in loop_edges}))
-        resources = tuple(sorted({_resource_id(edge[0]) for edge in loop_edges}))
-        ws.warn(code, say(message_key, names=names, resources=resources), names[0])
-
-
-def _resource_id(endpoint: str) -> str:
-    return endpoint.removesuffix("_start_0").removesuffix("_promote_0")
-
-
-def edges_in_loops(edges: Iterable[Edge]) -> list[Edge]:
-    """Return the edges that are in a loop or lead from one loop to another, by repeatedly removing dead ends."""
-    remaining_edges = list(dict.fromkeys(edges))
-    while True:
-        sources, targets = {edge[0] for edge in remaining_edges}, {edge[1] for edge in remaining_edges}
-        kept_edges = [edge for edge in remaining_edges if edge[0] in targets and edge[1] in sources]
-        if len(kept_edges) == len(remaining_edges):
-            return kept_edges
-        remaining_edges = kept_edges
+            yield Message(level="error", code="colocation-contradiction", localized_message=text, object_id=one.id)

@@ -10,19 +10,20 @@ from ..cluster import Message
 from ..steps.terms import Step
 
 
-class EdgeKind(enum.Enum):
+class EdgeKind(enum.IntEnum):
     """What an edge says. Only `PRECEDES` says anything about time."""
 
     PRECEDES = enum.auto()  # If both are taken, `then` waits for `first`.
     ENABLES = enum.auto()  # If `first` is impossible, so is `then`.
+    BLOCKS = enum.auto()  # If `first` is needed and impossible, `then` is impossible.
     SUPPORTS = enum.auto()  # `then` is impossible unless `then.supporters_min` such steps are possible.
     FORCES = enum.auto()  # If `first` is needed, so is `then`.
     TRIGGERS = enum.auto()  # If `first` is needed and possible, `then` is needed.
-    SPARES = enum.auto()  # If `first` is impossible, `then` is needed.
+    FALLS_BACK_TO = enum.auto()  # If `first` is impossible, `then` is needed.
 
 
-PRECEDES, ENABLES, SUPPORTS = EdgeKind.PRECEDES, EdgeKind.ENABLES, EdgeKind.SUPPORTS
-FORCES, TRIGGERS, SPARES = EdgeKind.FORCES, EdgeKind.TRIGGERS, EdgeKind.SPARES
+PRECEDES, ENABLES, BLOCKS, SUPPORTS = EdgeKind.PRECEDES, EdgeKind.ENABLES, EdgeKind.BLOCKS, EdgeKind.SUPPORTS
+FORCES, TRIGGERS, FALLS_BACK_TO = EdgeKind.FORCES, EdgeKind.TRIGGERS, EdgeKind.FALLS_BACK_TO
 
 
 class Edge(NamedTuple):

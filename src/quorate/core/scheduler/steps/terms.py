@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from types import MappingProxyType
+from typing import TypeVar
 
 import msgspec
 
@@ -14,6 +15,7 @@ from ..cluster import Node, Resource
 # The phases of a resource in their order, each with the task of the milestone at which a collective has completed it.
 PHASE_ENDS = {"demote": "demoted", "stop": "stopped", "start": "running", "promote": "promoted"}
 _NO_META: Mapping[str, str] = MappingProxyType({})
+_Key = TypeVar("_Key")
 
 
 class Step(msgspec.Struct, frozen=True, eq=False, gc=False):
@@ -30,6 +32,7 @@ class Step(msgspec.Struct, frozen=True, eq=False, gc=False):
     meta: Mapping[str, str] = _NO_META  # Its meta attributes beyond those of the configured operation.
     name: str | None = None  # Its key in the graph, if that is not RESOURCE_TASK_INTERVAL.
     supporters_min: int = 0  # How many of the steps that support it must be possible.
+    is_repeated: bool = False  # Its result is overdue, so it is taken even if nothing needs it.
 
     @property
     def key(self) -> str:
@@ -55,6 +58,16 @@ class StepIndex:
     def __iter__(self) -> Iterator[Step]:
         return iter(self._steps)
 
+    def extended(self, steps: Sequence[Step]) -> StepIndex:
+        """Return an index that has these steps too."""
+        if not steps:
+            return self
+        index = StepIndex(steps)
+        index._steps = self._steps + index._steps
+        index._by_resource = _merge(self._by_resource, index._by_resource)
+        index._by_task = _merge(self._by_task, index._by_task)
+        return index
+
     def of(self, resource: Resource | None, task: str | None = None) -> Sequence[Step]:
         """Return the resource's own steps, or those with one task. None stands for the steps of no resource."""
         return self._by_resource.get(resource, ()) if task is None else self._by_task.get((resource, task), ())
@@ -70,3 +83,7 @@ class StepIndex:
 def confirmation_task(phase: str) -> str:
     """Return the task of the milestone at which a clone has completed a phase and notified its instances of that."""
     return f"confirmed-post_notify_{PHASE_ENDS[phase]}"
+
+
+def _merge(old: dict[_Key, list[Step]], new: dict[_Key, list[Step]]) -> dict[_Key, list[Step]]:
+    return old | {key: old[key] + steps if key in old else steps for key, steps in new.items()} if old else new

@@ -1,0 +1,159 @@
+"""Reads `rsc_order` elements. See "Reading orders" in docs/dev/scheduler/order.md."""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Iterator, Sequence
+from itertools import combinations, pairwise, product
+from typing import TYPE_CHECKING, NamedTuple
+
+import msgspec
+
+from quorate.model.sentences import say
+from quorate.model.values import is_true, parse_score
+
+from ..cluster import Cluster, Message, Resource
+from .references import constraint_side_resource_ids, find_resource, resource_sets, resources_in_set
+
+if TYPE_CHECKING:
+    from lxml import etree
+
+OPPOSITE_TASKS = {"start": "stop", "stop": "start", "promote": "demote", "demote": "promote"}
+
+
+class OrderKind(enum.Enum):
+    MANDATORY = "mandatory"
+    OPTIONAL = "optional"
+    SERIALIZE = "serialize"
+
+
+class Order(msgspec.Struct, frozen=True, eq=False):
+    """A task of `then` follows a task of `firsts`. The reverse half of a symmetrical constraint is an order of its own."""
+
+    id: str
+    firsts: Sequence[Resource]  # There are several only with `firsts_min`.
+    first_task: str
+    then: Resource
+    then_task: str
+    kind: OrderKind
+    is_symmetric: bool
+    is_inverse: bool = False
+    firsts_min: int = 0  # If it is set, so many of `firsts` are enough.
+
+    @property
+    def first(self) -> Resource:
+        return self.firsts[0]
+
+    @property
+    def is_mandatory(self) -> bool:
+        return self.kind is OrderKind.MANDATORY
+
+    @property
+    def is_dependency(self) -> bool:
+        """Whether `then` keeps needing the role that `first_task` leads to."""
+        return (
+            self.is_mandatory and self.is_symmetric and not self.is_inverse and self.first_task in ("start", "promote")
+        )
+
+
+class _Side(NamedTuple):
+    """A resource set, or what `first` or `then` names."""
+
+    members: Sequence[Resource]
+    task: str
+    is_sequential: bool = False
+    requires_all: bool = True
+
+
+def read_orders(cluster: Cluster, messages: list[Message]) -> list[Order]:
+    """Return the orders of all constraints, and append the warnings to `messages`."""
+    elements = cluster.cib.iterfind("configuration/constraints/rsc_order")
+    return [order for element in elements for order in _read_constraint(cluster, element, messages)]
+
+
+def _read_constraint(cluster: Cluster, element: etree._Element, messages: list[Message]) -> Iterator[Order]:
+    name, kind = element.get("id", ""), _read_kind(element, messages)
+    is_symmetric = is_true(element.get("symmetrical"), kind is not OrderKind.SERIALIZE)
+    if is_symmetric and kind is OrderKind.SERIALIZE:
+        is_symmetric = False
+        messages.append(_warning("order-symmetrical", name))
+    sets = resource_sets(cluster, element)
+    sides = _read_sets(cluster, element, sets, messages) if sets else _read_ends(cluster, element, messages)
+    has_inverse = is_symmetric and all(side.task in OPPOSITE_TASKS for side in sides)
+    if is_symmetric and not has_inverse:
+        messages.append(_warning("order-inverse", name))
+    for earlier, later in _list_neighbours(sides, kind):
+        lasts = earlier.members[-1:] if earlier.is_sequential else earlier.members
+        heads = later.members[:1] if later.is_sequential else later.members
+        for then in () if earlier.requires_all or not lasts else later.members:
+            yield Order(name, earlier.members, earlier.task, then, later.task, kind, is_symmetric, firsts_min=1)
+        for first, then in product(lasts, heads):
+            if earlier.requires_all:
+                count = 0 if sets else _instances_min(element, first)
+                firsts = first.children if count else (first,)
+                yield Order(name, firsts, earlier.task, then, later.task, kind, is_symmetric, firsts_min=count)
+            if has_inverse:
+                yield Order(
+                    name, (then,), OPPOSITE_TASKS[later.task], first, OPPOSITE_TASKS[earlier.task], kind, True, True
+                )
+
+
+def _list_neighbours(sides: Sequence[_Side], kind: OrderKind) -> Iterator[tuple[_Side, _Side]]:
+    """Yield the members of each set that follow one another, and then the sets that do."""
+    for side in sides:
+        members = [_Side((member,), side.task) for member in side.members if side.is_sequential]
+        yield from combinations(members, 2) if kind is OrderKind.SERIALIZE else pairwise(members)
+    yield from pairwise(sides)
+
+
+def _instances_min(element: etree._Element, first: Resource) -> int:
+    if first.clone is None or not first.children:
+        return 0
+    return first.clone.clone_min or int(not is_true(element.get("require-all"), True))
+
+
+def _read_kind(element: etree._Element, messages: list[Message]) -> OrderKind:
+    text = element.get("kind")
+    if text is None:
+        return OrderKind.MANDATORY if parse_score(element.get("score"), 1) else OrderKind.OPTIONAL
+    if text.upper() not in OrderKind.__members__:
+        messages.append(_warning("order-kind", element.get("id", ""), "error", kind=text))
+    return OrderKind.__members__.get(text.upper(), OrderKind.MANDATORY)
+
+
+def _read_sets(
+    cluster: Cluster, element: etree._Element, sets: Sequence[etree._Element], messages: list[Message]
+) -> list[_Side]:
+    """Return the sets, or none if one of them names an unknown resource."""
+    sides = []
+    for xml in sets:
+        if (members := resources_in_set(cluster, xml, element, messages)) is None:
+            return []
+        is_sequential, requires_all = (is_true(xml.get(name), True) for name in ("sequential", "require-all"))
+        sides.append(_Side(members, xml.get("action", "start"), is_sequential, requires_all))
+    return sides
+
+
+def _read_ends(cluster: Cluster, element: etree._Element, messages: list[Message]) -> list[_Side]:
+    """Return what `first` and `then` name, or nothing if one of them is unknown."""
+    sides, task = [], "start"
+    for end in ("first", "then"):
+        if (names := constraint_side_resource_ids(cluster, element, "order", end, messages)) is None:
+            return []
+        members = [rsc for name in names if (rsc := find_resource(cluster, name)) is not None]
+        if (number := element.get(f"{end}-instance")) is not None:
+            messages += [
+                _warning("order-instance", element.get("id", ""), "error", resource=rsc.id)
+                for rsc in members
+                if not rsc.clone
+            ]
+            members = [child for rsc in members for child in rsc.children if str(child.instance_number) == number]
+        task = element.get(f"{end}-action", task)
+        sides.append(_Side(members, task))
+    return sides
+
+
+def _warning(code: str, name: str, level: str = "warning", **fields: str) -> Message:
+    return Message(
+        level=level, code=code, localized_message=say(f"warnings.{code}", name=name, **fields), object_id=name
+    )

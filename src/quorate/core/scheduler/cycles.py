@@ -1,0 +1,48 @@
+"""Finds the cycles of a directed graph in linear time. Source: Kosaraju's algorithm."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterable, Mapping
+from typing import TypeVar
+
+Vertex = TypeVar("Vertex", bound=Hashable)
+
+
+def find_cycles(neighbours: Mapping[Vertex, Iterable[Vertex]]) -> list[list[Vertex]]:
+    """Return each largest set of two or more vertices that can all reach one another."""
+    reverse: dict[Vertex, list[Vertex]] = {}
+    for vertex, others in neighbours.items():
+        for other in others:
+            reverse.setdefault(other, []).append(vertex)
+    cycles, assigned = [], set()
+    for root in reversed(_list_postorder(neighbours)):
+        if root in assigned:
+            continue
+        assigned.add(root)
+        component = [root]
+        for vertex in component:  # The list grows during the loop.
+            for other in reverse.get(vertex, ()):
+                if other not in assigned:
+                    assigned.add(other)
+                    component.append(other)
+        if len(component) > 1:
+            cycles.append(component)
+    return cycles
+
+
+def _list_postorder(neighbours: Mapping[Vertex, Iterable[Vertex]]) -> list[Vertex]:
+    finished: list[Vertex] = []
+    path: list[Vertex] = []
+    visited, branches = set(), [iter(neighbours)]
+    while branches:
+        for vertex in branches[-1]:
+            if vertex not in visited:
+                visited.add(vertex)
+                path.append(vertex)
+                branches.append(iter(neighbours.get(vertex, ())))
+                break
+        else:
+            branches.pop()
+            if path:
+                finished.append(path.pop())
+    return finished
