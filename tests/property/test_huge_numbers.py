@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 from lxml import etree
+from quorate.core.scheduler.cluster.actions import split_key, split_resource_key
 
 from quorate.campaigns.life.cluster import AdministeredCluster
 from quorate.core.quorum import last_man
 from quorate.core.scheduler import schedule
-from quorate.core.scheduler.cluster.actions import split_key, split_resource_key
 from quorate.model.agents import parse_metadata
 from quorate.model.cib import Cib
 from quorate.model.dates.time import parse_duration, parse_interval_ms

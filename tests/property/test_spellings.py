@@ -13,7 +13,7 @@ from quorate.analysis.proof.configured import read_services
 from quorate.core.quorum.stop_timeouts import clean_stop_ms, stop_timeout_ms
 from quorate.core.remotes.rights import TRUSTED_META_ATTRIBUTE, is_trusted
 from quorate.core.scheduler import unpack
-from quorate.core.scheduler.facts.operations import operation_parameters, operation_settings
+from quorate.core.scheduler.cluster.queries import operation_parameters, operation_settings
 from quorate.diagnosis.doctor.facts import planned_promises
 from quorate.model.cib import Cib, options_at, validate
 from quorate.model.cib.start_requirements import requires_nothing
@@ -51,8 +51,8 @@ def meaning(cib: Cib) -> dict[str, object]:
     return {
         "calls": {
             (rsc.id, node.name, task): (
-                operation_parameters(cluster, rsc, node, task, interval_ms),
-                operation_settings(cluster, rsc, node, task, interval_ms).timeout_ms,
+                operation_parameters(rsc, node, task, interval_ms),
+                operation_settings(rsc, node, task, interval_ms).timeout_ms,
             )
             for rsc in cluster.all_resources
             if rsc.agent_type

@@ -24,9 +24,9 @@ import msgspec
 from quorate.base.checks import programs
 from quorate.core import effects as fx
 from quorate.core.scheduler import Cluster, unpack
-from quorate.core.scheduler.facts.resource_options import parameters
-from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.cluster import Resource
+from quorate.core.scheduler.cluster.queries import parameters
+from quorate.core.scheduler.outcome import primitives
 from quorate.host.agents.environment import ocf_environment, shared_environment
 from quorate.host.agents.plans import find
 from quorate.host.agents.settings import AgentSettings
@@ -114,8 +114,7 @@ def _inspect_services(request: CouldStart, settings: Settings, store: SecretStor
         )
         return validate_proposals(request, common_plan, cluster, describe, _run_check)
     candidates = tuple(
-        _describe_primitive(cluster, rsc, settings.node, agent_settings, store, cgroups)
-        for rsc in resources.values()
+        _describe_primitive(cluster, rsc, settings.node, agent_settings, store, cgroups) for rsc in resources.values()
     )
     return _run_check(
         msgspec.structs.replace(common_plan, candidates=candidates, with_agents=request.with_agents), settings.run_dir
@@ -135,7 +134,7 @@ def _describe_primitive(
     from quorate.model.masking.agent_output import collect_secrets
 
     node = cluster.node_by_name.get(node_name)
-    values = {**parameters(cluster, rsc, node), **(changes or {})}
+    values = {**parameters(rsc, node), **(changes or {})}
     params, missing_secret_reason = {name: value for name, value in values.items() if value is not None}, ""
     try:
         params = with_secrets(store, rsc.history_id, params)
@@ -216,7 +215,7 @@ def _mount_points(cluster: Cluster, node_name: str) -> dict[str, bool]:
     for top_resource in cluster.resources:
         for rsc in primitives(top_resource):
             directory = (
-                parameters(cluster, rsc, cluster.node_by_name.get(node_name)).get("directory", "")
+                parameters(rsc, cluster.node_by_name.get(node_name)).get("directory", "")
                 if rsc.agent_type in _FILESYSTEM_AGENTS
                 else ""
             )
@@ -233,7 +232,7 @@ def _virtual_ips(cluster: Cluster, node_name: str) -> tuple[str, ...]:
     for top_resource in cluster.resources:
         for rsc in primitives(top_resource):
             if name := _VIRTUAL_IP_PARAMETERS.get(rsc.agent_type):
-                text = parameters(cluster, rsc, cluster.node_by_name.get(node_name)).get(name, "")
+                text = parameters(rsc, cluster.node_by_name.get(node_name)).get(name, "")
                 with contextlib.suppress(ValueError):  # The agent's own validation reports a malformed address.
                     addresses.append(str(ipaddress.ip_address(text.partition("/")[0])))
     return tuple(dict.fromkeys(addresses))

@@ -57,7 +57,9 @@ def values(cib: Path, attribute: str) -> dict[str, str | None]:
     """Return the effective value of the attribute for each primitive."""
     cluster = unpack(etree.parse(str(cib)).getroot(), 1_700_000_000)
     wanted = " ".join(NAMES.values()).split()
-    return {name: rsc.meta.get(attribute) for rsc in cluster.all_resources if (name := rsc.id.partition(":")[0]) in wanted}
+    return {
+        name: rsc.meta.get(attribute) for rsc in cluster.all_resources if (name := rsc.id.partition(":")[0]) in wanted
+    }
 
 
 @pytest.mark.parametrize("resource", sorted(NAMES))

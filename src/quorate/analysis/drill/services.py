@@ -10,12 +10,11 @@ from collections.abc import Collection, Iterator, Mapping
 
 import msgspec
 
-from quorate.core.scheduler import Cluster, unpack
+from quorate.core.scheduler import unpack
+from quorate.core.scheduler.cluster import Cause, Node, Resource, Role
 from quorate.core.scheduler.outcome import primitives
-from quorate.core.scheduler.cluster import Node, Resource, Role
-from quorate.core.scheduler.cluster.reasons import Cause
+from quorate.core.scheduler.prospects import Prospects, assess
 from quorate.diagnosis.doctor.fencing import FENCING_TEST_AGE_DAYS_MAX
-from quorate.diagnosis.doctor.next_loss import constrained_cluster
 from quorate.diagnosis.prediction import (
     CibChanges,
     Fate,
@@ -57,7 +56,7 @@ def find_services(cib: Cib, now: int, names: tuple[str, ...] = ()) -> tuple[Dril
     `names` selects services by the id of a group, a clone or one of their members. If it is empty, all are returned.
     Raises CommandFailed for an unknown name.
     """
-    cluster = constrained_cluster(cib, now)
+    prospects = assess(cib.root, now)
     # A rule on a leader attribute bans the other node only until the primary is there.
     leader_rules = {
         (key.successor, constraint_id)
@@ -66,7 +65,7 @@ def find_services(cib: Cib, now: int, names: tuple[str, ...] = ()) -> tuple[Dril
     }
     top_level_resources = [
         resource
-        for resource in cluster.resources
+        for resource in prospects.cluster.resources
         if not resource.removed and not resource.is_fencing_device and not resource.is_remote_connection
     ]
     candidates = []
@@ -91,7 +90,7 @@ def find_services(cib: Cib, now: int, names: tuple[str, ...] = ()) -> tuple[Dril
         DrilledService(
             id=resource.id,
             primitive_ids=primitive_ids,
-            allowed_nodes=tuple(_allowed_nodes(cluster, resource, leader_rules)),
+            allowed_nodes=tuple(_allowed_nodes(prospects, resource, leader_rules)),
             active_nodes=_active_nodes(resource),
             is_clone=resource.clone is not None,
             is_promotable=resource.promotable,
@@ -159,25 +158,29 @@ def _history_entries(cib: Cib, node: str, primitive_id: str) -> set[tuple[str, s
     }
 
 
-def _allowed_nodes(cluster: Cluster, resource: Resource, ignored_bans: Collection[tuple[str, str]]) -> Iterator[str]:
+def _allowed_nodes(
+    prospects: Prospects, resource: Resource, ignored_bans: Collection[tuple[str, str]]
+) -> Iterator[str]:
     """Yield the online nodes on which the configuration allows a resource to run.
 
     Failures and manual bans do not count, and neither do the (node, constraint) pairs in `ignored_bans`.
     """
-    for node in cluster.ordered_nodes:
+    for node in prospects.cluster.ordered_nodes:
         if (
             node.online
             and not node.is_remote_or_guest
-            and not any(_is_banned(primitive, node, ignored_bans) for primitive in primitives(resource))
+            and not any(_is_banned(prospects, primitive, node, ignored_bans) for primitive in primitives(resource))
         ):
             yield node.name
 
 
-def _is_banned(primitive: Resource, node: Node, ignored_bans: Collection[tuple[str, str]]) -> bool:
+def _is_banned(
+    prospects: Prospects, primitive: Resource, node: Node, ignored_bans: Collection[tuple[str, str]]
+) -> bool:
     """Return whether a location constraint, other than a manual ban, bans the primitive from the node."""
     bans = (
         reason
-        for reason in primitive.reasons
+        for reason in prospects.reasons_of(primitive)
         if reason.node == node.index and reason.score <= -INFINITY and reason.cause is Cause.LOCATION
     )
     return any(

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from quorate.core.scheduler import Cluster, schedule, unpack
+from quorate.core.scheduler.cluster import Resource, Role
 from quorate.core.scheduler.conditions import format_retry
 from quorate.core.scheduler.outcome import primitives
-from quorate.core.scheduler.cluster import Resource, Role
 from quorate.diagnosis.doctor import VerdictPoint, summarize_health
 from quorate.diagnosis.doctor.advice import (
     advise_device_repair,
@@ -114,7 +114,7 @@ def _advise_open(
     incident: Incident, status: StatusReply, cib: Cib, points: Sequence[VerdictPoint], now_ns: int, local_time: int
 ) -> tuple[str, str]:
     """Return why an incident is not over, and what to do."""
-    plan = schedule(cib.root, local_time, record_causes=True)
+    plan = schedule(cib.root, local_time)
     cluster = plan.cluster
     down_names = {outage.resource for outage in incident.open_interruptions}
     failures = _uncleaned_failures(incident, cluster)
@@ -279,7 +279,9 @@ def _format_locations(incident: Incident, cluster: Cluster) -> str:
 
 def _offline_nodes(incident: Incident, cluster: Cluster) -> list[str]:
     return [
-        node.name for node in cluster.nodes if not node.online and any(fact.node == node.name for fact in incident.facts)
+        node.name
+        for node in cluster.nodes
+        if not node.online and any(fact.node == node.name for fact in incident.facts)
     ]
 
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from quorate.core.scheduler import unpack
-from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.cluster import Role
+from quorate.core.scheduler.outcome import primitives
 from quorate.model.cib import Cib
 from quorate.model.incidents import primitive_name
 from quorate.model.messages.protocol import StatusReply
@@ -18,7 +18,9 @@ def format_blind_spots(status: StatusReply, local_time: int) -> str:
     if cib.root.find("status/node_state") is None:  # ACLs hide it, so every service would appear stopped.
         return ""
     cluster = unpack(cib.root, local_time)
-    parts = [part for rsc in cluster.resources for part in primitives(rsc) if not (part.is_fencing_device or part.removed)]
+    parts = [
+        part for rsc in cluster.resources for part in primitives(rsc) if not (part.is_fencing_device or part.removed)
+    ]
     running_names = {primitive_name(part.id) for part in parts if part.running_on}
     names_by_state: dict[str, dict[str, None]] = {}
     for part in parts:

@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterable
 from lxml import etree
 
 from quorate.core import effects as fx
-from quorate.core.scheduler.facts.drbd import DrbdObstacle
+from quorate.core.scheduler.drbd import DrbdObstacle
 from quorate.diagnosis.doctor.primitives import agent_spec_of, all_primitives, parameters_of, top_level_id_of
 from quorate.model.cib import Cib
 from quorate.model.ids import SECOND

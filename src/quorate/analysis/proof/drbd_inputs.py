@@ -11,9 +11,10 @@ from collections.abc import Collection
 
 from lxml import etree
 
-from quorate.core.scheduler.facts.drbd import DrbdObstacle, find_obstacles
+from quorate.core.scheduler import unpack
+from quorate.core.scheduler.constraints import read_constraints
+from quorate.core.scheduler.drbd import DrbdObstacle, find_obstacles
 from quorate.diagnosis.doctor import drbd_resources
-from quorate.diagnosis.doctor.next_loss import constrained_cluster
 from quorate.model.cib import Cib
 from quorate.simulation.node import WALL_EPOCH
 
@@ -42,5 +43,6 @@ def current_obstacles(cib: Cib) -> list[DrbdObstacle]:
     """Return why DRBD nodes cannot safely be promoted, according to the status section."""
     if not drbd_resources(cib):
         return []
-    cluster = constrained_cluster(cib, WALL_EPOCH)
-    return [obstacle for rsc in cluster.resources for obstacle in find_obstacles(cluster, rsc)]
+    cluster = unpack(cib.root, WALL_EPOCH)
+    constraints = read_constraints(cluster)
+    return [obstacle for rsc in cluster.resources for obstacle in find_obstacles(cluster, constraints, rsc)]

@@ -12,8 +12,8 @@ import msgspec
 from lxml import etree
 
 from quorate.core.scheduler import unpack
-from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.cluster import Resource, Role
+from quorate.core.scheduler.outcome import primitives
 from quorate.model.cib import Cib, status
 from quorate.model.cib.document import Element, detach
 from quorate.simulation.node import WALL_EPOCH

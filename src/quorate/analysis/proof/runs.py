@@ -339,7 +339,7 @@ def explain_down_services(
     )
     if not members or members[0].manager is None:
         return {}
-    schedule_result = schedule(members[0].manager.state.cib.root, members[0].wall_time, record_causes=True)
+    schedule_result = schedule(members[0].manager.state.cib.root, members[0].wall_time)
     reasons: dict[str, tuple[causes.ExplainedCause, ...]] = {}
     explained_top_ids: set[str] = set()
     for name in service_ids:

@@ -14,7 +14,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core.scheduler import unpack
-from quorate.core.scheduler.cluster.exclusive import has_instance_limit
+from quorate.core.scheduler.cluster.queries import has_instance_limit
 from quorate.model.cib import Cib
 from quorate.model.ids import MILLISECOND
 from quorate.simulation.cluster import SimulatedCluster

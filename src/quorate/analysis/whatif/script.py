@@ -16,8 +16,8 @@ from quorate.analysis.incidents.facts import fencing_duration_ns
 from quorate.analysis.proof.shifted_status import freeze_at
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.scheduler import unpack
-from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.cluster import Role
+from quorate.core.scheduler.outcome import primitives
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.dates.zones import LocalTime, Zone

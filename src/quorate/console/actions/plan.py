@@ -170,10 +170,14 @@ def _with_simulated_outages(
 
 
 def _actions_of(transition: Schedule) -> list[Text]:
-    cluster = transition.cluster
-    down_at = Timetable(transition.graph, durations_in_status(cluster.cib)).first_start_times(("stop", "migrate_to"))
-    changes = sorted(resource_changes(cluster), key=lambda change: down_at.get(change.resource.partition(":")[0], 0))
-    return [*(message_text(fencing, "warning") for fencing in fencing_messages(cluster)), *map(_text_of_action, changes)]
+    down_at = Timetable(transition.graph, durations_in_status(transition.cluster.cib)).first_start_times(
+        ("stop", "migrate_to")
+    )
+    changes = sorted(resource_changes(transition), key=lambda change: down_at.get(change.resource.partition(":")[0], 0))
+    return [
+        *(message_text(fencing, "warning") for fencing in fencing_messages(transition)),
+        *map(_text_of_action, changes),
+    ]
 
 
 def _downtimes_s(

@@ -16,9 +16,9 @@ from typing import Literal
 from msgspec.structs import replace
 
 from quorate.core.scheduler import schedule
-from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.cluster import Resource as ScheduledResource
 from quorate.core.scheduler.cluster import ResourceVariant
+from quorate.core.scheduler.outcome import primitives
 from quorate.diagnosis.doctor import (
     OverallState,
     VerdictPoint,
@@ -202,7 +202,7 @@ def explain_placement(snapshot: ClusterSnapshot, name: str) -> Why | None:
         scheduler_failure := next((reason for reason in wait_reasons if reason.code == "scheduler"), None)
     ) is not None:  # The cluster's last scheduler run failed, so a run here would fail too.
         return Why(resource=name, text=manager_text(scheduler_failure.text, scheduler_failure.localized_text, "error"))
-    schedule_result = schedule(parse_cib(snapshot.reply).root, snapshot.now, record_causes=True)
+    schedule_result = schedule(parse_cib(snapshot.reply).root, snapshot.now)
     cluster = schedule_result.cluster
     rsc = causes.find_resource_or_clone(cluster, name)
     assert rsc is not None

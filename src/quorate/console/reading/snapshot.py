@@ -24,7 +24,7 @@ class ClusterSnapshot(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def cluster(self) -> Cluster:
-        """The scheduler's working set: the nodes and resources that it has read from the CIB."""
+        """The nodes and resources that the scheduler has read from the CIB."""
         return self.status.cluster
 
 

@@ -16,8 +16,8 @@ from typing import Any, Literal
 import msgspec
 from msgspec.structs import replace
 
-from quorate.core.scheduler.cluster import Node as ScheduledNode
 from quorate.core.scheduler.cluster import Cluster
+from quorate.core.scheduler.cluster import Node as ScheduledNode
 from quorate.diagnosis.doctor import (
     NodeState,
     VerdictPoint,
@@ -73,7 +73,8 @@ def build_console_status(snapshot: ClusterSnapshot, console_urls: Mapping[str, s
         votes=reply.votes,
         expected_votes=reply.expected_votes,
         dc=reply.dc or "",
-        is_idle=not _has_pending_operation(snapshot.cluster) and not any(fence.state == "pending" for fence in reply.fences),
+        is_idle=not _has_pending_operation(snapshot.cluster)
+        and not any(fence.state == "pending" for fence in reply.fences),
         is_maintenance=snapshot.cluster.maintenance_mode,
         notes=(*other_verdict_texts, *warnings),
         questions=tuple(questions(reply)),

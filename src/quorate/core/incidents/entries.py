@@ -12,8 +12,8 @@ import msgspec
 from lxml import etree
 from msgspec.structs import replace
 
+from quorate.core.scheduler.cluster import Cluster, ResourceVariant, Role
 from quorate.core.scheduler.outcome import primitives
-from quorate.core.scheduler.cluster import ResourceVariant, Role, Cluster
 from quorate.model import entries
 from quorate.model.addresses.reports import (
     TROUBLE_ATTRIBUTE_PREFIX,

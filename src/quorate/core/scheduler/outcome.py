@@ -1,4 +1,4 @@
-"""Answers two questions for status reports: whether a resource will run, and whether it is unmanaged.
+"""Answers the questions that reports ask about a cluster or a schedule. Nothing here influences a decision.
 
 A resource is unmanaged because of `is-managed`, or because its node or the cluster is in maintenance mode. A "history
 ID" is a resource's ID in the CIB's status section, where anonymous clone instances have no `:N` suffix.
@@ -12,12 +12,12 @@ from typing import TYPE_CHECKING
 from quorate.model.values import is_true
 
 from . import unpack
-from .working_set import Resource, ResourceVariant, Role
-from .working_set.actions import find_actions, op_key
-from .working_set.terms import RUNNABLE
+from .cluster import Node, Resource, ResourceVariant, Role
 
 if TYPE_CHECKING:
     from lxml import etree
+
+    from .pipeline import Schedule
 
 
 def primitives(rsc: Resource) -> Iterator[Resource]:
@@ -34,18 +34,42 @@ def primitives(rsc: Resource) -> Iterator[Resource]:
         yield rsc
 
 
-def will_run(rsc: Resource) -> bool:
+def self_and_ancestors(rsc: Resource | None) -> Iterator[Resource]:
+    while rsc is not None:
+        yield rsc
+        rsc = rsc.parent
+
+
+def will_run(result: Schedule, rsc: Resource) -> bool:
     """Return whether a primitive is assigned to a node and can run there.
 
     A running resource that is no longer allowed to start, for example without quorum, is stopped. An unmanaged one
     keeps running.
     """
-    if rsc.assigned_node is None or rsc.next_role <= Role.STOPPED:
+    assignment = result.placement.assignments[rsc]
+    if assignment.node is None or assignment.role <= Role.STOPPED:
         return False
-    starts = find_actions(rsc, op_key(rsc.id, "start"))
-    if rsc.assigned_node in rsc.running_on and not (starts and rsc.managed):
+    starts = result.plan.steps.of(rsc, "start")
+    if assignment.node in rsc.running_on and not (starts and assignment.managed):
         return True
-    return any(start.flags & RUNNABLE for start in starts)
+    return any(start not in result.plan.impossible for start in starts)
+
+
+def final_node(result: Schedule, rsc: Resource) -> Node | None:
+    """Return the node on which a primitive runs after the transition."""
+    return result.placement.node_of(rsc) if will_run(result, rsc) else None
+
+
+def departed_node_running(rsc: Resource) -> Node | None:
+    """Return a node that has left the cluster without being fenced, and may still run the resource."""
+    return next((node for node in rsc.running_on if node.is_awaited and not node.pending), None)
+
+
+def format_departed_node_advice(node: Node) -> str:
+    return (
+        f"{node.name} left the cluster while it ran there; start the cluster software there, or confirm that the "
+        f"machine is off (stonith_admin --confirm {node.name})"
+    )
 
 
 def unmanaged_by_node(cib: etree._Element, now: int) -> dict[str, tuple[str, ...]]:
@@ -63,13 +87,16 @@ def unmanaged_by_node(cib: etree._Element, now: int) -> dict[str, tuple[str, ...
 
 def filter_unmanaged(cib: etree._Element, now: int, node: str, resources: Iterable[str]) -> tuple[str, ...]:
     """Return those of `resources` (history IDs) that the configuration leaves unmanaged on the node."""
-    ws = unpack(cib, now)
-    cluster_node = ws.node_by_name.get(node)
-    if ws.maintenance_mode or (
+    cluster = unpack(cib, now)
+    cluster_node = cluster.node_by_name.get(node)
+    if cluster.maintenance_mode or (
         cluster_node is not None and (cluster_node.maintenance or is_true(cluster_node.attributes.get("maintenance")))
     ):
         return tuple(resources)
     unmanaged_ids = {
-        name for rsc in ws.all_resources if not rsc.managed and not rsc.blocked for name in (rsc.id, rsc.history_id)
+        name
+        for rsc in cluster.all_resources
+        if not rsc.managed and not rsc.blocked
+        for name in (rsc.id, rsc.history_id)
     }
     return tuple(name for name in resources if name in unmanaged_ids)

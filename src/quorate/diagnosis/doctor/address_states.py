@@ -11,8 +11,9 @@ from ipaddress import ip_address
 import msgspec
 from msgspec.structs import replace
 
-from quorate.core.scheduler.facts.resource_options import parameters
-from quorate.core.scheduler.cluster import Node, Resource, Role, Cluster
+from quorate.core.scheduler.cluster import Cluster, Node, Resource, Role
+from quorate.core.scheduler.cluster.queries import parameters
+from quorate.core.scheduler.constraints import Constraints
 from quorate.model.addresses.parameters import AddressParameterError, parse_address_parameters
 from quorate.model.addresses.remedies import agent_change_command
 from quorate.model.addresses.reports import (
@@ -85,7 +86,11 @@ def address_states(cluster: Cluster) -> tuple[AddressState, ...]:
         and not rsc.removed
         and rsc.top_with_bundle.bundle is None
         and rsc.enclosing_clone is None
-        and (ip := next(filter(None, (_configured_ip(cluster, rsc, node) for node in (*rsc.running_on, *cluster.nodes))), ""))
+        and (
+            ip := next(
+                filter(None, (_configured_ip(cluster, rsc, node) for node in (*rsc.running_on, *cluster.nodes))), ""
+            )
+        )
     )
 
 
@@ -103,7 +108,7 @@ def _address_state(cluster: Cluster, rsc: Resource, ip: str) -> AddressState:
 def _configured_ip(cluster: Cluster, rsc: Resource, node: Node) -> str:
     """Return the canonical form of the resource's IP on this node, or "" if it is invalid."""
     try:
-        return str(ip_address(parameters(cluster, rsc, node).get("ip", "")))
+        return str(ip_address(parameters(rsc, node).get("ip", "")))
     except ValueError:
         return ""
 
@@ -113,10 +118,10 @@ def _agent_change(cluster: Cluster, rsc: Resource) -> str:
         return ""
     try:
         for node in cluster.nodes:
-            parse_address_parameters(parameters(cluster, rsc, node))
+            parse_address_parameters(parameters(rsc, node))
     except AddressParameterError:
         return ""
-    # The working set has a copy into which the template is merged.
+    # The resource has a copy into which the template is merged.
     primitives = cluster.cib.iterfind("configuration/resources//primitive")
     return next((agent_change_command(primitive) for primitive in primitives if primitive.get("id") == rsc.id), "")
 
@@ -136,7 +141,11 @@ def unreachable_notes(cluster: Cluster, rsc: Resource) -> Iterator[Sentence]:
     for address in address_states(cluster):
         if address.is_unreachable and rsc in (address.rsc, address.rsc.top):
             point = _unreachable_point(cluster, address)
-            yield format_point_with_command(point, cluster.now) if point.has_condition else format_point(point, cluster.now)
+            yield (
+                format_point_with_command(point, cluster.now)
+                if point.has_condition
+                else format_point(point, cluster.now)
+            )
 
 
 def address_notes(cluster: Cluster, rsc: Resource) -> Iterator[LocalizedText]:
@@ -146,7 +155,7 @@ def address_notes(cluster: Cluster, rsc: Resource) -> Iterator[LocalizedText]:
         yield reason
 
 
-def awaited_service_ids(addresses: Sequence[AddressState]) -> frozenset[str]:
+def awaited_service_ids(constraints: Constraints, addresses: Sequence[AddressState]) -> frozenset[str]:
     """Return the top-level resources that are stopped here only because an absent node still serves their address.
 
     These are the address's own service and the harmless ones that must run with it.
@@ -154,7 +163,7 @@ def awaited_service_ids(addresses: Sequence[AddressState]) -> frozenset[str]:
     services = {address.rsc.top.id for address in addresses if address.waiting_node}
     pending = [part for address in addresses if address.waiting_node for part in (address.rsc, address.rsc.top)]
     while pending:
-        for colocation in pending.pop().with_this:
+        for colocation in constraints.by_primary.get(pending.pop(), ()):
             dependent = colocation.dependent.top
             is_harmless = all(part.skips_fencing for part in dependent.children or [dependent])
             if colocation.score >= INFINITY and is_harmless and dependent.id not in services:

@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from quorate.core.scheduler import unpack
-from quorate.core.scheduler.facts.resource_options import parameters
 from quorate.core.scheduler.cluster import Cluster
+from quorate.core.scheduler.cluster.queries import parameters
 from quorate.model.addresses.reports import combined_verdict
 from quorate.model.cib import Cib
 from quorate.model.sentences import LocalizedText, say
@@ -92,7 +92,7 @@ def _note(code: str, address: AddressState, problem: LocalizedText) -> Finding:
 
 def _probe_findings(cluster: Cluster, address: AddressState) -> Iterator[Finding]:
     name, ip = address.rsc.id, address.ip
-    if not is_true(parameters(cluster, address.rsc, address.rsc.running_on[0]).get("probe"), True):
+    if not is_true(parameters(address.rsc, address.rsc.running_on[0]).get("probe"), True):
         yield _note("probe-missing", address, say("harmless.probe-off", name=name, ip=ip))
         return
     lines: tuple[str, ...] = ()

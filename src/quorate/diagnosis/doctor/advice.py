@@ -12,7 +12,7 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
-from quorate.core.scheduler.cluster import Node, Resource, Cluster
+from quorate.core.scheduler.cluster import Cluster, Node, Resource
 from quorate.model.cib import Cib
 from quorate.model.sentences import say
 from quorate.model.values import is_true

@@ -10,7 +10,8 @@ from collections.abc import Iterator, Mapping
 
 import msgspec
 
-from quorate.core.scheduler.cluster.reasons import Cause
+from quorate.core.scheduler.cluster import Cause
+from quorate.core.scheduler.prospects import assess
 from quorate.model.boot import CLUSTER_UNIT, UNIT_CLASSES, BootFacts
 from quorate.model.cib import Cib
 from quorate.model.cib.resolved import ResolvedResource, resolved
@@ -19,7 +20,6 @@ from quorate.model.values import INFINITY, is_true, parse_score
 
 from .facts import DoctorFacts
 from .findings import Finding, Severity
-from .next_loss import constrained_cluster
 
 ENABLED_CODE, CLUSTER_CODE = "enabled-at-boot", "not-at-boot"
 CODES = (ENABLED_CODE, CLUSTER_CODE)
@@ -147,12 +147,12 @@ def _dependent_ids(cib: Cib) -> set[str | None]:
 
 def _location_bans(cib: Cib, now: int) -> set[tuple[str, str]]:
     """Return the pairs of a primitive and a node that a location constraint keeps apart."""
-    cluster = constrained_cluster(cib.copy(), now)
+    prospects = assess(cib.root, now)
     return {
         (resource.id.partition(":")[0], node.name)
-        for resource in cluster.all_resources
-        for reason in resource.reasons
+        for resource in prospects.cluster.all_resources
+        for reason in prospects.reasons_of(resource)
         if reason.cause is Cause.LOCATION and reason.score <= -INFINITY
-        for node in cluster.ordered_nodes
+        for node in prospects.cluster.ordered_nodes
         if node.index == reason.node
     }

@@ -1,7 +1,7 @@
 """The states of the nodes and services of a running cluster, and the causes that the CIB status shows.
 
 `summary.summarize_health` builds its summary of the cluster from these. A *point* (`VerdictPoint`) is one statement of
-that summary, and its `next_step` is what the operator should do. `reply` is the status reply of the manager, and
+that summary, and its `next_step` is what the operator should do. `reply` is the status reply of the manager.
 """
 
 from __future__ import annotations
@@ -12,16 +12,22 @@ from typing import Literal
 
 from msgspec.structs import replace
 
-from quorate.core.scheduler import Cluster, schedule
-from quorate.core.scheduler.facts.operations import operation_settings
-from quorate.core.scheduler.facts.unseen import UnseenResource, unseen_resources_of
-from quorate.core.scheduler.outcome import will_run
-from quorate.core.scheduler.placement.colocations import is_node_available
-from quorate.core.scheduler.placement.promotable import promotion_score_on
-from quorate.core.scheduler.placement.readiness import find_awaited_service
-from quorate.core.scheduler.cluster import Node, Operation, Resource, Role
-from quorate.core.scheduler.cluster.reasons import Cause
-from quorate.core.scheduler.cluster.terms import MultipleActive
+from quorate.core.scheduler import schedule
+from quorate.core.scheduler.cluster import (
+    PRIMITIVE,
+    Cause,
+    MultipleActive,
+    Node,
+    Operation,
+    Resource,
+    Role,
+    UnseenResource,
+)
+from quorate.core.scheduler.cluster.queries import operation_settings
+from quorate.core.scheduler.outcome import final_node
+from quorate.core.scheduler.pipeline import Schedule
+from quorate.core.scheduler.prospects import Prospects, assess, is_node_available, promotion_score_on
+from quorate.core.scheduler.waits import find_awaited_service
 from quorate.model.cib import Cib
 from quorate.model.cib.fencing_needs import fencing_needs
 from quorate.model.cib.off_hours import OffHours
@@ -35,7 +41,7 @@ from quorate.model.words import in_words, message_or_fallback
 
 from .address_states import address_states, obstacle_reason
 from .findings import PendingAction, VerdictPoint, make_point
-from .next_loss import UnfenceableServiceNode, constrained_cluster, find_unfenceable_service_nodes
+from .next_loss import UnfenceableServiceNode, find_unfenceable_service_nodes
 from .recorded_outages import RecordedOutage, action_start, recorded_outages
 from .resource_state import (
     OverallState,
@@ -99,17 +105,20 @@ class ClusterStates:
 
     def __init__(self, cib: Cib, now: int, reply: StatusReply) -> None:
         self.cib, self.reply = cib, reply
-        self.cluster: Cluster = constrained_cluster(cib, now)
+        self.prospects = assess(cib.root, now)
+        self.cluster = self.prospects.cluster
         self.needs, self.addresses = fencing_needs(cib), address_states(self.cluster)
         fence_targets = pending_fencings(reply)
         self.nodes = {node.name: state_of_node(node, fence_targets) for node in reply.nodes}
-        remote_nodes = [node for node in self.cluster.ordered_nodes if node.is_remote_or_guest and not node.is_bundle_node]
+        remote_nodes = [
+            node for node in self.cluster.ordered_nodes if node.is_remote_or_guest and not node.is_bundle_node
+        ]
         self.nodes |= {node.name: state_of_remote_node(node, fence_targets) for node in remote_nodes}
         failures = failed_resource_ids(self.cluster)
         configured_services = [rsc for rsc in self.cluster.resources if is_service(rsc) and not rsc.removed]
         # services that are not started because they lack a ticket
         self.services_without_ticket = tuple(
-            rsc for rsc in configured_services if not is_disabled(rsc) and not _has_ticket(rsc)
+            rsc for rsc in configured_services if not is_disabled(rsc) and not _has_ticket(self.prospects, rsc)
         )
         self.disabled_service_ids = tuple(rsc.id for rsc in configured_services if is_disabled(rsc))
         self.off_hours = OffHours(cib, now)
@@ -120,7 +129,7 @@ class ClusterStates:
             for rsc in configured_services
             if states[rsc.id] != "disabled"
             and not is_disabled(rsc)
-            and _has_ticket(rsc)
+            and _has_ticket(self.prospects, rsc)
             and rsc.id not in self.off_by_date_ids
         ]
 
@@ -138,7 +147,7 @@ class ClusterStates:
                 operation=operation.task,
                 node=operation.node.name,
                 began_at=operation.last_change or action_start(self.reply.incidents or (), operation),
-                timeout_ms=operation_settings(self.cluster, part, operation.node, operation.task, 0).timeout_ms,
+                timeout_ms=operation_settings(part, operation.node, operation.task, 0).timeout_ms,
                 delay_cause=_delay_cause(self.reply, part) if operation.node.name == self.reply.node else "",
             )
             for rsc, _ in self.services
@@ -169,12 +178,11 @@ class ClusterStates:
         return tuple(name for name in self.nodes_in_states("absent", "fencing") if name not in members)
 
     @cached_property
-    def planned_cluster(self) -> Cluster:
+    def next_plan(self) -> Schedule:
         """The scheduler's plan for the next transition. It is computed only if nothing else explains why a service is
         not running.
         """
-        cluster = schedule(self.cib.root, self.cluster.now).cluster
-        return cluster
+        return schedule(self.cib.root, self.cluster.now)
 
     @cached_property
     def unfenceable_nodes(self) -> tuple[UnfenceableServiceNode, ...]:
@@ -210,10 +218,10 @@ def is_service(rsc: Resource) -> bool:
     return not rsc.is_fencing_device and not rsc.is_remote_connection
 
 
-def _has_ticket(rsc: Resource) -> bool:
+def _has_ticket(prospects: Prospects, rsc: Resource) -> bool:
     return all(
         dependency.ticket.granted and not dependency.ticket.standby
-        for dependency in rsc.tickets
+        for dependency in prospects.constraints.tickets.get(rsc, ())
         if dependency.role is not Role.PROMOTED
     )
 
@@ -262,12 +270,15 @@ def placement_obstacle(states: ClusterStates, rsc: Resource) -> LocalizedText:
     if lacks_promoted_instance(rsc) and any(primitive.running_on for primitive in primitives_of(rsc)):
         return _unpromoted_reason(states, rsc)
     can_run = [
-        any(is_node_available(node, primitive.allowed_node_scores.get(node.index, -1)) for node in states.cluster.nodes)
+        any(
+            is_node_available(node, states.prospects.scores_of(primitive).get(node, -1))
+            for node in states.cluster.nodes
+        )
         for primitive in primitives_of(rsc)
     ]
     if any(can_run):
         return format_planned_start(states, rsc)
-    reasons = [reason for primitive in primitives_of(rsc) for reason in primitive.reasons]
+    reasons = [reason for primitive in primitives_of(rsc) for reason in states.prospects.reasons_of(primitive)]
     for primitive in primitives_of(rsc):
         if primitive.lock_node is not None and not primitive.lock_node.online:
             return say("cluster.shutdown-locked", node=primitive.lock_node.name)
@@ -351,18 +362,10 @@ def format_planned_start(states: ClusterStates, rsc: Resource) -> LocalizedText:
     messages = (wait.localized_text for wait in states.reply.wait_reasons)
     if any(message is not None and message.code == "manager.unprobed-remote" for message in messages):
         return ""
-    parts = [
-        states.planned_cluster.resource_by_id.get(part.id) for part in primitives_of(rsc) if not part.running_on
-    ]
-    node = next(
-        (
-            part.assigned_node.name
-            for part in parts
-            if part is not None and part.assigned_node is not None and will_run(part)
-        ),
-        "",
-    )
-    if not node and parts and parts[0] is not None and (service := find_awaited_service(parts[0])) is not None:
+    stopped_ids = [part.id for part in primitives_of(rsc) if not part.running_on and part.kind is PRIMITIVE]
+    parts = [part for name in stopped_ids if (part := states.next_plan.cluster.resource_by_id.get(name))]
+    node = next((host.name for part in parts if (host := final_node(states.next_plan, part))), "")
+    if not node and parts and (service := find_awaited_service(states.next_plan, parts[0])) is not None:
         return say("healing.awaits", resource=service.id)
     return say("cluster.starts-soon", node=node, dc=states.reply.dc or states.reply.node) if node else ""
 
@@ -381,7 +384,7 @@ def untried_nodes(states: ClusterStates, rsc: Resource) -> tuple[str, ...]:
     allowed_nodes = [
         node.name
         for node in off_nodes
-        if all(part.allowed_node_scores.get(node.index, -1) >= 0 for part in primitives_of(rsc))
+        if all(states.prospects.scores_of(part).get(node, -1) >= 0 for part in primitives_of(rsc))
     ]
     return tuple(allowed_nodes) if failed_nodes else ()
 
@@ -445,7 +448,7 @@ def possibly_active_points(states: ClusterStates) -> Iterator[VerdictPoint]:
     """
     suspects = [
         suspect
-        for suspect in unseen_resources_of(states.cluster)
+        for suspect in states.cluster.unseen
         if suspect.is_active_elsewhere
         and suspect.has_failed_reprobe
         and suspect.node.online

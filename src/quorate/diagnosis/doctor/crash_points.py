@@ -27,7 +27,7 @@ def crash_points(states: ClusterStates) -> Iterator[VerdictPoint]:
         if not loops or state in ("blocked", "unknown"):
             continue
         loops += _find_sequels(states, loops)
-        allowed_nodes = find_allowed_nodes(states.cluster, rsc)
+        allowed_nodes = find_allowed_nodes(states.prospects, rsc)
         hosts = {node.name for part in parts for node in part.running_on}
         is_single = rsc.kind in (ResourceVariant.PRIMITIVE, ResourceVariant.GROUP)
         current_nodes = (hosts or allowed_nodes) if is_single else hosts | allowed_nodes
@@ -35,7 +35,7 @@ def crash_points(states: ClusterStates) -> Iterator[VerdictPoint]:
         if current_loops := [loop for loop in loops if loop.node in current_nodes]:
             loop = max(current_loops, key=lambda loop: loop.last_at)
             is_down = is_single or current_nodes == {loop.node for loop in current_loops}
-            point = _crash_point(rsc, loop, loops, allowed_nodes, is_down=is_down)
+            point = _crash_point(states, rsc, loop, loops, allowed_nodes, is_down=is_down)
             outage = states.outages.get(rsc.id)
             yield point if outage is None else replace(point, since=min(outage.since, point.since or outage.since))
 
@@ -63,7 +63,13 @@ def is_pause_of_loop(wait: WaitReason, points: Sequence[VerdictPoint]) -> bool:
 
 
 def _crash_point(
-    rsc: Resource, latest: CrashLoop, loops: Sequence[CrashLoop], allowed_nodes: set[str], *, is_down: bool
+    states: ClusterStates,
+    rsc: Resource,
+    latest: CrashLoop,
+    loops: Sequence[CrashLoop],
+    allowed_nodes: set[str],
+    *,
+    is_down: bool,
 ) -> VerdictPoint:
     """Return the point for one service. A clone whose other instances may well serve gets only a warning."""
     names = (rsc.id,)
@@ -76,7 +82,7 @@ def _crash_point(
     )
     failed_nodes = {loop.node for loop in loops}
     failed_nodes.update(failure.node.name for failure in failures_of(rsc) if failure.task == "start")
-    has_followers = any(colocation.score > 0 for colocation in rsc.with_this)
+    has_followers = any(colocation.score > 0 for colocation in states.prospects.constraints.by_primary.get(rsc, ()))
     can_move = (is_down or rsc.promotable or has_followers) and bool(allowed_nodes - failed_nodes)
     return with_advice(point, advise_move(rsc.id, latest.node) if can_move else advise_cleanup(names))
 

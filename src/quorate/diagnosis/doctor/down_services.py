@@ -10,8 +10,8 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from quorate.core.scheduler.conditions import format_retry
 from quorate.core.scheduler.cluster import Operation, Resource, ResourceVariant
+from quorate.core.scheduler.conditions import format_retry
 from quorate.model.ids import SECOND
 from quorate.model.incidents import Fact, FactKind, Incident, primitive_name
 from quorate.model.return_codes import OP_STATUS_TIMEOUT
@@ -116,9 +116,9 @@ def with_details(states: ClusterStates, services: Sequence[Resource], point: Ver
     if failures:
         return _with_failure_advice(states, point, [rsc for rsc in members if failures_of(rsc)])
     if reason_code in ("cluster.kept-away", "cluster.forbidden"):
-        if bans := find_manual_bans(states.cluster, member):
+        if bans := find_manual_bans(states.prospects, member):
             return with_advice(point, advice.advise_clearing(bans))
-        if nodes_barred_by_failures(states.cluster, member.top):
+        if nodes_barred_by_failures(states.prospects, member.top):
             return with_advice(point, advice.advise_cleanup([member.top.id]))
     return point if point.reason or is_serving(member.top) else _with_dependency(states, point, member)
 
@@ -150,7 +150,7 @@ def _advise_on_timeouts(states: ClusterStates, rsc: Resource) -> Advice | None:
 
 def _with_dependency(states: ClusterStates, point: VerdictPoint, rsc: Resource) -> VerdictPoint:
     """Return the point with the resource that the service waits for, if there is one, and with the advice for that."""
-    needed = find_missing_dependency(states.cluster, rsc)
+    needed = find_missing_dependency(states.prospects, rsc)
     if needed is None:
         return point
     if is_disabled(needed):

@@ -15,11 +15,9 @@ from typing import Any, Literal
 import msgspec
 
 from quorate.core.scheduler import Cluster, unpack
-from quorate.core.scheduler.placement.colocations import is_node_available
-from quorate.core.scheduler.placement.promotable import promotion_score_on
-from quorate.core.scheduler.cluster import Node, Resource, ResourceVariant, Role
-from quorate.core.scheduler.cluster.parts import current_role, is_colocated
-from quorate.core.scheduler.cluster.reasons import Cause
+from quorate.core.scheduler.cluster import Cause, Node, Resource, ResourceVariant, Role
+from quorate.core.scheduler.cluster.queries import current_role, is_colocated
+from quorate.core.scheduler.prospects import Prospects, is_node_available, promotion_score_on
 from quorate.diagnosis.prediction import (
     Fate,
     LiveState,
@@ -76,30 +74,22 @@ class UnfenceableServiceNode(msgspec.Struct, frozen=True, kw_only=True):
     has_booted: bool = False  # whether it has booted since that failure
 
 
-def constrained_cluster(cib: Cib, now: int) -> Cluster:
-    """Return the working set with all constraints and node scores applied, before any resource is placed."""
-    from quorate.core.scheduler.constraints.locations import apply_node_health
-    from quorate.core.scheduler.pipeline import apply_node_criteria, unpack_constraints
+def find_pinned_services(
+    prospects: Prospects, services: Sequence[Resource], status: StatusReply | None = None
+) -> list[PinnedService]:
+    """Return those of the running services that can run on no other node, each with the reason.
 
-    cluster = unpack(cib.root, now)
-    cluster.can_create_actions = True
-    apply_node_health(cluster)
-    unpack_constraints(cluster)
-    apply_node_criteria(cluster)
-    return cluster
-
-
-def find_pinned_service(cluster: Cluster, rsc: Resource, status: StatusReply | None = None) -> PinnedService | None:
-    """Return why a running resource can run on no other node, or None if it can. `cluster` comes from
-    `constrained_cluster`. `status` names the attributes of the store's leader keys.
+    `status` names the attributes of the store's leader keys.
     """
-    pinned = _pinned_by_constraints(cluster, rsc)
-    if pinned is None or pinned.reason == "alone":
-        return pinned
-    if (followers_by_node := cluster.stage_cache.get("moving_followers")) is None:
-        state = LiveState(cib=Cib(cluster.cib), now=cluster.now, status=status)
-        followers_by_node = cluster.stage_cache["moving_followers"] = _moving_followers(state)
-    return None if rsc.id in followers_by_node.get(pinned.node, ()) else pinned
+    candidates = [pinned for rsc in services if (pinned := _pinned_by_constraints(prospects, rsc)) is not None]
+    if all(pinned.reason == "alone" for pinned in candidates):
+        return candidates
+    followers = _moving_followers(LiveState(cib=Cib(prospects.cluster.cib), now=prospects.cluster.now, status=status))
+    return [
+        pinned
+        for pinned in candidates
+        if pinned.reason == "alone" or pinned.service not in followers.get(pinned.node, ())
+    ]
 
 
 def _moving_followers(state: LiveState) -> dict[str, set[str]]:
@@ -119,24 +109,26 @@ def _moving_followers(state: LiveState) -> dict[str, set[str]]:
     return followers_by_node
 
 
-def _pinned_by_constraints(cluster: Cluster, rsc: Resource) -> PinnedService | None:
+def _pinned_by_constraints(prospects: Prospects, rsc: Resource) -> PinnedService | None:
     serving_nodes = _serving_nodes(rsc)
     if len(serving_nodes) != 1:
         return None
     (node,) = serving_nodes
-    if _allowed_nodes(cluster, rsc, {rsc.index: _all_node_indexes(cluster)}) - {node.index}:
-        return _pinned_by_promotion(cluster, rsc, node)
-    if _allowed_nodes(cluster, rsc, None) - {node.index}:
+    if _allowed_nodes(prospects, rsc, {rsc.index: _all_node_indexes(prospects.cluster)}) - {node.index}:
+        return _pinned_by_promotion(prospects.cluster, rsc, node)
+    if _allowed_nodes(prospects, rsc, None) - {node.index}:
         return None  # this is reported for the resource that it must run with
     other_nodes = [
         other_node
-        for other_node in cluster.ordered_nodes
+        for other_node in prospects.cluster.ordered_nodes
         if other_node is not node and is_node_available(other_node) and not other_node.is_remote_or_guest
     ]
     if not other_nodes:
         return PinnedService(service=rsc.id, node=node.name, reason="alone")
-    reasons = [reason for part in _with_descendants(rsc) for reason in part.reasons if reason.score <= -INFINITY]
-    failed_indexes = {cluster.node_by_name[name].index for name in nodes_barred_by_failures(cluster, rsc)}
+    reasons = [
+        reason for part in _with_descendants(rsc) for reason in prospects.reasons_of(part) if reason.score <= -INFINITY
+    ]
+    failed_indexes = {prospects.cluster.node_by_name[name].index for name in nodes_barred_by_failures(prospects, rsc)}
     banned_indexes = {
         reason.node
         for reason in reasons
@@ -145,7 +137,7 @@ def _pinned_by_constraints(cluster: Cluster, rsc: Resource) -> PinnedService | N
     unhealthy_indexes = {other_node.index for other_node in other_nodes if other_node.health <= -INFINITY}
     for pin_reason, nodes in (("failed", failed_indexes), ("banned", banned_indexes), ("unhealthy", unhealthy_indexes)):
         if names := tuple(other_node.name for other_node in other_nodes if other_node.index in nodes):
-            needed_by = _running_dependents(rsc)
+            needed_by = _running_dependents(prospects, rsc)
             return PinnedService(
                 service=rsc.id,
                 node=node.name,
@@ -155,7 +147,7 @@ def _pinned_by_constraints(cluster: Cluster, rsc: Resource) -> PinnedService | N
             )
     anti_colocated = [
         colocation.primary
-        for colocation in rsc.this_with  # `this_with` has the colocations in which `rsc` is the dependent
+        for colocation in prospects.constraints.by_dependent.get(rsc, ())
         if colocation.score <= -INFINITY and _running_nodes(colocation.primary) & {*other_nodes}
     ]
     if anti_colocated and {*other_nodes} <= {host for rival in anti_colocated for host in _running_nodes(rival)}:
@@ -173,20 +165,20 @@ def _pinned_by_constraints(cluster: Cluster, rsc: Resource) -> PinnedService | N
     )
 
 
-def nodes_barred_by_failures(cluster: Cluster, rsc: Resource) -> tuple[str, ...]:
+def nodes_barred_by_failures(prospects: Prospects, rsc: Resource) -> tuple[str, ...]:
     """Return the nodes on which the resource may not run until its failures are cleaned up."""
-    reasons = (reason for part in _with_descendants(rsc) for reason in part.reasons)
+    reasons = (reason for part in _with_descendants(rsc) for reason in prospects.reasons_of(part))
     barred_indexes = {
         reason.node for reason in reasons if reason.score <= -INFINITY and reason.cause in _FAILURE_CAUSES
     }
-    return tuple(node.name for node in cluster.ordered_nodes if node.index in barred_indexes)
+    return tuple(node.name for node in prospects.cluster.ordered_nodes if node.index in barred_indexes)
 
 
-def _running_dependents(rsc: Resource) -> tuple[str, ...]:
+def _running_dependents(prospects: Prospects, rsc: Resource) -> tuple[str, ...]:
     """Return the running services that must run on the same node as this resource."""
     dependents = (
         colocation.dependent
-        for colocation in rsc.with_this  # `with_this` has the colocations in which `rsc` is the primary
+        for colocation in prospects.constraints.by_primary.get(rsc, ())
         if colocation.score >= INFINITY and colocation.node_attribute == "#uname"
     )
     return tuple(
@@ -215,12 +207,15 @@ def _all_node_indexes(cluster: Cluster) -> set[int]:
     return {node.index for node in cluster.nodes}
 
 
-def find_allowed_nodes(cluster: Cluster, rsc: Resource) -> set[str]:
+def find_allowed_nodes(prospects: Prospects, rsc: Resource) -> set[str]:
     """Return the names of the nodes that may run the resource now."""
-    return {cluster.nodes[index].name for index in _allowed_nodes(cluster, rsc, {rsc.index: _all_node_indexes(cluster)})}
+    return {
+        prospects.cluster.nodes[index].name
+        for index in _allowed_nodes(prospects, rsc, {rsc.index: _all_node_indexes(prospects.cluster)})
+    }
 
 
-def _allowed_nodes(cluster: Cluster, rsc: Resource, cache: dict[int, set[int]] | None) -> set[int]:
+def _allowed_nodes(prospects: Prospects, rsc: Resource, cache: dict[int, set[int]] | None) -> set[int]:
     """Return the indexes of the nodes that may run the resource now.
 
     A mandatory colocation limits the result to the nodes that are allowed for the primary resource. `cache` holds the
@@ -228,17 +223,15 @@ def _allowed_nodes(cluster: Cluster, rsc: Resource, cache: dict[int, set[int]] |
     If `cache` is None, the primaries set no limit.
     """
     if rsc.kind is ResourceVariant.PRIMITIVE:
-        allowed = {
-            index for index, score in rsc.allowed_node_scores.items() if is_node_available(cluster.nodes[index], score)
-        }
+        allowed = {node.index for node, score in prospects.scores_of(rsc).items() if is_node_available(node, score)}
     else:
         parts = [
-            _allowed_nodes(cluster, part, cache)
+            _allowed_nodes(prospects, part, cache)
             for part in (enabled_members(rsc) if rsc.kind is ResourceVariant.GROUP else direct_children_of(rsc))
         ]
         is_colocated_group = rsc.kind is ResourceVariant.GROUP and is_colocated(rsc)
         allowed = (set.intersection(*parts) if is_colocated_group else set.union(*parts)) if parts else set()
-    for colocation in rsc.this_with:
+    for colocation in prospects.constraints.by_dependent.get(rsc, ()):
         if colocation.node_attribute != "#uname" or colocation.dependent_role not in _STARTED_ROLES:
             continue
         if colocation.score <= -INFINITY:
@@ -246,8 +239,8 @@ def _allowed_nodes(cluster: Cluster, rsc: Resource, cache: dict[int, set[int]] |
         elif colocation.score >= INFINITY and cache is not None:
             primary = colocation.primary
             if primary.index not in cache:
-                cache[primary.index] = _all_node_indexes(cluster)
-                cache[primary.index] = _allowed_nodes(cluster, primary, cache)
+                cache[primary.index] = _all_node_indexes(prospects.cluster)
+                cache[primary.index] = _allowed_nodes(prospects, primary, cache)
             allowed &= cache[primary.index]
     return allowed
 
@@ -442,5 +435,4 @@ def _current_placement(cluster: Cluster) -> dict[str, frozenset[str]]:
 def _placement_without(cib: Cib, lost_node: str, now: int) -> dict[str, frozenset[str]]:
     """Return where all services would run without the node `lost_node`."""
     _, transitions = predict_with_transitions(LiveState(cib=cib, now=now), NodesStandBy(nodes=(lost_node,)))
-    final_cluster = transitions[-1].cluster
-    return _current_placement(final_cluster)
+    return _current_placement(transitions[-1].cluster)

@@ -6,9 +6,8 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from quorate.core.scheduler.cluster import Node, Resource, Cluster
-from quorate.core.scheduler.cluster.reasons import Cause
-from quorate.core.scheduler.cluster.terms import UNRUNNABLE_FIRST_BLOCKS
+from quorate.core.scheduler.cluster import Cause, Node, Resource
+from quorate.core.scheduler.prospects import Prospects
 from quorate.model.sentences import Sentence, say
 from quorate.model.values import INFINITY
 
@@ -22,11 +21,11 @@ _BAN_PREFIX = "cli-ban-"
 _LOCAL_KINDS = (AdviceKind.CLEAN_UP, AdviceKind.RAISE_AND_RETRY, AdviceKind.CLEAR_BAN)
 
 
-def find_missing_dependency(cluster: Cluster, rsc: Resource) -> Resource | None:
+def find_missing_dependency(prospects: Prospects, rsc: Resource) -> Resource | None:
     """Return a failed or disabled resource without which this one cannot start, directly or through others."""
     chain = [rsc.top]
     for service in chain:
-        for needed in _needed_resources(cluster, service):
+        for needed in prospects.list_providers(service):
             if is_serving(needed) or needed.top in chain:
                 continue
             if is_disabled(needed) or failures_of(needed.top):
@@ -35,23 +34,13 @@ def find_missing_dependency(cluster: Cluster, rsc: Resource) -> Resource | None:
     return None
 
 
-def _needed_resources(cluster: Cluster, service: Resource) -> Iterator[Resource]:
-    for part in (service, *service.children):
-        yield from (colocation.primary for colocation in part.this_with if colocation.score >= INFINITY)
-    for order in cluster.orderings:
-        first, then = order.first_rsc, order.then_rsc
-        if first and then and then.top is service and order.flags & UNRUNNABLE_FIRST_BLOCKS:
-            if (order.first_key or "").endswith(("_start_0", "_running_0", "_promote_0", "_promoted_0")):
-                yield first
-
-
-def find_manual_bans(cluster: Cluster, rsc: Resource) -> dict[str, list[str]]:
+def find_manual_bans(prospects: Prospects, rsc: Resource) -> dict[str, list[str]]:
     """Return the online nodes from which `crm resource ban` or `move` keeps a service, by the resource that it named."""
     bans: dict[str, list[str]] = {}
     for part in (rsc.top, *primitives_of(rsc.top)):
-        for reason in part.reasons:
+        for reason in prospects.reasons_of(part):
             if reason.cause is Cause.LOCATION and reason.score <= -INFINITY and reason.node is not None:
-                node, constraint = cluster.nodes[reason.node], str(reason.subject)
+                node, constraint = prospects.cluster.nodes[reason.node], str(reason.subject)
                 name, separator, _ = constraint.removeprefix(_BAN_PREFIX).rpartition(f"-on-{node.name}")
                 if node.online and separator and constraint.startswith(_BAN_PREFIX):
                     bans.setdefault(name, []).append(node.name)
@@ -73,7 +62,7 @@ def spare_node_points(states: ClusterStates, outages: Sequence[VerdictPoint]) ->
             others = tuple(node.name for node in nodes)
             point = make_point("warning", "spare-inactive", names=names, nodes=others, how=format_inactivity(nodes))
             yield with_advice(replace(point, services=names), advise_resuming(nodes))
-        bans = {name: hosts for rsc in services for name, hosts in find_manual_bans(states.cluster, rsc).items()}
+        bans = {name: hosts for rsc in services for name, hosts in find_manual_bans(states.prospects, rsc).items()}
         others = tuple(sorted({host for hosts in bans.values() for host in hosts} - failed_nodes))
         if others and outage.advice.kind is not AdviceKind.CLEAR_BAN:
             point = make_point("warning", "spare-banned", names=names, nodes=others)

@@ -208,7 +208,7 @@ def _past_failure_points(
                 node
                 for rsc, _ in states.services
                 if rsc.id in names
-                for node in nodes_barred_by_failures(states.cluster, rsc)
+                for node in nodes_barred_by_failures(states.prospects, rsc)
             )
         )
         point = make_point(

@@ -46,7 +46,10 @@ def outage_points(states: ClusterStates) -> Iterator[VerdictPoint]:
     looping_names = {name for point in loop_points if point.is_service_down for name in point.services}
     idle_services = [rsc for rsc in idle_services if rsc.id not in looping_names]
     planned_names = tuple(rsc.id for rsc in idle_services if not is_blocked and is_planned_gap(states, rsc))
-    excused_names = {*planned_names, *address_states.awaited_service_ids(states.addresses)}
+    excused_names = {
+        *planned_names,
+        *address_states.awaited_service_ids(states.prospects.constraints, states.addresses),
+    }
     unknown_services = [rsc for rsc, state in states.services if state == "unknown"]
     primitives = (part for rsc in unknown_services for part in primitives_of(rsc))
     unclean_nodes = tuple(dict.fromkeys(node.name for part in primitives for node in part.running_on if node.unclean))
@@ -84,7 +87,9 @@ def incomplete_unique_clones(states: ClusterStates) -> list[Resource]:
 
 def transition_point(states: ClusterStates, names: tuple[str, ...]) -> VerdictPoint:
     """Return the point for services that are being started, stopped or probed."""
-    transitions = {"stopping" if state == "stopping" else "starting" for rsc, state in states.services if rsc.id in names}
+    transitions = {
+        "stopping" if state == "stopping" else "starting" for rsc, state in states.services if rsc.id in names
+    }
     activity = say("cluster.work-start") if transitions == {"starting"} else say("cluster.work-stop")
     activity = say("cluster.work-both") if len(transitions) > 1 else activity
     primitives = [part for rsc, _ in states.services if rsc.id in names for part in primitives_of(rsc)]

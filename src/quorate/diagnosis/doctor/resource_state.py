@@ -12,9 +12,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from typing import Literal
 
-from quorate.core.scheduler.facts.history_entries import is_masked_probe
-from quorate.core.scheduler.cluster import BundleReplica, Resource, ResourceVariant, Role, Cluster
-from quorate.core.scheduler.cluster.parts import current_role, is_ordered
+from quorate.core.scheduler.cluster import BundleReplica, Cluster, Resource, ResourceVariant, Role
+from quorate.core.scheduler.cluster.queries import current_role, is_masked_probe, is_ordered
 from quorate.model.cib.off_hours import OffHours
 
 OverallState = Literal[
@@ -73,7 +72,7 @@ def enabled_members(group: Resource) -> list[Resource]:
 def state_of(rsc: Resource, failed_ids: Collection[str]) -> OverallState:
     """Return the overall state of a resource.
 
-    `failed_ids` is the result of `failed_resource_ids` for its working set.
+    `failed_ids` is the result of `failed_resource_ids` for its cluster.
     """
     if rsc.kind is ResourceVariant.PRIMITIVE:
         return _primitive_state(rsc, rsc.history_id in failed_ids)

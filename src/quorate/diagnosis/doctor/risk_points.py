@@ -6,9 +6,9 @@ from collections.abc import Collection, Iterator, Sequence
 
 from msgspec.structs import replace
 
-from quorate.core.scheduler.conditions import format_retry
-from quorate.core.scheduler.facts.drbd import find_obstacles
 from quorate.core.scheduler.cluster import Resource
+from quorate.core.scheduler.conditions import format_retry
+from quorate.core.scheduler.drbd import find_obstacles
 from quorate.model.fencing.configuration import disabled_devices, nodes_running_device, read_devices
 from quorate.model.incidents import primitive_name
 from quorate.model.messages.protocol import StatusReply
@@ -26,7 +26,7 @@ from .cluster_states import (
     primitives_of,
 )
 from .findings import Level, VerdictPoint, make_point
-from .next_loss import PinnedService, find_pinned_service, memory_shortages
+from .next_loss import PinnedService, find_pinned_services, memory_shortages
 from .obstacles import find_manual_bans, format_inactivity
 from .resource_state import (
     is_serving,
@@ -86,14 +86,8 @@ def risk_points(states: ClusterStates, outages: Sequence[VerdictPoint]) -> Itera
     running_services = [
         rsc for rsc, state in states.services if is_serving(rsc) and state != "unknown" and rsc.id not in looping_names
     ]
-    yield from _pinned_points(
-        states,
-        [
-            pinned
-            for rsc in running_services
-            if rsc.managed and (pinned := find_pinned_service(states.cluster, rsc, reply)) is not None
-        ],
-    )
+    managed_services = [rsc for rsc in running_services if rsc.managed]
+    yield from _pinned_points(states, find_pinned_services(states.prospects, managed_services, reply))
     yield from _memory_points(states)
     yield from _unmanaged_points(states, running_services)
     if is_ignoring_quorum(reply) and not states.needs.are_all_exempt:
@@ -129,7 +123,9 @@ def absent_nodes_risking_quorum(reply: StatusReply) -> tuple[str, ...]:
 def _drbd_points(states: ClusterStates) -> Iterator[VerdictPoint]:
     """Yield a point for each DRBD node that cannot safely be promoted."""
     for rsc, _ in states.services:
-        for obstacle in {obstacle.node: obstacle for obstacle in find_obstacles(states.cluster, rsc)}.values():
+        for obstacle in {
+            obstacle.node: obstacle for obstacle in find_obstacles(states.cluster, states.prospects.constraints, rsc)
+        }.values():
             yield VerdictPoint(
                 level="warning",
                 message=say("cluster.next-drbd", name=rsc.id, node=obstacle.node, why=obstacle.message),
@@ -185,7 +181,10 @@ def _startup_fencing_points(states: ClusterStates) -> Iterator[VerdictPoint]:
     reply, cluster = states.reply, states.cluster
     nodes = tuple(node.name for node in reply.nodes if node.presence == "unseen" and not node.in_view)
     will_fence = (
-        cluster.fencing_enabled and cluster.options.startup_fencing and cluster.have_fencing_device and "fence" in reply.rights
+        cluster.fencing_enabled
+        and cluster.options.startup_fencing
+        and cluster.have_fencing_device
+        and "fence" in reply.rights
     )
     if nodes and will_fence and not reply.wait_reasons:
         yield replace(make_point("warning", "unseen", nodes=nodes), next_step=say("outage.start-unseen", nodes=nodes))
@@ -288,10 +287,14 @@ def _with_pin_advice(states: ClusterStates, point: VerdictPoint) -> VerdictPoint
     cluster, name = states.cluster, point.services[0]
     point = replace(point, commands=(f"quorate explain {name}",))
     if point.code == "next-banned":
-        return with_advice(point, advice.advise_clearing(find_manual_bans(cluster, cluster.resource_by_id[name]) or [name]))
+        return with_advice(
+            point, advice.advise_clearing(find_manual_bans(states.prospects, cluster.resource_by_id[name]) or [name])
+        )
     if point.code != "next-failed":
         return point
-    if all(retries := [format_retry(cluster, cluster.resource_by_id[service], cluster.nodes) for service in point.services]):
+    if all(
+        retries := [format_retry(cluster, cluster.resource_by_id[service], cluster.nodes) for service in point.services]
+    ):
         return replace(point, next_step=say("healing.fix", retry=retries[0] or ""))
     return with_advice(point, advice.advise_standby_repair(name))
 

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 import msgspec
 
 from quorate.core.scheduler import Cluster
-from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.cluster import Node, Resource, Role
+from quorate.core.scheduler.outcome import primitives
 from quorate.model.cib import status
 from quorate.model.values import parse_integer
 

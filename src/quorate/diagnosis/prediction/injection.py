@@ -5,8 +5,8 @@ from __future__ import annotations
 from lxml import etree
 
 from quorate.core.scheduler import Cluster
-from quorate.core.scheduler.execution import TransitionSimulator
 from quorate.core.scheduler.cluster import Node, Resource
+from quorate.core.scheduler.execution import TransitionSimulator
 from quorate.model.cib import Cib, status
 from quorate.model.cib.detour import PREFER_ID_PREFIX
 from quorate.model.cib.document import detach

@@ -38,7 +38,11 @@ def predict_with_transitions(state: LiveState, event: Event) -> tuple[Prediction
     keys = leader_keys(state)
     cib = planned_event.cib if isinstance(planned_event, CibChanges) else state.cib
     rehearsal = Rehearsal(state, cluster, cib.copy(), keys)
-    if isinstance(event, NodeFails) and event.requester and not rehearsal.can_fence(cluster.node_by_name[event.node].name):
+    if (
+        isinstance(event, NodeFails)
+        and event.requester
+        and not rehearsal.can_fence(cluster.node_by_name[event.node].name)
+    ):
         return Prediction(unknowns=(say("prediction.request-fails", node=event.node),)), ()
     _inject(rehearsal, event)
     rehearsal.run()
@@ -51,7 +55,9 @@ def predict_with_transitions(state: LiveState, event: Event) -> tuple[Prediction
     pending_outcomes = {_outcome(impact) for impact in pending_impacts}
     primaries = tuple(_primary_impacts(rehearsal))
     gone_nodes = rehearsal.lost_nodes | rehearsal.down_nodes
-    has_members = any(node.online and not node.is_remote_or_guest and node.name not in gone_nodes for node in cluster.nodes)
+    has_members = any(
+        node.online and not node.is_remote_or_guest and node.name not in gone_nodes for node in cluster.nodes
+    )
     prediction = Prediction(
         services=tuple(impact for impact in impacts if _outcome(impact) not in pending_outcomes),
         pending=tuple(impact for impact in impacts if _outcome(impact) in pending_outcomes),
@@ -119,7 +125,9 @@ def _inject(rehearsal: Rehearsal, event: Event) -> None:
 def _primary_impacts(rehearsal: Rehearsal) -> Iterator[PrimaryImpact]:
     """Yield an impact for each leader key whose node is gone, or is newly in standby."""
     for key, holder in rehearsal.holders.items():
-        before, after = (cluster.node_by_name.get(key.node) for cluster in (rehearsal.initial_cluster, rehearsal.final_cluster))
+        before, after = (
+            cluster.node_by_name.get(key.node) for cluster in (rehearsal.initial_cluster, rehearsal.final_cluster)
+        )
         is_emptied = before is not None and after is not None and after.standby and not before.standby
         if holder != key.node or is_emptied:
             yield PrimaryImpact(attribute=key.attribute, node=key.node, successor=holder)
@@ -136,7 +144,9 @@ def _assumptions(rehearsal: Rehearsal, primaries: tuple[PrimaryImpact, ...]) -> 
         yield say("prediction.cannot-fence", node=node)
     cluster = rehearsal.final_cluster
     for node in sorted(rehearsal.leaving_nodes):
-        if names := tuple(rsc.id for rsc in cluster.resource_by_id.values() if rsc.lock_node and rsc.lock_node.name == node):
+        if names := tuple(
+            rsc.id for rsc in cluster.resource_by_id.values() if rsc.lock_node and rsc.lock_node.name == node
+        ):
             if cluster.shutdown_lock_ms:
                 yield say("prediction.locked-until", names=names, node=node, seconds=cluster.shutdown_lock_ms // 1000)
             else:

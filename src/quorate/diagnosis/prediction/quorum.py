@@ -28,7 +28,7 @@ _REFUSAL_VERDICTS = (Verdict.SILENT.value, Verdict.STALE.value, Verdict.HELD.val
 def quorum_after(state: LiveState, cluster: Cluster, gone_nodes: Collection[str]) -> tuple[bool, tuple[str, ...]]:
     """Return whether the cluster has quorum without `gone_nodes`, and the arbiters whose votes it needs for that.
 
-    `cluster` is the unpacked CIB of the state. Without a status, each node has one vote and either of two nodes has quorum.
+    Without a status, each node has one vote and either of two nodes has quorum.
     """
     if state.status is not None:
         return quorum_without(state.cib, state.status, state.settings, gone_nodes, state.now, state.silent_arbiters)

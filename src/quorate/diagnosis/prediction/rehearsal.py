@@ -60,9 +60,8 @@ class Rehearsal:
 
     @property
     def final_cluster(self) -> Cluster:
-        """The working set of the last scheduler run."""
-        cluster = self.transitions[-1].cluster
-        return cluster
+        """The cluster of the last scheduler run."""
+        return self.transitions[-1].cluster
 
     def run(self) -> None:
         """Execute transitions until one changes nothing."""
@@ -158,7 +157,8 @@ class Rehearsal:
         gone_nodes = self.lost_nodes | self.down_nodes
         before = (self.has_quorum, dict(self.holders))
         if any(
-            node.name in gone_nodes and node.online and not node.is_remote_or_guest for node in self.initial_cluster.nodes
+            node.name in gone_nodes and node.online and not node.is_remote_or_guest
+            for node in self.initial_cluster.nodes
         ):
             self.has_quorum, self.needed_arbiters = quorum_after(self.state, self.initial_cluster, gone_nodes)
             self.cib.root.set("have-quorum", "1" if self.has_quorum else "0")

@@ -275,7 +275,7 @@ def schedule(cib: bytes, wall_seconds: int) -> tuple[Graph, tuple[str | Placemen
         f"{message.text} ({message.object_id})" if message.object_id else message.text for message in problems
     )
     try:
-        return result.graph, (*warnings, *find_placement_problems(result.cluster))
+        return result.graph, (*warnings, *find_placement_problems(result))
     except Exception as error:  # A line for the log must not cost a recovery.
         return result.graph, (*warnings, f"the placement cannot be explained: {format_error(error)}")
 

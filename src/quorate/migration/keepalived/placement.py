@@ -92,8 +92,13 @@ def _clone_instances(cib: Cib) -> Iterator[tuple[ResolvedResource, str]]:
 
 def _assignments(cib: Cib, now: int) -> list[tuple[str, str]]:
     """Return each primitive with each node that the scheduler gives it."""
-    cluster = schedule(cib.root, now).cluster
-    return [(resource.definition.id, node.name) for node in cluster.nodes for resource in node.assigned_resources]
+    result = schedule(cib.root, now)
+    return [
+        (resource.definition.id, node.name)
+        for node in result.cluster.nodes
+        for resource, assignment in result.placement.assignments.items()
+        if assignment.node is node
+    ]
 
 
 def _probed_history(resource: ResolvedResource, code: str) -> Element:

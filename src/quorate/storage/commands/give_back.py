@@ -18,6 +18,7 @@ import click
 
 from quorate.core.scheduler import Cluster
 from quorate.core.scheduler.cluster import Node
+from quorate.core.scheduler.pipeline import Schedule
 from quorate.diagnosis.prediction import LiveState, ServiceMoves, predict_with_transitions
 from quorate.model.cib import Cib
 from quorate.model.ids import SECOND
@@ -127,28 +128,23 @@ def _scheduler_problems(cluster: Cluster, state: StorageSetState) -> Iterator[st
     """Yield a problem if the scheduler would not move the set for another reason: a ban, maintenance, or fencing that
     must come first.
     """
-    simulated_cluster = simulate_give_back(cluster, state)
-    resource = simulated_cluster.resource_by_id[state.storage_set.resource]
-    if (
-        resource.assigned_node is None
-        or resource.assigned_node.name != state.storage_set.home_node
-        or not resource.managed
-    ):
+    result = simulate_give_back(cluster, state)
+    assignment = result.placement.assignments[result.cluster.resource_by_id[state.storage_set.resource]]
+    if assignment.node is None or assignment.node.name != state.storage_set.home_node or not assignment.managed:
         yield (
             f"the cluster would not move {state.storage_set.name} to {state.storage_set.home_node}; see why: "
             f"quorate explain {state.storage_set.resource}"
         )
 
 
-def simulate_give_back(cluster: Cluster, state: StorageSetState) -> Cluster:
+def simulate_give_back(cluster: Cluster, state: StorageSetState) -> Schedule:
     """Return the scheduler's result if the set were told to move home.
 
     The move replaces any constraint left by an earlier one. Bans still apply.
     """
     move = ServiceMoves(resource=state.storage_set.resource, node=state.storage_set.home_node, lifts_ban=False)
     _, transitions = predict_with_transitions(LiveState(cib=Cib(cluster.cib), now=cluster.now), move)
-    simulated_cluster = transitions[0].cluster
-    return simulated_cluster
+    return transitions[0]
 
 
 def expected_pause_ms(cluster: Cluster, state: StorageSetState) -> int | None:

@@ -134,7 +134,9 @@ def stopped_resources(
 
 def _are_stopped(cluster: Cluster, names: Sequence[str]) -> bool:
     ids = set(names)
-    return not any(rsc.running_on for rsc in cluster.all_resources if ids & {rsc.id.partition(":")[0], *_ancestor_ids(rsc)})
+    return not any(
+        rsc.running_on for rsc in cluster.all_resources if ids & {rsc.id.partition(":")[0], *_ancestor_ids(rsc)}
+    )
 
 
 def _ancestor_ids(rsc: Resource) -> list[str]:

@@ -236,6 +236,8 @@ def _format_failure_reason(cluster: Cluster, name: str) -> str:
         *(share.mount for share in state.storage_set.shares),
     }
     reasons = [
-        failure.exit_reason for failure in cluster.failures if failure.history_id in resource_ids and failure.exit_reason
+        failure.exit_reason
+        for failure in cluster.failures
+        if failure.history_id in resource_ids and failure.exit_reason
     ]
     return f": {reasons[-1]}" if reasons else ""

@@ -11,8 +11,9 @@ from collections.abc import Iterator
 import msgspec
 
 from quorate.core.scheduler import Cluster
-from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.cluster import Role
+from quorate.core.scheduler.outcome import primitives
+from quorate.core.scheduler.pipeline import Schedule
 from quorate.diagnosis.prediction import (
     CibChanges,
     Fate,
@@ -61,8 +62,7 @@ def predict_outage(state: LiveState, new_cib: Cib, timer: OutageTimer | None) ->
     event = CibChanges(cib=new_cib)
     prediction, transitions = predict_with_transitions(state, event)
     timed = estimate_outages(state, prediction, transitions) if timer is None else timer(state, event, prediction)
-    clusters = [transition.cluster for transition in transitions if transition.cluster is not None]
-    stopped_names = _names_stopped_on_purpose(clusters[0])
+    stopped_names = _names_stopped_on_purpose(transitions[0].cluster)
     returning = [impact for impact in timed.services if impact.fate in (Fate.MOVES, Fate.RESTARTS)]
     ending = [impact for impact in timed.services if impact.fate in (Fate.STOPS, Fate.BLOCKED)]
     stops = tuple(
@@ -74,7 +74,7 @@ def predict_outage(state: LiveState, new_cib: Cib, timer: OutageTimer | None) ->
         if primary.successor != primary.node
     }
     return Outage(
-        actions=tuple(action for cluster in clusters for action in _format_actions(cluster)),
+        actions=tuple(action for transition in transitions for action in _format_actions(transition)),
         downtime_s={
             name: round(max(milliseconds, _SHORTEST_OUTAGE_MS) / 1000, 1)
             for name, milliseconds in durations_ms.items()
@@ -85,7 +85,7 @@ def predict_outage(state: LiveState, new_cib: Cib, timer: OutageTimer | None) ->
         unplaceable=tuple(impact.primitive for impact in ending if impact.primitive not in stops),
         starts=tuple(impact.primitive for impact in (*timed.services, *timed.pending) if impact.fate is Fate.STARTS),
         interrupted_after_maintenance=_deferred_services(state, new_cib, prediction),
-        unknowns=(*map(in_words, prediction.unknowns), *_unfenced_node_reasons(clusters[-1])),
+        unknowns=(*map(in_words, prediction.unknowns), *_unfenced_node_reasons(transitions[-1].cluster)),
         timing_notes=tuple(in_words(note) for note in timed.unknowns if note not in prediction.unknowns),
     )
 
@@ -97,10 +97,10 @@ def _unfenced_node_reasons(final_cluster: Cluster) -> Iterator[str]:
             yield f"actions may wait until {node.name} is fenced"
 
 
-def _format_actions(cluster: Cluster) -> Iterator[str]:
-    yield from map(in_words, fencing_messages(cluster))
+def _format_actions(transition: Schedule) -> Iterator[str]:
+    yield from map(in_words, fencing_messages(transition))
     masker = SecretMasker()
-    for action in resource_changes(cluster):
+    for action in resource_changes(transition):
         yield masker.mask_text(f"{action.verb} {action.resource} ({action.details}) {action.reason.strip()}".strip())
 
 

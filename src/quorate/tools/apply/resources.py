@@ -465,9 +465,7 @@ def _check_running_removals(staged: StagedCib, now: int, force: bool) -> Iterato
     """
     removed_ids = staged.removed_resources()
     cluster = unpack(staged.original.copy().root, now) if removed_ids else None
-    running_ids = [
-        name for name in removed_ids if cluster is not None and resources.running_nodes(cluster, name)
-    ]
+    running_ids = [name for name in removed_ids if cluster is not None and resources.running_nodes(cluster, name)]
     if running_ids and not force:
         raise CommandFailed(
             Exit.UNSAFE,

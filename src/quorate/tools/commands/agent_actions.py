@@ -16,8 +16,8 @@ import msgspec
 from quorate.base.checks.programs import NotChecked, require_trusted
 from quorate.base.checks.trusted_paths import with_interpreter
 from quorate.core.scheduler import Cluster
-from quorate.core.scheduler.facts.resource_options import parameters
 from quorate.core.scheduler.cluster import Resource, ResourceVariant
+from quorate.core.scheduler.cluster.queries import parameters
 from quorate.model import python
 
 from ..failure import CommandFailed, Exit
@@ -69,7 +69,7 @@ def build_agent_call(
     if rsc.kind is not ResourceVariant.PRIMITIVE:
         kind = rsc.kind.name.lower()
         raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, f"Sorry, the {action} option doesn't support {kind} resources")
-    values = dict(parameters(cluster, rsc, cluster.node_by_name.get(node)))
+    values = dict(parameters(rsc, cluster.node_by_name.get(node)))
     values.update(overrides)
     return AgentCall(
         action=action,

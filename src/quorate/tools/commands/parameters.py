@@ -18,8 +18,8 @@ import msgspec
 from lxml import etree
 
 from quorate.core.scheduler import Cluster
-from quorate.core.scheduler.facts.activity import departed_node_running, format_departed_node_advice
-from quorate.core.scheduler.cluster.parts import primitives_below
+from quorate.core.scheduler.cluster.queries import primitives_below
+from quorate.core.scheduler.outcome import departed_node_running, format_departed_node_advice
 from quorate.model.cib import Operation, parse_fragment
 from quorate.model.cib.nvpairs import pairs_in
 from quorate.model.cib.resolved import resolve_resource
@@ -203,7 +203,7 @@ def format_no_effect_reason(cluster: Cluster, resource: str, role: str) -> str:
         (
             node
             for primitive in unmanaged_primitives
-            if primitive.blocked and (node := departed_node_running(cluster, primitive))
+            if primitive.blocked and (node := departed_node_running(primitive))
         ),
         None,
     ):

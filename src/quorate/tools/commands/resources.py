@@ -1,8 +1,8 @@
 """Resource operations that the command-line tools share: lookup by name, locations, parameters and operation history.
 
 Configuration changes go through the CIB. Whatever needs the running cluster (cleanup, refresh, fail, wait) is sent to
-it as a request. New attribute sets and pairs get the ids that crm_resource would give them. `cluster` is the scheduler's
-working set (the unpacked CIB), and a `Backend` is the live cluster or a CIB file. The behaviour follows crm_resource's
+it as a request. New attribute sets and pairs get the ids that crm_resource would give them. `cluster` is the unpacked CIB,
+and a `Backend` is the live cluster or a CIB file. The behaviour follows crm_resource's
 manual and its output for CIB files.
 """
 
@@ -55,7 +55,7 @@ class RecordedOperation(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def load_cluster(backend: Backend, now: int) -> Cluster:
-    """Fetch the CIB and unpack it into the scheduler's working set."""
+    """Fetch the CIB and unpack it."""
     return unpack(backend.cib().root, now)
 
 
@@ -172,6 +172,23 @@ def recorded_operations(
             yield from _entry_operations(cluster, state_node, entry, since_last_start)
 
 
+def _select_present_run(ops: list[etree._Element]) -> list[etree._Element]:
+    """Return the operations since the resource was last started, or none if it was stopped after that.
+
+    Without a recorded start, the run begins with the last change of role, or with a monitor that found it running.
+    """
+
+    def find(*tasks: str) -> list[int]:
+        return [position for position, op in enumerate(ops) if op.get("operation") in tasks]
+
+    end = max(find("stop"), default=-1)
+    sightings = [
+        position for position in find("monitor") if position > end and ops[position].get("rc-code") in ("0", "8")
+    ]
+    begin = max(find("start", "migrate_from") or find("promote", "demote") or sightings[:1], default=0)
+    return ops[begin:] if begin > end else []
+
+
 def _entry_operations(
     cluster: Cluster, node: Node, entry: etree._Element, since_last_start: bool
 ) -> Iterator[RecordedOperation]:
@@ -179,13 +196,7 @@ def _entry_operations(
     rsc = lookup_resource(cluster, name)
     agent = ":".join(p for p in (entry.get("class"), entry.get("provider"), entry.get("type")) if p)
     ordered_ops = sorted(entry.iterfind("lrm_rsc_op"), key=lambda op: parse_integer(op.get("call-id", "")) or 0)
-    if since_last_start:
-        # imported late, so that crmadmin starts faster
-        from quorate.core.scheduler.facts.history_entries import last_start_and_stop_positions
-
-        start, stop = last_start_and_stop_positions(ordered_ops)
-        ordered_ops = [] if start < stop else ordered_ops[max(start, 0) :]
-    for op in ordered_ops:
+    for op in _select_present_run(ordered_ops) if since_last_start else ordered_ops:
         last_change_text = op.get("last-rc-change")
         yield RecordedOperation(
             key=str(op.get("operation_key") or op.get("id", "")),
@@ -214,9 +225,9 @@ def parameter_value(cluster: Cluster, rsc: Resource, name: str, kind: str) -> tu
         return rsc.meta.get(name), is_on_several_nodes
     if kind == UTILIZATION:
         return rsc.definition.own_values(UTILIZATION).get(name), is_on_several_nodes
-    from quorate.core.scheduler.facts.resource_options import parameters
+    from quorate.core.scheduler.cluster.queries import parameters
 
-    return parameters(cluster, rsc, node).get(name), is_on_several_nodes
+    return parameters(rsc, node).get(name), is_on_several_nodes
 
 
 def resource_element(backend: Backend, name: str) -> etree._Element:

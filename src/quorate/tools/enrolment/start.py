@@ -13,7 +13,7 @@ import msgspec
 
 from quorate.base.locations import config_path
 from quorate.core.scheduler import unpack
-from quorate.core.scheduler.cluster import Resource, Role, Cluster
+from quorate.core.scheduler.cluster import Cluster, Resource, Role
 from quorate.model.addresses.reports import ADDRESS_AGENT, AddressTrouble, address_trouble
 from quorate.model.cib import Cib
 from quorate.model.cib.resolved import resolve_resource

@@ -11,13 +11,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from quorate.core.scheduler.cluster import ROLE_TEXT, Cause, Cluster, Node, Reason, Resource, Role
+from quorate.core.scheduler.cluster.queries import fail_count, fail_count_name
 from quorate.core.scheduler.conditions import format_retry
-from quorate.core.scheduler.facts.failcounts import fail_count, fail_count_name
-from quorate.core.scheduler.outcome import primitives, will_run
+from quorate.core.scheduler.constraints import Colocation
+from quorate.core.scheduler.outcome import primitives, self_and_ancestors, will_run
 from quorate.core.scheduler.pipeline import Schedule
-from quorate.core.scheduler.placement.colocations import is_node_available
-from quorate.core.scheduler.cluster import Colocation, Node, Resource, Role, Cluster
-from quorate.core.scheduler.cluster.reasons import Cause, Reason
+from quorate.core.scheduler.prospects import is_node_available
 from quorate.model.addresses.reports import AddressTrouble
 from quorate.model.sentences import say
 from quorate.model.values import INFINITY
@@ -28,7 +28,8 @@ from .explanation import FAILURE, ExplainedCause, Explanation, NodeRating, cause
 __all__ = ["ExplainedCause", "Explanation", "NodeRating", "explain_placement", "find_resource_or_clone", "main_cause"]
 
 NO_NODE = cause_kind(Cause.NO_NODE)
-_CLONE_WIDE_CAUSES = (Cause.FAIL_COUNT, Cause.FAILURE)
+# Such a ban of a group or clone applies to its members. Its location constraints are among their own reasons.
+_INHERITED_CAUSES = (Cause.FAIL_COUNT, Cause.FAILURE, Cause.COLOCATION)
 
 
 def find_resource_or_clone(cluster: Cluster, name: str) -> Resource | None:
@@ -43,40 +44,39 @@ def find_resource_or_clone(cluster: Cluster, name: str) -> Resource | None:
 def explain_placement(plan: Schedule, rsc: Resource, visited_indexes: frozenset[int] = frozenset()) -> Explanation:
     """Explain where a primitive runs, and why.
 
-    `plan` must have been scheduled with `record_causes=True`, and `rsc` is a primitive of its working set. This
-    function recurses into the resources that `rsc` depends on; `visited_indexes` holds the resources that led here.
+    This function recurses into the resources that `rsc` depends on; `visited_indexes` holds those that led here.
     """
     cluster = plan.cluster
-    assigned_node = rsc.assigned_node
-    is_stopped = assigned_node is None or rsc.next_role <= Role.STOPPED
+    assigned_node = plan.placement.node_of(rsc)
+    is_stopped = assigned_node is None or plan.placement.role_of(rsc) <= Role.STOPPED
     placement = Explanation(
         resource=rsc.id,
-        role=rsc.role.text,
+        role=ROLE_TEXT[rsc.role],
         running_on=[node.name for node in cluster.present_nodes(rsc)],
-        next_role=rsc.next_role.text,
+        next_role=ROLE_TEXT[plan.placement.role_of(rsc)],
         has_failed=rsc.failed and bool(rsc.running_on),
         is_starting=rsc.start_pending,
         node=assigned_node.name if assigned_node is not None and not is_stopped else None,
-        score=rsc.allowed_node_scores.get(assigned_node.index) if assigned_node is not None else None,
+        score=plan.placement.scores_of(rsc).get(assigned_node) if assigned_node is not None else None,
     )
-    recorded_reasons = _recorded_reasons(cluster, rsc)
-    for node in _nodes_to_explain(cluster, rsc):
-        placement.nodes.append(_rate_node(cluster, rsc, node, None if is_stopped else assigned_node, recorded_reasons))
+    recorded_reasons = _recorded_reasons(plan, rsc)
+    for node in _nodes_to_explain(plan, rsc):
+        placement.nodes.append(_rate_node(plan, rsc, node, None if is_stopped else assigned_node, recorded_reasons))
     if is_stopped:
-        placement.not_running = list(stopped.why_stopped(cluster, rsc, placement))
-    elif not will_run(rsc):  # this includes a running resource that may not keep running
-        placement.not_running = list(stopped.why_not_started(cluster, rsc))
+        placement.not_running = list(stopped.why_stopped(plan, rsc, placement))
+    elif not will_run(plan, rsc):  # this includes a running resource that may not keep running
+        placement.not_running = list(stopped.why_not_started(plan, rsc))
     elif assigned_node not in rsc.running_on and stopped.is_unsupported(rsc):
         placement.not_running = [ExplainedCause(kind="unsupported", resource=rsc.id)]
     elif assigned_node not in rsc.running_on:
-        placement.prerequisites = list(stopped.start_prerequisites(rsc))
+        placement.prerequisites = list(stopped.start_prerequisites(plan, rsc))
     dependency_cause = _dependency_cause(plan, rsc, placement, visited_indexes | {rsc.index})
     if dependency_cause is not None:
         placement.not_running = [dependency_cause, *(cause for cause in placement.not_running if cause.kind != NO_NODE)]
-    if rsc.next_role is Role.UNPROMOTED and rsc.enclosing_clone is not None:
-        placement.not_promoted = list(stopped.why_not_promoted(cluster, rsc.enclosing_clone))
-    drbd.add_causes(cluster, rsc, placement)
-    placement.blocked = list(stopped.why_blocked(cluster, rsc))
+    if plan.placement.role_of(rsc) is Role.UNPROMOTED and rsc.enclosing_clone is not None:
+        placement.not_promoted = list(stopped.why_not_promoted(plan, rsc.enclosing_clone))
+    drbd.add_causes(plan, rsc, placement)
+    placement.blocked = list(stopped.why_blocked(plan, rsc))
     reported_failures = {
         (cause.subject, cause.node)
         for cause in (*placement.blocked, *(cause for rating in placement.nodes for cause in rating.causes))
@@ -87,7 +87,7 @@ def explain_placement(plan: Schedule, rsc: Resource, visited_indexes: frozenset[
     return placement
 
 
-def _nodes_to_explain(cluster: Cluster, rsc: Resource) -> list[Node]:
+def _nodes_to_explain(plan: Schedule, rsc: Resource) -> list[Node]:
     """Return the nodes that a resource's explanation covers.
 
     Each container of a bundle is a guest node that runs exactly one instance. For such an instance, only its own guest
@@ -99,9 +99,11 @@ def _nodes_to_explain(cluster: Cluster, rsc: Resource) -> list[Node]:
         if bundle is not None
         else []
     )
-    candidates = container_nodes or [node for node in cluster.ordered_nodes if not node.is_bundle_node]
+    candidates = container_nodes or [node for node in plan.cluster.ordered_nodes if not node.is_bundle_node]
     return [
-        node for node in cluster.ordered_nodes if node in candidates or node in rsc.running_on or node is rsc.assigned_node
+        node
+        for node in plan.cluster.ordered_nodes
+        if node in candidates or node in rsc.running_on or node is plan.placement.node_of(rsc)
     ]
 
 
@@ -115,7 +117,7 @@ def _dependency_cause(
     """
     cluster = plan.cluster
     names = [cause.resource for cause in placement.not_running if cause.kind == "ordering"]
-    if placement.node is None or not will_run(rsc):
+    if placement.node is None or not will_run(plan, rsc):
         names += _bundle_dependencies(rsc)
     if placement.node is None:
         names += [
@@ -129,7 +131,7 @@ def _dependency_cause(
         dependency_primitives = (
             [] if dependency is None or stopped.is_within(rsc, dependency) else list(primitives(dependency))
         )
-        if any(map(will_run, dependency_primitives)):
+        if any(will_run(plan, part) for part in dependency_primitives):
             continue
         next_visited = visited_indexes | {part.index for part in dependency_primitives}
         for part in dependency_primitives:
@@ -186,31 +188,30 @@ def _relevance_key(node: NodeRating) -> tuple[bool, bool]:
     return node.score is None, any(cause.kind in ("node-offline", "node-unclean") for cause in node.causes)
 
 
-def _recorded_reasons(cluster: Cluster, rsc: Resource) -> list[Reason]:
+def _recorded_reasons(plan: Schedule, rsc: Resource) -> list[Reason]:
     """Return the reasons behind the resource's own scores. For a colocation, the reason holds the actual change of the
     score, not the constraint's configured score.
     """
-    reasons = [reason for reason in rsc.reasons if reason.cause is not Cause.COLOCATION]
-    for ancestor in list(stopped.self_and_ancestors(rsc))[1:]:  # a failure of one instance applies to its whole clone
-        reasons += [reason for reason in ancestor.reasons if reason.cause in _CLONE_WIDE_CAUSES]
-    if rsc.blocked or stopped.why_unmanaged(cluster, rsc) is None:
+    reasons = plan.placement.reasons_of(rsc)
+    for ancestor in self_and_ancestors(rsc.parent):
+        reasons += [
+            reason
+            for reason in plan.placement.reasons_of(ancestor)
+            if reason.cause in _INHERITED_CAUSES and reason.score <= -INFINITY
+        ]
+    if plan.placement.assignments[rsc].blocked or stopped.why_unmanaged(plan.cluster, rsc) is None:
         reasons = [reason for reason in reasons if reason.cause is not Cause.UNMANAGED]
-    if cluster.score_ledger is not None:  # The ledger records the cause of each score change.
-        reasons += cluster.score_ledger.reasons_for(rsc)
-        if rsc.parent is not None:
-            # bans on the parent; its location constraints are already among the instance's reasons
-            reasons += [reason for reason in cluster.score_ledger.reasons_for(rsc.parent) if reason.score <= -INFINITY]
     return reasons
 
 
 def _rate_node(
-    cluster: Cluster, rsc: Resource, node: Node, assigned_node: Node | None, recorded_reasons: list[Reason]
+    plan: Schedule, rsc: Resource, node: Node, assigned_node: Node | None, recorded_reasons: list[Reason]
 ) -> NodeRating:
-    score = rsc.allowed_node_scores.get(node.index)
+    score = plan.placement.scores_of(rsc).get(node)
     node_causes: list[ExplainedCause] = []
     for reason in recorded_reasons:
         if reason.node == node.index:
-            node_causes += _to_causes(cluster, rsc, reason)
+            node_causes += _to_causes(plan, rsc, reason)
     node_causes = list(dict.fromkeys(node_causes))
     state_causes = list(_node_state_causes(node))
     if node is assigned_node:
@@ -229,7 +230,7 @@ def _rate_node(
             ExplainedCause(
                 kind=cause_kind(Cause.BEST),
                 node=assigned_node.name,
-                score=rsc.allowed_node_scores.get(assigned_node.index),
+                score=plan.placement.scores_of(rsc).get(assigned_node),
             )
         )
     return NodeRating(node=node.name, verdict="possible", score=score, causes=node_causes)
@@ -242,9 +243,9 @@ def _retry_causes(cluster: Cluster, rsc: Resource, node: Node) -> Iterator[Expla
         )
 
 
-def _to_causes(cluster: Cluster, rsc: Resource, reason: Reason) -> Iterator[ExplainedCause]:
+def _to_causes(plan: Schedule, rsc: Resource, reason: Reason) -> Iterator[ExplainedCause]:
     """Convert one of the scheduler's reasons to the causes that are shown for it."""
-    node = cluster.nodes[reason.node].name if reason.node >= 0 else None
+    node = plan.cluster.nodes[reason.node].name if reason.node >= 0 else None
     kind, subject, score = cause_kind(reason.cause), reason.subject, reason.score
     if isinstance(subject, Colocation):
         other_resource = subject.primary if stopped.is_within(rsc, subject.dependent) else subject.dependent
@@ -263,8 +264,8 @@ def _to_causes(cluster: Cluster, rsc: Resource, reason: Reason) -> Iterator[Expl
     elif reason.cause is Cause.STICKINESS:
         yield ExplainedCause(kind=kind, subject="resource-stickiness", resource=rsc.id, node=node, score=score)
     elif reason.cause is Cause.FAIL_COUNT:
-        failed_resource = cluster.resource_by_id.get(str(subject), rsc)
-        count = fail_count(cluster, cluster.nodes[reason.node], failed_resource).count
+        failed_resource = plan.cluster.resource_by_id.get(str(subject), rsc)
+        count = fail_count(failed_resource, plan.cluster.nodes[reason.node]).count
         cause = ExplainedCause(
             kind=kind,
             subject=f"fail-count-{fail_count_name(failed_resource)}",
@@ -279,7 +280,7 @@ def _to_causes(cluster: Cluster, rsc: Resource, reason: Reason) -> Iterator[Expl
             else say("why.threshold", count=count, threshold=failed_resource.migration_threshold),
         )
         yield from explanation.newest_failures(explanation.resources_sharing_failures(failed_resource), reason.node)
-        yield from _retry_causes(cluster, failed_resource, cluster.nodes[reason.node])
+        yield from _retry_causes(plan.cluster, failed_resource, plan.cluster.nodes[reason.node])
     elif reason.cause is Cause.FAILURE:
         parts, related_primitives = explanation.resources_sharing_failures(rsc), primitives(rsc.top)
         failures = (
@@ -290,20 +291,23 @@ def _to_causes(cluster: Cluster, rsc: Resource, reason: Reason) -> Iterator[Expl
         yield from failures or [
             ExplainedCause(kind=kind, subject=str(subject), resource=rsc.id, node=node, score=score)
         ]
-        yield from _retry_causes(cluster, rsc, cluster.nodes[reason.node])
+        yield from _retry_causes(plan.cluster, rsc, plan.cluster.nodes[reason.node])
     elif reason.cause is Cause.LOCATION and node is not None:
         # not a configured constraint, so it comes from node-health-strategy
-        if explanation.find_constraint(cluster, str(subject)) is None:
-            detail = explanation.format_health_attributes(cluster.nodes[reason.node])
+        if explanation.find_constraint(plan.cluster, str(subject)) is None:
+            detail = explanation.format_health_attributes(plan.cluster.nodes[reason.node])
             yield ExplainedCause(
                 kind=cause_kind(Cause.HEALTH), subject=str(subject), node=node, score=score, detail=detail
             )
         else:
-            detail = explanation.format_rule_attributes(cluster, str(subject), cluster.nodes[reason.node])
+            detail = explanation.format_rule_attributes(plan.cluster, str(subject), plan.cluster.nodes[reason.node])
             yield ExplainedCause(kind=kind, subject=str(subject), node=node, score=score, detail=detail)
     elif reason.cause is Cause.UTILIZATION and node is not None:
         yield ExplainedCause(
-            kind=kind, node=node, score=score, detail=explanation.format_capacity_shortage(rsc, cluster.nodes[reason.node])
+            kind=kind,
+            node=node,
+            score=score,
+            detail=explanation.format_capacity_shortage(plan, rsc, plan.cluster.nodes[reason.node]),
         )
     elif reason.cause not in (Cause.BEST, Cause.NO_NODE):
         yield ExplainedCause(kind=kind, subject=None if subject is None else str(subject), node=node, score=score)

@@ -10,9 +10,9 @@ from collections.abc import Callable
 
 from lxml import etree
 
-from quorate.core.scheduler.facts.failcounts import fail_count_name
+from quorate.core.scheduler.cluster import Cluster, Resource, Role
+from quorate.core.scheduler.cluster.queries import fail_count_name
 from quorate.core.scheduler.outcome import primitives
-from quorate.core.scheduler.cluster import Resource, Role, Cluster
 from quorate.model.cib.document import detach
 from quorate.model.cib.trial_edits import ensure_ticket_state
 

@@ -9,9 +9,8 @@ import msgspec
 from lxml import etree
 
 from quorate.core.scheduler import schedule
+from quorate.core.scheduler.cluster import Cluster, Requires
 from quorate.core.scheduler.outcome import primitives
-from quorate.core.scheduler.cluster import Cluster
-from quorate.core.scheduler.cluster.terms import Requires
 from quorate.diagnosis.doctor import holds_harmless_services, unreachable_notes
 from quorate.model.dates.time import clamp_to_calendar
 from quorate.model.dates.zones import LocalTime
@@ -100,20 +99,22 @@ def format_explanation(
                 indent=2,
             )
         return "\n".join([f"{name}: nothing can be planned for it", *(f"! {wait.text}" for wait in wait_reasons)])
-    plan = schedule(root, now, record_causes=True)
+    plan = schedule(root, now)
     cluster = plan.cluster
     rsc = causes.find_resource_or_clone(cluster, name)
     if rsc is None:
         known_ids = ", ".join(sorted(top_level.id for top_level in cluster.resources)[:20]) or "none"
         raise CommandFailed(Exit.NOSUCH, f"there is no resource '{name}'; there are: {known_ids}")
     if node is not None and node not in cluster.node_by_name:
-        raise CommandFailed(Exit.NOSUCH, f"there is no node '{node}'; there are: {', '.join(sorted(cluster.node_by_name))}")
+        raise CommandFailed(
+            Exit.NOSUCH, f"there is no node '{node}'; there are: {', '.join(sorted(cluster.node_by_name))}"
+        )
     explanations = [causes.explain_placement(plan, part) for part in primitives(rsc)]
     moves = trials.find_moves(plan, rsc, explanations, now, node)
     for explanation in explanations:
         if is_start_delayed_by_wait(cluster, explanation, wait_reasons):
             explanation.not_running.append(causes.ExplainedCause(kind="waiting", resource=explanation.resource))
-    advice = [in_words(message) for message in drbd.ways_out(cluster, rsc, inspect_drbd)]
+    advice = [in_words(message) for message in drbd.ways_out(plan, rsc, inspect_drbd)]
     address_notes = [in_words(message) for message in unreachable_notes(cluster, rsc)]
     if as_json:
         explanation_dicts = [msgspec.to_builtins(explanation_for_programs(explanation)) for explanation in explanations]

@@ -7,9 +7,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from quorate.core.scheduler.facts.drbd import DrbdObstacle, find_obstacles, is_drbd
-from quorate.core.scheduler.cluster import Resource, Role, Cluster
-from quorate.core.scheduler.cluster.parts import primitives_below
+from quorate.core.scheduler.cluster import Cluster, Resource, Role
+from quorate.core.scheduler.cluster.queries import primitives_below
+from quorate.core.scheduler.drbd import DrbdObstacle, find_obstacles, is_drbd
+from quorate.core.scheduler.pipeline import Schedule
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.values import INFINITY
 
@@ -26,7 +27,7 @@ InspectDrbd = Callable[[str], "Sequence[Finding]"]
 """Returns the doctor's findings about the DRBD resources in a clone."""
 
 
-def obstacles_for(cluster: Cluster, rsc: Resource) -> list[DrbdObstacle]:
+def obstacles_for(plan: Schedule, rsc: Resource) -> list[DrbdObstacle]:
     """Return the obstacles of the resource's own clone, and of each DRBD clone whose promoted instance it must run with,
     directly or through other resources.
     """
@@ -37,24 +38,24 @@ def obstacles_for(cluster: Cluster, rsc: Resource) -> list[DrbdObstacle]:
         if (top.index, needs_promotion) in visited_indexes:
             continue
         visited_indexes.add((top.index, needs_promotion))
-        obstacles += find_obstacles(cluster, top) if needs_promotion else ()
+        obstacles += find_obstacles(plan.cluster, plan.constraints, top) if needs_promotion else ()
         queue += [
             (colocation.primary.top, colocation.primary_role is Role.PROMOTED)
             for part in (top, *top.children)
-            for colocation in part.this_with
+            for colocation in plan.constraints.by_dependent.get(part, ())
             if colocation.score >= INFINITY and colocation.node_attribute == "#uname"
         ]
     return obstacles
 
 
-def add_causes(cluster: Cluster, rsc: Resource, placement: Explanation) -> None:
+def add_causes(plan: Schedule, rsc: Resource, placement: Explanation) -> None:
     """Add DRBD's obstacles to the explanation of a primitive."""
-    if not has_drbd(cluster):
+    if not has_drbd(plan.cluster):
         return
-    for obstacle in obstacles_for(cluster, rsc):
+    for obstacle in obstacles_for(plan, rsc):
         cause = _cause(obstacle)
         if rsc.top.promotable:
-            if obstacle.node == placement.node and rsc.next_role is not Role.PROMOTED:
+            if obstacle.node == placement.node and plan.placement.role_of(rsc) is not Role.PROMOTED:
                 placement.not_promoted.insert(0, cause)
         else:
             for rating in placement.nodes:
@@ -66,9 +67,9 @@ def has_drbd(cluster: Cluster) -> bool:
     return any(is_drbd(part) for top in cluster.resources if top.promotable for part in primitives_below(top))
 
 
-def causes_of(cluster: Cluster, clone: Resource) -> list[ExplainedCause]:
+def causes_of(plan: Schedule, clone: Resource) -> list[ExplainedCause]:
     """Return a cause for each obstacle of a clone."""
-    return [_cause(obstacle) for obstacle in find_obstacles(cluster, clone)]
+    return [_cause(obstacle) for obstacle in find_obstacles(plan.cluster, plan.constraints, clone)]
 
 
 def _cause(obstacle: DrbdObstacle) -> ExplainedCause:
@@ -81,15 +82,15 @@ def _cause(obstacle: DrbdObstacle) -> ExplainedCause:
     return with_detail(cause, obstacle.message)
 
 
-def unsafe_targets(cluster: Cluster, rsc: Resource) -> set[str]:
+def unsafe_targets(plan: Schedule, rsc: Resource) -> set[str]:
     """Return the places, as a `Trial` names them, at which the resource would use data that may be outdated."""
     suffix = " (promoted)" if rsc.top.promotable else ""
-    return {f"{obstacle.node}{suffix}" for obstacle in obstacles_for(cluster, rsc)}
+    return {f"{obstacle.node}{suffix}" for obstacle in obstacles_for(plan, rsc)}
 
 
-def ways_out(cluster: Cluster, rsc: Resource, inspect: InspectDrbd | None = None) -> list[LocalizedText]:
+def ways_out(plan: Schedule, rsc: Resource, inspect: InspectDrbd | None = None) -> list[LocalizedText]:
     """Return the advice for the obstacles that concern a resource. DRBD is inspected only if there are any."""
-    obstacles = obstacles_for(cluster, rsc)
+    obstacles = obstacles_for(plan, rsc)
     advice: list[LocalizedText] = []
     for clone_id in dict.fromkeys(obstacle.clone_id for obstacle in obstacles):
         findings = inspect(clone_id) if inspect is not None else ()

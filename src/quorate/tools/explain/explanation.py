@@ -12,16 +12,15 @@ import msgspec
 from lxml import etree
 from msgspec.structs import replace
 
-from quorate.core.scheduler.constraints.references import find_resource
-from quorate.core.scheduler.facts.failcounts import fail_count_name, strip_instance_number
-from quorate.core.scheduler.facts.options import resolve_id_ref
+from quorate.core.scheduler.cluster import Cause, Cluster, Node, Operation, Resource
+from quorate.core.scheduler.cluster.queries import fail_count_name, strip_instance_number
 from quorate.core.scheduler.outcome import primitives, will_run
-from quorate.core.scheduler.placement.promotable import promotion_score_on
-from quorate.core.scheduler.placement.utilization import colocated_resources
-from quorate.core.scheduler.cluster import Node, Operation, Resource, ResourceVariant, Cluster
-from quorate.core.scheduler.cluster.reasons import Cause
+from quorate.core.scheduler.pipeline import Schedule
+from quorate.core.scheduler.prospects import promotion_score_on
+from quorate.core.scheduler.waits import find_shortages
 from quorate.model.addresses.reports import AddressTrouble
 from quorate.model.addresses.trouble_messages import format_trouble
+from quorate.model.cib.resolved import Resolver
 from quorate.model.cib.status_marks import exit_reason
 from quorate.model.rules import RuleInput, evaluate_condition, evaluate_rule
 from quorate.model.sentences import LocalizedText, Sentence, say
@@ -206,7 +205,11 @@ HEALTH_PREFIX = "#health"
 
 def find_constraint(cluster: Cluster, constraint_id: str) -> etree._Element | None:
     return next(
-        (element for element in cluster.cib.iterfind("configuration/constraints/*") if element.get("id") == constraint_id),
+        (
+            element
+            for element in cluster.cib.iterfind("configuration/constraints/*")
+            if element.get("id") == constraint_id
+        ),
         None,
     )
 
@@ -220,7 +223,7 @@ def format_rule_attributes(cluster: Cluster, constraint_id: str, node: Node) -> 
     rule_input = RuleInput(now=cluster.now, node_attributes=node.attributes)
     phrases: list[str] = []
     for child in element.iterchildren("rule") if element is not None else ():
-        rule = resolve_id_ref(cluster, child)
+        rule = Resolver(cluster.cib, cluster.now).follow(child)
         if rule is None or not evaluate_rule(rule, rule_input):
             continue
         names = [
@@ -252,49 +255,35 @@ def _format_attribute(name: str, node: Node) -> str:
     return f"{name} is {node.attributes[name]}" if name in node.attributes else f"{name} is not set"
 
 
-def format_capacity_shortage(rsc: Resource, node: Node) -> str | None:
+def format_capacity_shortage(plan: Schedule, rsc: Resource, node: Node) -> str | None:
     """Describe the capacities that the node lacks for the resource and those colocated with it, or return None if it
     lacks none.
     """
-    required: dict[str, int] = {}
-    remaining = dict(node.capacity)
-    for part in colocated_resources(rsc):
-        for name, amount in part.utilization.items() if part.kind is ResourceVariant.PRIMITIVE else ():
-            required[name] = required.get(name, 0) + amount
-            if part.assigned_node is node and name in remaining:
-                remaining[name] += amount
-    shortages = [
-        f"{name}: {amount} needed, {remaining.get(name, 0)} left"
-        for name, amount in sorted(required.items())
-        if amount > remaining.get(name, 0)
-    ]
-    return ", ".join(shortages) or None
+    shortages = find_shortages(plan, rsc, node)
+    return ", ".join(f"{name}: {needed} needed, {left} left" for name, needed, left in shortages) or None
 
 
-def clone_min_shortfall(cluster: Cluster, constraint_id: str) -> tuple[str, int, str] | None:
-    """Describe an order that needs some instances of a clone to run first.
-
-    Return the clone's id, the number of instances required, and a text that says how many can run. Return None if the
-    first resource is not a clone.
-    """
-    element = find_constraint(cluster, constraint_id)
-    clone = find_resource(cluster, element.get("first")) if element is not None else None
-    if clone is None or clone.clone is None:
-        return None
-    runnable_count = sum(all(will_run(part) for part in primitives(child)) for child in clone.children)
-    required_count = clone.clone.clone_min or 1
-    return clone.id, required_count, f"{runnable_count} can run, {max(required_count - runnable_count, 0)} missing"
+def clone_min_cause(plan: Schedule, constraint_id: str, clone: Resource, required_count: int) -> ExplainedCause:
+    """Build the cause for an order that needs more instances of a clone than can run."""
+    count = sum(all(will_run(plan, part) for part in primitives(child)) for child in clone.children)
+    return ExplainedCause(
+        kind=cause_kind(Cause.ORDERING),
+        subject=constraint_id,
+        resource=clone.id,
+        score=required_count,
+        detail=f"{count} can run, {max(required_count - count, 0)} missing",
+    )
 
 
-def promotion_score_problems(cluster: Cluster, clone: Resource) -> Iterator[tuple[str, str]]:
+def promotion_score_problems(plan: Schedule, clone: Resource) -> Iterator[tuple[str, str]]:
     """Yield (attribute names, explanation) if all promotion scores are missing or negative."""
     placed_instances = [
-        (part, part.assigned_node)
+        (part, node)
         for child in clone.children
         for part in primitives(child)
-        if part.assigned_node is not None
+        if (node := plan.placement.node_of(part)) is not None
     ]
-    scores = {node.name: promotion_score_on(cluster, part, node) for part, node in placed_instances}
+    scores = {node.name: promotion_score_on(plan.cluster, part, node) for part, node in placed_instances}
     names = ", ".join(dict.fromkeys(f"master-{strip_instance_number(part.id)}" for part, _ in placed_instances))
     if scores and all(score is None for score in scores.values()):
         yield names, "no node has a promotion score"

@@ -13,9 +13,9 @@ import msgspec
 from lxml import etree
 
 from quorate.core.scheduler import schedule
+from quorate.core.scheduler.cluster import Resource, Role
 from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.pipeline import Schedule
-from quorate.core.scheduler.cluster import Resource, Role
 from quorate.diagnosis.doctor import (
     OverallState,
     VerdictPoint,
@@ -64,7 +64,7 @@ class OverviewLine(msgspec.Struct, frozen=True, kw_only=True):
 def format_overview(root: etree._Element, now: int, status: StatusReply | None, as_json: bool) -> str:
     """Return the complete output. `status` is None if the CIB comes from a file."""
     points = summarize_health(Cib(root), now, status) if status is not None else ()
-    lines = [] if _are_nodes_hidden(points) else list(overview_lines(schedule(root, now, record_causes=True)))
+    lines = [] if _are_nodes_hidden(points) else list(overview_lines(schedule(root, now)))
     # Notes on processes that a resource started and that were deliberately not killed when it stopped.
     left_running_notes = [
         in_words(sentence)
@@ -145,7 +145,7 @@ def _overview_line(plan: Schedule, rsc: Resource, state: OverallState) -> Overvi
 def _format_main_cause(plan: Schedule, parts: list[Resource]) -> str:
     """Return the cause, as text, for the first primitive that does not run or has a problem."""
     explanations = [causes.explain_placement(plan, part) for part in parts]
-    if all(part.next_role is not Role.PROMOTED for part in parts):
+    if all(plan.placement.role_of(part) is not Role.PROMOTED for part in parts):
         for obstacle in (candidate for explanation in explanations for candidate in explanation.not_promoted):
             if obstacle.kind.startswith(drbd.CAUSE_KIND_PREFIX):
                 return text.format_cause(obstacle)

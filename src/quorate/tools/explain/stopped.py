@@ -8,17 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.core.scheduler.constraints.colocations import this_with_colocations
+from quorate.core.scheduler import waits
+from quorate.core.scheduler.cluster import Cause, Cluster, Requires, Resource, ResourceVariant, Role
+from quorate.core.scheduler.cluster.queries import is_unsupported_connection
+from quorate.core.scheduler.constraints import TicketConstraint
 from quorate.core.scheduler.constraints.defence import REFUSED, TWO_NODE_DEFENCE_OPTION
-from quorate.core.scheduler.facts.activity import departed_node_running, format_departed_node_advice
-from quorate.core.scheduler.facts.bundles import is_unsupported_connection
-from quorate.core.scheduler.cluster import Resource, ResourceVariant, Role, TicketConstraint, Cluster
-from quorate.core.scheduler.cluster.actions import find_actions, op_key
-from quorate.core.scheduler.cluster.reasons import Cause
-from quorate.core.scheduler.cluster.terms import OPTIONAL, RUNNABLE, Requires
+from quorate.core.scheduler.outcome import departed_node_running, format_departed_node_advice, self_and_ancestors
+from quorate.core.scheduler.pipeline import Schedule
 from quorate.model.addresses.reports import AddressTrouble
 from quorate.model.values import INFINITY, is_true
-from quorate.model.words import in_words
 
 from . import drbd, explanation
 from .explanation import FAILURE, ExplainedCause, Explanation, cause_kind, fencing_cause
@@ -40,14 +38,7 @@ def disabling_resource(rsc: Resource) -> Resource | None:
     )
 
 
-def self_and_ancestors(rsc: Resource) -> Iterator[Resource]:
-    current: Resource | None = rsc
-    while current is not None:
-        yield current
-        current = current.parent
-
-
-def why_stopped(cluster: Cluster, rsc: Resource, placement: Explanation) -> Iterator[ExplainedCause]:
+def why_stopped(plan: Schedule, rsc: Resource, placement: Explanation) -> Iterator[ExplainedCause]:
     """Yield why a resource is not meant to run: the setting that stops it, or that no node is left for it."""
     is_explained = False
     stopping_resource = disabling_resource(rsc)
@@ -57,66 +48,73 @@ def why_stopped(cluster: Cluster, rsc: Resource, placement: Explanation) -> Iter
     elif (failure_cause := _failure_stop_cause(rsc)) is not None:
         yield failure_cause
         is_explained = True
-    if cluster.stop_all:
+    if plan.cluster.stop_all:
         yield ExplainedCause(kind=cause_kind(Cause.OPTION), subject="stop-all-resources")
         is_explained = True
     for ancestor in self_and_ancestors(rsc):
-        for constraint in ancestor.tickets:
+        for constraint in plan.constraints.tickets.get(ancestor, ()):
             if not constraint.ticket.granted or constraint.ticket.standby:
                 yield _ticket_cause(constraint)
                 is_explained = True
-    if not is_explained and (obstacle_causes := list(_address_obstacles(cluster, rsc))):
+    if not is_explained and (obstacle_causes := list(_address_obstacles(plan, rsc))):
         yield from obstacle_causes
         is_explained = True
-    if not is_explained and (quorum_cause := _quorum_cause(cluster, rsc)) is not None:
+    if not is_explained and (quorum_cause := _quorum_cause(plan.cluster, rsc)) is not None:
         yield quorum_cause
         is_explained = True
     if rsc.removed and rsc.parent is None:
         yield ExplainedCause(kind=cause_kind(Cause.REMOVED), resource=rsc.id)
         is_explained = True
     elif rsc.parent is not None and rsc.parent.kind is ResourceVariant.CLONE and not is_explained:
-        assigned_instances = [child for child in rsc.parent.children if child.assigned_node is not None]
+        assigned_instances = [child for child in rsc.parent.children if plan.placement.nodes_of(child)]
         limit = rsc.parent.clone.clone_max if rsc.parent.clone is not None else 0
         if len(assigned_instances) >= limit:
             yield ExplainedCause(
                 kind=cause_kind(Cause.CLONE_LIMIT), subject="clone-max", resource=rsc.parent.id, score=limit
             )
             is_explained = True
-    if any(reason.cause is Cause.OPTION for reason in rsc.reasons) and not cluster.stop_all:
-        yield from (
-            ExplainedCause(kind="option", subject=str(reason.subject))
-            for reason in rsc.reasons
-            if reason.cause is Cause.OPTION
-        )
+    options = dict.fromkeys(
+        str(reason.subject) for reason in plan.placement.reasons_of(rsc) if reason.cause is Cause.OPTION
+    )
+    if options and not plan.cluster.stop_all:
+        yield from (ExplainedCause(kind="option", subject=option) for option in options)
         is_explained = True
-    if not is_explained or rsc.assigned_node is None:
-        if _lacks_fence_device(cluster, rsc):
+    if not is_explained or plan.placement.node_of(rsc) is None:
+        if _lacks_fence_device(plan.cluster, rsc):
             yield ExplainedCause(
                 kind=cause_kind(Cause.FENCING), subject="fencing-enabled", detail="no fencing device is configured"
             )
         if not is_explained and all(node.verdict in ("forbidden", "unavailable") for node in placement.nodes):
             yield _common_exclusion_cause(rsc, placement) or ExplainedCause(kind=cause_kind(Cause.NO_NODE))
         for ancestor in self_and_ancestors(rsc):
-            for colocation in this_with_colocations(ancestor):
+            for colocation in plan.constraints.by_dependent.get(ancestor, ()):
                 if colocation.primary_role is Role.PROMOTED and colocation.score >= INFINITY:
-                    if colocation.primary.clone is not None and not colocation.primary.clone.promoted_count:
-                        yield from drbd.causes_of(cluster, colocation.primary)
-                    yield from why_not_promoted(cluster, colocation.primary)
+                    if colocation.primary.clone is not None and not _has_promoted(plan, colocation.primary):
+                        yield from drbd.causes_of(plan, colocation.primary)
+                    yield from why_not_promoted(plan, colocation.primary)
+
+
+def _has_promoted(plan: Schedule, clone: Resource) -> bool:
+    return plan.placement.role_of(clone) is Role.PROMOTED
 
 
 def _lacks_fence_device(cluster: Cluster, rsc: Resource) -> bool:
     return cluster.fencing_enabled and not cluster.have_fencing_device and not rsc.skips_fencing
 
 
-def _address_obstacles(cluster: Cluster, rsc: Resource) -> Iterator[ExplainedCause]:
+def _address_obstacles(plan: Schedule, rsc: Resource) -> Iterator[ExplainedCause]:
     """Yield what the nodes have met when they tried to start this virtual IP."""
-    for reason in rsc.reasons:
+    for reason in plan.placement.reasons_of(rsc):
         if isinstance(reason.subject, AddressTrouble) and reason.subject.obstacle is not None:
-            yield explanation.address_cause(rsc, cluster.nodes[reason.node].name, reason.subject)
+            yield explanation.address_cause(rsc, plan.cluster.nodes[reason.node].name, reason.subject)
 
 
 def _quorum_cause(cluster: Cluster, rsc: Resource) -> ExplainedCause | None:
-    if cluster.has_quorum or cluster.quorum_policy.value == "ignore" or (rsc.is_harmless and rsc.requires is Requires.NOTHING):
+    if (
+        cluster.has_quorum
+        or cluster.quorum_policy.value == "ignore"
+        or (rsc.is_harmless and rsc.requires is Requires.NOTHING)
+    ):
         return None
     return ExplainedCause(kind=cause_kind(Cause.QUORUM), subject="no-quorum-policy", detail=cluster.quorum_policy.value)
 
@@ -125,16 +123,12 @@ def _failure_stop_cause(rsc: Resource) -> ExplainedCause | None:
     """Return the cause if a failure keeps the resource stopped: by on-fail=stop, or for a while by a remote node's
     reconnect_interval.
     """
-    for reason in rsc.reasons:
-        if reason.cause is Cause.TARGET_ROLE and reason.subject in _FAILURE_SETTING_BY_SUBJECT:
-            latest_failures = explanation.newest_failures(explanation.resources_sharing_failures(rsc), None)
-            return ExplainedCause(
-                kind="on-fail",
-                subject=_FAILURE_SETTING_BY_SUBJECT[str(reason.subject)],
-                resource=rsc.id,
-                node=latest_failures[0].node if latest_failures else None,
-            )
-    return None
+    setting = _FAILURE_SETTING_BY_SUBJECT.get(rsc.role_limit_reason or "")
+    if setting is None:
+        return None
+    latest_failures = explanation.newest_failures(explanation.resources_sharing_failures(rsc), None)
+    node = latest_failures[0].node if latest_failures else None
+    return ExplainedCause(kind="on-fail", subject=setting, resource=rsc.id, node=node)
 
 
 def _common_exclusion_cause(rsc: Resource, placement: Explanation) -> ExplainedCause | None:
@@ -181,43 +175,30 @@ def is_unsupported(rsc: Resource) -> bool:
     )
 
 
-def start_prerequisites(rsc: Resource) -> Iterator[ExplainedCause]:
+def start_prerequisites(plan: Schedule, rsc: Resource) -> Iterator[ExplainedCause]:
     """Yield what must happen before the start: the fencing of nodes, and connections to remote nodes.
 
     If one of them fails, the resource does not start.
     """
-    queue = list(find_actions(rsc, op_key(rsc.id, "start")))
-    visited_ids: set[int] = set()
-    while queue:
-        action = queue.pop()
-        if action.id in visited_ids or action.flags & OPTIONAL:
-            continue
-        visited_ids.add(action.id)
-        prerequisite = action.rsc
-        if action.task == "stonith" and action.node is not None:
-            yield fencing_cause(cause_kind(Cause.FENCING), action.node.name, action.node.fence_reason)
-        elif (
-            prerequisite is not None
-            and prerequisite is not rsc
-            and action.task == "start"
-            and prerequisite.is_remote_connection
-        ):
-            yield ExplainedCause(kind="connection", resource=prerequisite.id)
-        queue += [relation.action for relation in action.before if relation.flags]
+    for awaited in waits.find_start_prerequisites(plan, rsc):
+        if isinstance(awaited, Resource):
+            yield ExplainedCause(kind="connection", resource=awaited.id)
+        else:
+            yield fencing_cause(cause_kind(Cause.FENCING), awaited.name, awaited.fence_reason)
 
 
-def why_not_promoted(cluster: Cluster, clone: Resource) -> Iterator[ExplainedCause]:
+def why_not_promoted(plan: Schedule, clone: Resource) -> Iterator[ExplainedCause]:
     """Yield why no instance of a clone is promoted.
 
     Yield nothing if an instance is promoted, or if the obstacle is already reported for the individual nodes.
     """
     clone_state = clone.clone
-    if clone_state is None or not clone.promotable or clone_state.promoted_count or not clone_state.promoted_max:
+    if clone_state is None or not clone.promotable or _has_promoted(plan, clone) or not clone_state.promoted_max:
         return
-    for constraint in clone.tickets:
+    for constraint in plan.constraints.tickets.get(clone, ()):
         if constraint.role is Role.PROMOTED and (not constraint.ticket.granted or constraint.ticket.standby):
             yield _ticket_cause(constraint)
-    for attribute, detail in explanation.promotion_score_problems(cluster, clone):
+    for attribute, detail in explanation.promotion_score_problems(plan, clone):
         yield ExplainedCause(kind="not-promoted", subject=attribute, resource=clone.id, detail=detail)
 
 
@@ -230,9 +211,11 @@ def _ticket_cause(constraint: TicketConstraint) -> ExplainedCause:
     )
 
 
-def _freeze_cause(rsc: Resource) -> ExplainedCause | None:
+def _freeze_cause(plan: Schedule, rsc: Resource) -> ExplainedCause | None:
     """Return the cause if the resource is frozen because this site has lost a ticket with loss-policy=freeze."""
-    tickets = (constraint for ancestor in self_and_ancestors(rsc) for constraint in ancestor.tickets)
+    tickets = (
+        constraint for ancestor in self_and_ancestors(rsc) for constraint in plan.constraints.tickets.get(ancestor, ())
+    )
     return next(
         (
             _ticket_cause(constraint)
@@ -243,81 +226,53 @@ def _freeze_cause(rsc: Resource) -> ExplainedCause | None:
     )
 
 
-def why_not_started(cluster: Cluster, rsc: Resource) -> Iterator[ExplainedCause]:
+def why_not_started(plan: Schedule, rsc: Resource) -> Iterator[ExplainedCause]:
     """Yield why a resource that is assigned to a node does not start."""
-    starts = find_actions(rsc, op_key(rsc.id, "start"))
     is_explained = False
     # In a two-node cluster without fencing or a tie-breaker, a split could run the resource on both nodes. The
     # scheduler then refuses to start it.
-    if rsc.index in cluster.refused_resource_indexes:
+    if rsc in plan.constraints.refused:
         yield ExplainedCause(
             kind=cause_kind(Cause.UNDEFENDED), subject=TWO_NODE_DEFENCE_OPTION, resource=rsc.id, detail=REFUSED
         )
         is_explained = True
-    if (quorum_cause := _quorum_cause(cluster, rsc)) is not None:
+    if (quorum_cause := _quorum_cause(plan.cluster, rsc)) is not None:
         yield quorum_cause
         is_explained = True
-    if _lacks_fence_device(cluster, rsc):
+    if _lacks_fence_device(plan.cluster, rsc):
         yield ExplainedCause(
             kind=cause_kind(Cause.FENCING), subject="fencing-enabled", detail="no fencing device is configured"
         )
         is_explained = True
-    ancestors = list(self_and_ancestors(rsc))
-    for ordering in cluster.orderings:
-        first_action = ordering.first
-        if (
-            ordering.then_rsc in ancestors
-            and first_action is not None
-            and first_action.task.startswith("clone-one-or-more:")
-            and not first_action.flags & RUNNABLE
-        ):
-            shortfall = explanation.clone_min_shortfall(cluster, ordering.constraint or "")
-            if shortfall is not None:
-                yield ExplainedCause(
-                    kind=cause_kind(Cause.ORDERING),
-                    subject=ordering.constraint,
-                    resource=shortfall[0],
-                    score=shortfall[1],
-                    detail=shortfall[2],
-                )
-                is_explained = True
-        if ordering.then_rsc not in ancestors or ordering.first_rsc is None or ordering.first_rsc in ancestors:
-            continue
-        if (
-            ordering.constraint is None
-            or ordering.then_key is None
-            or not ordering.then_key.endswith(("_start_0", "_promote_0"))
-        ):
-            continue
-        if any(not action.flags & RUNNABLE for action in find_actions(ordering.first_rsc, ordering.first_key or "")):
-            yield ExplainedCause(
-                kind=cause_kind(Cause.ORDERING), subject=ordering.constraint, resource=ordering.first_rsc.id
-            )
-            if "_promote" in (ordering.first_key or ""):
-                yield from why_not_promoted(cluster, ordering.first_rsc)
-            is_explained = True
-    if not is_explained:
-        reason = next((start.reason for start in starts if start.reason), None)
-        if reason is not None:
-            yield ExplainedCause(kind=cause_kind(Cause.BLOCKED), resource=rsc.id, detail=in_words(reason))
+    for order, first in waits.find_unmet_orders(plan, rsc):
+        if order.firsts_min and first.parent is not None and first.parent.clone is not None:
+            yield explanation.clone_min_cause(plan, order.id, first.parent, order.firsts_min)
+        else:
+            yield ExplainedCause(kind=cause_kind(Cause.ORDERING), subject=order.id, resource=first.id)
+            if order.first_task == "promote":
+                yield from why_not_promoted(plan, first)
+        is_explained = True
+    if not is_explained and (obstacle := waits.format_start_obstacle(plan, rsc)) is not None:
+        yield ExplainedCause(kind=cause_kind(Cause.BLOCKED), resource=rsc.id, detail=obstacle)
 
 
-def why_blocked(cluster: Cluster, rsc: Resource) -> Iterator[ExplainedCause]:
+def why_blocked(plan: Schedule, rsc: Resource) -> Iterator[ExplainedCause]:
     """Yield what keeps the cluster from acting on a resource, and whether it is active on several nodes."""
     # A node that left or was lost, and on which the resource may still be running.
-    departed_node = departed_node_running(cluster, rsc)
-    if rsc.blocked and departed_node is not None:
+    departed_node = departed_node_running(rsc)
+    assignment = plan.placement.assignments[rsc]
+    if assignment.blocked and departed_node is not None:
         yield ExplainedCause(
             kind=cause_kind(Cause.BLOCKED),
             resource=rsc.id,
             node=departed_node.name,
             detail=format_departed_node_advice(departed_node),
         )
-    elif rsc.blocked and not rsc.failures and (freeze_cause := _freeze_cause(rsc)) is not None:
+    elif assignment.blocked and not rsc.failures and (freeze_cause := _freeze_cause(plan, rsc)) is not None:
         yield freeze_cause
-    elif rsc.blocked and (obstacle := _format_awaited(cluster, rsc)):
+    elif assignment.blocked and (obstacle := _format_awaited(plan, rsc)):
         yield ExplainedCause(kind=cause_kind(Cause.BLOCKED), resource=rsc.id, detail=obstacle)
-    elif rsc.blocked:
+    elif assignment.blocked:
         last_failure = rsc.failures[-1] if rsc.failures else None
         if last_failure is None:
             yield ExplainedCause(kind=cause_kind(Cause.BLOCKED), resource=rsc.id)
@@ -326,7 +281,7 @@ def why_blocked(cluster: Cluster, rsc: Resource) -> Iterator[ExplainedCause]:
                 kind=cause_kind(Cause.BLOCKED), subject=last_failure.key, resource=rsc.id, node=last_failure.node.name
             )
             yield explanation.with_result(cause, last_failure)
-    elif not rsc.managed and (unmanaged_cause := why_unmanaged(cluster, rsc)) is not None:
+    elif not assignment.managed and (unmanaged_cause := why_unmanaged(plan.cluster, rsc)) is not None:
         yield unmanaged_cause
     if len(rsc.running_on) > 1:
         yield ExplainedCause(
@@ -337,12 +292,12 @@ def why_blocked(cluster: Cluster, rsc: Resource) -> Iterator[ExplainedCause]:
         )
 
 
-def _format_awaited(cluster: Cluster, rsc: Resource) -> str:
+def _format_awaited(plan: Schedule, rsc: Resource) -> str:
     """Return the dependent or the joining node for which a blocked resource waits, or "" if its own failure blocks it."""
-    dependent = next((cause for stop, cause in cluster.withheld_stops.items() if stop.rsc is rsc), None)
+    dependent = waits.find_blocked_dependent(plan, rsc)
     if dependent is not None:
         return f"{dependent.history_id} needs it, and cannot be stopped"
-    joining_names = [node.name for node in cluster.nodes if node.pending] if rsc.serves_while_blocked else []
+    joining_names = [node.name for node in plan.cluster.nodes if node.pending] if rsc.serves_while_blocked else []
     return f"it waits for {', '.join(joining_names)} to join" if joining_names else ""
 
 
@@ -365,9 +320,4 @@ def why_unmanaged(cluster: Cluster, rsc: Resource) -> ExplainedCause | None:
 
 def is_within(rsc: Resource, ancestor: Resource) -> bool:
     """Return whether `rsc` is `ancestor` or is nested in it."""
-    current: Resource | None = rsc
-    while current is not None:
-        if current is ancestor:
-            return True
-        current = current.parent
-    return False
+    return ancestor in self_and_ancestors(rsc)

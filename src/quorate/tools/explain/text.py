@@ -9,9 +9,9 @@ The placeholder `points` is a formatted score.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 
-from quorate.core.scheduler.cluster.actions import split_key
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.values import format_score
 from quorate.model.words import in_words
@@ -200,9 +200,8 @@ def cause_message(cause: ExplainedCause) -> Sentence:
 
 def _operation_name(key: str) -> LocalizedText:
     """Return "monitor of web" for an operation key such as `web_monitor_10000`. Other text is returned unchanged."""
-    resource, operation, _ = split_key(key)
-    is_key = resource and key.rpartition("_")[2].isdecimal()
-    return say("why.operation", operation=operation, resource=resource) if is_key else key
+    match = re.fullmatch(r"(.+?)_(migrate_to|migrate_from|[^_]+)_\d+", key)
+    return say("why.operation", operation=match[2], resource=match[1]) if match else key
 
 
 def _node_message(kind: str, node: str, subject: str, detail: LocalizedText) -> Sentence | None:

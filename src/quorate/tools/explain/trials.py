@@ -13,11 +13,11 @@ import msgspec
 from lxml import etree
 
 from quorate.core.scheduler import schedule
+from quorate.core.scheduler.cluster import Cluster, Resource, Role
 from quorate.core.scheduler.constraints.defence import ACCEPTED
-from quorate.core.scheduler.outcome import primitives, will_run
+from quorate.core.scheduler.outcome import final_node, primitives, will_run
 from quorate.core.scheduler.pipeline import Schedule
-from quorate.core.scheduler.placement.colocations import is_node_available
-from quorate.core.scheduler.cluster import Resource, Role, Cluster
+from quorate.core.scheduler.prospects import is_node_available
 from quorate.model.dates.zones import LocalTime, zone_of
 from quorate.model.storage.drbd import is_fence_ban
 from quorate.model.text.patterns import lazy_pattern
@@ -79,25 +79,28 @@ class _Placement(msgspec.Struct, frozen=True):
     allowed_nodes: frozenset[str]  # The available nodes on which it is allowed.
 
 
-def _placement(cluster: Cluster, rsc: Resource | None) -> _Placement:
+def _placement(plan: Schedule, rsc: Resource | None) -> _Placement:
     parts = list(primitives(rsc)) if rsc is not None else []
     nodes = {
         node.name
-        for node in cluster.nodes
-        if is_node_available(node) and any(part.allowed_node_scores.get(node.index, -1) >= 0 for part in parts)
+        for node in plan.cluster.nodes
+        if is_node_available(node) and any(plan.placement.scores_of(part).get(node, -1) >= 0 for part in parts)
     }
-    is_blocked = any(part.blocked or stopped.why_unmanaged(cluster, part) is not None for part in parts)
-    running_count = sum(part.assigned_node is not None and will_run(part) for part in parts)
-    return _Placement(_target_nodes(rsc) if rsc is not None else (), running_count, is_blocked, frozenset(nodes))
+    is_blocked = any(
+        plan.placement.assignments[part].blocked or stopped.why_unmanaged(plan.cluster, part) is not None
+        for part in parts
+    )
+    running_count = sum(will_run(plan, part) for part in parts)
+    return _Placement(_target_nodes(plan, rsc) if rsc is not None else (), running_count, is_blocked, frozenset(nodes))
 
 
-def _target_nodes(rsc: Resource) -> tuple[str, ...]:
+def _target_nodes(plan: Schedule, rsc: Resource) -> tuple[str, ...]:
     """Return the nodes on which the resource's primitives will run, with the role added if it is promoted."""
     names = []
     for part in primitives(rsc):
-        if part.assigned_node is not None and will_run(part):
-            role_suffix = " (promoted)" if part.next_role is Role.PROMOTED else ""
-            names.append(f"{part.assigned_node.name}{role_suffix}")
+        if (node := final_node(plan, part)) is not None:
+            role_suffix = " (promoted)" if plan.placement.role_of(part) is Role.PROMOTED else ""
+            names.append(f"{node.name}{role_suffix}")
     return tuple(sorted(set(names)))
 
 
@@ -111,13 +114,13 @@ def find_moves(
     """
     cluster = plan.cluster
     max_trials = max(6, min(TRIALS_MAX, WORK_MAX // max(1, len(cluster.nodes) * len(cluster.all_resources))))
-    current_placement = _placement(cluster, rsc)
+    current_placement = _placement(plan, rsc)
     trials: list[Trial] = []
     tried_changes: dict[tuple[str, str, str | None], _CandidateChange] = {}
     has_found_fix = False
     # that node must be fenced first, so neither waiting nor steering the placement would help
     is_on_unclean_node = any(active_node.unclean for part in primitives(rsc) for active_node in part.running_on)
-    if not is_on_unclean_node and (time_trial := _try_waiting(cluster, rsc, now, current_placement)) is not None:
+    if not is_on_unclean_node and (time_trial := _try_waiting(plan, rsc, now, current_placement)) is not None:
         trials.append(time_trial)
     for change in _candidate_changes(plan, rsc, explanations):
         if (has_found_fix or is_on_unclean_node) and change.kind in _PLACEMENT_CHANGE_KINDS:
@@ -161,18 +164,18 @@ def find_moves(
             rsc,
             now,
         )
-    unsafe_targets = drbd.unsafe_targets(cluster, rsc) - {*current_placement.target_nodes}
+    unsafe_targets = drbd.unsafe_targets(plan, rsc) - {*current_placement.target_nodes}
     return [trial for trial in trials if unsafe_targets.isdisjoint(trial.target_nodes)]
 
 
-def _try_waiting(cluster: Cluster, rsc: Resource, now: int, current_placement: _Placement) -> Trial | None:
+def _try_waiting(plan: Schedule, rsc: Resource, now: int, current_placement: _Placement) -> Trial | None:
     """Return what the passing of time changes: a failure expires, a start is retried, or a date rule ends."""
-    recheck_at = cluster.recheck_at
+    recheck_at = plan.graph.recheck_at
     for _ in range(RECHECKS_MAX):
         if recheck_at is None:
             return None
-        later_cluster = schedule(deepcopy(cluster.cib), LocalTime(recheck_at, zone_of(now))).cluster
-        outcome = _placement(later_cluster, find_resource_or_clone(later_cluster, rsc.id))
+        later_plan = schedule(deepcopy(plan.cluster.cib), LocalTime(recheck_at, zone_of(now)))
+        outcome = _placement(later_plan, find_resource_or_clone(later_plan.cluster, rsc.id))
         if (outcome.target_nodes, outcome.running_count) != (
             current_placement.target_nodes,
             current_placement.running_count,
@@ -180,7 +183,7 @@ def _try_waiting(cluster: Cluster, rsc: Resource, now: int, current_placement: _
             return Trial(
                 kind="time", subject=str(recheck_at - now), node=None, remedy=None, target_nodes=outcome.target_nodes
             )
-        recheck_at = later_cluster.recheck_at
+        recheck_at = later_plan.graph.recheck_at
     return None
 
 
@@ -202,8 +205,8 @@ def _placement_after(change_set: Sequence[_CandidateChange], cluster: Cluster, r
     cib_copy = deepcopy(cluster.cib)
     for change in change_set:
         change.apply(cib_copy)
-    new_cluster = schedule(cib_copy, now).cluster
-    return _placement(new_cluster, find_resource_or_clone(new_cluster, rsc.id))
+    new_plan = schedule(cib_copy, now)
+    return _placement(new_plan, find_resource_or_clone(new_plan.cluster, rsc.id))
 
 
 def _try_combined(change_set: list[_CandidateChange], cluster: Cluster, rsc: Resource, now: int) -> Iterator[Trial]:

@@ -127,7 +127,7 @@ def preview_actions(new_cib: Cib, now: LocalTime) -> list[str]:
     """Return the actions that the cluster would take with this CIB, one line for each resource and node."""
     _, transitions = predict_with_transitions(LiveState(cib=new_cib, now=now), CibChanges(cib=new_cib))
     lines: dict[tuple[str, ...], str] = {}  # A later transition repeats what is blocked, in other column widths.
-    for cluster in (transition.cluster for transition in transitions):
-        for line in simulate_summary.format_summary(cluster) if cluster is not None else ():
+    for transition in transitions:
+        for line in simulate_summary.format_summary(transition):
             lines.setdefault(tuple(line.split()), line)
     return list(lines.values())

@@ -3,7 +3,7 @@
 It also writes the sections about storage sets. A storage set is a RAID with its volumes. It normally runs on its home
 node, and fails over to another storage controller (a cluster node).
 
-`cluster` is the `Cluster`, the scheduler's unpacked view of the CIB. A resource that is `removed` is an orphan: it is no
+A resource that is `removed` is an orphan: it is no
 longer configured. Its `history_id` is its ID in the CIB's status section.
 """
 
@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 
-from quorate.core.scheduler.cluster import BundleReplica, Node, Resource, ResourceVariant, Role, Cluster
+from quorate.core.scheduler.cluster import BundleReplica, Cluster, Node, Resource, ResourceVariant, Role
 from quorate.model.reports import exit_description
 
 from .formatting import ListWriter
@@ -234,7 +234,7 @@ class ResourceListWriter:
         In an asymmetric cluster the allowed nodes may not be known. The nodes on which the clone was probed are then
         used instead.
         """
-        return node.index in (rsc.allowed_node_scores or rsc.known_on)
+        return node.index in (rsc.base_scores or rsc.known_on)
 
     def _write_bundle(self, rsc: Resource, name_filter: NameFilter) -> None:
         bundle = rsc.bundle

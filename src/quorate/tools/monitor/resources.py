@@ -16,7 +16,7 @@ from collections.abc import Iterator
 
 from lxml import etree
 
-from quorate.core.scheduler.cluster import BundleReplica, Node, Resource, ResourceVariant, Role, Cluster
+from quorate.core.scheduler.cluster import BundleReplica, Cluster, Node, Resource, ResourceVariant, Role
 from quorate.model.reports import exit_description
 from quorate.model.return_codes import OCF_INVALID_PARAMETER, OCF_NOT_INSTALLED, OP_STATUS_NOT_INSTALLED
 
@@ -135,25 +135,12 @@ def pending_monitor_text(rsc: Resource) -> str | None:
     return "Monitoring" if rsc.pending_task == "Monitoring" else None
 
 
-def masked_probes(cluster: Cluster) -> dict[str, dict[str, int]]:
-    """Return the exit codes of masked probes, by history id and node name.
+def masked_probe_exit_code(op: etree._Element) -> int | None:
+    """Return the exit code to show if the operation is a masked probe, else None.
 
     A masked probe reported that the resource cannot run on the node (agent not installed, or invalid parameters). It
     does not count as a failure and is shown next to the stopped resource.
     """
-    cached = cluster.stage_cache.get("masked_probes")
-    if cached is None:
-        cached = cluster.stage_cache["masked_probes"] = {}
-        for failure in cluster.failures:  # does not include expired failures
-            code = masked_probe_exit_code(failure.xml)
-            if code is not None:
-                cached.setdefault(failure.history_id, {})[failure.node.name] = code
-    probes: dict[str, dict[str, int]] = cached
-    return probes
-
-
-def masked_probe_exit_code(op: etree._Element) -> int | None:
-    """Return the exit code to show if the operation is a masked probe (see `masked_probes`), else None."""
     if op.get("operation") != "monitor" or (op.get("interval-ms") or op.get("interval", "0")) != "0":
         return None
     code, status = op.get("rc-code"), op.get("op-status")
@@ -164,10 +151,13 @@ def masked_probe_exit_code(op: etree._Element) -> int | None:
 
 def failed_probe_exit_code(cluster: Cluster, rsc: Resource, node: str | None) -> int | None:
     """Return the exit code of a stopped resource's masked probe on `node`, or on any node if `node` is None."""
-    by_node = masked_probes(cluster).get(rsc.history_id) or masked_probes(cluster).get(display_id(rsc)) or {}
-    if node is not None:
-        return by_node.get(node)
-    return next(iter(by_node.values()), None)
+    names = (rsc.history_id, display_id(rsc))
+    codes = (
+        masked_probe_exit_code(failure.xml)
+        for failure in cluster.failures  # These do not include expired failures.
+        if failure.history_id in names and node in (None, failure.node.name)
+    )
+    return next((code for code in codes if code is not None), None)
 
 
 def primitive_remarks(rsc: Resource, node: Node | None) -> list[str]:
@@ -223,7 +213,9 @@ def format_primitive(
         text += f" {shown_state(rsc)}"
     if node is not None and with_node:
         text += f" {node.name}"
-    probe_exit_code = failed_probe_exit_code(cluster, rsc, node.name if node else None) if rsc.role is Role.STOPPED else None
+    probe_exit_code = (
+        failed_probe_exit_code(cluster, rsc, node.name if node else None) if rsc.role is Role.STOPPED else None
+    )
     if probe_exit_code is not None:
         text += f" ({exit_description(probe_exit_code)}) "
     labels = primitive_remarks(rsc, node)

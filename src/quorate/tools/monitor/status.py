@@ -14,8 +14,8 @@ import msgspec
 from lxml import etree
 
 from quorate.core.scheduler import Cluster, unpack
-from quorate.core.scheduler.constraints.tickets import unpack_ticket
 from quorate.core.scheduler.cluster import Node, Resource, ResourceVariant, Ticket
+from quorate.core.scheduler.constraints.tickets import unpack_ticket
 from quorate.model.cib.status_marks import exit_reason
 from quorate.model.messages import protocol
 from quorate.model.options import invalid_value_messages
@@ -175,10 +175,6 @@ def build_status(
     if options.has_section("tickets") or options.has_section("bans"):
         for element in cib.iterfind("configuration/constraints/rsc_ticket"):
             unpack_ticket(cluster, element)
-    for node_status in reply.nodes if reply is not None else ():
-        node = cluster.node_by_name.get(node_status.name)
-        if node is not None and node.feature_set is None and node_status.feature_set:
-            node.feature_set = node_status.feature_set
     return ClusterStatus(
         cluster=cluster,
         now=now,
@@ -204,7 +200,11 @@ def _node_names(cluster: Cluster, name: str | None) -> frozenset[str] | None:
     names = _expand_filter(cluster, name)
     if names is None:
         return None
-    return names | {cluster.node_by_id[node_id].name for node_id in cluster.tags.get(name or "", ()) if node_id in cluster.node_by_id}
+    return names | {
+        cluster.node_by_id[node_id].name
+        for node_id in cluster.tags.get(name or "", ())
+        if node_id in cluster.node_by_id
+    }
 
 
 def natural_sort_key(name: str) -> tuple[tuple[int, int, str], ...]:
@@ -241,14 +241,21 @@ def display_name(node: Node, *, detail: bool) -> str:
     return name
 
 
-def feature_set_of(node: Node) -> str | None:
+def feature_set_of(status: ClusterStatus, node: Node) -> str | None:
     """Return a node's feature set, or None for remote and guest nodes.
 
     A cluster node that reports none is assumed to predate the feature set attribute.
     """
     if node.is_remote_or_guest:
         return None
-    return node.feature_set or "<3.15.1"
+    return _reported_feature_set(status, node) or "<3.15.1"
+
+
+def _reported_feature_set(status: ClusterStatus, node: Node) -> str | None:
+    """Return the feature set in the CIB, or else the one that the node has told the manager."""
+    members = status.reply.nodes if status.reply is not None else ()
+    told = (member.feature_set for member in members if status.cluster.node_by_name.get(member.name) is node)
+    return node.feature_set or next(told, None) or None
 
 
 def is_mixed_version(status: ClusterStatus) -> bool:
@@ -257,8 +264,12 @@ def is_mixed_version(status: ClusterStatus) -> bool:
     In a CIB file, a missing feature set means an old version. In a live cluster, it means that the node has not
     reported it yet.
     """
-    members = [node for node in status.cluster.nodes if node.online and node.expected_up and not node.is_remote_or_guest]
-    feature_sets = {node.feature_set if status.reply is not None else feature_set_of(node) for node in members}
+    members = [
+        node for node in status.cluster.nodes if node.online and node.expected_up and not node.is_remote_or_guest
+    ]
+    feature_sets = {
+        _reported_feature_set(status, node) if status.reply else feature_set_of(status, node) for node in members
+    }
     return len(feature_sets - {None}) > 1
 
 
@@ -294,7 +305,9 @@ def resource_histories_by_node(
     Without `with_operations`, include only resources that have failed.
     """
     for state in status.cib.iterfind("status/node_state"):
-        node = status.cluster.node_by_name.get(state.get("uname", "")) or status.cluster.node_by_id.get(state.get("id", ""))
+        node = status.cluster.node_by_name.get(state.get("uname", "")) or status.cluster.node_by_id.get(
+            state.get("id", "")
+        )
         if node is None or not node.online or not status.shows_node(node.name):
             continue
         node_histories = []
@@ -487,7 +500,10 @@ def all_tickets(cluster: Cluster) -> list[Ticket]:
         for constraint in cluster.cib.iterfind("configuration/constraints/rsc_ticket")
         if constraint.get("ticket")
     ]
-    return [*cluster.tickets.values(), *(Ticket(id=name) for name in dict.fromkeys(ticket_names) if name not in cluster.tickets)]
+    return [
+        *cluster.tickets.values(),
+        *(Ticket(id=name) for name in dict.fromkeys(ticket_names) if name not in cluster.tickets),
+    ]
 
 
 def constrained_resources(cluster: Cluster, location: etree._Element) -> list[Resource]:
@@ -504,7 +520,9 @@ def constrained_resources(cluster: Cluster, location: etree._Element) -> list[Re
         names += [r.id for r in cluster.resources if (expression.search(r.id) is not None) != is_negated]
     resources: list[Resource] = []
     for name in names:
-        for resource_id in cluster.tags.get(name or "", None) or cluster.templates.get(name or "", None) or [name or ""]:
+        for resource_id in (
+            cluster.tags.get(name or "", None) or cluster.templates.get(name or "", None) or [name or ""]
+        ):
             rsc = cluster.resource_by_id.get(resource_id)
             if rsc is not None:
                 resources.append(rsc)

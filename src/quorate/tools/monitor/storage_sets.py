@@ -203,7 +203,9 @@ def _paths(cluster: Cluster, export_id: str) -> tuple[VolumePath, ...]:
         if node.online
     ]
     return tuple(
-        VolumePath(node=name, is_direct=not is_indirect, degraded_reason=_degraded_reason(cluster, export_id, name) or "")
+        VolumePath(
+            node=name, is_direct=not is_indirect, degraded_reason=_degraded_reason(cluster, export_id, name) or ""
+        )
         for is_indirect, name in sorted(active_instances)
     )
 
@@ -225,7 +227,9 @@ def _is_reachability_unknown(cluster: Cluster, export_id: str, paths: tuple[Volu
 
 def _inactive_resources(cluster: Cluster, share: NfsShare) -> list[str]:
     """Return the ids of the share's resources that run on no online controller."""
-    required_resources = [(name, cluster.resource_by_id.get(name)) for name in (share.mount, share.export, *share.addresses)]
+    required_resources = [
+        (name, cluster.resource_by_id.get(name)) for name in (share.mount, share.export, *share.addresses)
+    ]
     return [name for name, rsc in required_resources if rsc is None or not any(node.online for node in rsc.running_on)]
 
 

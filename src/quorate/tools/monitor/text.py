@@ -7,7 +7,7 @@ level of --fence-history: 0 shows none, 1 failed and pending fencing, 2 also suc
 from __future__ import annotations
 
 from quorate.base.manual import with_installed_pages
-from quorate.core.scheduler.cluster import Node, Cluster
+from quorate.core.scheduler.cluster import Cluster, Node
 from quorate.diagnosis.promise_summary import summarize_promises
 from quorate.model.cib.failures import failed_resource
 from quorate.model.messages import protocol
@@ -247,7 +247,7 @@ def _write_node(status: ClusterStatus, writer: ListWriter, node: Node, health: s
     text = f"{node_kind(node)} {display_name(node, detail=options.detail)}: {format_node_state(node)}"
     if health != "green":
         text += f" (health is {health.upper()})"
-    feature_set = feature_set_of(node)
+    feature_set = feature_set_of(status, node)
     if options.detail and node.online and feature_set:
         text += f", feature set {feature_set}"
     if not options.by_node:
@@ -491,7 +491,9 @@ def format_simple_status(status: ClusterStatus) -> str:
     parts += [format_count(maintenance_count, "maintenance node")] * bool(maintenance_count)
     parts.append(f"{format_count(summarize_cluster(status).instance_count, 'resource instance')} configured")
     # Maintenance is no warning in Pacemaker either, but the line must not vouch for what nobody checks.
-    unmonitored_count = sum(rsc.maintenance and bool(rsc.running_on) and not rsc.children for rsc in cluster.all_resources)
+    unmonitored_count = sum(
+        rsc.maintenance and bool(rsc.running_on) and not rsc.children for rsc in cluster.all_resources
+    )
     if unmonitored_count and status.reply is not None:
         parts.append(f"{unmonitored_count} not monitored (maintenance)")
     return f"CLUSTER OK: {', '.join(parts)}\n"

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from lxml import etree
 
-from quorate.core.scheduler.cluster import BundleReplica, Node, Resource, ResourceVariant, Cluster
+from quorate.core.scheduler.cluster import BundleReplica, Cluster, Node, Resource, ResourceVariant
 from quorate.model.cib.failures import failed_resource
 from quorate.model.messages import protocol
 
@@ -164,7 +164,7 @@ def add_node_element(parent: Element, cluster: Cluster, node: Node) -> Element:
         unclean=_format_bool(node.unclean),
         health=node_health(cluster, node),
     )
-    feature_set = feature_set_of(node)
+    feature_set = feature_set_of(status, node)
     if feature_set is not None and node.online:
         element.set("feature_set", feature_set)
     element.set("shutdown", _format_bool(node.shutdown))

@@ -296,7 +296,9 @@ def _restart_on_node(context: OperationContext, cluster: Cluster, clone: Resourc
         constraints.clear_move_constraints(context.backend, cluster, ban.resource, node=node)
     _wait_until(
         context,
-        lambda current_cluster, is_idle: resources.is_running_again(current_cluster, cluster, clone.id, is_idle=is_idle),
+        lambda current_cluster, is_idle: resources.is_running_again(
+            current_cluster, cluster, clone.id, is_idle=is_idle
+        ),
         "started again",
     )
     return 0
@@ -343,9 +345,7 @@ _HANDLERS: dict[str, Callable[[OperationContext], int]] = {
         c.output, c.load_cluster_with_state(), c.resource_id, c.node, active_only=False
     ),
     "query-xml": lambda c: resource_lists.show_xml(c.output, c.load_cluster(), c.backend, c.resource_id, raw=False),
-    "query-xml-raw": lambda c: resource_lists.show_xml(
-        c.output, c.load_cluster(), c.backend, c.resource_id, raw=True
-    ),
+    "query-xml-raw": lambda c: resource_lists.show_xml(c.output, c.load_cluster(), c.backend, c.resource_id, raw=True),
     "get-parameter": lambda c: resource_lists.show_parameter(
         c.output, c.load_narrowed_cluster(), c.resource_id, c.argument, c.parameter_kind
     ),
@@ -361,9 +361,7 @@ _HANDLERS: dict[str, Callable[[OperationContext], int]] = {
     "stack": lambda c: resource_lists.show_constraints(
         c.output, c.load_cluster(), c.resource_id, recursive=True, force="force" in c.parsed
     ),
-    "why": lambda c: resource_lists.show_state_reasons(
-        c.output, c.load_cluster_with_state(), c.resource_id, c.node
-    ),
+    "why": lambda c: resource_lists.show_state_reasons(c.output, c.load_cluster_with_state(), c.resource_id, c.node),
     "cleanup": _clear_history,
     "refresh": _clear_history,
     "set-parameter": resource_changes.set_parameter,

@@ -7,8 +7,8 @@ from __future__ import annotations
 from lxml import etree
 
 from quorate.core.scheduler import Cluster
-from quorate.core.scheduler.facts.resource_options import parameters
 from quorate.core.scheduler.cluster import ResourceVariant
+from quorate.core.scheduler.cluster.queries import parameters
 from quorate.model.cib import operation_digest, restart_digest, secure_digest
 from quorate.model.cib.digests import META_PREFIX, META_TIMEOUT
 from quorate.model.dates.time import parse_interval_ms
@@ -181,7 +181,7 @@ def show_digests(output: CommandOutput, cluster: Cluster, name: str, node: str, 
     if node not in cluster.node_by_name:
         raise NotFound(f"Node '{node}' not found")
     interval_ms = parse_interval_ms(overrides.get("CRM_meta_interval", "0") + "ms") or 0
-    values = dict(parameters(cluster, rsc, cluster.node_by_name[node])) | overrides
+    values = dict(parameters(rsc, cluster.node_by_name[node])) | overrides
     private_names, restart_names = _recorded_parameter_sets(cluster, rsc.history_id, node)
     if rsc.agent_class == "stonith":
         private_names |= {name for name in values if names_a_secret(name)}

@@ -7,10 +7,9 @@ from __future__ import annotations
 from lxml import etree
 
 from quorate.core.scheduler import Cluster, resources_refused_without_protection
-from quorate.core.scheduler.constraints.defence import REFUSED, TWO_NODE_DEFENCE_OPTION
-from quorate.core.scheduler.facts.options import update_node_health
 from quorate.core.scheduler.cluster import Requires, Resource, ResourceVariant, Role
-from quorate.core.scheduler.cluster.parts import replicas_of
+from quorate.core.scheduler.cluster.queries import replicas_of
+from quorate.core.scheduler.constraints.defence import REFUSED, TWO_NODE_DEFENCE_OPTION
 from quorate.model.cib import parse_fragment
 from quorate.model.values import is_true
 from quorate.model.words import in_words
@@ -373,7 +372,11 @@ def show_state_reasons(output: CommandOutput, cluster: Cluster, name: str, node:
     selected_resources = [resources.require_resource(cluster, name)] if name else list(cluster.resources)
     # Two nodes with neither fencing nor an arbiter (a quorum tie-breaker) could both run a resource after losing
     # contact, so the scheduler refuses to start it.
-    refused_ids = resources_refused_without_protection(cluster.cib, int(cluster.now)) if cluster.lacks_split_brain_protection else ()
+    refused_ids = (
+        resources_refused_without_protection(cluster.cib, int(cluster.now))
+        if cluster.lacks_split_brain_protection
+        else ()
+    )
     parent = output.add_element("reason") if output.is_xml else None
     container = etree.SubElement(parent, "resources") if parent is not None and not name else parent
     for rsc in selected_resources:
@@ -430,7 +433,6 @@ def _state_reasons(cluster: Cluster, rsc: Resource, node: str | None) -> list[tu
         reasons.append(("unmanaged", f"'{rsc.id}' is unmanaged, so the cluster leaves it as it is"))
     strategy = cluster.options.node_health_strategy
     if strategy in ("migrate-on-red", "only-green") and not is_true(rsc.meta.get("allow-unhealthy-nodes")):
-        update_node_health(cluster)
         nodes = cluster.nodes if node is None else [cluster.node_by_name[node]]
         if nodes and all(candidate.health < 0 for candidate in nodes):
             text = f"node-health-strategy={strategy} keeps '{rsc.id}' off {node or 'every node'}: see the #health attributes"

@@ -1,6 +1,6 @@
 """The option table of `crm_resource`, and the `OperationContext` that is passed to the handler of each operation.
 
-The context also loads the scheduler's working set, either in full or narrowed to one resource for fast queries.
+The context also loads the cluster, either in full or narrowed to one resource for fast queries.
 """
 
 from __future__ import annotations
@@ -264,13 +264,13 @@ class OperationContext(msgspec.Struct, kw_only=True):
         return resources.load_cluster(self.backend, self.call.now())
 
     def load_cluster_with_state(self) -> Cluster:
-        """Return the working set for an operation that depends on where resources run. Fail if the user is not allowed
+        """Return the cluster for an operation that depends on where resources run. Fail if the user is not allowed
         to see where they run.
         """
         return resources.require_status_visible(self.backend, self.load_cluster())
 
     def load_narrowed_cluster(self) -> Cluster:
-        """Return a working set that is just large enough for queries about this one resource."""
+        """Return a cluster that is just large enough for queries about this one resource."""
         return _load_narrowed(self.backend, self.resource_id, self.call.now())
 
     def load_narrowed_with_state(self) -> Cluster:
@@ -285,9 +285,9 @@ class OperationContext(msgspec.Struct, kw_only=True):
 
 
 def _load_narrowed(backend: Backend, name: str, now: int) -> Cluster:
-    """Return a working set with only the resource `name` and what affects its state.
+    """Return a cluster with only the resource `name` and what affects its state.
 
-    If `name` is unknown, return the full working set.
+    If `name` is unknown, return the full cluster.
     """
     root = backend.cib().root
     narrow_cib(root, name)

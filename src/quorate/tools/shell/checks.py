@@ -167,10 +167,14 @@ def _check_with_scheduler(
     from quorate.core.scheduler import unpack
 
     cluster = unpack(cib.copy().root, int(now))
-    yield from _check_banned_everywhere(cluster, {obj.id for obj in changed_objects if obj.element.tag == "rsc_location"})
+    yield from _check_banned_everywhere(
+        cluster, {obj.id for obj in changed_objects if obj.element.tag == "rsc_location"}
+    )
     for message in cluster.messages:
         if message.code == "no-fencing-device":
-            yield error_finding(format_missing_device(cib, cluster, {obj.id for obj in changed_objects}, registry, int(now)))
+            yield error_finding(
+                format_missing_device(cib, cluster, {obj.id for obj in changed_objects}, registry, int(now))
+            )
         elif message.level == "error" and message.code != "option-value":  # option values are checked separately
             prefix = f"{message.object_id}: " if message.object_id and message.object_id not in message.text else ""
             yield error_finding(f"{prefix}{message.text}")
@@ -182,8 +186,8 @@ def _check_banned_everywhere(cluster: Cluster, changed_ids: Collection[str]) -> 
     Rules that depend on node attributes or on the time are ignored, because their result can change at any moment, as
     with `pingd` before the first ping.
     """
-    from quorate.core.scheduler.pipeline import unpack_constraints
     from quorate.core.scheduler.cluster import Role
+    from quorate.core.scheduler.constraints import read_constraints
 
     if not changed_ids or not cluster.nodes:
         return
@@ -192,13 +196,13 @@ def _check_banned_everywhere(cluster: Cluster, changed_ids: Collection[str]) -> 
         for constraint in cluster.cib.iterfind("configuration/constraints/rsc_location")
         if _is_transient(constraint)
     }
-    unpack_constraints(cluster)
+    locations = read_constraints(cluster).locations
     for rsc in cluster.all_resources:
         bans: dict[str, set[int]] = {}
-        for location in rsc.locations:
+        for location in locations.get(rsc, ()):
             if location.role is Role.UNKNOWN and location.id not in transient_ids:
                 bans.setdefault(location.id, set()).update(
-                    node_index for node_index, score in location.scores.items() if score <= -INFINITY
+                    node.index for node, score in location.scores.items() if score <= -INFINITY
                 )
         bans = {name: nodes for name, nodes in bans.items() if nodes}
         changed_ban = next((name for name in bans if name in changed_ids), None)

@@ -154,7 +154,7 @@ def attributes_read() -> tuple[frozenset[str], frozenset[str]]:
 
 @cache
 def copied() -> dict[str, str]:
-    """Map each option that the scheduler copies into its working set to its name there."""
+    """Map each option that the scheduler copies into its cluster to its name there."""
     tree = ast.parse(COPIES.read_text())
     copies = {}
     for node in ast.walk(tree):

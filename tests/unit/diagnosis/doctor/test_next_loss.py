@@ -31,7 +31,9 @@ def test_each_service_is_visited_once_although_many_paths_lead_to_it(monkeypatch
         return see(node, score)
 
     monkeypatch.setattr(next_loss, "is_node_available", counted)
-    assert next_loss.find_pinned_service(unpacked, unpacked.resource_by_id["a0"]) is None, "it could follow the last one"
+    assert next_loss.find_pinned_service(unpacked, unpacked.resource_by_id["a0"]) is None, (
+        "it could follow the last one"
+    )
     assert len(visits) < 10 * len(names)
     last = next_loss.find_pinned_service(unpacked, unpacked.resource_by_id[names[-1]])
     assert last is not None and (last.node, last.reason) == ("n1", "configured")

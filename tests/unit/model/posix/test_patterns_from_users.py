@@ -38,9 +38,9 @@ def test_a_costly_pattern_in_a_location_constraint() -> None:
     document = with_patterns(f'<rsc_location id="l" rsc-pattern="!{COSTLY}" node="n1" score="5"/>')
     cluster = schedule(document.root, 0).cluster
     assert cluster is not None and [location.scores for location in cluster.locations] == [{0: 5}]
-    assert [rsc.id for rsc in constrained_resources(cluster, document.configuration.find("constraints/rsc_location"))] == [
-        NAME
-    ]
+    assert [
+        rsc.id for rsc in constrained_resources(cluster, document.configuration.find("constraints/rsc_location"))
+    ] == [NAME]
 
 
 def test_a_submatch_becomes_part_of_an_attribute_name() -> None:

@@ -48,7 +48,7 @@ def attributes(node: int, **pairs: str) -> str:
 
 
 def asked(root: etree._Element, name: str, node: str | None = None) -> tuple[causes.Explanation, list[trials.Trial]]:
-    done = schedule(root, NOW, record_causes=True)
+    done = schedule(root, NOW)
     rsc = causes.find_resource_or_clone(done.cluster, name)
     assert rsc is not None
     views = [causes.explain_placement(done, part) for part in primitives(rsc)]

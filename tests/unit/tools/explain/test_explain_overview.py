@@ -105,7 +105,7 @@ def test_a_user_who_may_not_read_the_status_is_told_only_that() -> None:
 @pytest.mark.parametrize("name", MATRIX)
 def test_every_stopped_resource_has_a_cause(name: str) -> None:
     state, _, _ = MATRIX[name]
-    done = schedule(state.cib.root, NOW, record_causes=True)
+    done = schedule(state.cib.root, NOW)
     for rsc in done.cluster.resources:
         for view in (causes.explain_placement(done, part) for part in primitives(rsc)):
             assert view.node is not None or causes.main_cause(view) is not None, view.resource

@@ -7,7 +7,7 @@ scheduler depends on this module. Source: the agent `ocf:linbit:drbd` of drbd-ut
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Literal
 
 import msgspec
@@ -16,9 +16,9 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.storage.drbd import AGENT, is_fence_ban, promotion_scores_of
 from quorate.model.values import INFINITY, is_true, parse_score
 
-from ..working_set import Node, Resource, Role, WorkingSet
-from ..working_set.parts import primitives_below
-from .resource_options import parameters
+from .cluster import Cluster, Node, Resource, Role
+from .cluster.queries import parameters, primitives_below
+from .constraints import Constraints, Location
 
 
 class DrbdObstacle(msgspec.Struct, frozen=True, kw_only=True):
@@ -41,8 +41,8 @@ def is_drbd(rsc: Resource) -> bool:
     return (rsc.agent_class, rsc.agent_provider, rsc.agent_type) == AGENT
 
 
-def find_obstacles(ws: WorkingSet, clone: Resource) -> list[DrbdObstacle]:
-    """Return the obstacles of a clone's DRBD instances, by node name. The constraints of `ws` must be unpacked."""
+def find_obstacles(cluster: Cluster, constraints: Constraints, clone: Resource) -> list[DrbdObstacle]:
+    """Return the obstacles of a clone's DRBD instances, by node name."""
     instances = [
         (part, node)
         for part in (primitives_below(clone) if clone.promotable else ())
@@ -52,37 +52,37 @@ def find_obstacles(ws: WorkingSet, clone: Resource) -> list[DrbdObstacle]:
     ]
     if not instances:
         return []
+    locations = constraints.locations.get(clone, ())
     has_primary = any(part.role is Role.PROMOTED for part, _ in instances)
     # The agent lowers the score if any peer is away. With a third node away, the primary may well be connected.
     node_count = len({node.index for _, node in instances})
-    has_absent_peer = clone.clone is not None and node_count < min(clone.clone.clone_max, _allowed_node_count(clone))
+    has_absent_peer = clone.clone is not None and node_count < min(
+        clone.clone.clone_max, _allowed_node_count(clone, locations)
+    )
     obstacles = []
     for part, node in sorted(instances, key=lambda instance: instance[1].name):
-        obstacle = next(_bans(ws, clone, part, node), None)
+        obstacle = next(_bans(cluster, locations, clone, part, node), None)
         if obstacle is None and part.role is not Role.PROMOTED:
-            obstacle = _low_score(ws, clone, part, node, has_primary=has_primary)
+            obstacle = _low_score(clone, part, node, has_primary=has_primary)
         if obstacle is not None and not (obstacle.kind == "disconnected" and has_absent_peer):
             obstacles.append(obstacle)
     return obstacles
 
 
-def _allowed_node_count(clone: Resource) -> int:
+def _allowed_node_count(clone: Resource, locations: Sequence[Location]) -> int:
     """Return on how many nodes the location constraints allow an instance, whether they are online or not."""
-    banned_indexes = {
-        index
-        for location in clone.locations
-        if location.role is not Role.PROMOTED
-        for index, score in location.scores.items()
-        if score <= -INFINITY
-    }
-    return len(clone.allowed_node_scores.keys() - banned_indexes)
+    scores = [pair for location in locations if location.role is not Role.PROMOTED for pair in location.scores.items()]
+    allowed_indexes = {*clone.base_scores, *(node.index for node, _ in scores)}
+    return len(allowed_indexes - {node.index for node, score in scores if score <= -INFINITY})
 
 
-def _bans(ws: WorkingSet, clone: Resource, part: Resource, node: Node) -> Iterator[DrbdObstacle]:
-    locations = [location for location in clone.locations if location.scores.get(node.index, 0) <= -INFINITY]
+def _bans(
+    cluster: Cluster, locations: Sequence[Location], clone: Resource, part: Resource, node: Node
+) -> Iterator[DrbdObstacle]:
+    locations = [location for location in locations if location.scores.get(node, 0) <= -INFINITY]
     if not locations:
         return  # This spares every status of a healthy cluster the search through all constraints.
-    for constraint in filter(is_fence_ban, ws.cib.iterfind("configuration/constraints/rsc_location")):
+    for constraint in filter(is_fence_ban, cluster.cib.iterfind("configuration/constraints/rsc_location")):
         ids = {element.get("id") for element in constraint.iter("rsc_location", "rule")}
         for location in locations:
             if location.id in ids:
@@ -92,15 +92,13 @@ def _bans(ws: WorkingSet, clone: Resource, part: Resource, node: Node) -> Iterat
                     primitive_id=part.xml.get("id", ""),
                     node=node.name,
                     ban_id=constraint.get("id", ""),
-                    exempt_nodes=tuple(other.name for other in ws.ordered_nodes if other.index not in location.scores),
+                    exempt_nodes=tuple(other.name for other in cluster.ordered_nodes if other not in location.scores),
                 )
 
 
-def _low_score(
-    ws: WorkingSet, clone: Resource, part: Resource, node: Node, *, has_primary: bool
-) -> DrbdObstacle | None:
+def _low_score(clone: Resource, part: Resource, node: Node, *, has_primary: bool) -> DrbdObstacle | None:
     """Return what the promotion score of a secondary reveals."""
-    values = parameters(ws, part, node)
+    values = parameters(part, node)
     scores = promotion_scores_of(values)
     score = parse_score(node.attributes.get(f"master-{part.history_id}"), 0) or 0
     kind: Literal["no-score", "behind", "disconnected"]

@@ -1,0 +1,73 @@
+"""Reads from a schedule what a resource waits for: a fencing, a connection, another resource, or capacity."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from .cluster import Node, Resource, Role
+from .constraints.orders import Order, OrderKind
+from .outcome import primitives, self_and_ancestors, will_run
+from .pipeline import Schedule
+from .placement import capacity, readiness
+from .steps.terms import PHASE_ENDS
+
+
+def find_unmet_orders(result: Schedule, rsc: Resource) -> Iterator[tuple[Order, Resource]]:
+    """Yield each order that prevents the resource's start or promotion, with the resource that it waits for."""
+    lineage = list(self_and_ancestors(rsc))
+    for order in result.constraints.orders:
+        if order.then in lineage and order.kind is OrderKind.MANDATORY and order.then_task in ("start", "promote"):
+            missing = [first for first in order.firsts if not _can_complete(result, first, order.first_task)]
+            if len(order.firsts) - len(missing) < (order.firsts_min or len(order.firsts)):
+                yield from ((order, first) for first in (missing or order.firsts)[:1] if first not in lineage)
+
+
+def _can_complete(result: Schedule, rsc: Resource, task: str) -> bool:
+    if task in ("start", "promote") and not any(will_run(result, part) for part in primitives(rsc)):
+        return False
+    if task == "promote" and result.placement.role_of(rsc) is not Role.PROMOTED:
+        return False
+    steps = result.plan.steps.of(rsc, PHASE_ENDS.get(task, task) if rsc.children else task)
+    return not any(step in result.plan.impossible for step in steps)
+
+
+def format_start_obstacle(result: Schedule, rsc: Resource) -> str | None:
+    """Return why the primitive's start is impossible, or None if it is possible or not planned."""
+    start = result.plan.steps.find(rsc, "start")
+    if start is None or (edge := result.plan.impossible.get(start)) is None:
+        return start and start.obstacle
+    owner = edge.first.resource
+    return f"unrunnable {owner.id} {edge.first.task}" if owner else f"unrunnable {edge.first.task}"
+
+
+def find_start_prerequisites(result: Schedule, rsc: Resource) -> Iterator[Node | Resource]:
+    """Yield the nodes that are fenced and the connections that are started before the primitive starts."""
+    pending = result.plan.taken(rsc, "start")
+    visited = set(pending)
+    while pending:
+        for step in result.plan.inputs[pending.pop()]:
+            if step in visited:
+                continue
+            visited.add(step)
+            pending.append(step)
+            if step.task == "stonith" and step.node is not None:
+                yield step.node
+            elif step.task == "start" and step.resource is not None and step.resource.is_remote_connection:
+                yield step.resource
+
+
+def find_awaited_service(result: Schedule, rsc: Resource) -> Resource | None:
+    """Return the clone that must start before a later transition gives the primitive a node."""
+    return readiness.find_awaited_service(result.constraints, result.placement, rsc)
+
+
+def find_shortages(result: Schedule, rsc: Resource, node: Node) -> list[tuple[str, int, int]]:
+    """Return (name, needed, left) for each capacity that is too small for the resource and those colocated with it."""
+    needed: dict[str, int] = {}
+    left = dict(result.placement.remaining_capacity.get(node, {}))
+    for part in capacity.colocated_resources(result.constraints, rsc):
+        for name, amount in part.utilization.items() if part in result.placement.assignments else ():
+            needed[name] = needed.get(name, 0) + amount
+            if result.placement.node_of(part) is node and name in left:
+                left[name] += amount
+    return [(name, amount, left.get(name, 0)) for name, amount in sorted(needed.items()) if amount > left.get(name, 0)]
