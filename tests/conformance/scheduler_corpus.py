@@ -8,10 +8,12 @@ import pytest
 from lxml import etree
 
 from quorate import __version__
-from quorate.core.scheduler.facts.nodes import DC_VERSION_PREFIX
+from quorate.core.scheduler.policy import DC_VERSION_PREFIX
+from quorate.model.dates.time import parse_moment
 from tests.conformance.shared import has_judge, shared
 
 COUNT = 662
+DEFAULT_TIME = 1_790_000_000  # For a case without a time of its own. All its failures are older.
 CORPUS = shared() / "corpus" / "scheduler"
 
 needs_corpus = pytest.mark.skipif(
@@ -26,6 +28,11 @@ def read_cases() -> dict[str, list[str]]:
     rows = [line.split("\t") for line in (CORPUS / "cases.tsv").read_text().splitlines() if line]
     assert len(rows) == COUNT
     return {name: arguments for name, *arguments in rows}
+
+
+def read_time(name: str, cib: etree._Element) -> int:
+    arguments = read_cases()[name]
+    return int(parse_moment(arguments[1]) if arguments else cib.get("execution-date", DEFAULT_TIME))
 
 
 def read_as_live(name: str) -> etree._ElementTree:

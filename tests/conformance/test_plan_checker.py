@@ -13,13 +13,11 @@ from lxml import etree
 from quorate.campaigns.plan_checker import Cluster, Exemption, Rule, Unjudged, Verdict, check_plan, parse_graph
 from quorate.campaigns.plan_checker.plan import Plan
 from quorate.core.scheduler import schedule
-from quorate.model.dates.time import parse_moment
 from quorate.model.graph import Graph
 from tests.conformance.plan_checker_damage import DAMAGES
-from tests.conformance.scheduler_corpus import CORPUS, needs_corpus, read_as_live, read_cases
+from tests.conformance.scheduler_corpus import CORPUS, needs_corpus, read_as_live, read_cases, read_time
 
 pytestmark = needs_corpus
-DEFAULT_TIME = 1_790_000_000  # For a case without a time of its own. All its failures are older.
 
 # The recorded plans that break a rule, with their number of violations and the reason (model-labelled).
 WRONG_PLANS = {
@@ -84,9 +82,9 @@ class Case(NamedTuple):
 @cache
 def judge_recorded_plans() -> dict[str, Case]:
     cases = {}
-    for name, arguments in read_cases().items():
+    for name in read_cases():
         cib = etree.parse(CORPUS / "xml" / f"{name}.xml").getroot()
-        now = parse_moment(arguments[1]) if arguments else int(cib.get("execution-date", DEFAULT_TIME))
+        now = read_time(name, cib)
         graph = parse_graph((CORPUS / "exp" / f"{name}.exp").read_bytes())
         cases[name] = Case(cib, now, graph, check_plan(cib, now, graph))
     return cases

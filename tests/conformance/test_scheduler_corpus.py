@@ -1,7 +1,8 @@
 """Run crm_simulate in this process on every case of the shared corpus, and compare with the corpus's own checker.
 
 As Pacemaker's CIB, every case must agree. As the CIB of a live cluster, exactly those in `scheduler_differences.toml`
-differ. The tests are skipped if the corpus is absent.
+differ. Pseudo-actions, intermediate scores and the choice of a reason are not compared. The tests are
+skipped if the corpus is absent.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ import re
 import tomllib
 from collections import Counter
 from functools import cache
+from itertools import takewhile
 from pathlib import Path
 
 import pytest
@@ -20,6 +22,7 @@ from quorate.tools.invocation import Invocation
 from quorate.tools.pacemaker_commands.crm_simulate import main
 from tests.conformance.scheduler_corpus import CORPUS, COUNT, needs_corpus, read_as_live, read_cases
 from tests.conformance.shared import judge
+from tests.property.previous.facts import read_scores
 from tests.reworded import reword
 
 DIFFERENCES = tomllib.loads(Path(__file__).with_name("scheduler_differences.toml").read_text())
@@ -28,6 +31,7 @@ REWORDED = {
     'Schema validation of configuration is disabled (support for validate-with set to "none" is deprecated and will be '
     "removed in a future release)": 'warning: this CIB has validate-with="none"; name a schema there, such as pacemaker-3.9'
 }
+REASON = re.compile(r" +due to .*?(?= \(blocked\)$|$)")
 
 load_judge = cache(judge)
 
@@ -41,6 +45,20 @@ def simulate(args: list[str]) -> str:
     return out.getvalue()
 
 
+def reduce_summary(text: str) -> list[str]:
+    """Remove reasons and pseudo-actions. The executed actions are sorted, because pseudo-actions affect their sequence."""
+    lines = [REASON.sub("", line) for line in load_judge("judge").text_lines(text) if "* Pseudo action:" not in line]
+    start = lines.index("Executing Cluster Transition:") + 1
+    executed = list(takewhile(lambda line: line.startswith("  * "), lines[start:]))
+    return lines[:start] + sorted(executed) + lines[start + len(executed) :]
+
+
+def has_recorded_scores(text: str, recording: str) -> bool:
+    """A recording is sorted. If Pacemaker has assigned an instance more than once, any of its scores may be the last."""
+    final, recorded = dict(read_scores(text.splitlines())), set(read_scores(recording.splitlines()))
+    return final.keys() == dict(recorded).keys() and final.items() <= recorded
+
+
 def find_differing_levels(name: str, source: Path, graph: Path) -> str:
     graph.unlink(missing_ok=True)
     summary = simulate(["-x", str(source), "-S", *read_cases()[name]])
@@ -48,7 +66,8 @@ def find_differing_levels(name: str, source: Path, graph: Path) -> str:
     checker = load_judge("judge")
     verdict, _ = checker.compare_case(CORPUS, name, graph, scores, summary)
     expected_summary, _ = reword((CORPUS / "summary" / f"{name}.summary").read_text(), REWORDED)
-    verdict["summary"] = checker.text_lines(summary) == checker.text_lines(expected_summary)
+    verdict["summary"] = reduce_summary(summary) == reduce_summary(expected_summary)
+    verdict["scores"] = has_recorded_scores(scores, (CORPUS / "scores" / f"{name}.scores").read_text())
     return " ".join(level for level, agrees in verdict.items() if not agrees)
 
 

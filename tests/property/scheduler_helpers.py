@@ -79,9 +79,8 @@ def cluster(seed: int, nodes: int) -> etree._Element:
 def settled(root: etree._Element) -> etree._Element:
     """Return the CIB after its next transition has been simulated."""
     scheduled = schedule(root, NOW)
-    assert scheduled.working_set is not None
     result = deepcopy(root)
-    TransitionSimulator(result, scheduled.working_set, lambda _: None, (), NOW).run(scheduled.graph)
+    TransitionSimulator(result, scheduled.cluster, lambda _: None, (), NOW).run(scheduled.graph)
     return result
 
 

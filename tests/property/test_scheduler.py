@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 from lxml import etree
 
 from quorate.core.scheduler import schedule, unpack
-from quorate.core.scheduler.working_set import Role, WorkingSet
+from quorate.core.scheduler.cluster import Cluster, Role
 from quorate.model.graph import Action, ActionKind, Graph
 from tests.examples import at_least
 from tests.property.scheduler_helpers import NOW, cluster, disturbed, settled
@@ -58,7 +58,7 @@ def sequence(graph: Graph, seed: int) -> Iterator[Action]:
 class Watch(msgspec.Struct):
     """Tracks and checks the state during a transition. `active` maps each primitive to its nodes."""
 
-    ws: WorkingSet
+    cluster: Cluster
     members: dict[str, list[str]] = msgspec.field(default_factory=dict)  # top-level resource -> its primitives' names
     cloned: set[str] = msgspec.field(default_factory=set)
     active: dict[str, set[str]] = msgspec.field(default_factory=dict)
@@ -67,7 +67,7 @@ class Watch(msgspec.Struct):
     banned: set[tuple[str, str]] = msgspec.field(default_factory=set)
 
     def __post_init__(self) -> None:
-        for rsc in self.ws.resources:
+        for rsc in self.cluster.resources:
             primitives = (
                 [rsc] if not rsc.children else [leaf for child in rsc.children for leaf in (child.children or [child])]
             )
@@ -76,7 +76,7 @@ class Watch(msgspec.Struct):
                 self.cloned.add(rsc.id)
             for leaf in primitives:
                 self.active.setdefault(leaf.id.split(":")[0], set()).update(node.name for node in leaf.running_on)
-        for element in self.ws.cib.find("configuration/constraints"):
+        for element in self.cluster.cib.find("configuration/constraints"):
             if element.tag == "rsc_order":
                 self.orders.append((element.get("id"), element.get("first"), element.get("then")))
             elif element.tag == "rsc_colocation" and element.get("score") == "-INFINITY":
@@ -123,7 +123,6 @@ class Watch(msgspec.Struct):
 
 def check_the_way(root: etree._Element, seed: int) -> None:
     result = schedule(root, NOW)
-    assert result.working_set is not None
     assert not has_cycle(result.graph)
     watch = Watch(unpack(root, NOW))
     for action in sequence(result.graph, seed):
@@ -146,12 +145,10 @@ def check_the_end(root: etree._Element) -> None:
 
 def placement(root: etree._Element) -> dict[str, str]:
     """Return the next role of each primitive, keyed by "primitive node"."""
-    ws = schedule(root, NOW).working_set
-    assert ws is not None
     return {
-        f"{rsc.id.split(':')[0]} {rsc.assigned_node.name}": rsc.next_role.text
-        for rsc in ws.all_resources
-        if not rsc.children and rsc.assigned_node is not None and rsc.next_role > Role.STOPPED
+        f"{rsc.id.split(':')[0]} {assignment.node.name}": assignment.role.text
+        for rsc, assignment in schedule(root, NOW).placement.assignments.items()
+        if assignment.node is not None and assignment.role > Role.STOPPED
     }
 
 

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from quorate.campaigns import scheduler_mutants
 from quorate.core.scheduler import schedule
-from quorate.core.scheduler.facts.nodes import is_quorate_cib
+from quorate.core.scheduler.policy import PACEMAKER, QUORATE
 from tests.property.drawn.campaign import judge_input
 from tests.property.drawn.comparison import compare
 from tests.property.drawn.differences import DIFFERENCES
@@ -32,8 +32,8 @@ needs_peer = pytest.mark.skipif(not PEER.exists(), reason="Pacemaker 3 is missin
 
 def test_an_input_is_a_live_clusters_cib_until_its_marks_are_removed() -> None:
     cib = cached_input(1).cib
-    assert is_quorate_cib(schedule(cib, NOW).working_set)
-    assert not is_quorate_cib(schedule(without_live_marks(cib), NOW).working_set)
+    assert schedule(cib, NOW).cluster.policy is QUORATE
+    assert schedule(without_live_marks(cib), NOW).cluster.policy is PACEMAKER
 
 
 @needs_peer

@@ -22,7 +22,7 @@ from tests.property.drawn.plans import without_live_marks
 from tests.property.drawn.restatements import set_container_digests
 
 FAILURES_DIRECTORY = Path("build/plans")
-_LINES_MAX = 6  # for each failing input
+LINES_MAX = 6  # for each failing input
 
 
 class Outcome(NamedTuple):
@@ -44,6 +44,14 @@ def judge_input(cib: etree._Element) -> Outcome:
     return Outcome(failures, Counter(comparison.differences) + verdict.judged + verdict.exceptions + verdict.unjudged)
 
 
+def save_input(cib: etree._Element, now: int, name: str) -> Path:
+    cib.set("execution-date", str(now))
+    FAILURES_DIRECTORY.mkdir(parents=True, exist_ok=True)
+    path = FAILURES_DIRECTORY / f"{name}.xml"
+    path.write_bytes(etree.tostring(cib, pretty_print=True))
+    return path
+
+
 def _judge_source(source: int | Path) -> Outcome:
     """Judge a saved input, or that of a seed, which is saved if it fails. An exception fails only this input."""
     drawn = None
@@ -55,10 +63,7 @@ def _judge_source(source: int | Path) -> Outcome:
     except Exception:
         outcome = Outcome([traceback.format_exc()], Counter())
     if outcome.failures and drawn is not None:
-        drawn.cib.set("execution-date", str(NOW))
-        FAILURES_DIRECTORY.mkdir(parents=True, exist_ok=True)
-        path = FAILURES_DIRECTORY / f"{source}.xml"
-        path.write_bytes(etree.tostring(drawn.cib, pretty_print=True))
+        path = save_input(drawn.cib, NOW, str(source))
         outcome.failures.insert(0, f"{path}: {'; '.join(drawn.story)}")
     return outcome
 
@@ -87,7 +92,7 @@ def main() -> int:
             counts += outcome.counts
             if outcome.failures:
                 failed_count += 1
-                print(f"FAILED {source}", *outcome.failures[:_LINES_MAX], sep="\n    ", flush=True)
+                print(f"FAILED {source}", *outcome.failures[:LINES_MAX], sep="\n    ", flush=True)
     _print_counts(counts)
     print(f"{len(sources) - failed_count} of {len(sources)} inputs passed.")
     return 1 if failed_count else 0

@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 from lxml import etree
 
-from quorate.core.scheduler.facts.nodes import is_quorate_cib
 from quorate.core.scheduler.pipeline import Schedule
+from quorate.core.scheduler.policy import QUORATE
 from quorate.model.graph import to_element
 from tests.property.drawn.differences import DIFFERENCES, SCHEDULER_CRASH, Difference
 from tests.property.drawn.plans import ABSENT, Case, Deviation, PacemakerCrashError, plan_with_pacemaker, read_plan
@@ -48,7 +48,7 @@ def _explain(case: Case, differences: list[Difference]) -> Comparison:
 
 
 def _restate(case: Case, *differences: Difference) -> etree._Element:
-    cib = deepcopy(case.ws.cib)
+    cib = deepcopy(case.cluster.cib)
     for difference in differences:
         difference.restate(case, cib)
     return cib
@@ -56,12 +56,12 @@ def _restate(case: Case, *differences: Difference) -> etree._Element:
 
 def compare(result: Schedule) -> Comparison:
     """Compare a plan with Pacemaker's, after as few restatements as possible. If none suffice, return the closest result."""
-    cib = result.working_set.cib
+    cib = result.cluster.cib
     try:
-        case = Case(result.working_set, read_plan(to_element(result.graph)), plan_with_pacemaker(cib))
+        case = Case(result, read_plan(to_element(result.graph)), plan_with_pacemaker(cib))
     except PacemakerCrashError:
         return Comparison({SCHEDULER_CRASH}, [])
-    differences = [entry for entry in DIFFERENCES if is_quorate_cib(case.ws) or not entry.is_live_only]
+    differences = [entry for entry in DIFFERENCES if case.cluster.policy is QUORATE or not entry.is_live_only]
     closest = _explain(case, differences)
     if not closest.unexplained:
         return closest

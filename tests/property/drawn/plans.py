@@ -12,7 +12,8 @@ from typing import Literal, NamedTuple
 
 from lxml import etree
 
-from quorate.core.scheduler import WorkingSet
+from quorate.core.scheduler.cluster import Cluster, Node, Resource
+from quorate.core.scheduler.pipeline import Schedule
 from tests.property.scheduler_helpers import NOW
 from tests.waiting import PATIENCE_SECONDS
 
@@ -43,11 +44,19 @@ Plan = dict[Step, frozenset[Step]]  # Each step, with all steps that must be com
 
 
 class Case(NamedTuple):
-    """Two plans for one input, and the working set of quorate's."""
+    """Two plans for one input, and the schedule of quorate's."""
 
-    ws: WorkingSet
+    result: Schedule
     ours: Plan
     theirs: Plan
+
+    @property
+    def cluster(self) -> Cluster:
+        return self.result.cluster
+
+    def assigned_node(self, rsc: Resource) -> Node | None:
+        """Return the node that quorate has chosen for a primitive, or the first of a collective resource."""
+        return next(iter(self.result.placement.nodes_of(rsc)), None)
 
 
 class Deviation(NamedTuple):
@@ -112,17 +121,19 @@ def without_live_marks(cib: etree._Element) -> etree._Element:
 
 
 def plan_with_pacemaker(cib: etree._Element) -> Plan:
-    return _run_pacemaker(etree.tostring(without_live_marks(cib)))
+    graph, _ = run_pacemaker(etree.tostring(without_live_marks(cib)), NOW)
+    return read_plan(etree.fromstring(graph))
 
 
 @lru_cache(maxsize=16)  # Both modes ask for the same plan.
-def _run_pacemaker(cib: bytes) -> Plan:
+def run_pacemaker(cib: bytes, now: int) -> tuple[bytes, str]:
+    """Return the graph and the scores."""
     with tempfile.TemporaryDirectory() as directory:
         source, graph = Path(directory, "cib.xml"), Path(directory, "graph.xml")
         source.write_bytes(cib)
-        moment = f"{datetime.fromtimestamp(NOW, UTC):%Y-%m-%dT%H:%M:%SZ}"
+        moment = f"{datetime.fromtimestamp(now, UTC):%Y-%m-%dT%H:%M:%SZ}"
         result = subprocess.run(
-            [PEER, "-x", source, "-t", moment, "-R", "-Q", "-G", graph],
+            [PEER, "-x", source, "-t", moment, "-R", "-Q", "-s", "-G", graph],
             env={"TZ": "UTC"},
             check=False,
             capture_output=True,
@@ -132,4 +143,4 @@ def _run_pacemaker(cib: bytes) -> Plan:
         if "fatal assertion" in result.stderr:
             raise PacemakerCrashError(result.stderr)
         assert result.returncode == 0, result.stderr
-        return read_plan(etree.parse(graph).getroot())
+        return graph.read_bytes(), result.stdout

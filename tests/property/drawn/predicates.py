@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from lxml import etree
+from quorate.core.scheduler.constraints.inheritance import as_dependent
 
 from quorate.campaigns.plan_checker import Dependency, Role, read_configuration
 from quorate.campaigns.plan_checker.configuration import reachable_ids
-from quorate.core.scheduler.constraints.colocations import this_with_colocations
-from quorate.core.scheduler.working_set import QuorumPolicy, Resource
-from quorate.core.scheduler.working_set.parts import assigned_nodes
+from quorate.core.scheduler.cluster import QuorumPolicy, Resource
 from tests.property.drawn.plans import ABSENT, Case, Deviation, Plan, Step
 
 _NOTIFICATIONS_WHILE_DOWN = ("post stopped", "post stonith", "pre start")
@@ -16,7 +15,7 @@ _NOTIFIED_TASKS = {"running": "start", "stopped": "stop", "promoted": "promote",
 
 
 def _list_instances(case: Case, step: Step) -> list[Resource]:
-    return [rsc for rsc in case.ws.all_resources if step.resource in (rsc.id, rsc.id.partition(":")[0])]
+    return [rsc for rsc in case.cluster.all_resources if step.resource in (rsc.id, rsc.id.partition(":")[0])]
 
 
 def _list_hosts(case: Case, step: Step) -> set[str]:
@@ -28,7 +27,7 @@ def _find_top(case: Case, step: Step) -> Resource | None:
 
 
 def _list_records(case: Case, step: Step, condition: str) -> list[etree._Element]:
-    return case.ws.cib.xpath(f"status/*[@uname='{step.node}']//lrm_resource[@id='{step.resource}']/*[{condition}]")
+    return case.cluster.cib.xpath(f"status/*[@uname='{step.node}']//lrm_resource[@id='{step.resource}']/*[{condition}]")
 
 
 def _is_pending(case: Case, step: Step) -> bool:
@@ -44,7 +43,7 @@ def _list_subjects(case: Case, plan: Plan, step: Step) -> list[Step]:
 
 
 def _list_needs(case: Case, resource: str) -> list[Dependency]:
-    return read_configuration(case.ws.cib, case.ws.now).needs[resource]
+    return read_configuration(case.cluster.cib, case.cluster.now).needs[resource]
 
 
 def _list_providers(case: Case, resources: list[str]) -> list[str]:
@@ -60,7 +59,7 @@ def _has_steps(plan: Plan, resource: str, node: str, *tasks: str) -> bool:
 
 def _is_restarted(case: Case, stop: Step, task: str) -> bool:
     """Return whether quorate plans the stop or demotion, and `task` after it on that node, even if that is blocked."""
-    actions = (action for rsc in _list_instances(case, stop) for action in rsc.actions_by_task.get(task, ()))
+    actions = (action for rsc in _list_instances(case, stop) for action in case.result.plan.steps.of(rsc, task))
     return stop in case.ours and any(action.node and action.node.name == stop.node for action in actions)
 
 
@@ -68,12 +67,12 @@ def _is_provider_restarted(case: Case, step: Step) -> bool:
     """Return whether something restarts, or is still starting, that the step's resource needs. Of a clone, only the local instance counts,
     unless the dependent is a clone that is not interleaved.
     """
-    resources = read_configuration(case.ws.cib, case.ws.now).resources
+    resources = read_configuration(case.cluster.cib, case.cluster.now).resources
     for need in _list_needs(case, step.resource):
         undoing_task, task = ("demote", "promote") if need.provider_role is Role.PROMOTED else ("stop", "start")
         for provider in need.providers:
             is_local = need.is_local or resources[provider].clone and not resources[step.resource].clone
-            nodes = [step.node] if is_local else case.ws.node_by_name
+            nodes = [step.node] if is_local else case.cluster.node_by_name
             if any(_is_restarted(case, Step(provider, undoing_task, node), task) for node in nodes):
                 return True
             if any(_is_pending(case, Step(provider, task, node)) for node in nodes):
@@ -112,7 +111,7 @@ def is_beneath_blocked(case: Case, deviation: Deviation) -> bool:
     is_notified_instead = deviation.kind == "extra" and deviation.step.detail in _NOTIFICATIONS_WHILE_DOWN
     if deviation.kind != "missing" and not is_notified_instead:
         return False
-    blocked = [rsc for rsc in case.ws.all_resources if rsc.blocked and rsc.failed]
+    blocked = [rsc for rsc in case.cluster.all_resources if rsc.blocked and rsc.failed]
     providers = _list_providers(case, [rsc.history_id for rsc in blocked])
     nodes = {node.name for rsc in blocked for node in rsc.running_on}
     omitted = case.theirs.keys() - case.ours.keys()
@@ -128,7 +127,7 @@ def is_beneath_blocked(case: Case, deviation: Deviation) -> bool:
 
 def is_rest_of_migration(case: Case, deviation: Deviation) -> bool:
     step = deviation.step
-    migration = case.ws.begun_migrations.get(step.resource)
+    migration = case.cluster.begun_migrations.get(step.resource)
     steps = [(task, node.name) for task, node in migration.remaining_steps] if migration else []
     return deviation.kind == "extra" and (step.task, step.node) in steps
 
@@ -141,13 +140,13 @@ def is_in_flight(case: Case, deviation: Deviation) -> bool:
     pending = [_is_pending(case, subject) for subject in _list_subjects(case, case.ours, step)]
     if deviation.kind != "missing":
         return any(pending) and not step.detail.startswith("pre ")
-    if step.task in ("start", "monitor") and not case.ws.has_quorum:  # The start ends, although no plan adopts it.
+    if step.task in ("start", "monitor") and not case.cluster.has_quorum:  # The start ends, although no plan adopts it.
         return _is_pending(case, step._replace(task="start"))
     if step.task == "probe":  # Nothing runs yet in a container that is still starting.
-        connection = case.ws.node_by_name[step.node].remote_resource
+        connection = case.cluster.node_by_name[step.node].remote_resource
         container = connection and connection.container
         return bool(container) and any(
-            _is_pending(case, Step(container.id, "start", node.name)) for node in case.ws.nodes
+            _is_pending(case, Step(container.id, "start", node.name)) for node in case.cluster.nodes
         )
     if step.task == "notify" and _is_pending(case, step._replace(task="start")):
         return step.detail not in ("post running", "pre promote", "post promoted")
@@ -170,7 +169,7 @@ def is_effect_of_stop_in_flight(case: Case, deviation: Deviation) -> bool:
         return False
     if deviation.kind == "missing":
         return step.task == "clear_failcount" or step.detail in _NOTIFICATIONS_WHILE_DOWN
-    is_frozen = not case.ws.has_quorum and case.ws.quorum_policy is QuorumPolicy.FREEZE
+    is_frozen = not case.cluster.has_quorum and case.cluster.quorum_policy is QuorumPolicy.FREEZE
     is_bundled = any(rsc.is_bundled for rsc in _list_instances(case, step))
     return (is_frozen or is_bundled) and deviation.kind == "extra" and step.task in ("start", "monitor")
 
@@ -178,8 +177,8 @@ def is_effect_of_stop_in_flight(case: Case, deviation: Deviation) -> bool:
 def is_stop_of_possible_arrival(case: Case, deviation: Deviation) -> bool:
     """Accept a stop on the target of a migration in flight, after the fencing of its source or without quorum."""
     step = deviation.step
-    if not case.ws.has_quorum:  # The guest then starts nowhere.
-        is_arriving = bool(case.ws.cib.xpath(f"status//lrm_resource[@id='{step.resource}'][@arriving-from]"))
+    if not case.cluster.has_quorum:  # The guest then starts nowhere.
+        is_arriving = bool(case.cluster.cib.xpath(f"status//lrm_resource[@id='{step.resource}'][@arriving-from]"))
         return is_arriving and deviation.kind == ("extra" if step.task == "stop" else "missing")
     return (deviation.kind, step.task) == ("extra", "stop") and any(
         _list_records(case, step._replace(node=first.node), f"@op-status='-1' and @migrate_target='{step.node}'")
@@ -192,8 +191,8 @@ def is_needless_restart(case: Case, deviation: Deviation) -> bool:
     """Accept the lack of a restart above a bundle, or a clone with an unplaced instance, if no provider restarts."""
     causes = {
         rsc.id.partition(":")[0]
-        for rsc in case.ws.all_resources
-        if rsc.top_with_bundle.bundle or (rsc.top.clone and rsc.assigned_node is None)
+        for rsc in case.cluster.all_resources
+        if rsc.top_with_bundle.bundle or (rsc.top.clone and case.assigned_node(rsc) is None)
     }
     return deviation.kind == "missing" and any(
         _has_steps(case.theirs, step.resource, step.node, "stop", "start")
@@ -207,7 +206,7 @@ def is_needless_restart(case: Case, deviation: Deviation) -> bool:
 
 def is_held_promotion(case: Case, deviation: Deviation) -> bool:
     """Accept the lack of a promotion while a node joins, of its announcement, and of what Pacemaker orders after it."""
-    if deviation.kind != "missing" or not any(node.pending for node in case.ws.nodes):
+    if deviation.kind != "missing" or not any(node.pending for node in case.cluster.nodes):
         return False
     steps = (*_list_subjects(case, case.theirs, deviation.step), *case.theirs[deviation.step])
     return any(step.task == "promote" and step not in case.ours for step in steps)
@@ -257,7 +256,7 @@ def is_needless_wait(case: Case, deviation: Deviation) -> bool:
     return any(
         need.is_local and first.resource in need.providers and not _has_steps(case.theirs, name, first.node, "start")
         for name in _list_providers(case, [step.resource])
-        if any(rsc.assigned_node is None for rsc in _list_instances(case, first._replace(resource=name)))
+        if any(case.assigned_node(rsc) is None for rsc in _list_instances(case, first._replace(resource=name)))
         for need in _list_needs(case, name)
     )
 
@@ -286,7 +285,7 @@ def is_collective_on_bundle_node(case: Case, deviation: Deviation) -> bool:
     top = _find_top(case, deviation.step)
     if top is None or top.bundle is not None or not top.children:
         return False
-    return any(node.is_bundle_node for node in assigned_nodes(top))
+    return any(node.is_bundle_node for node in case.result.placement.nodes_of(top))
 
 
 def is_stop_without_provider(case: Case, deviation: Deviation) -> bool:
@@ -304,9 +303,8 @@ def is_in_colocation_cycle(case: Case, deviation: Deviation) -> bool:
     """Accept other steps for a resource that is colocated with itself by way of others."""
 
     def list_primaries(name: str) -> list[str]:
-        return [
-            colocation.primary.top_with_bundle.id for colocation in this_with_colocations(case.ws.resource_by_id[name])
-        ]
+        colocations = as_dependent(case.result.constraints, case.cluster.resource_by_id[name])
+        return [colocation.primary.top_with_bundle.id for colocation in colocations]
 
     top = _find_top(case, deviation.step)
     return (

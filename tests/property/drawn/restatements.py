@@ -7,10 +7,10 @@ function changes a copy of the CIB, or leaves it alone if its rule does not appl
 from __future__ import annotations
 
 from lxml import etree
+from quorate.core.scheduler.cluster.digests import operation_parameters
 
 from quorate.core.scheduler import unpack
-from quorate.core.scheduler.facts.operations import operation_parameters
-from quorate.core.scheduler.working_set import Role
+from quorate.core.scheduler.cluster import Role
 from quorate.model.cib.digests import parameters_digest
 from tests.property.drawn.plans import Case, Step, without_live_marks
 from tests.property.scheduler_helpers import NOW
@@ -50,12 +50,12 @@ def set_container_digests(cib: etree._Element) -> None:
     histories = cib.findall("status//lrm_resource[@type='docker']")
     if not histories:
         return
-    ws = unpack(without_live_marks(cib), NOW)
-    resources = {rsc.id: rsc for rsc in ws.all_resources}
+    cluster = unpack(without_live_marks(cib), NOW)
+    resources = {rsc.id: rsc for rsc in cluster.all_resources}
     for history in histories:
         for record in history:
             node, task, interval = record.get("on_node"), record.get("operation"), int(record.get("interval"))
-            parameters = operation_parameters(ws, resources[history.get("id")], ws.node_by_name[node], task, interval)
+            parameters = operation_parameters(resources[history.get("id")], cluster.node_by_name[node], task, interval)
             record.set("op-digest", parameters_digest(parameters))
 
 
@@ -67,7 +67,7 @@ def forget_failed_device_starts(case: Case, cib: etree._Element) -> None:
 
 def keep_joining_nodes_pending(case: Case, cib: etree._Element) -> None:
     """Enable fencing, without which Pacemaker ignores a joining node, and remove every reason to fence."""
-    if case.ws.fencing_enabled or cib.find("status/node_state[@join='pending']") is None:
+    if case.cluster.fencing_enabled or cib.find("status/node_state[@join='pending']") is None:
         return
     cib.find("configuration//nvpair[@name='stonith-enabled']").set("value", "true")
     for state in cib.iterfind("status/node_state[@crmd='offline']"):
@@ -88,15 +88,15 @@ def hold_promotions(case: Case, cib: etree._Element) -> None:
     """While a node joins, ban the promoted role wherever it is not held already."""
     if cib.find("status/node_state[@join='pending']") is None:
         return
-    ws = unpack(case.ws.cib, NOW)
-    for clone in (rsc for rsc in ws.resources if rsc.promotable):
+    cluster = case.cluster
+    for clone in (rsc for rsc in cluster.resources if rsc.promotable):
         holders = {
             node.name
             for rsc in clone.children
             if rsc.role is Role.PROMOTED and not rsc.failed
             for node in rsc.running_on
         }
-        for node in ws.nodes:
+        for node in cluster.nodes:
             if node.name not in holders:
                 _ban(cib, clone.id, node.name, role="Promoted")
 
@@ -112,8 +112,9 @@ def require_stops_in_flight(case: Case, cib: etree._Element) -> None:
             continue
         if record.get("operation") == "stop":
             _forbid_migration(cib, history.get("id"))
-            node = case.ws.node_by_name[history.xpath("string(ancestor::node_state/@uname)")]
-            if any(rsc.history_id == history.get("id") for rsc in node.assigned_resources):
+            node = case.cluster.node_by_name[history.xpath("string(ancestor::node_state/@uname)")]
+            instances = (rsc for rsc in case.cluster.all_resources if rsc.history_id == history.get("id"))
+            if node in map(case.assigned_node, instances):
                 record.set("op-digest", _OUTDATED_DIGEST)
         latest = max(history, key=lambda other: int(other.get("call-id")))
         history[:] = [record, latest] if "_last_failure_" in latest.get("id") else [record]
@@ -128,7 +129,7 @@ def forget_recovered_failures(case: Case, cib: etree._Element) -> None:
 
 def complete_migrations(case: Case, cib: etree._Element) -> None:
     """Show each migrating guest as started on its target, and as stopped on its source."""
-    for name, migration in case.ws.begun_migrations.items():
+    for name, migration in case.cluster.begun_migrations.items():
         source, target = (_find_history(cib, node.name, name) for node in (migration.source, migration.target))
         departure = dict(source.find("*[@operation='migrate_to']").attrib)
         start = source.find("*[@operation='start']")
@@ -140,19 +141,19 @@ def complete_migrations(case: Case, cib: etree._Element) -> None:
 
 
 def ban_stuck_instances(case: Case, cib: etree._Element) -> None:
-    for clone, node in case.ws.futile_bans:
-        _ban(cib, case.ws.resource_by_id[clone].top_with_bundle.id, node)
+    for clone, node in sorted(case.result.restrictions.futile_bans):
+        _ban(cib, case.cluster.resource_by_id[clone].top_with_bundle.id, node)
 
 
 def separate_clones(case: Case, cib: etree._Element) -> None:
     """Ban an interleaved clone from the nodes of the clone that it must avoid."""
-    clones = {rsc.id: rsc for rsc in case.ws.resources if rsc.clone is not None}
+    clones = {rsc.id: rsc for rsc in case.cluster.resources if rsc.clone is not None}
     for colocation in cib.findall("configuration/constraints/rsc_colocation[@score='-INFINITY']"):
         dependent, primary = clones.get(colocation.get("rsc")), clones.get(colocation.get("with-rsc"))
         if dependent is not None and primary is not None and dependent.meta.get("interleave") == "true":
             for instance in primary.children:
-                if instance.assigned_node is not None:
-                    _ban(cib, dependent.id, instance.assigned_node.name)
+                if (node := case.assigned_node(instance)) is not None:
+                    _ban(cib, dependent.id, node.name)
 
 
 def forbid_deadlocked_migrations(case: Case, cib: etree._Element) -> None:
@@ -160,12 +161,12 @@ def forbid_deadlocked_migrations(case: Case, cib: etree._Element) -> None:
     everywhere, or has begun.
     """
     stopping = {step.resource for step in case.ours if step.task == "stop"}
-    stopping |= {rsc.history_id for node in case.ws.nodes if node.unclean for rsc in node.running_resources}
+    stopping |= {rsc.history_id for node in case.cluster.nodes if node.unclean for rsc in node.running_resources}
     stopping &= set(cib.xpath("configuration//clone//primitive/@id"))
-    begun = case.ws.cib.xpath("status//lrm_resource[*[@operation='stop'][@op-status='-1']]/@id")
+    begun = case.cluster.cib.xpath("status//lrm_resource[*[@operation='stop'][@op-status='-1']]/@id")
     lasting = {
         rsc.history_id
-        for node in case.ws.nodes
+        for node in case.cluster.nodes
         for rsc in node.running_resources
         if not node.unclean and Step(rsc.history_id, "stop", node.name) not in case.ours
     }
@@ -178,7 +179,7 @@ def forbid_deadlocked_migrations(case: Case, cib: etree._Element) -> None:
 
 def block_held_instances(case: Case, cib: etree._Element) -> None:
     """Show a failed stop for each clone instance that cannot restart beneath a blocked resource."""
-    for rsc in (case.ws.resource_by_id[name] for name, task in case.ws.holds if task == "stop"):
+    for rsc in (case.cluster.resource_by_id[name] for name in case.result.restrictions.kept):
         for node in rsc.running_on:
             record = _find_history(cib, node.name, rsc.history_id).find(f"*[@id='{rsc.history_id}_last_0']")
             _record_success(record, "stop")
@@ -193,13 +194,13 @@ def show_demotions_as_starts(case: Case, cib: etree._Element) -> None:
 
 def break_ties_alike(case: Case, cib: etree._Element) -> None:
     """Give one point to quorate's choice among equal nodes, if a resource or an instance has found no node."""
-    ws = case.ws
-    is_short = ws.placement_strategy != "default" and any(
-        rsc.utilization and rsc.assigned_node is None for rsc in ws.all_resources if not rsc.children
+    cluster = case.cluster
+    is_short = cluster.placement_strategy != "default" and any(
+        rsc.utilization and case.assigned_node(rsc) is None for rsc in cluster.all_resources if not rsc.children
     )
-    for top in ws.resources if is_short or ws.futile_bans else ():
+    for top in cluster.resources if is_short or case.result.restrictions.futile_bans else ():
         rsc = top.children[0] if top.children else top
-        if top.clone is None and top.bundle is None and (node := rsc.assigned_node) is not None:
+        if top.clone is None and top.bundle is None and (node := case.assigned_node(rsc)) is not None:
             _add_constraint(cib, "rsc_location", {"rsc": top.id, "node": node.name, "score": "1"})
 
 
@@ -207,13 +208,15 @@ def show_arrivals_as_starts(case: Case, cib: etree._Element) -> None:
     """Show a `migrate_from` in flight as a start in flight, if its source has lost its history."""
     for record in cib.findall("status//lrm_rsc_op[@operation='migrate_from'][@op-status='-1']"):
         history = record.getparent()
-        source = case.ws.node_by_name[record.get("migrate_source")]
-        if _find_history(cib, source.name, history.get("id")) is None or not (source.online or case.ws.fencing_enabled):
+        source = case.cluster.node_by_name[record.get("migrate_source")]
+        if _find_history(cib, source.name, history.get("id")) is None or not (
+            source.online or case.cluster.fencing_enabled
+        ):
             record.attrib.update({"operation": "start", "operation_key": f"{history.get('id')}_start_0"})
             history[:] = [record]
 
 
 def ignore_blocked_rivals(case: Case, cib: etree._Element) -> None:
     for colocation in cib.xpath("configuration/constraints/rsc_colocation[@rsc][starts-with(@score, '-')]"):
-        if any(rsc.id == colocation.get("rsc") and rsc.blocked for rsc in case.ws.all_resources):
+        if any(rsc.id == colocation.get("rsc") and rsc.blocked for rsc in case.cluster.all_resources):
             colocation.set("influence", "false")
