@@ -1,6 +1,6 @@
 """Measure the cost of a scheduler run, for quorate and for Pacemaker (the peer).
 
-Usage: `python -m bench.scheduler [--sizes 3x30,...] [--repeat N] [--limit SECONDS]`
+Usage: `python -m bench.scheduler [--sizes 3x30,...] [--repeat N] [--limit SECONDS] [--previous]`
 
 The whole process `crm_simulate -x FILE -R -Q -G GRAPH` is timed as a user would run it, for each cluster size, both
 from a cold start and with one node lost. Then the scheduler alone is timed in a warm process, like the daemon's worker.
@@ -19,9 +19,13 @@ import math
 import os
 import platform
 import statistics
+import subprocess
 import sys
 import tempfile
 import time
+import tracemalloc
+from collections.abc import Iterator
+from itertools import chain, product
 from pathlib import Path
 
 import msgspec
@@ -29,6 +33,7 @@ import msgspec
 from bench import scheduler_cibs
 from quorate.core.scheduler import schedule_bytes
 from tests.machines.peer_stack import find_pacemaker_command
+from tests.machines.previous_scheduler import build_previous_command
 
 SIZES = "3x30,8x200,16x500,32x1000,32x3000"
 # The target in wall seconds, by (nodes, resources, kind).
@@ -44,6 +49,11 @@ BARS = {
 }
 WARM_BARS_MS = {(3, 30): 25, (8, 200): 150}
 MEMORY_BAR_MB = 1400
+KINDS = ("cold", "lost")
+GROWTH_NODES, GROWTH_RESOURCES = 8, (100, 1000)
+GROWTH_BAR = 15  # The highest factor in time and memory for ten times the resources.
+_RUN_COMMAND = "import runpy; runpy.run_module('quorate.tools.pacemaker_commands', run_name='__main__')"
+_WRITE_CIB = "import sys; from bench import scheduler_cibs; sys.stdout.buffer.write(scheduler_cibs.{}({}, {}))"
 
 
 class Runs(msgspec.Struct):
@@ -126,6 +136,15 @@ def warm_run_ms(data: bytes, repeat: int) -> float:
     return min(spans[2:]) * 1000
 
 
+def measure_peak_bytes(data: bytes) -> int:
+    """Return the most memory that Python's objects take during one decision."""
+    tracemalloc.start()
+    schedule_bytes(data, scheduler_cibs.NOW)
+    _, peak = tracemalloc.get_traced_memory()
+    tracemalloc.stop()
+    return peak
+
+
 def _parse_sizes(text: str) -> list[tuple[int, int]]:
     sizes = []
     for part in text.split(","):
@@ -134,69 +153,99 @@ def _parse_sizes(text: str) -> list[tuple[int, int]]:
     return sizes
 
 
+def _run_in_turns(
+    commands: dict[str, list[str]], case: tuple[int, int, str], options: argparse.Namespace
+) -> dict[str, Runs]:
+    """Run the commands alternately, so that other load affects all alike."""
+    nodes, resources, kind = case
+    runs_by_stack = {name: Runs() for name in commands}
+    with tempfile.TemporaryDirectory() as scratch:
+        # This process must stay small, because a child's peak memory is at least that of its parent.
+        with open(f"{scratch}/cib.xml", "wb") as file:
+            subprocess.run([sys.executable, "-c", _WRITE_CIB.format(kind, nodes, resources)], stdout=file, check=True)
+        arguments = ["-x", file.name, "-R", "-Q", "-G", f"{scratch}/graph.xml"]
+        for _ in range(options.repeat):
+            for name, runs in runs_by_stack.items():
+                if not runs.stopped:
+                    run(commands[name] + arguments, runs, options.limit)
+    return runs_by_stack
+
+
+def _judge_runs(name: str, runs: Runs, ours: Runs | None, bar: float | None) -> str:
+    """Compare quorate's runs with their targets, and any others with quorate's."""
+    if name != "quorate":
+        if ours is None or ours.stopped or runs.stopped:
+            return ""
+        share = min(ours.processor) / min(runs.processor)
+        return f"quorate takes {share:.2f} of this{': MISSED' if name == 'previous' and share > 1 else ''}"
+    if bar is None:
+        return ""
+    note = verdict(math.inf if runs.stopped else statistics.median(runs.wall), bar, "s")
+    return f"{note}; MISSED: more than {MEMORY_BAR_MB} MB" if max(runs.memory, default=0) > MEMORY_BAR_MB else note
+
+
+def _report_processes(commands: dict[str, list[str]], options: argparse.Namespace) -> Iterator[str]:
+    yield (
+        f"crm_simulate -x FILE -R -Q -G GRAPH on {os.cpu_count()} cores, Linux {platform.release()}, Python "
+        f"{platform.python_version()}, {options.repeat} runs each: median wall, least processor time, most memory"
+    )
+    points: dict[tuple[str, str], list[tuple[int, float]]] = {}
+    commands_by_kind = {kind: dict(commands) for kind in KINDS}
+    for (nodes, resources), kind in product(options.sizes, KINDS):
+        runs_by_stack = _run_in_turns(commands_by_kind[kind], (nodes, resources, kind), options)
+        for name, runs in runs_by_stack.items():
+            if runs.stopped:
+                del commands_by_kind[kind][name]
+            elif nodes * resources >= 1600:
+                points.setdefault((name, kind), []).append((nodes * resources, min(runs.processor)))
+            note = _judge_runs(name, runs, runs_by_stack.get("quorate"), BARS.get((nodes, resources, kind)))
+            yield f"{nodes:3}x{resources:<5} {kind}  {name:9} {runs.text(options.limit)}  {note}"
+    for (name, kind), samples in points.items():
+        if (power := exponent(samples)) is not None:
+            yield f"{name}, {kind}: processor time grows with (nodes x resources)^{power:.2f}"
+
+
+def _report_warm_runs(sizes: list[tuple[int, int]]) -> Iterator[str]:
+    yield "in a warm process, the decision alone (least processor time of 7):"
+    for (nodes, resources), kind in product(sizes, KINDS):
+        span = warm_run_ms(getattr(scheduler_cibs, kind)(nodes, resources), 7)
+        limit = WARM_BARS_MS.get((nodes, resources))
+        yield f"{nodes:3}x{resources:<5} {kind}  {span:7.1f} ms  {'' if limit is None else verdict(span, limit, 'ms')}"
+
+
+def _report_growth(repeat: int) -> Iterator[str]:
+    yield "the decision alone on {} nodes, from {} to {} resources:".format(GROWTH_NODES, *GROWTH_RESOURCES)
+    for kind in KINDS:
+        small, large = (getattr(scheduler_cibs, kind)(GROWTH_NODES, count) for count in GROWTH_RESOURCES)
+        time_factor = warm_run_ms(large, repeat) / warm_run_ms(small, repeat)
+        memory_factor = measure_peak_bytes(large) / measure_peak_bytes(small)
+        note = verdict(max(time_factor, memory_factor), GROWTH_BAR, "times")
+        yield f"  {kind}  {time_factor:.1f} times the time, {memory_factor:.1f} times the memory  {note}"
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(prog="bench.scheduler", description=__doc__)
-    parser.add_argument("--sizes", default=SIZES)
+    parser.add_argument("--sizes", type=_parse_sizes, default=SIZES)
     parser.add_argument("--repeat", type=int, default=3)
     parser.add_argument("--limit", type=float, default=60, help="seconds after which a run is stopped")
+    parser.add_argument("--previous", action="store_true", help="also run the previous scheduler, from git history")
     options = parser.parse_args()
     ours = str(Path(sys.executable).parent / "crm_simulate")
     if not os.path.exists(ours):
         print(f"{ours} is missing: install the package first (make .venv/.ready)", file=sys.stderr)
         return 1
-    commands = {"quorate": ours}
+    commands = {"quorate": [ours]}
+    if options.previous:
+        commands["previous"] = [*build_previous_command(_RUN_COMMAND), "crm_simulate"]
     if peer := find_pacemaker_command("crm_simulate"):
-        commands["pacemaker"] = peer
+        commands["pacemaker"] = [peer]
     else:
         print("Pacemaker's crm_simulate is not installed: ours only")
-    print(
-        f"crm_simulate -x FILE -R -Q -G GRAPH on {os.cpu_count()} cores, Linux {platform.release()}, Python "
-        f"{platform.python_version()}, {options.repeat} runs each: median wall, least processor time, most memory"
-    )
-    sizes = _parse_sizes(options.sizes)
     has_missed = False
-    points: dict[tuple[str, str], list[tuple[int, float]]] = {}
-    left_out: set[tuple[str, str]] = set()
-    with tempfile.TemporaryDirectory() as scratch:
-        for nodes, resources in sizes:
-            for kind in ("cold", "lost"):
-                file = Path(scratch) / f"{kind}.xml"
-                file.write_bytes(getattr(scheduler_cibs, kind)(nodes, resources))
-                runs_by_stack = {name: Runs() for name in commands if (name, kind) not in left_out}
-                for _ in range(options.repeat):  # alternate, so that other load affects both alike
-                    for name, runs in runs_by_stack.items():
-                        if not runs.stopped:
-                            run(
-                                [commands[name], "-x", str(file), "-R", "-Q", "-G", f"{scratch}/graph.xml"],
-                                runs,
-                                options.limit,
-                            )
-                for name, runs in runs_by_stack.items():
-                    note = ""
-                    if runs.stopped:
-                        left_out.add((name, kind))
-                    elif nodes * resources >= 1600:
-                        points.setdefault((name, kind), []).append((nodes * resources, min(runs.processor)))
-                    bar = BARS.get((nodes, resources, kind))
-                    if name == "quorate" and bar is not None:
-                        wall = math.inf if runs.stopped else statistics.median(runs.wall)
-                        note = "  " + verdict(wall, bar, "s")
-                        if max(runs.memory, default=0) > MEMORY_BAR_MB:
-                            note += f"; MISSED: more than {MEMORY_BAR_MB} MB"
-                        has_missed = has_missed or "MISSED" in note
-                    print(f"{nodes:3}x{resources:<5} {kind}  {name:9} {runs.text(options.limit)}{note}", flush=True)
-    for (name, kind), samples in points.items():
-        power = exponent(samples)
-        if power is not None:
-            print(f"{name}, {kind}: processor time grows with (nodes x resources)^{power:.2f}")
-    print("in a warm process, the decision alone (least processor time of 7):")
-    for nodes, resources in sizes[:2]:
-        for kind in ("cold", "lost"):
-            span = warm_run_ms(getattr(scheduler_cibs, kind)(nodes, resources), 7)
-            limit = WARM_BARS_MS.get((nodes, resources))
-            note = "  " + verdict(span, limit, "ms") if limit is not None else ""
-            has_missed = has_missed or "MISSED" in note
-            print(f"{nodes:3}x{resources:<5} {kind}  {span:7.1f} ms{note}", flush=True)
+    reports = _report_processes(commands, options), _report_warm_runs(options.sizes[:2]), _report_growth(options.repeat)
+    for line in chain(*reports):
+        print(line.rstrip(), flush=True)
+        has_missed = has_missed or "MISSED" in line
     return 1 if has_missed else 0
 
 

@@ -1,0 +1,72 @@
+"""The sources of scheduler inputs. Each turns a seed into CIBs with their times."""
+
+from __future__ import annotations
+
+import io
+from collections.abc import Callable
+from contextlib import redirect_stdout
+from functools import cache, partial
+from random import Random
+from typing import NamedTuple
+from unittest.mock import patch
+
+from lxml import etree
+
+from quorate.cli.simulate import simulate
+from quorate.core import scheduler
+from quorate.core.scheduler.pipeline import Schedule
+from tests.conformance.scheduler_corpus import CORPUS, read_as_live, read_cases, read_time
+from tests.property.drawn.inputs import NOW, draw_input
+from tests.property.previous.variations import vary
+
+Input = tuple[etree._Element, int]
+_CAMPAIGNS = ("addresses", "crossed", "daily", "disks", "life", "pairs", "services", "storage", "store")
+_CASE_BYTES_MAX = 60_000
+_SEEDS_PER_SIMULATION = 200
+
+
+class Source(NamedTuple):
+    list_inputs: Callable[[int], list[Input]]
+    cost: int = 1  # Each of its seeds counts as this many.
+
+
+@cache
+def _list_small_cases() -> list[str]:
+    """Return the small cases of the corpus that have a history."""
+    texts = {name: (CORPUS / "xml" / f"{name}.xml").read_bytes() for name in read_cases()}
+    return [name for name, text in texts.items() if len(text) <= _CASE_BYTES_MAX and b"<lrm_rsc_op" in text]
+
+
+def _vary_case(seed: int) -> list[Input]:
+    """Vary a case of the corpus. With an odd seed, it is a live cluster's CIB."""
+    rng = Random(f"varied case {seed}")
+    name = rng.choice(_list_small_cases())
+    cib = (read_as_live(name) if seed % 2 else etree.parse(CORPUS / "xml" / f"{name}.xml")).getroot()
+    etree.strip_tags(cib, etree.Comment)
+    now = read_time(name, cib)
+    return [(vary(cib, now, rng), now)]
+
+
+def _record_simulation(options: tuple[str, ...], seed: int) -> list[Input]:
+    """Run one seed of `quorate simulate`, and return all that its scheduler was given."""
+    inputs: list[tuple[bytes, int]] = []
+    schedule = scheduler.schedule
+
+    def record(cib: etree._Element, now: int) -> Schedule:
+        inputs.append((etree.tostring(cib), int(now)))
+        return schedule(cib, now)
+
+    with patch.object(scheduler, "schedule", record), redirect_stdout(io.StringIO()) as output:
+        try:
+            simulate([*options, "--seeds", "1", "--first", str(seed), "--jobs", "1"])
+        except SystemExit as ending:
+            assert not ending.code, output.getvalue()
+    return [(etree.fromstring(cib), now) for cib, now in dict.fromkeys(inputs)]
+
+
+SOURCES = {
+    "drawn": Source(lambda seed: [(draw_input(seed).cib, NOW)]),
+    "varied": Source(_vary_case),
+    "faults": Source(partial(_record_simulation, ()), _SEEDS_PER_SIMULATION),
+    **{name: Source(partial(_record_simulation, (f"--{name}",)), _SEEDS_PER_SIMULATION) for name in _CAMPAIGNS},
+}
