@@ -1,0 +1,108 @@
+"""Turns a plan into the transition graph. See "The graph" in docs/dev/scheduler/output.md."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from quorate.model.graph import Action, ActionKind, Graph, Synapse
+from quorate.model.values import INFINITY
+
+from ..cluster import GROUP, PRIMITIVE, Cluster, Resource
+from ..order.plan import Plan
+from ..order.remotes import router_node
+from ..placement import Placement
+from ..steps.terms import Step
+from .attributes import AttributeWriter
+
+_CLUSTER_TASKS = frozenset({"stonith", "do_shutdown", "clear_failcount", "lrm_delete"})
+
+
+def build_graph(cluster: Cluster, placement: Placement, plan: Plan, recheck_at: int | None) -> Graph:
+    """Return the graph with one synapse for each step that is taken."""
+    owners = (*_list_resources(cluster.resources), None)
+    steps = [step for owner in owners for step in plan.steps.of(owner) if step in plan.inputs]
+    action_ids = {step: number for number, step in enumerate(steps, 1)}
+    writer = AttributeWriter(cluster, placement, plan)
+    synapses = []
+    for step, action_id in action_ids.items():
+        action = _build_action(cluster, placement, plan, step, action_id, writer.attributes_of(step))
+        inputs = tuple(sorted(set(map(action_ids.__getitem__, plan.inputs[step]))))
+        synapses.append(Synapse(id=action_id - 1, actions=(action,), inputs=inputs, priority=action.priority))
+    options = cluster.options
+    return Graph(
+        synapses=tuple(synapses),
+        transition_id=1,
+        batch_limit=options.batch_limit,
+        migration_limit=options.migration_limit,
+        cluster_delay_ms=options.cluster_delay_ms,
+        stonith_timeout_ms=options.stonith_timeout_ms,
+        failed_start_offset="INFINITY" if options.start_failure_is_fatal else "1",
+        recheck_at=recheck_at,
+        node_pending_timeout_ms=options.node_pending_timeout_ms,
+        shutdown_lock_ms=options.shutdown_lock_limit_ms if options.shutdown_lock else 0,
+    )
+
+
+def operation_key(step: Step) -> str:
+    """Return the step's key in the graph. It names a resource as its history does."""
+    rsc, key = step.resource, step.key
+    return key if rsc is None or rsc.history_id == rsc.id else rsc.history_id + key.removeprefix(rsc.id)
+
+
+def _list_resources(resources: Sequence[Resource]) -> Iterator[Resource]:
+    for rsc in resources:
+        yield rsc
+        if rsc.children:
+            yield from _list_resources(rsc.children)
+
+
+def _build_action(
+    cluster: Cluster, placement: Placement, plan: Plan, step: Step, action_id: int, attributes: dict[str, str]
+) -> Action:
+    rsc, task = step.resource, step.task
+    kind = (
+        ActionKind.PSEUDO if step.is_pseudo else ActionKind.CLUSTER if task in _CLUSTER_TASKS else ActionKind.RESOURCE
+    )
+    node = None if step.is_pseudo and task != "stonith" else step.node
+    if rsc is None:
+        return Action(
+            id=action_id,
+            kind=kind,
+            operation=task,
+            key=step.key,
+            node=node.name if node else None,
+            node_uuid=node.id if node else None,
+            attributes=attributes,
+            downed_nodes=(node.id,) if node and step.meta.get("stonith_action") != "on" else (),
+            reason=(step.reason or "") if task == "stonith" else "",
+        )
+    router = router_node(cluster, placement, step) if node and node.is_remote_or_guest else None
+    short_id = _short_id(rsc)
+    return Action(
+        id=action_id,
+        kind=kind,
+        operation="notified" if task.startswith("confirmed-") else task,
+        key=operation_key(step),
+        node=node.name if node else None,
+        node_uuid=node.id if node else None,
+        router_node=router.name if router else None,
+        resource=short_id,
+        resource_long_id=None if short_id == rsc.id else rsc.id,
+        resource_class=rsc.agent_class or None,
+        resource_provider=rsc.agent_provider,
+        resource_type=rsc.agent_type or None,
+        attributes=attributes,
+        priority=INFINITY if _outlasts_abort(step, rsc) else 0,
+        in_flight_key=plan.adopted.get(step, ""),
+    )
+
+
+def _short_id(rsc: Resource) -> str:
+    """Return the name by which the executor and the agent know the resource."""
+    return rsc.history_id if rsc.unique or rsc.removed or rsc.kind is not PRIMITIVE else rsc.definition.id
+
+
+def _outlasts_abort(step: Step, rsc: Resource) -> bool:
+    if step.task == "notify":
+        return step.meta["notify_type"] == "post"
+    return step.is_pseudo and rsc.kind is not GROUP and step.task.startswith(("promoted", "demoted", "confirmed-post"))

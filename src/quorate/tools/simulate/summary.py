@@ -1,0 +1,156 @@
+"""Describes a plan with one line for each change. See "The summary" in docs/dev/scheduler/output.md."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from quorate.core.scheduler.cluster import PRIMITIVE, ROLE_TEXT, Node, Resource, Role
+from quorate.core.scheduler.cluster.queries import current_node
+from quorate.core.scheduler.order.plan import Plan
+from quorate.core.scheduler.pipeline import Schedule
+from quorate.core.scheduler.steps.terms import Step
+from quorate.model.sentences import Sentence, say
+from quorate.model.words import in_words
+
+_COLUMN_WIDTH_MIN = 5
+_STATE_TASKS = frozenset({"start", "stop", "promote", "demote", "migrate_from", "reload-agent"})
+
+
+class SummaryLine(NamedTuple):
+    verb: str
+    resource: str
+    details: str  # The roles and nodes, such as "Unpromoted -> Promoted node1".
+    reason: str  # The end of the line, such as "  due to no quorum (blocked)".
+
+
+class _Row(NamedTuple):
+    facts: set[str]  # The tasks that must be needed, and what else `_collect_facts` must find.
+    verb: str
+    task: str  # The line is about the steps with this task.
+    has_reason: bool = False  # Otherwise a reason is shown only if the step is impossible.
+
+
+_ROWS = (
+    _Row({"stop", "ends"}, "Stop", "stop", has_reason=True),
+    _Row({"inactive", "promote"}, "Promote", "promote"),
+    _Row({"inactive", "start"}, "Start", "start"),
+    _Row({"migrate_from"}, "Migrate", "migrate_from"),
+    _Row({"stop", "start", "failed"}, "Recover", "stop"),
+    _Row({"start", "moves"}, "Move", "stop"),
+    _Row({"start"}, "Restart", "start", has_reason=True),
+    _Row({"reload-agent"}, "Reload", "reload-agent"),
+    _Row({"demote", "promote"}, "Re-promote", "promote"),
+    _Row({"demote"}, "Demote", "demote"),
+    _Row({"promote"}, "Promote", "promote"),
+    _Row({"stop"}, "Stop", "stop", has_reason=True),
+)
+
+
+def format_summary(schedule: Schedule) -> list[str]:
+    """Return the lines of crm_simulate's "Transition Summary"."""
+    changes = resource_changes(schedule)
+    name_width = _COLUMN_WIDTH_MIN
+    for change in changes:
+        if len(change.resource) > name_width:
+            name_width = len(change.resource) + 2
+    details_width = max([_COLUMN_WIDTH_MIN, *(len(change.details) for change in changes)])
+    return [
+        *map(in_words, fencing_messages(schedule)),
+        *(
+            f"{verb:<8}   {name:<{name_width}}   ( {details:>{details_width}} ){reason}"
+            for verb, name, details, reason in changes
+        ),
+    ]
+
+
+def fencing_messages(schedule: Schedule) -> list[Sentence]:
+    """Return a message for each fencing and unfencing that is needed."""
+    messages = []
+    for step in reversed(schedule.plan.steps.of(None, "stonith")):
+        if step in schedule.plan.needed and step.node is not None:
+            container = step.node.remote_resource.container if step.node.remote_resource else None
+            name = f"{step.node.name} (resource: {container.id})" if container else step.node.name
+            action = step.meta["stonith_action"]
+            if reason := step.reason or _explain(schedule.plan, step):
+                messages.append(say("reasons.fence-why", action=action, node=name, reason=reason))
+            else:
+                messages.append(say("reasons.fence", action=action, node=name))
+    return messages
+
+
+def resource_changes(schedule: Schedule) -> list[SummaryLine]:
+    """Return what happens to each primitive, and what should happen but cannot."""
+    return [line for rsc in _list_primitives(schedule.cluster.resources) for line in _describe(schedule, rsc)]
+
+
+def _list_primitives(resources: Sequence[Resource]) -> Iterator[Resource]:
+    for rsc in resources:
+        if rsc.kind is PRIMITIVE:
+            yield rsc
+        elif rsc.bundle is None:
+            yield from _list_primitives(rsc.children)
+        else:
+            for replica in rsc.bundle.replicas:
+                yield from filter(None, (replica.ip, replica.container, replica.remote, replica.child))
+
+
+def _describe(schedule: Schedule, rsc: Resource) -> Iterator[SummaryLine]:
+    plan, wanted = schedule.plan, schedule.placement.assignments[rsc]
+    steps = [step for step in plan.steps.of(rsc) if step.task in _STATE_TASKS and step in plan.needed and step.node]
+    if not steps or not wanted.managed:
+        return
+    role = role_before(plan, rsc)
+    node = current_node(rsc) if role > Role.STOPPED else None
+    facts = _collect_facts(plan, rsc, steps, node, wanted.node)
+    row = next(row for row in _ROWS if row.facts <= facts)
+    subjects = [step for step in steps if step.task == row.task] or steps
+    if row.verb == "Stop":
+        lines = [(step, _format_state(role, step.node)) for step in subjects]
+    elif row.verb == "Start":
+        lines = [(subjects[0], _format_state(Role.STARTED, wanted.node))]
+    else:
+        lines = [(subjects[0], _format_change(role, node, wanted.role, wanted.node))]
+    for step, details in lines:
+        yield SummaryLine(row.verb, rsc.id, details, _format_reason(plan, step, row.has_reason))
+
+
+def _collect_facts(plan: Plan, rsc: Resource, steps: Sequence[Step], node: Node | None, target: Node | None) -> set[str]:
+    conditions = {
+        "inactive": node is None,
+        "ends": target is None or any(start in plan.impossible for start in plan.steps.of(rsc, "start")),
+        "moves": target is not node,
+        "failed": rsc.failed and rsc.stop_on_failure,
+    }
+    return {step.task for step in steps} | {name for name, holds in conditions.items() if holds}
+
+
+def _format_state(role: Role, node: Node | None) -> str:
+    name = node.name if node else ""
+    return f"{ROLE_TEXT[role]} {name}" if role > Role.STARTED else name
+
+
+def _format_change(role: Role, node: Node | None, next_role: Role, target: Node | None) -> str:
+    is_move = node is not None and node is not target
+    source_name, target_name = node.name if node else "", target.name if target else ""
+    if role is next_role or max(role, next_role) <= Role.STARTED:
+        return _format_state(role, node) + (f" -> {target_name}" if is_move else "")
+    return f"{ROLE_TEXT[role]}{f' {source_name}' if is_move else ''} -> {ROLE_TEXT[next_role]} {target_name}"
+
+
+def _format_reason(plan: Plan, step: Step, is_wanted: bool) -> str:
+    reason = _explain(plan, step)
+    if step in plan.impossible:
+        return f"  due to {reason} (blocked)" if reason else "  blocked"
+    return f"  due to {reason}" if reason and is_wanted else ""
+
+
+def _explain(plan: Plan, step: Step) -> str:
+    """Return why the step is impossible, or else why it is needed. The resource's own steps are traced to their cause."""
+    rsc = step.resource
+    while edge := plan.impossible[step] if step in plan.impossible else plan.needed.get(step):
+        step = edge.first
+        if step.resource is not rsc:
+            subject = f"{step.resource.id} {step.task}" if step.resource else step.task
+            return f"{'unrunnable' if step in plan.impossible else 'required'} {subject}"
+    return step.obstacle or in_words(step.reason or "")
