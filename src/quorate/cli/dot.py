@@ -19,7 +19,7 @@ from quorate.tools.command_line.staging import print_document
 from quorate.tools.explain.command import evaluation_time, read_cib_from_file_or_cluster
 from quorate.tools.failure import CommandFailed
 from quorate.tools.invocation import invocation_from_process
-from quorate.tools.simulate.summary import format_dot
+from quorate.tools.simulate.dot import format_dot
 
 ACTIONS_MAX = 2000  # a larger graph is unreadable as a picture
 _CHAR_WIDTH, _BOX_HEIGHT, _GAP, _ROW_HEIGHT = 7, 26, 16, 70
@@ -155,7 +155,7 @@ def dot(as_svg: bool, file: str | None, output: str | None) -> None:
             err=True,
         )
         sys.exit(1)
-    text = render_svg(result.graph) if as_svg else format_dot(result)
+    text = render_svg(result.graph) if as_svg else format_dot(result.plan)
     try:
         if output is None:
             print_document(text.encode())

@@ -15,8 +15,8 @@ from quorate.model.cib.holdings import ARRIVING_FROM_ATTRIBUTE
 from quorate.model.graph import Action, ActionKind, Graph, Synapse
 from quorate.model.values import add_scores, format_score, parse_digits, parse_integer, parse_score
 
-from .facts.failcounts import strip_instance_number
-from .working_set import WorkingSet
+from .cluster import Cluster
+from .cluster.queries import strip_instance_number
 
 FEATURE_SET = "3.20.0"
 # The UUID in the transition keys of simulated results. Histories from other simulations use the same UUID, so their
@@ -70,17 +70,19 @@ class TransitionSimulator:
     def __init__(
         self,
         root: etree._Element,
-        ws: WorkingSet,
+        cluster: Cluster,
         print_line: Callable[[str], None],
         failures: tuple[InjectedFailure, ...] = (),
         now: int = 0,
     ) -> None:
-        self.root, self.ws, self.print_line, self.failures, self.now = root, ws, print_line, failures, now
+        self.root, self.cluster, self.print_line, self.failures, self.now = root, cluster, print_line, failures, now
         status = root.find("status")
         if status is None:
             status = etree.SubElement(root, "status")
         self.status = status
-        self.resource_ids = {rsc.id for rsc in ws.all_resources} | {rsc.history_id for rsc in ws.all_resources}
+        self.resource_ids = {rsc.id for rsc in cluster.all_resources} | {
+            rsc.history_id for rsc in cluster.all_resources
+        }
         self.call_id = 0
         # What was executed, one entry per event: XML tag, XML attributes, and the line for the text output.
         self.events: list[tuple[str, dict[str, str], str]] = []
@@ -173,7 +175,7 @@ class TransitionSimulator:
 
         If there is none, create one, which shows a cluster node as online.
         """
-        node = self.ws.node_by_name.get(name)
+        node = self.cluster.node_by_name.get(name)
         for element in self.status.iterfind("node_state"):
             if element.get("uname") == name or node is not None and element.get("id") == node.id:
                 return element

@@ -12,9 +12,10 @@ import msgspec
 from lxml import etree
 
 from quorate.core.scheduler import schedule, unpack
+from quorate.core.scheduler.cluster import Cluster
 from quorate.core.scheduler.execution import TransitionSimulator
+from quorate.core.scheduler.output.scores import list_score_lines
 from quorate.core.scheduler.pipeline import Schedule
-from quorate.core.scheduler.working_set import WorkingSet
 from quorate.model.cib import Cib, validate
 from quorate.model.dates.time import clamp_to_calendar, format_utc_moment, parse_rule_time
 from quorate.model.dates.zones import LocalTime
@@ -40,6 +41,7 @@ from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..simulate import summary as simulate_summary
 from ..simulate import xml as simulate_xml
+from ..simulate.dot import format_dot
 from ..simulate.injection import inject_events, parse_operation_spec
 from .output import CommandOutput, run_with_output
 
@@ -250,29 +252,23 @@ def _run(simulation: _Simulation) -> int:
     if not needs_scheduler:
         return Exit.OK
     show_scores, show_utilization = "show-scores" in parsed, "show-utilization" in parsed
-    decisions = schedule(
-        root, simulation.now, show_scores=show_scores or "json" in parsed, show_utilization=show_utilization
-    )
-    ws = decisions.working_set
-    assert ws is not None
+    decisions = schedule(root, simulation.now)
     if show_scores or show_utilization:
         _print_scores(simulation, decisions, show_scores, show_utilization)
     if parsed.get("save-graph"):
         with open(call.resolve_path(parsed.get_text("save-graph")), "wb") as file:
             file.writelines(iter_xml_chunks(decisions.graph))
     if parsed.get("save-dotfile"):
-        text = (
-            simulate_summary.format_full_dot(ws) if "all-actions" in parsed else simulate_summary.format_dot(decisions)
-        )
+        text = format_dot(decisions.plan, with_all_steps="all-actions" in parsed)
         _write_file(call, parsed.get_text("save-dotfile"), text.encode())
     if "json" in parsed:
         call.print(msgspec.json.format(msgspec.json.encode(as_json(decisions)), indent=2).decode())
     if simulation.xml_result is not None:
-        simulate_xml.add_actions(simulation.xml_result, ws)
+        simulate_xml.add_actions(simulation.xml_result, decisions)
     elif simulation.is_verbose:
         simulation.print_line()
         simulation.print_line("Transition Summary:")
-        for line in simulate_summary.format_summary(ws):
+        for line in simulate_summary.format_summary(decisions):
             simulation.print_line(f"  * {line}")
     if not should_simulate and not parsed.get("save-output"):
         return Exit.OK
@@ -280,13 +276,11 @@ def _run(simulation: _Simulation) -> int:
 
 
 def _simulate(simulation: _Simulation, decisions: Schedule, show_status: bool) -> int:
-    ws = decisions.working_set
-    assert ws is not None
     resulting_cib = deepcopy(simulation.root)
     simulation.print_line()
     simulation.print_line("Executing Cluster Transition:")
     failures = tuple(parse_operation_spec(text) for key, text in simulation.parsed.items if key == "op-fail")
-    execution = TransitionSimulator(resulting_cib, ws, simulation.print_line, failures, simulation.now)
+    execution = TransitionSimulator(resulting_cib, decisions.cluster, simulation.print_line, failures, simulation.now)
     is_complete = execution.run(decisions.graph)
     if simulation.xml_result is not None:
         simulate_xml.add_transition(simulation.xml_result, execution.events)
@@ -301,14 +295,11 @@ def _simulate(simulation: _Simulation, decisions: Schedule, show_status: bool) -
         if simulation.time_notice:
             simulation.print_line(simulation.time_notice)
         simulation.print_line()
-        revised_ws = unpack(resulting_cib, simulation.now)
-        for rsc in revised_ws.all_resources:
-            rsc.pending_task = None  # no action is pending after the simulation
-        _print_status(simulation, revised_ws, "Revised Cluster Status")
+        _print_status(simulation, unpack(resulting_cib, simulation.now), "Revised Cluster Status")
     return Exit.OK
 
 
-def _print_status(simulation: _Simulation, ws: WorkingSet, title: str) -> None:
+def _print_status(simulation: _Simulation, cluster: Cluster, title: str) -> None:
     # imported late: a --quiet run does not need it, and the import would take a fifth of that run's time
     from ..simulate import status as simulate_status
 
@@ -321,29 +312,29 @@ def _print_status(simulation: _Simulation, ws: WorkingSet, title: str) -> None:
     }
     if simulation.xml_result is not None:
         tag = "cluster_status" if is_current else "revised_cluster_status"
-        simulate_status.add_status_xml(simulation.xml_result, ws, simulation.now, sections, tag)
+        simulate_status.add_status_xml(simulation.xml_result, cluster, simulation.now, sections, tag)
         return
-    for line in simulate_status.format_status(ws, simulation.now, sections, title, with_notices=is_current):
+    for line in simulate_status.format_status(cluster, simulation.now, sections, title, with_notices=is_current):
         simulation.print_line(line)
 
 
 def _print_scores(simulation: _Simulation, decisions: Schedule, show_scores: bool, show_utilization: bool) -> None:
+    lines = list_score_lines(
+        decisions.cluster, decisions.placement, with_scores=show_scores, with_utilization=show_utilization
+    )
     if simulation.xml_result is not None:
-        simulate_xml.add_scores(simulation.xml_result, decisions, show_scores, show_utilization)
+        simulate_xml.add_scores(simulation.xml_result, lines, show_scores, show_utilization)
         return
     if not simulation.quiet:
         titles = ["Assignment Scores"] * show_scores + ["Utilization Information"] * show_utilization
         simulation.call.print()
         simulation.call.print(f"{' and '.join(titles)}:")
-    for line in simulate_xml.scores_and_utilization(decisions):
-        text = line if isinstance(line, str) else line.text
-        simulation.call.print_line(text if simulation.quiet else f"  * {text}")
+    for line in lines:
+        simulation.call.print_line(line.text if simulation.quiet else f"  * {line.text}")
 
 
 def as_json(decisions: Schedule) -> dict[str, object]:
     """Return the scheduler's decisions as plain values for JSON."""
-    ws = decisions.working_set
-    assert ws is not None
     return {
         "actions": [
             {
@@ -358,7 +349,7 @@ def as_json(decisions: Schedule) -> dict[str, object]:
             for synapse in decisions.graph.synapses
             for action in synapse.actions
         ],
-        "nodes": [in_words(node_change) for node_change in simulate_summary.fencing_messages(ws)],
+        "nodes": [in_words(node_change) for node_change in simulate_summary.fencing_messages(decisions)],
         "resources": [
             {
                 "verb": change.verb,
@@ -366,9 +357,9 @@ def as_json(decisions: Schedule) -> dict[str, object]:
                 "details": change.details,
                 "reason": change.reason.strip(),
             }
-            for change in simulate_summary.resource_changes(ws)
+            for change in simulate_summary.resource_changes(decisions)
         ],
-        "scores": decisions.scores,
+        "scores": [line.text for line in list_score_lines(decisions.cluster, decisions.placement)],
         "messages": [
             {"level": m.level, "code": m.code, "text": m.text, "place": m.object_id} for m in decisions.messages
         ],

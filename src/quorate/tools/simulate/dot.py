@@ -13,7 +13,9 @@ def format_dot(plan: Plan, *, with_all_steps: bool = False) -> str:
     labels = {step: _format_label(step) for step in plan.steps if with_all_steps or plan.is_taken(step)}
     lines = [' digraph "g" {']
     for step, label in labels.items():
-        style, colour = ("bold", "green") if plan.is_taken(step) else ("dashed", "red" if step in plan.needed else "blue")
+        style, colour = (
+            ("bold", "green") if plan.is_taken(step) else ("dashed", "red" if step in plan.needed else "blue")
+        )
         lines.append(f'{label} [ style={style} color="{colour}" fontcolor="{"orange" if step.is_pseudo else "black"}"]')
     styles = {
         (first, then): "dashed"

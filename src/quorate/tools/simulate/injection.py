@@ -153,13 +153,13 @@ def _inject_operation(root: etree._Element, text: str, now: int) -> list[Injecte
     match = _OPERATION_SPEC.match(text)
     assert match is not None
     resource, task, interval = match[1], match[2], parse_digits(match[3])
-    ws = unpack(root, now)
-    rsc = ws.resource_by_id.get(resource) or ws.resource_by_id.get(f"{resource}:0")
+    cluster = unpack(root, now)
+    rsc = cluster.resource_by_id.get(resource) or cluster.resource_by_id.get(f"{resource}:0")
     if rsc is None:
         raise CommandFailed(Exit.NOSUCH, f"--op-inject: there is no resource '{resource}'")
-    if failure.node not in ws.node_by_name:
+    if failure.node not in cluster.node_by_name:
         raise CommandFailed(Exit.NOSUCH, f"--op-inject: there is no node '{failure.node}'")
-    simulator = TransitionSimulator(root, ws, lambda _: None, (), now)
+    simulator = TransitionSimulator(root, cluster, lambda _: None, (), now)
     action = Action(
         id=0,
         kind=ActionKind.RESOURCE,

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 from lxml import etree
 
-from quorate.core.scheduler.working_set import Resource, ResourceVariant, Role, WorkingSet
+from quorate.core.scheduler.cluster import Cluster, Resource, ResourceVariant, Role
 from quorate.tools.monitor import xml as monitor_xml
 from quorate.tools.monitor.formatting import ListWriter
 from quorate.tools.monitor.options import DisplayOptions
@@ -20,9 +20,9 @@ def _display_options(sections: set[str]) -> DisplayOptions:
     return DisplayOptions(sections=sections, inactive=True, fence_level=0)
 
 
-def add_status_xml(root: etree._Element, ws: WorkingSet, now: int, sections: set[str], tag: str) -> None:
+def add_status_xml(root: etree._Element, cluster: Cluster, now: int, sections: set[str], tag: str) -> None:
     """Add the cluster status as XML to `root`, under a new element named `tag`."""
-    status = ClusterStatus(ws=ws, now=now, reply=None, options=_display_options({*sections, "failures"}))
+    status = ClusterStatus(cluster=cluster, now=now, reply=None, options=_display_options({*sections, "failures"}))
     container = etree.SubElement(root, tag)
     monitor_xml.add_status_sections(container, status)
     # crm_simulate's XML schema has no `summary` here, and it would only say that there is no DC
@@ -30,15 +30,15 @@ def add_status_xml(root: etree._Element, ws: WorkingSet, now: int, sections: set
         container.remove(summary)
 
 
-def format_status(ws: WorkingSet, now: int, sections: set[str], title: str, *, with_notices: bool) -> Iterator[str]:
+def format_status(cluster: Cluster, now: int, sections: set[str], title: str, *, with_notices: bool) -> Iterator[str]:
     """Yield the cluster status as lines of text.
 
     `sections` is a subset of "nodes", "resources", "attributes" and "failcounts". With `with_notices`, notices about
     disabled, blocked and unmanaged resources come first.
     """
     if with_notices:
-        yield from _format_notices(ws)
-    status = ClusterStatus(ws=ws, now=now, reply=None, options=_display_options(sections))
+        yield from _format_notices(cluster)
+    status = ClusterStatus(cluster=cluster, now=now, reply=None, options=_display_options(sections))
     yield f"{title}:"
     needs_separator = False
     for section in ("nodes", "resources", "attributes", "failcounts"):
@@ -62,10 +62,10 @@ def format_status(ws: WorkingSet, now: int, sections: set[str], title: str, *, w
             yield f"  {'* ' if not line.startswith(' ') else ''}{line}" if line else ""
 
 
-def _format_notices(ws: WorkingSet) -> Iterator[str]:
-    counts = [_count_instances(rsc) for rsc in ws.resources]
+def _format_notices(cluster: Cluster) -> Iterator[str]:
+    counts = [_count_instances(rsc) for rsc in cluster.resources]
     instances, disabled, blocked = (sum(count[column] for count in counts) for column in range(3))
-    if ws.maintenance_mode:
+    if cluster.maintenance_mode:
         yield ""
         yield "              *** Resource management is DISABLED ***"
         yield "  The cluster will not attempt to start, stop or recover services"

@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from quorate.core.scheduler.cluster import PRIMITIVE, ROLE_TEXT, Node, Resource, Role
 from quorate.core.scheduler.cluster.queries import current_node
+from quorate.core.scheduler.order.notifications import role_before
 from quorate.core.scheduler.order.plan import Plan
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.core.scheduler.steps.terms import Step
@@ -115,7 +116,9 @@ def _describe(schedule: Schedule, rsc: Resource) -> Iterator[SummaryLine]:
         yield SummaryLine(row.verb, rsc.id, details, _format_reason(plan, step, row.has_reason))
 
 
-def _collect_facts(plan: Plan, rsc: Resource, steps: Sequence[Step], node: Node | None, target: Node | None) -> set[str]:
+def _collect_facts(
+    plan: Plan, rsc: Resource, steps: Sequence[Step], node: Node | None, target: Node | None
+) -> set[str]:
     conditions = {
         "inactive": node is None,
         "ends": target is None or any(start in plan.impossible for start in plan.steps.of(rsc, "start")),

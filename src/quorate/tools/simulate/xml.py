@@ -6,26 +6,26 @@ The elements for the initial and the revised cluster status come from the module
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 
 from lxml import etree
 
+from quorate.core.scheduler.output.scores import (
+    UTILIZATION_FUNCTION,
+    AssignmentScore,
+    Capacity,
+    PromotionScore,
+    ScoreLine,
+    Utilization,
+)
 from quorate.core.scheduler.pipeline import Schedule
-from quorate.core.scheduler.working_set import UtilizationRecord, WorkingSet
 from quorate.model.sentences import Sentence
-from quorate.model.text.patterns import lazy_pattern
 from quorate.model.words import in_words
 
 from . import summary as simulate_summary
 from .injection import InjectedEvent
 
 Element = etree._Element
-_ALLOCATION_SCORE_LINE = lazy_pattern(
-    r"^(?:(?P<function>\w+): )?(?P<id>.+) allocation score on (?P<node>.+): (?P<score>\S+)$"
-)
-_PROMOTION_SCORE_LINE = lazy_pattern(
-    r"^(?P<id>.+) promotion score (?:on (?P<node>.+)|\(inactive\)|none): (?P<score>\S+)$"
-)
 _ROLES = ("Promoted", "Unpromoted", "Started", "Stopped")
 
 
@@ -42,7 +42,7 @@ def add_modifications(root: Element, events: Iterable[InjectedEvent]) -> None:
                 parent.set(name, value)
 
 
-def add_scores(root: Element, result: Schedule, with_scores: bool, with_utilization: bool) -> None:
+def add_scores(root: Element, lines: Iterable[ScoreLine], with_scores: bool, with_utilization: bool) -> None:
     """Add the allocation scores, the utilization, or both. At least one of `with_scores` and `with_utilization` must be
     true.
     """
@@ -52,69 +52,39 @@ def add_scores(root: Element, result: Schedule, with_scores: bool, with_utilizat
         (True, True): "allocations_utilizations",
     }
     parent = etree.SubElement(root, tag_by_choice[with_scores, with_utilization])
-    for line in scores_and_utilization(result):
-        if isinstance(line, str):
-            _add_score(parent, line)
-        elif line.resource is None:
-            _add_amounts(etree.SubElement(parent, "capacity", {"node": line.node, "comment": line.comment}), line)
-        else:
-            _add_amounts(
-                etree.SubElement(
-                    parent,
-                    "utilization",
-                    {"resource": line.resource, "node": line.node, "function": "pcmk__assign_resource"},
-                ),
-                line,
-            )
+    for line in lines:
+        match line:
+            case AssignmentScore(function, resource, node, score):
+                etree.SubElement(parent, "node_weight", function=function, node=node, score=score, id=resource)
+            case PromotionScore():
+                element = etree.SubElement(parent, "promotion_score", id=line.resource, score=line.score)
+                if line.node is not None:
+                    element.set("node", line.node)
+            case Capacity(comment, node):
+                _add_amounts(etree.SubElement(parent, "capacity", node=node, comment=comment), line)
+            case Utilization(resource, node):
+                attributes = {"resource": resource, "node": node, "function": UTILIZATION_FUNCTION}
+                _add_amounts(etree.SubElement(parent, "utilization", attributes), line)
 
 
-def scores_and_utilization(result: Schedule) -> Iterator[str | UtilizationRecord]:
-    """Yield the score lines and the utilization entries, merged in the order in which the scheduler produced them."""
-    entries = iter(result.utilization_records)
-    entry = next(entries, None)
-    for position, line in enumerate([*result.scores, None]):
-        while entry is not None and (line is None or entry.position <= position):
-            yield entry
-            entry = next(entries, None)
-        if line is not None:
-            yield line
-
-
-def _add_amounts(element: Element, entry: UtilizationRecord) -> None:
+def _add_amounts(element: Element, line: Capacity | Utilization) -> None:
     """Add a child element for each utilization attribute whose name is a valid XML tag."""
-    for name, value in entry.amounts:
+    for name, value in line.amounts.items():
         if re.fullmatch(r"[A-Za-z_][\w.-]*", name):
             etree.SubElement(element, name).text = str(value)
 
 
-def _add_score(parent: Element, line: str) -> None:
-    """Convert a line with an allocation or promotion score to an element. Other lines are ignored."""
-    match = _ALLOCATION_SCORE_LINE.match(line)
-    if match is not None:
-        etree.SubElement(
-            parent,
-            "node_weight",
-            {"function": match["function"] or "", "node": match["node"], "score": match["score"], "id": match["id"]},
-        )
-        return
-    match = _PROMOTION_SCORE_LINE.match(line)
-    if match is not None:
-        element = etree.SubElement(parent, "promotion_score", {"id": match["id"], "score": match["score"]})
-        if match["node"]:
-            element.set("node", match["node"])
-
-
-def add_actions(root: Element, ws: WorkingSet) -> None:
+def add_actions(root: Element, schedule: Schedule) -> None:
     """Add the transition summary as an `actions` element."""
     parent = etree.SubElement(root, "actions")
-    for fencing in simulate_summary.fencing_messages(ws):
+    for fencing in simulate_summary.fencing_messages(schedule):
         fields = {name: in_words(field) for name, field in fencing.fields.items() if isinstance(field, (Sentence, str))}
         element = etree.SubElement(
             parent, "node_action", {"task": f"Fence ({fields['action']})", "node": fields["node"]}
         )
         if "reason" in fields:
             element.set("reason", fields["reason"])
-    for change in simulate_summary.resource_changes(ws):
+    for change in simulate_summary.resource_changes(schedule):
         add_resource_action(parent, change)
 
 

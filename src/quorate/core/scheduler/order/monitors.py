@@ -97,8 +97,12 @@ def _adjust_monitors(
     outdated = {(op.task, op.interval_ms) for remedy, _, op in changes if remedy is Remedy.RENEW and op.node is node}
     route = _list_steps_to_role(plan, rsc, node, role)
     connecting = plan.steps.of(node.remote_resource, "start") if node.remote_resource else ()
-    is_reached = not any(step in plan.impossible for step in route) and (node.online or any(map(plan.is_taken, connecting)))
-    is_new_run = reloads or any(step.task in ("start", "stop") and step in plan.needed for step in (*route, *connecting))
+    is_reached = not any(step in plan.impossible for step in route) and (
+        node.online or any(map(plan.is_taken, connecting))
+    )
+    is_new_run = reloads or any(
+        step.task in ("start", "stop") and step in plan.needed for step in (*route, *connecting)
+    )
     for op in recurring:
         task, interval_ms = key = op.name or "", op.interval_ms
         if op.role is role or (op.role is Role.UNKNOWN and role in (Role.STARTED, Role.UNPROMOTED)):
@@ -136,6 +140,10 @@ def _list_remedies(plan: Plan, rsc: Resource, changes: Sequence[Change], is_mana
             insertions.append(_Insertion(Step("delete", rsc, node), stops, starts))
         elif remedy is Remedy.RELOAD and is_managed and not (rsc.failed or stops or plan.taken(rsc, "demote")):
             insertions.append(_Insertion(Step("reload-agent", rsc, node)))
-        if remedy in PARAMETER_REMEDIES and fail_count(rsc, node, with_contained=False).count and not plan.taken(rsc, "clear_failcount", node):
+        if (
+            remedy in PARAMETER_REMEDIES
+            and fail_count(rsc, node, with_contained=False).count
+            and not plan.taken(rsc, "clear_failcount", node)
+        ):
             insertions.append(_Insertion(Step("clear_failcount", rsc, node, meta={"op_no_wait": "true"})))
     return list({(insertion.step.key, insertion.step.node): insertion for insertion in insertions}.values())

@@ -46,7 +46,7 @@ def add_notifications(cluster: Cluster, placement: Placement, plan: Plan) -> Add
 def _notify_clone(cluster: Cluster, placement: Placement, plan: Plan, clone: Resource) -> Addition:
     members = list(primitives_below(clone))
     announced = {phase: _list_announced_steps(cluster, plan, members, phase) for phase in PHASE_ENDS}
-    roles = {rsc: _role_before(plan, rsc) for rsc in members}
+    roles = {rsc: role_before(plan, rsc) for rsc in members}
     variables = _instance_variables(roles, announced) | _node_variables(cluster, placement, clone)
     audiences = _find_audiences(placement, plan, roles)
     steps: list[Step] = []
@@ -54,7 +54,7 @@ def _notify_clone(cluster: Cluster, placement: Placement, plan: Plan, clone: Res
     confirmations: list[Step] = []
     for phase, end_task in PHASE_ENDS.items():
         before, after = audiences[phase] if announced[phase] else ((), ())
-        if all(step in plan.adopted for step in announced[phase]):
+        if {step in plan.adopted for step in announced[phase] if plan.is_taken(step)} == {True}:
             before = ()
         if beginning := plan.taken(clone, phase):
             opening, *calls = _build_round(clone, before, "pre", phase, phase, variables)
@@ -63,7 +63,9 @@ def _notify_clone(cluster: Cluster, placement: Placement, plan: Plan, clone: Res
             edges += _chain(confirmations, [opening], calls, [closing], beginning)
         if end := plan.taken(clone, end_task):
             is_fencing = phase == "stop" and any(step.is_pseudo and plan.is_taken(step) for step in announced[phase])
-            opening, *calls = _build_round(clone, after, "post", phase, "stonith" if is_fencing else end_task, variables)
+            opening, *calls = _build_round(
+                clone, after, "post", phase, "stonith" if is_fencing else end_task, variables
+            )
             confirmation = plan.taken(clone, confirmation_task(phase))
             steps += [opening, *calls]
             edges += _chain(end, [opening], calls, confirmation)
@@ -74,11 +76,13 @@ def _notify_clone(cluster: Cluster, placement: Placement, plan: Plan, clone: Res
 
 
 def _list_announced_steps(cluster: Cluster, plan: Plan, members: Sequence[Resource], phase: str) -> list[Step]:
-    counted = plan.needed if phase == "stop" and cluster.policy.BLOCKED_STOPS else plan.inputs
-    return [step for rsc in members for step in plan.steps.of(rsc, phase) if step in counted and step.node is not None]
+    """Return the steps that are taken. Stops are listed even if only some of them are possible."""
+    needed = [step for rsc in members for step in plan.steps.of(rsc, phase) if step in plan.needed and step.node]
+    taken = [step for step in needed if plan.is_taken(step)]
+    return needed if phase == "stop" and (taken or not cluster.policy.empty_notification) else taken
 
 
-def _role_before(plan: Plan, rsc: Resource) -> Role:
+def role_before(plan: Plan, rsc: Resource) -> Role:
     """Return the role before the plan. A start or promotion that the plan waits for has not changed it yet."""
     for task, role in (("start", Role.STOPPED), ("promote", Role.UNPROMOTED)):
         if any(step in plan.adopted for step in plan.steps.of(rsc, task)):
@@ -101,7 +105,12 @@ def _find_audiences(
     remaining = [instance for instance in active if not plan.taken(instance.rsc, "stop", instance.node)]
     started = [_Instance(rsc, start.node) for rsc in reachable for start in plan.taken(rsc, "start")]
     final = list(dict.fromkeys(remaining + started))
-    return {"demote": (active, active), "stop": (active, remaining), "start": (remaining, final), "promote": (final, final)}
+    return {
+        "demote": (active, active),
+        "stop": (active, remaining),
+        "start": (remaining, final),
+        "promote": (final, final),
+    }
 
 
 def _build_round(
@@ -113,7 +122,10 @@ def _build_round(
     call_meta = {**variables, **meta}
     return [
         Step("notify", clone, is_pseudo=True, meta=meta, name=milestone_key),
-        *(Step("notify", rsc, node, meta=call_meta, name=f"{rsc.id}_{when}_notify_{phase}_0") for rsc, node in audience),
+        *(
+            Step("notify", rsc, node, meta=call_meta, name=f"{rsc.id}_{when}_notify_{phase}_0")
+            for rsc, node in audience
+        ),
     ]
 
 

@@ -42,8 +42,8 @@ class AttributeWriter:
             attributes |= self._node_parts[node]
             if rsc is not None and node.is_guest:
                 attributes |= self._as_variables(_host_meta(self._placement, step, rsc, node))
-            if rsc is not None and rsc.lock_node is node and step.task == "stop":
-                attributes[META_PREFIX + SHUTDOWN_LOCK_META] = str(rsc.lock_time)
+            elif rsc is not None and rsc.lock_node is node and step.task == "stop":
+                attributes[META_PREFIX + SHUTDOWN_LOCK_META] = str(rsc.lock_time or self._cluster.now)
         if step.meta:
             attributes |= self._as_variables(step.meta)
         if step in self._marks:
@@ -77,7 +77,7 @@ class AttributeWriter:
 
 def _resource_meta(cluster: Cluster, rsc: Resource) -> dict[str, str]:
     """Return the meta attributes that all actions of the resource have."""
-    meta = {name: rsc.meta[name] for name in ("remote-node", bundles.NODE) if name in rsc.meta}
+    meta = {name: rsc.meta[name] for name in ("remote-node", "kill-leftovers", bundles.NODE) if name in rsc.meta}
     if rsc.container is not None:
         meta["container"] = rsc.container.id
     if rsc.skips_fencing:
@@ -99,7 +99,7 @@ def _relaxed_requirement(cluster: Cluster, rsc: Resource) -> str | None:
     requirement = rsc.requires.name.lower()
     is_explicit = rsc.is_harmless or rsc.meta.get("requires", "").lower() == requirement
     is_relaxed = is_explicit and requirement in RELAXED_REQUIREMENTS and not rsc.is_requires_suspended
-    return requirement if is_relaxed and cluster.policy.START_REQ else None
+    return requirement if is_relaxed and cluster.policy.start_requires and not rsc.is_remote_connection else None
 
 
 def _host_meta(placement: Placement, step: Step, rsc: Resource, guest: Node) -> dict[str, str]:

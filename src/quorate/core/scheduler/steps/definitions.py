@@ -47,6 +47,8 @@ def find_changes(cluster: Cluster, placement: Placement) -> Changes:
         for rsc in placement.assignments
         if rsc.operations and not rsc.removed and (changes := list(_list_changes(cluster, placement, rsc)))
     }
+    for rsc, op in cluster.expired_monitors:
+        by_resource.setdefault(rsc, []).append(Change(Remedy.RENEW, op.node, op))
     restarts = {
         rsc: "resource definition change"
         for rsc, changes in by_resource.items()
