@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_RUNNING_PROMOTED, OP_STATUS_CANCELLED
+from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_PROMOTED, OP_STATUS_CANCELLED
 from quorate.model.sentences import say
 
 from ..cluster import Cluster, ConfiguredOperation, Message, Node, Resource, Role
@@ -24,7 +24,7 @@ _ONE_TIME_TASKS = frozenset(
 )  # fmt: skip
 _META_BY_ROLE: Mapping[Role, Mapping[str, str]] = {
     Role.STOPPED: {"op_target_rc": str(OCF_NOT_RUNNING)},
-    Role.PROMOTED: {"op_target_rc": str(OCF_RUNNING_PROMOTED)},
+    Role.PROMOTED: {"op_target_rc": str(OCF_PROMOTED)},
 }
 
 
