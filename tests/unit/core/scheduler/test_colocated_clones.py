@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 
+import pytest
 from lxml import etree
 
 from quorate.core.scheduler import schedule
@@ -18,6 +19,7 @@ from tests.build import NOW, history, live_cib, meta, primitive
 from tests.unit.core.scheduler.schedule_helpers import DUMMY, actions
 
 from .colocated_clones_helpers import clone, colocated, ordered, promotion
+from .stepping_helpers import location
 
 STOPPED = (
     '<meta_attributes id="stop-{0}"><nvpair id="stop-{0}-v" name="target-role" value="Stopped"/></meta_attributes>'
@@ -147,15 +149,13 @@ def test_a_cloned_group_that_cannot_start_keeps_the_next_from_starting() -> None
     assert not any(key.startswith("b") and key.endswith("_start_0") for key, _ in actions(root))
 
 
-def test_dependents_count_by_name() -> None:
-    root = live_cib(
-        primitive("p") + primitive("zed") + primitive("ann"),
-        '<rsc_colocation id="1" rsc="zed" with-rsc="p" score="5"/>'
-        '<rsc_colocation id="2" rsc="ann" with-rsc="p" score="5"/>',
-    )
-    primary = settled(root).resource_by_id["p"]
-    assert [constraint.dependent.id for constraint in with_this_colocations(primary)] == ["ann", "zed"]
-    assert sort_by_dependent(list(reversed(with_this_colocations(primary)))) == with_this_colocations(primary)
+@pytest.mark.parametrize("names", [("ann", "zed"), ("zed", "ann")])
+@pytest.mark.parametrize("for_ann, for_zed", [("n1", "n2"), ("n2", "n1")])
+def test_dependents_count_by_name(names: tuple[str, str], for_ann: str, for_zed: str) -> None:
+    """The primary can satisfy only one of them."""
+    constraints = "".join(colocated(name, "p", "INFINITY") for name in names)
+    constraints += location("ann", for_zed, "-INFINITY") + location("zed", for_ann, "-INFINITY")
+    assert ("p_start_0", for_ann) in actions(live_cib("".join(map(primitive, ("p", *names))), constraints, nodes=2))
 
 
 def test_two_collections_are_not_colocated() -> None:
@@ -182,29 +182,19 @@ def test_a_later_member_is_wanted_where_its_group_is() -> None:
     assert (place(ws, "p"), place(ws, "a"), place(ws, "b")) == ("n2", "n2", "n2")
 
 
-def test_a_group_is_represented_by_its_first_member() -> None:
-    """The first member represents a group that something depends on. The last one does when the group's own preferences
-    are asked for.
+@pytest.mark.parametrize("stickiness, leaver", [(15, "rival"), (25, "a")])
+def test_a_group_is_represented_by_its_first_member(stickiness: int, leaver: str) -> None:
+    """The highest claim keeps the scarce capacity. The group claims 10 + 10 for both members, and its dependent adds
+    only the first member's 10 to its own stickiness.
     """
-    status = {1: history("a", ("start", 0, 0)) + history("b", ("start", 0, 0))}
-    sticky = meta("g", resource_stickiness="10")
-    ws = settled(
-        live_cib(
-            primitive("z") + f'<group id="g">{sticky}{primitive("a")}{primitive("b")}</group>',
-            colocated("z", "g", "INFINITY"),
-            nodes=2,
-            status=status,
-        )
+    group = f'<group id="g">{meta("g", resource_stickiness=10)}{primitive("a", use("a", 1))}{primitive("b")}</group>'
+    rival = primitive("rival", meta("rival", resource_stickiness=stickiness) + use("rival", 1))
+    dependent = primitive("z", meta("z", resource_stickiness=stickiness - 13))
+    status = {1: "".join(history(name, ("start", 0, 0)) for name in ("a", "b", "rival", "z"))}
+    root = live_cib(
+        rival + dependent + group, colocated("z", "g", "INFINITY"), nodes=2, status=status, options=UTILIZATION
     )
-    group, other = ws.resource_by_id["g"], ws.resource_by_id["z"]
-    for rsc in (group, *group.children, other):
-        rsc.this_with_cache = rsc.with_this_cache = None
-        for index in rsc.allowed_node_scores:
-            rsc.allowed_node_scores[index] = 10 if rsc in group.children and index == 0 else 0
-    own = add_colocated_scores(ws, group, None, None, None, 1.0, 4)
-    asked = add_colocated_scores(ws, group, other, {0: 0, 1: 0}, other.this_with[0], 1.0, 4)
-    assert own is not None and asked is not None
-    assert (own[0], asked[0]) == (20, 10)
+    assert (f"{leaver}_start_0", "n2") in actions(roomy(root, 1, 1))
 
 
 def test_blocked_instances_do_not_satisfy_a_colocation() -> None:

@@ -84,11 +84,8 @@ def test_order_between_a_guests_resource_and_its_host_is_dropped() -> None:
     started = history("vm", ("start", 0, 0)) + history("g", ("start", 0, 0)).replace(DUMMY, REMOTE)
     root = live_cib(host + primitive("a"), order, nodes=1, status={1: started})
     root.find("status").append(etree.fromstring(remote_state("g", history("a", ("start", 0, 0)))))
-    ws = schedule(root, NOW).working_set
-    assert ws is not None
-    assert any(message.code == "guest-ordering" for message in ws.messages) or not any(
-        action.task == "stop" and not action.optional for action in ws.actions
-    )
+    assert not {key for key, _ in actions(root)} & {"a_stop_0", "vm_stop_0"}
+    assert "guest-ordering" in [message.code for message in schedule(root, NOW).messages]
 
 
 BUNDLE = (

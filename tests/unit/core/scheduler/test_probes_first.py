@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+import cProfile
+
 import pytest
 from lxml import etree
 
 from quorate.core.scheduler import schedule
-from quorate.core.scheduler.actions import probe_orders
-from quorate.core.scheduler.working_set import Action, Node, Resource
 from tests.build import NOW, history, live_cib, primitive
 from tests.unit.core.scheduler.colocated_clones_helpers import clone, colocated, ordered, promotion
 from tests.unit.core.scheduler.schedule_helpers import DUMMY
@@ -168,18 +168,17 @@ def test_nothing_is_demoted_for_a_service_that_a_new_manager_has_yet_to_find(our
     assert plan.waits(demotion, plan.get("ip_monitor_0", "n2")) is (ours != "no")
 
 
-def test_each_probe_of_a_long_group_visits_each_member_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    """After a refresh, all members are probed at once."""
-    looked_at: list[str] = []
-    find = probe_orders.find_actions
+def test_each_probe_of_a_long_group_visits_each_member_once() -> None:
+    """After a refresh, all members are probed at once. Three times the members cost at most nine times the calls."""
 
-    def counted(rsc: Resource, key: str, node: Node | None = None) -> list[Action]:
-        looked_at.append(rsc.id)
-        return find(rsc, key, node)
+    def count_calls(member_count: int) -> int:
+        names = [f"r{number}" for number in range(member_count)]
+        group = f'<group id="g">{"".join(map(primitive, names))}</group>'
+        status = {1: "".join(history(name).replace(">", ' sought="true">', 1) for name in names)}
+        root = live_cib(group, options={"dc-version": "quorate-0.1.0"}, nodes=2, status=status)
+        schedule(root, NOW)  # The first run imports the stages.
+        profile = cProfile.Profile()
+        profile.runcall(schedule, root, NOW)
+        return sum(entry.callcount for entry in profile.getstats())
 
-    monkeypatch.setattr(probe_orders, "find_actions", counted)
-    names = [f"r{number}" for number in range(12)]
-    group = f'<group id="g">{"".join(map(primitive, names))}</group>'
-    status = {1: "".join(history(name).replace(">", ' sought="true">', 1) for name in names)}
-    schedule(live_cib(group, options={"dc-version": "quorate-0.1.0"}, nodes=2, status=status), NOW)
-    assert 0 < len(looked_at) <= 2 * len(names) ** 2
+    assert count_calls(60) <= 9 * count_calls(20)

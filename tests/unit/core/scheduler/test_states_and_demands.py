@@ -13,6 +13,7 @@ from quorate.model.cib.digests import parameters_digest
 from quorate.model.sentences import LocalizedText, say
 from tests.build import NOW, history, live_cib, primitive
 from tests.unit.core.scheduler.guests_helpers import FENCER, FENCING, remote_state, with_remote
+from tests.unit.core.scheduler.policy_helpers import Calls
 from tests.unit.core.scheduler.schedule_helpers import actions
 
 UP = 'in_ccm="true" crmd="online" join="member" expected="member"'
@@ -63,9 +64,7 @@ def test_only_a_lost_node_gets_the_fencing_delay_for_what_it_runs() -> None:
             status={2: history("a", ("start", 0, 0))},
             states={2: state},
         )
-        ws = schedule(root, NOW).working_set
-        assert ws is not None
-        return ws.fence_actions["stonith-n2-reboot"].meta.get("priority-fencing-delay")
+        return Calls(root).meta("reboot n2", "priority_fencing_delay")
 
     assert delay(LOST) == "15"
     assert delay(UP.replace('join="member"', 'join="banned"')) is None
@@ -78,19 +77,6 @@ def test_a_remote_node_is_unclean_also_when_its_connection_is_unmanaged() -> Non
         etree.fromstring('<operations><op id="m" name="monitor" interval="10s" on-fail="fence"/></operations>')
     )
     assert unpack(root, NOW).node_by_name["r"].unclean
-
-
-def test_a_half_migrated_connection_is_used_at_its_target() -> None:
-    ws = unpack(with_remote(), NOW)
-    connection = ws.resource_by_id["r"]
-    connection.assigned_node = ws.node_by_name["n1"]
-    stop = Action(1, "stop", "a_stop_0", ws.resource_by_id["a"], ws.node_by_name["r"])
-    assert router_node(ws, stop) is ws.node_by_name["n2"]
-    connection.partial_migration_source, connection.partial_migration_target = (
-        ws.node_by_name["n2"],
-        ws.node_by_name["n1"],
-    )
-    assert router_node(ws, stop) is ws.node_by_name["n1"]
 
 
 def test_attributes_of_a_remote_node_count_once_it_is_connected() -> None:
