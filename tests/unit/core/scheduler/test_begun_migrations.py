@@ -1,10 +1,10 @@
 """A begun live migration is finished first, whichever of its steps a new plan interrupts."""
 
 import pytest
+from quorate.tools.simulate.summary import resource_changes
 
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.execution import TransitionSimulator
-from quorate.tools.simulate.summary import resource_changes
 from tests.build import NOW, attribute_set, clone, device, meta, parameters, primitive
 from tests.unit.core.scheduler.stepping_helpers import SteppedCluster, location, on_top_of
 
@@ -47,7 +47,7 @@ def test_a_cleared_move_ends_as_if_it_was_cleared_after_the_arrival(moment, stic
     cluster = settled(guest(resource_stickiness=stickiness))
     remaining = migrate(cluster, moment)
     cluster.remove(MOVE)
-    summary = resource_changes(schedule(cluster.state.cib.root, NOW).working_set)
+    summary = resource_changes(schedule(cluster.state.cib.root, NOW))
     moves = ["n1 -> n2"] * (len(remaining) > 1) + ["n2 -> n1"] * bool(way_back)
     assert [(line.verb, line.details) for line in summary] == [("Migrate", move) for move in moves]
     assert cluster.run() == remaining + way_back
@@ -186,7 +186,7 @@ def test_a_prediction_comes_to_an_end(moment):
     cluster.remove(MOVE)
     root = cluster.state.cib.root
     result = schedule(root, NOW)
-    TransitionSimulator(root, result.working_set, lambda _: None, (), NOW).run(result.graph)
+    TransitionSimulator(root, result.cluster, lambda _: None, (), NOW).run(result.graph)
     assert cluster.plan().actions == []
 
 

@@ -127,9 +127,8 @@ def test_group_members_before_the_lock_are_not_protected() -> None:
 
 
 def test_the_refusal_is_explained_and_its_end_was_tried() -> None:
-    done = schedule(live_cib(primitive("a"), nodes=2, options=REFUSED), NOW, record_causes=True)
-    assert done.working_set is not None
-    rsc = done.working_set.resource_by_id["a"]
+    done = schedule(live_cib(primitive("a"), nodes=2, options=REFUSED), NOW)
+    rsc = done.cluster.resource_by_id["a"]
     view = causes.explain_placement(done, rsc)
     assert [because.kind for because in view.not_running] == ["undefended"]
     assert has_message(format_cause(view.not_running[0]), "why.undefended")

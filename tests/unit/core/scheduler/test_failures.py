@@ -5,8 +5,7 @@ from __future__ import annotations
 from lxml import etree
 
 from quorate.core.scheduler import schedule, unpack
-from quorate.core.scheduler.working_set import Role
-from quorate.core.scheduler.working_set.terms import RUNNABLE
+from quorate.core.scheduler.cluster import Role
 from tests.build import NOW, history, live_cib, primitive
 from tests.unit.core.scheduler.schedule_helpers import DUMMY, actions
 
@@ -146,8 +145,8 @@ def test_later_sets_win_over_earlier_ones_and_own_ones_over_the_template() -> No
 
 
 def test_without_fencing_and_quorum_nothing_is_required() -> None:
-    ws = unpack(live_cib(primitive("a"), options={"no-quorum-policy": "ignore"}), NOW)
-    assert ws.resource_by_id["a"].requires.name == "NOTHING"
+    cluster = unpack(live_cib(primitive("a"), options={"no-quorum-policy": "ignore"}), NOW)
+    assert cluster.resource_by_id["a"].requires.name == "NOTHING"
     assert unpack(live_cib(primitive("a")), NOW).resource_by_id["a"].requires.name == "QUORUM"
 
 
@@ -163,14 +162,14 @@ def test_status_of_a_node_that_is_not_configured_is_ignored() -> None:
     root = live_cib(primitive("a"), nodes=1)
     state = etree.SubElement(root.find("status"), "node_state", id="9", uname="gone", in_ccm="false", crmd="offline")
     assert state is not None
-    ws = unpack(root, NOW)
-    assert [node.name for node in ws.nodes] == ["n1"]
-    assert any(message.code == "node-state" for message in ws.messages)
+    cluster = unpack(root, NOW)
+    assert [node.name for node in cluster.nodes] == ["n1"]
+    assert any(message.code == "node-state" for message in cluster.messages)
 
 
 def test_role_of_a_resource_is_read_from_its_history() -> None:
-    ws = unpack(live_cib(primitive("a"), status={1: history("a", ("start", 0, 0))}), NOW)
-    assert ws.resource_by_id["a"].role is Role.STARTED
+    cluster = unpack(live_cib(primitive("a"), status={1: history("a", ("start", 0, 0))}), NOW)
+    assert cluster.resource_by_id["a"].role is Role.STARTED
 
 
 def set_attribute(root: etree._Element, node: int, name: str, value: str) -> etree._Element:
@@ -217,10 +216,8 @@ def test_fail_count_of_a_healthy_monitor_does_not_restart_it() -> None:
 def test_shutdown_needs_the_stop_of_a_blocked_resource() -> None:
     """The stop cannot run, but a collective such as a clone must know of it."""
     ran = history("a", ("start", 0, 0), ("stop", 0, 1))
-    ws = schedule(
+    result = schedule(
         set_attribute(live_cib(primitive("a"), nodes=2, status={1: ran}), 1, "shutdown", str(NOW - 5)), NOW
-    ).working_set
-    assert ws is not None
-    stop = next(action for action in ws.actions if action.key == "a_stop_0")
-    assert not stop.optional
-    assert not stop.flags & RUNNABLE
+    )
+    (stop,) = result.plan.steps.of(result.cluster.resource_by_id["a"], "stop")
+    assert stop in result.plan.needed and stop in result.plan.impossible

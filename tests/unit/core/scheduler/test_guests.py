@@ -8,7 +8,7 @@ import pytest
 from lxml import etree
 
 from quorate.core.scheduler import schedule, unpack
-from quorate.core.scheduler.working_set import Role
+from quorate.core.scheduler.cluster import Role
 from quorate.model.graph import Action
 from tests.build import NOW, history, live_cib, primitive
 from tests.unit.core.scheduler.schedule_helpers import DUMMY, actions
@@ -38,11 +38,11 @@ def waits_for(root: etree._Element, key: str) -> set[str]:
 
 def test_history_of_a_remote_node_waits_for_its_connection() -> None:
     root = with_remote(history("a", ("start", 0, 0)))
-    ws = unpack(root, NOW)
-    node = ws.node_by_name["r"]
+    cluster = unpack(root, NOW)
+    node = cluster.node_by_name["r"]
     assert node.online
     assert not node.unclean
-    assert [place.name for place in ws.resource_by_id["a"].running_on] == ["r"]
+    assert [place.name for place in cluster.resource_by_id["a"].running_on] == ["r"]
 
 
 def test_remote_node_never_seen_is_unclean_until_it_is_connected() -> None:
@@ -62,8 +62,8 @@ def test_removed_remote_node_is_drained_and_its_connection_closed() -> None:
 
 def test_reconnect_interval_is_the_failure_timeout() -> None:
     pairs = '<instance_attributes id="i"><nvpair id="p" name="reconnect_interval" value="60"/></instance_attributes>'
-    ws = unpack(with_remote(attributes=pairs), NOW)
-    assert ws.resource_by_id["r"].failure_timeout_ms == 60_000
+    cluster = unpack(with_remote(attributes=pairs), NOW)
+    assert cluster.resource_by_id["r"].failure_timeout_ms == 60_000
 
 
 def test_unmanaged_connection_is_a_node_in_maintenance() -> None:
@@ -73,9 +73,9 @@ def test_unmanaged_connection_is_a_node_in_maintenance() -> None:
 
 def test_guest_whose_host_is_in_a_group_is_no_member_of_it() -> None:
     host = primitive("vm", '<meta_attributes id="m"><nvpair id="p" name="remote-node" value="g"/></meta_attributes>')
-    ws = unpack(live_cib(f'<group id="grp">{primitive("x")}{host}</group>', nodes=2), NOW)
-    assert [rsc.id for rsc in ws.resource_by_id["grp"].children] == ["x", "vm"]
-    assert ws.resource_by_id["g"].container is ws.resource_by_id["vm"]
+    cluster = unpack(live_cib(f'<group id="grp">{primitive("x")}{host}</group>', nodes=2), NOW)
+    assert [rsc.id for rsc in cluster.resource_by_id["grp"].children] == ["x", "vm"]
+    assert cluster.resource_by_id["g"].container is cluster.resource_by_id["vm"]
 
 
 def test_order_between_a_guests_resource_and_its_host_is_dropped() -> None:
@@ -95,8 +95,8 @@ BUNDLE = (
 
 
 def test_own_nodes_of_a_bundle_are_not_for_the_bundle() -> None:
-    ws = unpack(live_cib(BUNDLE, nodes=2), NOW)
-    names = {ws.nodes[index].name for index in ws.resource_by_id["b"].allowed_node_scores}
+    result = schedule(live_cib(BUNDLE, nodes=2), NOW)
+    names = {node.name for node in result.placement.scores_of(result.cluster.resource_by_id["b"])}
     assert names == {"n1", "n2"}
 
 
@@ -106,13 +106,8 @@ def test_probe_of_a_container_comes_before_what_runs_inside() -> None:
 
 def test_exclusive_discovery_of_a_bundle_reaches_its_containers() -> None:
     where = '<rsc_location id="l" rsc="b" node="n1" score="0" resource-discovery="exclusive"/>'
-    ws = schedule(live_cib(BUNDLE, where, nodes=2), NOW).working_set
-    assert ws is not None
-    assert {
-        place.assigned_node.name
-        for place in ws.resource_by_id["b"].children
-        if place.agent_type == "podman" and place.assigned_node
-    } == {"n1"}
+    planned = actions(live_cib(BUNDLE, where, nodes=2))
+    assert {node for key, node in planned if key.startswith("b-podman-") and key.endswith("_start_0")} == {"n1"}
 
 
 def test_nodes_of_an_unmanaged_bundle_are_told_of_maintenance() -> None:
@@ -136,9 +131,7 @@ def test_nodes_of_an_unmanaged_bundle_are_told_of_maintenance() -> None:
 
 def test_location_of_the_unpromoted_role_holds_for_every_role() -> None:
     where = '<rsc_location id="l" rsc="a" role="Unpromoted" node="n2" score="10"/>'
-    ws = schedule(live_cib(primitive("a"), where), NOW).working_set
-    assert ws is not None
-    assert ws.resource_by_id["a"].assigned_node is ws.node_by_name["n2"]
+    assert ("a_start_0", "n2") in actions(live_cib(primitive("a"), where))
 
 
 def promotable(loss: str, ticket: str) -> etree._Element:
@@ -160,9 +153,10 @@ def test_lost_ticket_fences_only_where_the_role_needs_it() -> None:
 
 
 def test_frozen_ticket_leaves_the_unpromoted_instance_managed() -> None:
-    ws = schedule(promotable("freeze", 'granted="false"'), NOW).working_set
-    assert ws is not None
-    managed = {rsc.role: rsc.managed for rsc in ws.resource_by_id["c"].children}
+    result = schedule(promotable("freeze", 'granted="false"'), NOW)
+    managed = {
+        rsc.role: result.placement.assignments[rsc].managed for rsc in result.cluster.resource_by_id["c"].children
+    }
     assert managed == {Role.PROMOTED: False, Role.UNPROMOTED: True}
 
 
@@ -174,10 +168,8 @@ def test_a_ticket_in_standby_stops_what_its_loss_policy_says(loss: str, stopped:
 
 def test_a_resource_that_must_stop_is_banned_from_every_node() -> None:
     inner = '<meta_attributes id="m"><nvpair id="p" name="target-role" value="Stopped"/></meta_attributes>'
-    ws = schedule(live_cib(primitive("a", inner), options={"symmetric-cluster": "false"}), NOW).working_set
-    assert ws is not None
-    assert set(ws.resource_by_id["a"].allowed_node_scores.values()) == {-1_000_000}
-    assert len(ws.resource_by_id["a"].allowed_node_scores) == 3
+    result = schedule(live_cib(primitive("a", inner), options={"symmetric-cluster": "false"}), NOW)
+    assert list(result.placement.scores_of(result.cluster.resource_by_id["a"]).values()) == [-1_000_000] * 3
 
 
 def test_changed_fencing_device_unfences_again() -> None:

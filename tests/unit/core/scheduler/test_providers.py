@@ -205,8 +205,8 @@ def test_a_provider_that_a_blocked_service_holds_keeps_serving_its_other_depende
     cluster.set_on_node("n1", "standby", "on")
     cluster.fail("app_stop_0", "n1")
     assert cluster.run() == []
-    ws = schedule(cluster.state.cib.root, NOW).working_set
-    assert [cause.detail for cause in why_blocked(ws, ws.resource_by_id["db"])] == [
+    result = schedule(cluster.state.cib.root, NOW)
+    assert [cause.detail for cause in why_blocked(result, result.cluster.resource_by_id["db"])] == [
         "app needs it, and cannot be stopped"
     ]
 

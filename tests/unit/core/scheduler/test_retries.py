@@ -6,7 +6,6 @@ import pytest
 from lxml import etree
 
 from quorate.core.scheduler import schedule
-from quorate.core.scheduler.placement.criteria import START_RETRY_DELAY_MS
 from tests.build import NOW, live_cib
 from tests.unit.core.scheduler.schedule_helpers import actions
 
@@ -46,10 +45,10 @@ def refused(
 
 @pytest.mark.parametrize("agent", [LOCK, SHELF, DEVICE])
 def test_after_a_pause_the_failure_is_cleared_and_the_start_retried(agent: str) -> None:
-    early = schedule(refused(agent, START_RETRY_DELAY_MS // 1000 - 1), NOW).graph
+    early = schedule(refused(agent, 30 - 1), NOW).graph
     assert not early.synapses
     assert early.recheck_at == NOW + 1
-    assert ("a_clear_failcount_0", "n1") in actions(refused(agent, START_RETRY_DELAY_MS // 1000))
+    assert ("a_clear_failcount_0", "n1") in actions(refused(agent, 30))
 
 
 @pytest.mark.parametrize(

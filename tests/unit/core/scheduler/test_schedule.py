@@ -5,7 +5,7 @@ from __future__ import annotations
 from lxml import etree
 
 from quorate.core.scheduler import schedule, schedule_bytes, unpack
-from quorate.core.scheduler.working_set import Role
+from quorate.core.scheduler.cluster import Role
 from quorate.model.graph import to_element
 from quorate.model.values import INFINITY, add_scores, format_score, parse_score
 from tests.build import NOW, history, live_cib, primitive
@@ -91,15 +91,15 @@ def test_without_quorum_nothing_starts() -> None:
 
 def test_a_resource_with_target_role_stopped_is_not_started() -> None:
     stopped = '<meta_attributes id="m"><nvpair id="s" name="target-role" value="Stopped"/></meta_attributes>'
-    ws = unpack(live_cib(primitive("a", stopped)), NOW)
-    assert ws.resource_by_id["a"].next_role is Role.STOPPED
+    cluster = unpack(live_cib(primitive("a", stopped)), NOW)
+    assert cluster.resource_by_id["a"].role_limit is Role.STOPPED
     assert not {key for key, _ in actions(live_cib(primitive("a", stopped))) if key.endswith("_start_0")}
 
 
 def test_old_names_are_read() -> None:
     root = live_cib(primitive("a"), options={"stonith-enabled": "false", "no-quorum-policy": "suicide"})
-    ws = unpack(root, NOW)
-    assert not ws.fencing_enabled and ws.quorum_policy.value == "stop"
+    cluster = unpack(root, NOW)
+    assert not cluster.fencing_enabled and cluster.quorum_policy.value == "stop"
 
 
 def test_input_is_left_alone_and_worker_agrees() -> None:

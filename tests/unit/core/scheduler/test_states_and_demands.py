@@ -6,9 +6,8 @@ import pytest
 from lxml import etree
 
 from quorate.core.scheduler import schedule, unpack
-from quorate.core.scheduler.actions.remote import router_node
-from quorate.core.scheduler.facts.operations import operation_settings
-from quorate.core.scheduler.working_set import Action, OnFail, Requires, Role, WorkingSet
+from quorate.core.scheduler.cluster import Cluster, OnFail, Requires, Role
+from quorate.core.scheduler.cluster.queries import operation_settings
 from quorate.model.cib.digests import parameters_digest
 from quorate.model.sentences import LocalizedText, say
 from tests.build import NOW, history, live_cib, primitive
@@ -115,7 +114,7 @@ def test_a_failed_start_is_no_longer_in_flight() -> None:
     assert not unpack(root, NOW).resource_by_id["a"].start_pending
 
 
-def migrating(task: str, node: int, others: dict[int, str]) -> WorkingSet:
+def migrating(task: str, node: int, others: dict[int, str]) -> Cluster:
     inner = '<meta_attributes id="a-m"><nvpair id="a-t" name="allow-migrate" value="true"/></meta_attributes>'
     root = live_cib(primitive("a", inner), nodes=2, status={node: history("a", (task, 0, 1)), **others})
     entry = root.find(f".//lrm_rsc_op[@operation='{task}']")
@@ -153,8 +152,8 @@ def test_a_copy_on_a_lost_node_is_one_too_many_only_for_what_waits_for_fencing()
 def demand(task: str, on_fail: str, *, interval: int = 0, role: str = "", more: str = "") -> OnFail:
     role_text = f' role="{role}"' if role else ""
     op = f'<op id="a-o" name="{task}" interval="{interval}s" on-fail="{on_fail}"{role_text}/>' if on_fail else ""
-    ws = unpack(live_cib(primitive("a", f"<operations>{op}{more}</operations>")), NOW)
-    return operation_settings(ws, ws.resource_by_id["a"], None, task, interval * 1000).on_fail
+    cluster = unpack(live_cib(primitive("a", f"<operations>{op}{more}</operations>")), NOW)
+    return operation_settings(cluster.resource_by_id["a"], None, task, interval * 1000).on_fail
 
 
 def test_an_on_fail_that_is_invalid_for_an_operation_falls_back_to_its_default() -> None:
@@ -177,8 +176,8 @@ def test_a_demote_follows_the_last_monitor_of_the_promoted_role() -> None:
 def test_a_probe_has_the_time_of_the_shortest_monitor_unless_it_has_its_own() -> None:
     def timeout(own: str) -> int:
         inner = f'<operations><op id="p" name="monitor" interval="0"{own}/><op id="m" name="monitor" interval="9s" timeout="7s"/>'
-        ws = unpack(live_cib(primitive("a", inner + "</operations>")), NOW)
-        return operation_settings(ws, ws.resource_by_id["a"], None, "monitor", 0).timeout_ms
+        cluster = unpack(live_cib(primitive("a", inner + "</operations>")), NOW)
+        return operation_settings(cluster.resource_by_id["a"], None, "monitor", 0).timeout_ms
 
     assert timeout("") == 7_000
     assert timeout(' timeout="3s"') == 3_000
@@ -201,9 +200,8 @@ def test_the_score_of_a_set_goes_before_that_of_its_location() -> None:
         '<rsc_location id="l" node="n1" score="5"><resource_set id="s" score="70"><resource_ref id="a"/></resource_set>'
         "</rsc_location>"
     )
-    ws = schedule(live_cib(primitive("a"), where), NOW).working_set
-    assert ws is not None
-    assert ws.resource_by_id["a"].allowed_node_scores[ws.node_by_name["n1"].index] == 70
+    result = schedule(live_cib(primitive("a"), where), NOW)
+    assert result.placement.scores_of(result.cluster.resource_by_id["a"])[result.cluster.node_by_name["n1"]] == 70
 
 
 def test_an_unknown_loss_policy_is_no_licence_to_run_without_the_ticket() -> None:
@@ -217,9 +215,9 @@ def test_only_ocf_agents_are_promoted() -> None:
         '<clone id="c"><meta_attributes id="m"><nvpair id="p" name="promotable" value="true"/></meta_attributes>'
         '<primitive id="a" class="systemd" type="x"/></clone>'
     )
-    ws = unpack(live_cib(clone), NOW)
-    assert "c" not in ws.resource_by_id
-    assert [message.code for message in ws.messages] == ["clone-promotable"]
+    cluster = unpack(live_cib(clone), NOW)
+    assert "c" not in cluster.resource_by_id
+    assert [message.code for message in cluster.messages] == ["clone-promotable"]
 
 
 def test_a_guests_state_is_no_state_of_a_remote_node() -> None:
