@@ -1,0 +1,149 @@
+"""Orders fencing, unfencing and shutdowns. See the sections of these names in docs/dev/scheduler/nodes.md."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import pairwise
+
+from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_OK
+from quorate.model.sentences import say
+
+from ..cluster import Cluster, Message, Node, Operation, Requires, Resource, Role
+from ..cluster.queries import fail_count_name, strip_instance_number
+from ..placement import Placement
+from ..placement.doubts import has_unstoppable_resource_in_doubt
+from ..steps.connections import container_of, is_healthy, is_wanted
+from ..steps.fencing import Outlook
+from ..steps.terms import Step, StepIndex
+from ..steps.unfencing import create_unfencing, needs_unfencing
+from .edges import ENABLES, FORCES, PRECEDES, Addition, Edge, link
+from .plan import Plan
+
+
+def add_fencings(cluster: Cluster, placement: Placement, outlook: Outlook, steps: StepIndex) -> Addition:
+    if not outlook.fenced:
+        return Addition()
+    edges = list(_order_targets(cluster, outlook, steps))
+    stopped = _find_stopped_on_all(outlook.unclean) if cluster.policy.restart_before_fencing else set()
+    for step in steps:
+        rsc, node = step.resource, step.node
+        if rsc is None or node is None:
+            continue
+        if step.task in ("start", "promote"):
+            if not (_restores_role(rsc, step.task, node) and fail_count_name(rsc) in stopped):
+                edges += link(_list_awaited_fencings(placement, outlook, rsc, step.task), [step], PRECEDES)
+        elif outlook.is_implied(step.task, node) and _is_held_until_fenced(rsc, node):
+            followers = [*steps.of(rsc.top, "stop"), *([] if rsc.is_bundled else [step])]
+            edges += link([outlook.fenced[node]], followers, PRECEDES)
+    return Addition(list(outlook.fenced.values()), edges)
+
+
+def add_unfencings(
+    cluster: Cluster, outlook: Outlook, changed_devices: Mapping[Node, str], steps: Iterable[Step]
+) -> Addition:
+    """Return the unfencings. `steps` includes the probes."""
+    if not cluster.enable_unfencing:
+        return Addition()
+    affected: dict[tuple[Node | None, str], list[Step]] = {}
+    for step in steps:
+        if (rsc := step.resource) and needs_unfencing(rsc) and not (rsc.is_fencing_device and step.task == "stop"):
+            affected.setdefault((step.node, step.task), []).append(step)
+    unfencings, edges = [], []
+    for node in cluster.ordered_nodes:
+        if node not in outlook.reachable or node in outlook.unclean or node.shutdown:
+            continue
+        probes, starts, stops = (affected.get((node, task), []) for task in ("monitor", "start", "stop"))
+        if unfencing := create_unfencing(cluster, node, probes + starts, changed_devices.get(node)):
+            unfencings.append(unfencing)
+            edges += link(stops, [unfencing], PRECEDES)
+            edges += link([unfencing], probes, PRECEDES)
+            edges += link([unfencing], starts, PRECEDES, FORCES)
+    return Addition(unfencings, edges)
+
+
+def add_shutdowns(cluster: Cluster, placement: Placement, outlook: Outlook, steps: StepIndex) -> Addition:
+    shutdowns = {
+        node: Step("do_shutdown", None, node, meta={"op_no_wait": "true"}, name=f"do_shutdown-{node.name}")
+        for node in cluster.ordered_nodes
+        if node.shutdown and node.online and not node.is_remote_or_guest
+        if node not in outlook.fenced and not has_unstoppable_resource_in_doubt(cluster, node)
+    }
+    edges = []
+    for node, shutdown in shutdowns.items():
+        stops = _list_stops_for_shutdown(placement, steps, node)
+        edges += link(stops, [shutdown], PRECEDES, ENABLES) + link([shutdown], stops, FORCES)
+        if node.is_dc:
+            others = [step for step in (*shutdowns.values(), *outlook.fenced.values()) if step is not shutdown]
+            edges += link((step for step in others if not step.is_pseudo), [shutdown], PRECEDES)
+    return Addition(list(shutdowns.values()), edges)
+
+
+def warn_of_blocked_shutdowns(cluster: Cluster, placement: Placement, plan: Plan) -> Iterator[Message]:
+    for node in cluster.nodes:
+        if node.shutdown or (node.remote_resource is not None and not is_wanted(placement, node.remote_resource)):
+            for stop in _list_stops_for_shutdown(placement, plan.steps, node):
+                if stop.resource is not None and stop in plan.needed and stop in plan.impossible:
+                    text = say("warnings.shutdown-blocked", node=node.name, resource=stop.resource.id)
+                    yield Message("shutdown-blocked", text, stop.resource.id)
+
+
+def _list_stops_for_shutdown(placement: Placement, steps: StepIndex, node: Node) -> list[Step]:
+    return [
+        stop
+        for rsc, assignment in placement.assignments.items()
+        if (assignment.managed or assignment.blocked) and not rsc.maintenance and not node.maintenance
+        for stop in steps.of(rsc, "stop")
+        if stop.node is node
+    ]
+
+
+def _order_targets(cluster: Cluster, outlook: Outlook, steps: StepIndex) -> Iterator[Edge]:
+    """Yield what each fencing waits for."""
+    peers = [fencing for node, fencing in outlook.fenced.items() if not node.is_guest and not node.is_dc]
+    if not cluster.options.concurrent_fencing:
+        yield from (Edge(first, PRECEDES, then) for first, then in pairwise(peers))
+    for node, fencing in outlook.fenced.items():
+        if node.is_dc:
+            yield from link(peers, [fencing], PRECEDES)
+        elif node.is_guest:
+            stops = steps.of(container_of(node), "stop")
+            host_fencings = [outlook.fenced[stop.node] for stop in stops if stop.node in outlook.fenced]
+            yield from link(stops, [fencing], PRECEDES, ENABLES)
+            yield from link(host_fencings if stops else steps.of(node.remote_resource, "stop"), [fencing], PRECEDES)
+
+
+def _is_held_until_fenced(rsc: Resource, node: Node) -> bool:
+    """Return whether the resource counts as active on the node until the fencing has succeeded."""
+    is_held_by_member = rsc.is_harmless and node.online and len(rsc.running_on) == 1
+    return rsc.requires >= Requires.FENCING or node.is_guest or is_held_by_member
+
+
+def _list_awaited_fencings(placement: Placement, outlook: Outlook, rsc: Resource, task: str) -> Iterable[Step]:
+    if rsc.requires >= Requires.FENCING:
+        return outlook.fenced.values()
+    allowed = placement.scores_of(rsc) if task == "start" else {}
+    known = rsc.parent.known_on if rsc.parent is not None and rsc.parent.clone and not rsc.unique else rsc.known_on
+    return [fencing for node, fencing in outlook.fenced.items() if node in allowed and node.index not in known]
+
+
+def _restores_role(rsc: Resource, task: str, node: Node) -> bool:
+    """Return whether a start or promotion only gives back what the resource has now."""
+    has_role = rsc.role >= (Role.PROMOTED if task == "promote" else Role.STARTED)
+    return has_role and rsc.requires is Requires.FENCING and list(rsc.running_on) == [node] and is_healthy(node)
+
+
+def _find_stopped_on_all(nodes: Iterable[Node]) -> set[str]:
+    """Return the names of the resources that each node's history shows as stopped, under every instance number."""
+    stopped_by_node = []
+    for node in nodes:
+        verdicts: dict[str, bool] = {}
+        for history_id, history in node.histories.items():
+            for name in (history_id, strip_instance_number(history_id)):
+                is_settled = bool(history) and not any(op.is_pending for op in history)
+                verdicts[name] = verdicts.get(name, True) and is_settled and _shows_stopped(history[-1])
+        stopped_by_node.append({name for name, is_stopped in verdicts.items() if is_stopped})
+    return set.intersection(*stopped_by_node) if stopped_by_node else set()
+
+
+def _shows_stopped(op: Operation) -> bool:
+    return (op.task == "stop" and op.rc == OCF_OK) or (op.is_probe and op.rc == OCF_NOT_RUNNING)

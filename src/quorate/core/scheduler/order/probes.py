@@ -1,0 +1,80 @@
+"""Lets starts and promotions wait for probes. See rule 1 of "What waits for a probe" in docs/dev/scheduler/nodes.md."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from ..cluster import CLONE, Cluster, Resource, Role
+from ..cluster.queries import instances_of, primitives_below
+from ..placement import Placement
+from ..steps.connections import container_of
+from ..steps.fencing import Outlook
+from ..steps.probes import create_probe, is_guest_unsettled
+from ..steps.terms import Step, StepIndex
+from .edges import ENABLES, PRECEDES, Addition, Edge, link
+from .remotes import list_contents
+
+
+def add_probes(cluster: Cluster, placement: Placement, outlook: Outlook, steps: StepIndex) -> Addition:
+    all_probes = []
+    by_resource: dict[Resource, list[Step]] = {}
+    for node, resources in outlook.unknown.items():
+        obstacle = outlook.obstacles.get(node)
+        for rsc in () if is_guest_unsettled(placement, node) else resources:
+            all_probes.append(probe := create_probe(rsc, node, obstacle))
+            by_resource.setdefault(rsc, []).append(probe)
+    edges: list[Edge] = []
+    for rsc, probes in by_resource.items():
+        scope = probe_scope(rsc)
+        edges += link(probes, steps.of(scope, "start"), PRECEDES)
+        if cluster.policy.promotion_awaits_probe:
+            edges += link(probes, steps.of(scope, "promote"), PRECEDES)
+        if impossible := [probe for probe in probes if probe.obstacle is not None]:
+            edges += link(impossible, list(_list_new_roles(cluster, steps, rsc)), ENABLES)
+        for inner in list_contents(rsc):
+            edges += link(probes, steps.of(inner, "stop"), PRECEDES)
+        edges += _order_in_bundle(cluster, steps, rsc, probes)
+    for container, top in list_stand_ins(placement, outlook):
+        host = placement.node_of(container)
+        evidence = steps.of(container, "stop")
+        if not container.running_on and host is not None and host.index not in container.known_on:
+            evidence = by_resource.get(container, ())
+        if steps.find(container, "migrate_to") is None:
+            edges += link(evidence, steps.of(top, "start"), PRECEDES)
+    return Addition(all_probes, edges)
+
+
+def probe_scope(rsc: Resource) -> Resource:
+    """Return the resource whose start depends on a primitive's probes: its clone, or else the primitive."""
+    return rsc.enclosing_clone or rsc
+
+
+def list_stand_ins(placement: Placement, outlook: Outlook) -> Iterator[tuple[Resource, Resource]]:
+    """Yield each container whose guest node cannot be probed, with each resource that may be running there."""
+    for node, resources in outlook.unknown.items():
+        if (container := container_of(node)) is not None and is_guest_unsettled(placement, node):
+            for top in dict.fromkeys(rsc.top for rsc in resources):
+                yield container, top
+
+
+def _list_new_roles(cluster: Cluster, steps: StepIndex, rsc: Resource) -> Iterator[Step]:
+    """Yield the steps that would add an owner if the resource were active on a node that cannot be probed."""
+    for part in primitives_below(probe_scope(rsc)):
+        if not rsc.running_on and not part.running_on:
+            yield from steps.of(part, "start")
+        if cluster.policy.promotion_awaits_probe:
+            kept_on = part.running_on if part.role is Role.PROMOTED and not part.failed else ()
+            yield from (promotion for promotion in steps.of(part, "promote") if promotion.node not in kept_on)
+
+
+def _order_in_bundle(cluster: Cluster, steps: StepIndex, rsc: Resource, probes: Sequence[Step]) -> Iterator[Edge]:
+    replica, bundle = rsc.replica, rsc.parent
+    if replica is None or bundle is None or bundle.bundle is None:
+        return
+    if rsc is replica.container and bundle.bundle.replicas_per_host == 1:
+        starts = {start.node: start for other in instances_of(bundle) for start in steps.of(other, "start")}
+        yield from (Edge(probe, PRECEDES, starts[probe.node]) for probe in probes if probe.node in starts)
+    elif rsc is replica.remote and not cluster.policy.bundle_daemon:
+        # Pacemaker's probe of a connection needs the address of the container.
+        kinds = [PRECEDES] if replica.container.running_on else [PRECEDES, ENABLES]
+        yield from link(steps.of(replica.container, "start"), probes, *kinds)

@@ -1,0 +1,140 @@
+"""Decides which nodes are fenced, and what can be done on each node. See "Fencing" in docs/dev/scheduler/nodes.md."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence, Set
+
+import msgspec
+
+from quorate.model.sentences import LocalizedText, say
+
+from ..cluster import Cluster, Message, Node, Resource
+from ..cluster.queries import can_fence
+from ..constraints import Constraints
+from ..placement import Placement
+from .connections import ConnectionState, connection_state, container_of, is_reachable, is_wanted
+from .probes import find_unknown, is_refreshed
+from .terms import Step
+from .unfencing import device_digests
+
+
+class Outlook(msgspec.Struct, frozen=True, eq=False, kw_only=True):
+    """The state of the nodes, now that the connections have been placed."""
+
+    reachable: Set[Node]
+    unclean: Mapping[Node, LocalizedText]  # Each has the reason why it must be fenced.
+    fenced: Mapping[Node, Step]  # The fencings, in the order of the node names.
+    obstacles: Mapping[Node, str]  # The nodes on which nothing can be executed, and why.
+    unknown: Mapping[Node, Sequence[Resource]]  # The primitives whose state on a node has to be established.
+
+    def is_implied(self, task: str, node: Node | None) -> bool:
+        """Return whether a fencing has the effect of this task."""
+        return node in self.fenced and task in ("stop", "demote")
+
+    def obstacle(self, task: str, node: Node | None) -> str | None:
+        """Return why the task cannot be done on the node."""
+        return None if node is None or self.is_implied(task, node) else self.obstacles.get(node)
+
+
+def assess_nodes(cluster: Cluster, constraints: Constraints, placement: Placement) -> Outlook:
+    nodes = cluster.ordered_nodes
+    reachable = {node for node in nodes if is_reachable(cluster, placement, node)}
+    unclean = {node: node.fence_reason or say("reasons.node-unclean") for node in nodes if _is_unclean(placement, node)}
+    clean_nodes = [node for node in nodes if node not in unclean and (node in reachable or node.is_remote)]
+    unknown = find_unknown(cluster, constraints, placement, clean_nodes)
+    for node in clean_nodes:
+        if node not in reachable:
+            unknown[node] = _list_unnoticed(cluster, node, unknown[node])
+        if node.is_remote and (reason := _find_remote_danger(cluster, placement, node, unknown[node])):
+            unclean[node] = reason
+    due = {node: reason for node, reason in unclean.items() if not node.is_guest}
+    due |= {node: say("reasons.guest-unclean") for node in nodes if node.is_guest and node.remote_requires_reset}
+    targets = [node for node in nodes if node in due and can_fence(cluster, node) and _manages_anything(cluster)]
+    return Outlook(
+        reachable=reachable,
+        unclean=unclean,
+        fenced={node: _create_fencing(cluster, placement, node, due[node]) for node in targets},
+        obstacles={node: obstacle for node in nodes if (obstacle := _find_obstacle(cluster, node, node in reachable))},
+        unknown={node: resources for node, resources in unknown.items() if node in reachable or node not in unclean},
+    )
+
+
+def warn_of_unfenced(cluster: Cluster, placement: Placement, outlook: Outlook) -> Iterator[Message]:
+    """Yield a warning for each unclean node that is not fenced, and one for the cause."""
+    nodes = [node for node in outlook.unclean if not node.is_guest and node not in outlook.fenced]
+    if not nodes or (cluster.overlaps.harmless_ids and all(rsc.skips_fencing for rsc in placement.assignments)):
+        return
+    for node in nodes:
+        yield Message("cannot-fence", say("warnings.cannot-fence", node=node.name), node.name)
+    if not cluster.fencing_enabled:
+        yield Message("no-integrity", say("warnings.no-integrity"))
+    elif not cluster.has_quorum:
+        yield Message("no-quorum-fencing", say("warnings.no-quorum-fencing"))
+
+
+def _is_unclean(placement: Placement, node: Node) -> bool:
+    return node.unclean and not (node.lacks_status_entry and is_wanted(placement, node.remote_resource))
+
+
+def _manages_anything(cluster: Cluster) -> bool:
+    """Return whether any resource is managed, or will be once the node that holds it is fenced."""
+    return any(
+        rsc.managed or (rsc.blocked and any(node.is_awaited for node in rsc.running_on))
+        for rsc in cluster.all_resources
+    )
+
+
+def _list_unnoticed(cluster: Cluster, node: Node, unknown: Sequence[Resource]) -> list[Resource]:
+    """Return the resources that may be running on a remote node that cannot be reached."""
+    connection = node.remote_resource
+    is_guarded = cluster.policy.unreachable_remote and (cluster.fencing_enabled or cluster.options.have_watchdog)
+    if connection is None or not is_guarded or node.remote_was_fenced or node.maintenance:
+        return []
+    if any(host.online and is_refreshed(connection, host) for host in cluster.nodes):
+        return []
+    is_stranger = not node.is_followed_since_boot and any(op.task == "start" for op in connection.failures)
+    return [rsc for rsc in unknown if rsc.managed and not rsc.is_bundled and (is_stranger or is_refreshed(rsc, node))]
+
+
+def _find_remote_danger(
+    cluster: Cluster, placement: Placement, node: Node, unknown: Sequence[Resource]
+) -> LocalizedText | None:
+    """Return why a remote node that the status shows as clean must be fenced."""
+    connection = node.remote_resource
+    if connection is None or not connection.managed or is_reachable(cluster, placement, node) and not node.online:
+        return None
+    is_lost = connection_state(placement, node, connection) is ConnectionState.LOST
+    if not node.online:
+        return say("reasons.connection-lost") if is_lost or (unknown and cluster.fencing_enabled) else None
+    if is_lost and unknown:
+        return say("reasons.remote-unknown")
+    return say("reasons.remote-active") if is_lost and node.running_resources else None
+
+
+def _find_obstacle(cluster: Cluster, node: Node, can_be_reached: bool) -> str | None:
+    if node.pending:
+        return "a joining node"
+    if node.is_guest and not can_fence(cluster, node):
+        return "a lost host"
+    if not can_be_reached and (not node.is_guest or node.remote_requires_reset):
+        return "an offline node"
+    return None
+
+
+def _create_fencing(cluster: Cluster, placement: Placement, node: Node, reason: LocalizedText) -> Step:
+    action = cluster.options.stonith_action
+    if node.is_guest:
+        action = "reboot" if is_wanted(placement, container_of(node)) else "off"
+    meta = {"stonith_action": action, **device_digests(cluster, node)}
+    if node.is_fencing_delayed and (delay_ms := cluster.options.priority_fencing_delay_ms):
+        meta["priority_fencing_delay"] = str((delay_ms + 500) // 1000 if _should_win_race(cluster, node) else 0)
+    name = f"stonith-{node.name}-{action}"
+    return Step("stonith", None, node, is_pseudo=node.is_guest, reason=reason, meta=meta, name=name)
+
+
+def _should_win_race(cluster: Cluster, target: Node) -> bool:
+    """Return whether the target may be fencing this partition too, and runs the more important resources."""
+    members = [node for node in cluster.nodes if not node.is_remote_or_guest]
+    priorities = [node.priority for node in members]
+    has_majority = 2 * sum(node.online for node in members) > len(members)
+    return not has_majority and min(priorities) < target.priority == max(priorities)

@@ -1,0 +1,101 @@
+"""Decides which resources are probed on which nodes. See "Probes" in docs/dev/scheduler/nodes.md."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from ..cluster import BUNDLE, CLONE, PRIMITIVE, Cluster, Discovery, Node, Resource, Role
+from ..cluster.queries import fail_count_name, guest_connection_in, is_unsupported_connection
+from ..constraints import Constraints
+from ..placement import Placement
+from .connections import container_of, is_wanted
+from .terms import Step
+
+EXPECTS_STOPPED = {"op_target_rc": "7"}
+_EXPECTS_PROMOTED = {"op_target_rc": "8"}
+
+
+def find_unknown(
+    cluster: Cluster, constraints: Constraints, placement: Placement, nodes: Sequence[Node]
+) -> dict[Node, list[Resource]]:
+    """Return for each of the nodes the primitives that may be running there without the cluster's knowledge."""
+    unknown: dict[Node, list[Resource]] = {node: [] for node in nodes}
+    searched = {node for node in nodes if _is_searched(cluster, node)}
+    for top in cluster.resources:
+        for rsc, unknown_nodes in _list_gaps(placement, top, nodes):
+            forbidden, excluded = _find_undiscoverable(constraints, rsc, unknown_nodes)
+            for node in unknown_nodes:
+                if is_refreshed(rsc, node):
+                    is_due = node not in forbidden or fail_count_name(rsc) not in node.dismissed_ids
+                else:
+                    is_due = node in searched and not (rsc.removed or node in forbidden or node in excluded)
+                if is_due and _could_run(cluster, rsc, node):
+                    unknown[node].append(rsc)
+    return unknown
+
+
+def is_refreshed(rsc: Resource, node: Node) -> bool:
+    """Return whether the resource has had a history on the node that is gone, or is being probed there."""
+    return bool(node.sought_ids) and fail_count_name(rsc) in node.sought_ids
+
+
+def is_guest_unsettled(placement: Placement, node: Node) -> bool:
+    """Return whether this is a guest node whose container does not simply keep running."""
+    container = container_of(node)
+    if container is None:
+        return False
+    stays = is_wanted(placement, container) and placement.node_of(container) in container.running_on
+    return not stays or container.failed or node.remote_requires_reset
+
+
+def create_probe(rsc: Resource, node: Node, obstacle: str | None) -> Step:
+    """Return a probe that expects what the plan assumes, so that any other result leads to a new plan."""
+    if node not in rsc.running_on:
+        return Step("monitor", rsc, node, obstacle=obstacle, meta=EXPECTS_STOPPED)
+    return Step("monitor", rsc, node, obstacle=obstacle, meta=_EXPECTS_PROMOTED if rsc.role is Role.PROMOTED else {})
+
+
+def _is_searched(cluster: Cluster, node: Node) -> bool:
+    is_removed = cluster.policy.usable_connection and node.remote_resource is not None and node.remote_resource.removed
+    return cluster.options.enable_startup_probes and node.discovery_enabled and not is_removed
+
+
+def _list_gaps(placement: Placement, rsc: Resource, nodes: Sequence[Node]) -> Iterator[tuple[Resource, list[Node]]]:
+    """Yield the resource's primitives, each with those of the nodes for which it has to answer and has no state."""
+    if rsc.kind is PRIMITIVE:
+        if unknown_nodes := [node for node in nodes if node.index not in rsc.known_on]:
+            yield rsc, unknown_nodes
+    elif rsc.kind is CLONE and not rsc.unique and rsc.parent is None and rsc.children:
+        instances = rsc.children[::-1]
+        speakers = {node: instance for instance in instances for node in placement.nodes_of(instance)}
+        speakers |= {node: instance for instance in instances for node in instance.known_on.values()}
+        for node in nodes:
+            yield from _list_gaps(placement, speakers.get(node, rsc.children[0]), [node])
+    else:
+        for child in rsc.children:
+            yield from _list_gaps(placement, child, nodes)
+
+
+def _find_undiscoverable(constraints: Constraints, rsc: Resource, nodes: Sequence[Node]) -> tuple[set[Node], set[Node]]:
+    """Return the nodes that `resource-discovery` rules out by `never`, and those that it rules out by `exclusive`."""
+    named: dict[Discovery, set[Node]] = {}
+    scope: Resource | None = rsc
+    # A bundle's locations are about the hosts of its containers.
+    while scope is not None and not (scope.kind is BUNDLE and (rsc.parent is not scope or rsc.is_remote_connection)):
+        for location in constraints.locations.get(scope, ()):
+            if location.discovery is not Discovery.ALWAYS:
+                named.setdefault(location.discovery, set()).update(location.scores)
+        scope = scope.parent
+    never, exclusive = named.get(Discovery.NEVER, set()), named.get(Discovery.EXCLUSIVE)
+    return (never, set()) if exclusive is None else (never - exclusive, set(nodes) - exclusive)
+
+
+def _could_run(cluster: Cluster, rsc: Resource, node: Node) -> bool:
+    """Return whether a resource of this kind can be found on a node of this kind."""
+    if rsc.parent is not None and rsc.parent.kind is CLONE and rsc.is_bundled:
+        return rsc.replica is not None and rsc.replica.node is node
+    if rsc.is_remote_connection:
+        return not node.is_remote_or_guest and not (cluster.policy.bundle_daemon and is_unsupported_connection(rsc))
+    if rsc.container is not None or (node.is_bundle_node and not rsc.removed):
+        return False
+    return not (node.is_remote_or_guest and rsc.is_fencing_device) and not (node.is_guest and guest_connection_in(rsc))
