@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ..cluster import Cleanup, Cluster, Node, Resource
-from ..cluster.queries import fail_count, primitives_below
+from ..cluster import Cluster, Node, Resource
+from ..cluster.queries import fail_count
 from ..steps.connections import is_healthy
 from ..steps.fencing import Outlook
 from ..steps.probes import is_refreshed
@@ -16,7 +16,9 @@ from .edges import PRECEDES, Addition, Edge, link
 def add_cleanups(cluster: Cluster, outlook: Outlook, steps: StepIndex) -> Addition:
     removed = [rsc for rsc in cluster.all_resources if rsc.removed and (rsc.parent is None or rsc.unique)]
     leftovers = [(rsc, node) for rsc in removed if not rsc.children for node in cluster.ordered_nodes if node.online]
-    reasons = {(rsc, node): "it is removed" for rsc, node in leftovers if not rsc.parent and fail_count(rsc, node).count}
+    reasons = {
+        (rsc, node): "it is removed" for rsc, node in leftovers if not rsc.parent and fail_count(rsc, node).count
+    }
     reasons |= {(rsc, node): reason for rsc, node, reason in cluster.cleanups}
     new_steps = [Step("lrm_delete", rsc, node) for rsc, node in cluster.expired_locks]
     edges: list[Edge] = []

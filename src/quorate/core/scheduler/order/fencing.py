@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from itertools import pairwise
 
 from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_OK
@@ -13,6 +13,7 @@ from ..cluster.queries import fail_count_name, strip_instance_number
 from ..placement import Placement
 from ..placement.doubts import has_unstoppable_resource_in_doubt
 from ..steps.connections import container_of, is_healthy, is_wanted
+from ..steps.definitions import Changes
 from ..steps.fencing import Outlook
 from ..steps.terms import Step, StepIndex
 from ..steps.unfencing import create_unfencing, needs_unfencing
@@ -38,9 +39,7 @@ def add_fencings(cluster: Cluster, placement: Placement, outlook: Outlook, steps
     return Addition(list(outlook.fenced.values()), edges)
 
 
-def add_unfencings(
-    cluster: Cluster, outlook: Outlook, changed_devices: Mapping[Node, str], steps: Iterable[Step]
-) -> Addition:
+def add_unfencings(cluster: Cluster, outlook: Outlook, changes: Changes, steps: Iterable[Step]) -> Addition:
     """Return the unfencings. `steps` includes the probes."""
     if not cluster.enable_unfencing:
         return Addition()
@@ -53,7 +52,7 @@ def add_unfencings(
         if node not in outlook.reachable or node in outlook.unclean or node.shutdown:
             continue
         probes, starts, stops = (affected.get((node, task), []) for task in ("monitor", "start", "stop"))
-        if unfencing := create_unfencing(cluster, node, probes + starts, changed_devices.get(node)):
+        if unfencing := create_unfencing(cluster, node, probes + starts, changes):
             unfencings.append(unfencing)
             edges += link(stops, [unfencing], PRECEDES)
             edges += link([unfencing], probes, PRECEDES)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from ..cluster import CLONE, Cluster, Resource, Role
+from ..cluster import Cluster, Resource, Role
 from ..cluster.queries import instances_of, primitives_below
 from ..placement import Placement
 from ..steps.connections import container_of

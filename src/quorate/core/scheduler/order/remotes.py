@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from ..cluster import Cluster, Node, Resource
 from ..cluster.queries import guest_connection_in
 from ..placement import Placement
-from ..steps.connections import ConnectionState, connection_state, is_healthy, is_wanted
+from ..steps.connections import ConnectionState, connection_state, is_healthy
 from ..steps.terms import Step, StepIndex
 from .edges import ENABLES, FORCES, PRECEDES, Edge, link
 
@@ -37,7 +37,9 @@ def order_contents(cluster: Cluster, steps: StepIndex) -> Iterator[Edge]:
     """Yield the edges between each container and the resources that name it as their `container`."""
     for container in cluster.all_resources:
         for rsc in list_contents(container):
-            yield from link(_awaited_starts(cluster, steps, container), steps.of(rsc, "start"), PRECEDES, ENABLES, FORCES)
+            yield from link(
+                _awaited_starts(cluster, steps, container), steps.of(rsc, "start"), PRECEDES, ENABLES, FORCES
+            )
             yield from link(steps.of(rsc, "stop"), steps.of(container, "stop"), PRECEDES)
             yield from link(steps.of(container, "stop"), steps.of(rsc, "stop"), FORCES)
 
@@ -63,7 +65,7 @@ def order_remote_steps(
         if timing is _BEFORE:
             yield from link([step], steps.of(connection, "stop"), PRECEDES)
         elif timing is _AFTER:
-            yield from link(starts, [step], PRECEDES, ENABLES, *([FORCES] if step.interval_ms else []))
+            yield from link(starts, [step], PRECEDES, ENABLES)
         if step.task == "start":
             yield from link(starts, [stop for stop in steps.of(rsc, "stop") if stop.node is not node], PRECEDES)
         if step.task in ("start", "promote") and connection.container is not None:

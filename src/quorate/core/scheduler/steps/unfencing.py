@@ -8,6 +8,7 @@ from quorate.model.cib.digests import parameters_digest
 
 from ..cluster import Cluster, Node, Requires, Resource
 from ..cluster.queries import parameters
+from .definitions import Changes, Remedy
 from .terms import Step
 
 _SECRET_PARAMETERS = frozenset({"passwd", "password", "user"})
@@ -29,15 +30,15 @@ def device_digests(cluster: Cluster, node: Node) -> dict[str, str]:
     }
 
 
-def create_unfencing(cluster: Cluster, node: Node, users: Sequence[Step], change: str | None) -> Step | None:
+def create_unfencing(cluster: Cluster, node: Node, users: Sequence[Step], changes: Changes) -> Step | None:
     """Return the unfencing of a healthy node, if one is due.
 
-    `users` are the starts and probes there that need it. `change` says how a device on the node has changed.
+    `users` are the starts and probes there that need it.
     """
     was_unfenced = node.attributes.get("#node-unfenced", "0") != "0"
     if was_unfenced and _may_have_been_fenced(cluster):
         return None
-    reason = change or _find_outdated_digest(cluster, node)
+    reason = _find_changed_device(changes, node) or _find_outdated_digest(cluster, node)
     if reason is None and not was_unfenced:
         reason = next((f"required by {user.resource.id} {user.task}" for user in users if user.resource), None)
     if reason is None:
@@ -50,6 +51,14 @@ def _may_have_been_fenced(cluster: Cluster) -> bool:
     """Return whether so many nodes are lost that they may have fenced this partition."""
     members = [node for node in cluster.nodes if not node.is_remote_or_guest]
     return sum(node.unclean and not node.online for node in members) >= sum(node.online for node in members)
+
+
+def _find_changed_device(changes: Changes, node: Node) -> str | None:
+    for rsc, own_changes in changes.by_resource.items():
+        for change in own_changes if rsc.is_fencing_device else ():
+            if change.node is node and change.remedy is not Remedy.CANCEL and not change.op.expired:
+                return f"the definition of {rsc.id} changed"
+    return None
 
 
 def _find_outdated_digest(cluster: Cluster, node: Node) -> str | None:

@@ -1,0 +1,168 @@
+"""Holds back the stops that a probe may show to be needless.
+
+The plan assumes that a probed resource is stopped. That assumption spreads to its dependents, which are then restarted.
+See rule 3 of "What waits for a probe" in docs/dev/scheduler/nodes.md, and `refresh-awaits-probe` in policy.md.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import pairwise
+from typing import NamedTuple
+
+from ..cluster import CLONE, GROUP, PRIMITIVE, Cluster, Node, Resource
+from ..cluster.queries import instances_of, is_interleaved, is_ordered, primitives_below
+from ..constraints import Constraints
+from ..placement import Placement
+from ..steps.connections import container_of
+from ..steps.probes import is_refreshed
+from ..steps.terms import Step
+from .plan import Plan
+from .remotes import list_contents
+
+_UNDOING_TASK = {"start": "stop", "promote": "demote"}
+
+
+class _Effect(NamedTuple):
+    """Something that the plan does to a resource, only because another one seems to be stopped on `origin`."""
+
+    rsc: Resource
+    # "start" or "promote" if it repeats that task. After a refresh, any stop is suspect: "here" stands for those on
+    # `origin`, and "anywhere" for all.
+    kind: str
+    origin: Node | None
+
+
+def find_suspect_stops(
+    cluster: Cluster, constraints: Constraints, placement: Placement, plan: Plan, probes: Sequence[Step]
+) -> Iterator[tuple[Step, Step]]:
+    """Yield pairs of a probe and a stop or demotion that has to wait for it."""
+    if not any(step.task in _UNDOING_TASK.values() and not step.is_pseudo for step in plan.inputs):
+        return
+    rules = _Rules(cluster, constraints, placement, plan)
+    # A set of probes is a number, whose bits are the positions in `probes`.
+    causes: dict[_Effect, int] = {}
+    for position, probe in enumerate(probes):
+        for effect in rules.list_first_effects(probe):
+            causes[effect] = causes.get(effect, 0) | 1 << position
+    awaited: dict[Step, int] = {}
+    for effect, probe_set in _spread(causes, rules.list_next_effects).items():
+        for stop in rules.list_stops(effect):
+            awaited[stop] = awaited.get(stop, 0) | probe_set
+    immediate = sum(1 << position for position, probe in enumerate(probes) if not plan.inputs[probe])
+    for stop, probe_set in awaited.items():
+        for earlier in plan.inputs[stop]:  # In a chain of stops, it is enough that the first one waits.
+            if earlier not in plan.adopted:
+                probe_set &= ~(awaited.get(earlier, 0) & immediate)
+        while probe_set:
+            position = probe_set.bit_length() - 1
+            probe_set ^= 1 << position
+            yield probes[position], stop
+
+
+def _spread(causes: Mapping[_Effect, int], list_next: Callable[[_Effect], Iterable[_Effect]]) -> dict[_Effect, int]:
+    """Return all direct and indirect effects, each with the union of the causes that lead to it."""
+    successors: dict[_Effect, list[_Effect]] = {}
+    finished = []
+    stack = [(effect, False) for effect in causes]
+    while stack:
+        effect, is_finished = stack.pop()
+        if is_finished:
+            finished.append(effect)
+        elif effect not in successors:
+            successors[effect] = list(list_next(effect))
+            stack += [(effect, True), *((successor, False) for successor in successors[effect])]
+    # In this order, one round is enough unless the constraints form a cycle.
+    unions = {effect: causes.get(effect, 0) for effect in reversed(finished)}
+    previous = None
+    while unions != previous:
+        previous = dict(unions)
+        for effect in previous:
+            for successor in successors[effect]:
+                unions[successor] |= unions[effect]
+    return unions
+
+
+class _Rules:
+    """Says how effects arise from probes and from each other, and which stops they stand for."""
+
+    def __init__(self, cluster: Cluster, constraints: Constraints, placement: Placement, plan: Plan) -> None:
+        self._policy, self._placement, self._plan = cluster.policy, placement, plan
+        self._dependents: dict[tuple[Resource, str], list[tuple[Resource, str]]] = {}
+        for first, then in (*_list_restarts(cluster, constraints, placement), *_list_reliances(constraints)):
+            self._dependents.setdefault(first, []).append(then)
+
+    def list_first_effects(self, probe: Step) -> Iterator[_Effect]:
+        rsc, node = probe.resource, probe.node
+        assert rsc is not None and node is not None
+        clone = rsc.enclosing_clone
+        origin = self._placement.node_of(rsc) or node
+        for task in ("start", "promote") if self._policy.promotion_awaits_probe else ("start",):
+            own = _Effect(clone or rsc, task, origin)
+            if clone is rsc.parent:
+                yield from self._list_dependents(own)
+            else:
+                yield from (effect for effect in self.list_next_effects(own) if effect.rsc is not rsc.parent)
+        if self._policy.refresh_awaits_probe and is_refreshed(rsc, node):
+            yield _Effect(rsc.top, "here", node)
+
+    def list_next_effects(self, effect: _Effect) -> Iterator[_Effect]:
+        yield from self._list_dependents(effect)
+        rsc, kind, origin = effect
+        if kind in _UNDOING_TASK and rsc.kind is not PRIMITIVE:
+            is_local = rsc.kind is not GROUP and is_interleaved(rsc)
+            for member in instances_of(rsc):
+                if not is_local or origin in self._placement.nodes_of(member):
+                    yield _Effect(member, kind, origin)
+
+    def list_stops(self, effect: _Effect) -> list[Step]:
+        rsc, kind, origin = effect
+        taken = self._plan.taken
+        if kind not in _UNDOING_TASK:
+            node = origin if kind == "here" else None
+            stops = [
+                s for part in primitives_below(rsc) for task in ("demote", "stop") for s in taken(part, task, node)
+            ]
+        elif rsc.kind is PRIMITIVE and self._is_planned(effect):
+            stops = taken(rsc, _UNDOING_TASK[kind])
+            if self._policy.promotion_awaits_probe:
+                stops += taken(rsc, "demote")
+        else:
+            return []
+        return [stop for stop in stops if not stop.is_pseudo]
+
+    def _is_planned(self, effect: _Effect) -> bool:
+        rsc, kind, _ = effect
+        if rsc.kind is not PRIMITIVE or kind not in _UNDOING_TASK:
+            return True
+        return any(step.node is not None for step in self._plan.steps.of(rsc, kind))
+
+    def _list_dependents(self, effect: _Effect) -> list[_Effect]:
+        dependents = self._dependents.get((effect.rsc, effect.kind), ()) if self._is_planned(effect) else ()
+        return [_Effect(rsc, kind, effect.origin) for rsc, kind in dependents]
+
+
+_Consequence = tuple[tuple[Resource, str], tuple[Resource, str]]  # A resource and kind of effect, and what follows.
+
+
+def _list_restarts(cluster: Cluster, constraints: Constraints, placement: Placement) -> Iterator[_Consequence]:
+    for order in constraints.orders:
+        if order.is_dependency and not order.firsts_min and order.then_task in _UNDOING_TASK:
+            yield (order.first, order.first_task), (order.then, order.then_task)
+    for rsc in cluster.all_resources:
+        pairs = [(rsc, inner) for inner in list_contents(rsc)]
+        if rsc.kind is GROUP and is_ordered(rsc):
+            pairs += pairwise(rsc.children)
+        elif rsc.kind is PRIMITIVE and (node := placement.node_of(rsc)) and (container := container_of(node)):
+            pairs.append((container, rsc))
+        yield from (((first, "start"), (then, "start")) for first, then in pairs)
+
+
+def _list_reliances(constraints: Constraints) -> Iterator[_Consequence]:
+    for kind in ("here", "anywhere"):
+        for colocation in constraints.colocations:
+            if colocation.score > 0:
+                yield (colocation.primary.top, kind), (colocation.dependent.top, "here")
+        for order in constraints.orders:
+            for first in order.firsts if order.then_task in _UNDOING_TASK else ():
+                yield (first.top, kind), (order.then.top, "here" if first.top.kind is CLONE else "anywhere")

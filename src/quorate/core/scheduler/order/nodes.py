@@ -1,0 +1,55 @@
+"""Collects the steps and edges that concern nodes. Source: docs/dev/scheduler/nodes.md."""
+
+from __future__ import annotations
+
+from ..cluster import Cluster
+from ..constraints import Constraints
+from ..placement import Placement
+from ..steps.definitions import Changes
+from ..steps.fencing import Outlook, warn_of_unfenced
+from ..steps.terms import StepIndex
+from ..steps.unseen import resolve_unseen
+from .cleanups import add_cleanups
+from .edges import PRECEDES, Addition
+from .fencing import add_fencings, add_shutdowns, add_unfencings, warn_of_blocked_shutdowns
+from .plan import Plan
+from .probe_waits import order_after_probes
+from .probes import add_probes
+from .remotes import order_contents, order_remote_steps
+
+
+def add_node_steps(
+    cluster: Cluster,
+    constraints: Constraints,
+    placement: Placement,
+    outlook: Outlook,
+    changes: Changes,
+    steps: StepIndex,
+) -> Addition:
+    """Return what the solver has to know. `steps` are those that change the roles of resources."""
+    probes = add_probes(cluster, placement, outlook, steps)
+    additions = (
+        add_fencings(cluster, placement, outlook, steps),
+        add_unfencings(cluster, outlook, changes, (*steps, *probes.steps)),
+        add_cleanups(cluster, outlook, steps),
+        probes,
+        add_shutdowns(cluster, placement, outlook, steps),
+    )
+    new_steps = [step for addition in additions for step in addition.steps]
+    edges = [edge for addition in additions for edge in addition.edges]
+    edges += order_contents(cluster, steps)
+    edges += order_remote_steps(cluster, placement, steps, (*steps, *new_steps))
+    return Addition(new_steps, edges)
+
+
+def finish_node_steps(
+    cluster: Cluster, constraints: Constraints, placement: Placement, outlook: Outlook, plan: Plan
+) -> Addition:
+    """Return the waits and warnings that depend on the solved plan, and the steps that stand apart from it."""
+    late_steps = (step for step in plan.inputs if step.interval_ms or step.task in ("reload", "reload-agent", "delete"))
+    edges = [edge for edge in order_remote_steps(cluster, placement, plan.steps, late_steps) if edge.kind is PRECEDES]
+    edges += order_after_probes(cluster, constraints, placement, outlook, plan)
+    messages = [*warn_of_unfenced(cluster, placement, outlook), *warn_of_blocked_shutdowns(cluster, placement, plan)]
+    unseen_steps, recheck_at = resolve_unseen(cluster)
+    new_steps = [step for step in unseen_steps if not plan.taken(step.resource, step.task, step.node)]
+    return Addition(new_steps, edges, messages, recheck_at)

@@ -1,0 +1,126 @@
+"""Lets the steps of a solved plan wait for probes. See "What waits for a probe" in docs/dev/scheduler/nodes.md."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import pairwise
+
+from quorate.model.values import INFINITY
+
+from ..cluster import CLONE, GROUP, Cluster, Resource, Role
+from ..cluster.queries import is_ordered
+from ..constraints import Constraints
+from ..placement import Placement
+from ..steps.fencing import Outlook
+from ..steps.probes import is_refreshed
+from ..steps.terms import Step
+from .edges import PRECEDES, Edge
+from .needless_stops import find_suspect_stops
+from .plan import Plan
+from .probes import list_stand_ins
+
+
+def order_after_probes(
+    cluster: Cluster, constraints: Constraints, placement: Placement, outlook: Outlook, plan: Plan
+) -> Iterator[Edge]:
+    probes = [step for step in plan.inputs if step.task == "monitor" and not step.interval_ms]
+    if not probes:
+        return
+    by_resource: dict[Resource | None, list[Step]] = {}
+    for probe in probes:
+        by_resource.setdefault(probe.resource, []).append(probe)
+    pairs = list(find_suspect_stops(cluster, constraints, placement, plan, probes))
+    for rsc, follower, task in _list_stop_followers(cluster, constraints, placement, outlook):
+        if rsc in by_resource:
+            pairs += [(probe, then) for then in _list_beginnings(plan, follower, task) for probe in by_resource[rsc]]
+    for rsc, rival, task in _list_rivals(constraints):
+        for then in _list_beginnings(plan, rival, task) if rsc in by_resource else ():
+            pairs += [(probe, then) for probe in by_resource[rsc] if then.node in (None, probe.node)]
+    for first, kind, then in plan.edges:
+        if first.task == "stop" and kind is PRECEDES and _releases_node(first, then) and plan.is_taken(then):
+            pairs += [(probe, then) for probe in by_resource.get(first.resource, ())]
+    for step in plan.inputs:
+        if step.task in ("reload", "reload-agent"):
+            pairs += [(probe, step) for probe in by_resource.get(step.resource, ())]
+    if cluster.policy.refresh_awaits_probe:
+        pairs += _pair_refreshed_members(constraints, plan, probes)
+    yield from _link_without_cycles(plan.inputs, pairs)
+
+
+def _list_stop_followers(
+    cluster: Cluster, constraints: Constraints, placement: Placement, outlook: Outlook
+) -> Iterator[tuple[Resource, Resource, str]]:
+    """Yield each resource with another one and its task, if that task would follow a stop of the first."""
+    for order in constraints.orders:
+        if order.first_task == "stop":
+            yield from ((first, order.then, order.then_task) for first in order.firsts if first is not order.then)
+    for container, top in list_stand_ins(placement, outlook):
+        if container.running_on:
+            yield container, top, "start"
+    for rsc in cluster.all_resources:
+        if rsc.kind in (GROUP, CLONE):
+            yield from ((member, rsc, "stopped") for member in rsc.children)
+            is_sequential = rsc.clone.ordered if rsc.clone is not None else is_ordered(rsc)
+            for earlier, later in pairwise(rsc.children) if is_sequential else ():
+                yield later, earlier, "stop"
+                if rsc.kind is GROUP and later.running_on and not earlier.running_on:
+                    yield later, earlier, "start"
+        for replica in rsc.bundle.replicas if rsc.bundle is not None else ():
+            yield replica.container, rsc, "stopped"
+            if replica.ip is not None:
+                yield replica.container, replica.ip, "stop"
+
+
+def _list_rivals(constraints: Constraints) -> Iterator[tuple[Resource, Resource, str]]:
+    """Yield each resource with another one and its task, if that task must not happen on a node where the first runs."""
+    for colocation in constraints.colocations:
+        if colocation.score <= -INFINITY:
+            sides = (colocation.dependent, colocation.dependent_role), (colocation.primary, colocation.primary_role)
+            for (rsc, role), (rival, rival_role) in (sides, sides[::-1]):
+                if role is not Role.PROMOTED:
+                    yield rsc, rival, "promote" if rival_role is Role.PROMOTED else "start"
+
+
+def _releases_node(stop: Step, then: Step) -> bool:
+    """Return whether a step waits for a stop because it needs the capacity or closes the connection of its node."""
+    if then.resource is None:
+        return then.task == "load_stopped"
+    return stop.node is not None and then.resource is stop.node.remote_resource
+
+
+def _list_beginnings(plan: Plan, rsc: Resource, task: str) -> list[Step]:
+    """Return the taken steps with this task, and the live migration that does its work."""
+    return plan.taken(rsc, task) + (plan.taken(rsc, "migrate_to") if task in ("start", "stop") else [])
+
+
+def _pair_refreshed_members(
+    constraints: Constraints, plan: Plan, probes: Sequence[Step]
+) -> Iterator[tuple[Step, Step]]:
+    """Yield the probe of each refreshed member with what is ordered after the stop of its collective."""
+    by_collective: dict[Resource, list[Step]] = {}
+    for probe in probes:
+        rsc, node = probe.resource, probe.node
+        if rsc and node and rsc.parent and is_refreshed(rsc, node) and not plan.inputs[probe]:
+            by_collective.setdefault(rsc.top_with_bundle, []).append(probe)
+    for order in constraints.orders:
+        for probe in by_collective.get(order.first, ()) if order.first_task == "stop" else ():
+            yield from ((probe, then) for then in plan.taken(order.then, order.then_task))
+
+
+def _link_without_cycles(inputs: Mapping[Step, Sequence[Step]], pairs: Iterable[tuple[Step, Step]]) -> Iterator[Edge]:
+    """Yield an edge from each probe to its partner, unless the probe has to wait for that partner."""
+    batches: dict[tuple[Step, ...], list[tuple[Step, Step]]] = {}
+    for probe, then in pairs:
+        batches.setdefault(tuple(inputs[probe]), []).append((probe, then))
+    added: dict[Step, list[Step]] = {}
+    for prerequisites, batch in batches.items():
+        earlier: set[Step] = set()
+        worklist = list(prerequisites)
+        while worklist:
+            if (step := worklist.pop()) not in earlier:
+                earlier.add(step)
+                worklist += [*inputs[step], *added.get(step, ())]
+        for probe, then in batch:
+            if then not in earlier:
+                added.setdefault(then, []).append(probe)
+                yield Edge(probe, PRECEDES, then)
