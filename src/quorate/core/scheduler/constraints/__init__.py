@@ -1,3 +1,63 @@
-"""The scheduler stage that collects the constraints on placement and order: the configured ones, and those that
-resources imply.
-"""
+"""Reads the constraints on placement and order: the configured ones, and the colocations that resources imply."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import TypeVar
+
+from ..cluster import Cluster, Resource
+from .colocations import list_implied_colocations, read_colocations
+from .defence import find_refused
+from .inheritance import dependent_rank, primary_rank
+from .locations import list_implied_locations, read_locations
+from .loops import find_loops
+from .orders import Order, read_orders
+from .references import ConstraintReader
+from .tickets import read_tickets
+from .values import Colocation, Constraints, Location, TicketConstraint
+
+__all__ = ["Colocation", "Constraints", "Location", "Order", "TicketConstraint", "read_constraints"]
+
+_ConstraintT = TypeVar("_ConstraintT")
+
+
+def read_constraints(cluster: Cluster) -> Constraints:
+    """Return the constraints. An invalid one is reported in the messages, and left out."""
+    reader = ConstraintReader(cluster)
+    locations: list[Location] = []
+    colocations: list[Colocation] = []
+    orders: list[Order] = []
+    tickets: list[TicketConstraint] = []
+    for element in cluster.cib.iterfind("configuration/constraints/*"):
+        match element.tag:
+            case "rsc_location":
+                locations += read_locations(reader, element)
+            case "rsc_colocation":
+                colocations += read_colocations(reader, element)
+            case "rsc_order":
+                orders += read_orders(reader, element)
+            case "rsc_ticket":
+                tickets += read_tickets(reader, element)
+    locations += list_implied_locations(cluster)
+    colocations += list_implied_colocations(cluster)
+    return Constraints(
+        locations=_index(locations, lambda location: location.rsc),
+        colocations=colocations,
+        # Of two colocations between the same resources, the later one ranks first.
+        by_dependent=_index(sorted(colocations[::-1], key=primary_rank), lambda colocation: colocation.dependent),
+        by_primary=_index(sorted(colocations[::-1], key=dependent_rank), lambda colocation: colocation.primary),
+        orders=orders,
+        tickets=_index(tickets, lambda need: need.rsc),
+        refused=find_refused(cluster, orders, colocations),
+        messages=[*reader.messages, *find_loops(orders, colocations)],
+        recheck_at=reader.recheck_at,
+    )
+
+
+def _index(
+    constraints: Iterable[_ConstraintT], key: Callable[[_ConstraintT], Resource]
+) -> dict[Resource, list[_ConstraintT]]:
+    index: dict[Resource, list[_ConstraintT]] = {}
+    for constraint in constraints:
+        index.setdefault(key(constraint), []).append(constraint)
+    return index

@@ -2,7 +2,7 @@
 
 `core/manager/safety` sets `two-nodes-without-defence=refused` when there is neither fencing nor an arbiter (an external
 tie-breaker). Until the operator accepts the risk of running a resource twice, exclusive resources
-(`working_set/exclusive`) are "refused": `new_actions` makes their starts and promotions unrunnable.
+are "refused": their starts and promotions are impossible.
 
 Harmless services are exempt, and so are resources behind a lock. `ocf:quorate:lock` runs on one node at a time, whether
 or not the nodes can see each other. The same is then true of:
@@ -13,66 +13,57 @@ or not the nodes can see each other. The same is then true of:
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from itertools import pairwise
+
 from quorate.model.values import INFINITY
 
-from ..facts.lock_waits import LOCK_AGENT
-from ..working_set import Resource, ResourceVariant, WorkingSet
-from ..working_set.actions import split_key
-from ..working_set.exclusive import is_exclusive
-from ..working_set.parts import is_colocated, is_ordered
-from ..working_set.terms import FIRST_IMPLIES_THEN, UNRUNNABLE_FIRST_BLOCKS
+from ..cluster import GROUP, PRIMITIVE, Cluster, Resource
+from ..cluster.queries import is_colocated, is_exclusive, is_ordered
+from ..state.lock_waits import LOCK_AGENT
+from .orders import Order, OrderKind
+from .reach import list_reachable
+from .values import Colocation
 
 TWO_NODE_DEFENCE_OPTION = "two-nodes-without-defence"
 REFUSED, ACCEPTED = "refused", "accepted"
-_MANDATORY_ORDER_FLAGS = FIRST_IMPLIES_THEN | UNRUNNABLE_FIRST_BLOCKS
 
 
-def mark_refused_resources(ws: WorkingSet) -> None:
-    """Fill `ws.refused_resource_indexes`. The constraints must have been unpacked."""
-    if ws.lacks_split_brain_protection:
-        protected_indexes = _lock_protected_indexes(ws)
-        ws.refused_resource_indexes = {
-            rsc.index
-            for rsc in ws.all_resources
-            if rsc.kind is ResourceVariant.PRIMITIVE
-            and rsc.index not in protected_indexes
-            and not rsc.is_harmless
-            and is_exclusive(ws, rsc)
-        }
+def find_refused(cluster: Cluster, orders: Sequence[Order], colocations: Sequence[Colocation]) -> frozenset[Resource]:
+    """Return the primitives that are neither started nor promoted."""
+    if not cluster.lacks_split_brain_protection:
+        return frozenset()
+    primitives = [rsc for rsc in cluster.all_resources if rsc.kind is PRIMITIVE]
+    followers = _find_followers(cluster, orders, colocations)
+    locks = [rsc for rsc in primitives if rsc.agent == LOCK_AGENT and _has_one_instance(rsc)]
+    protected = list_reachable(locks, lambda rsc: [*rsc.children, *followers[rsc]])
+    return frozenset(rsc for rsc in primitives if not rsc.is_harmless and is_exclusive(cluster, rsc)) - set(protected)
 
 
 def _has_one_instance(rsc: Resource) -> bool:
-    clone = rsc.enclosing_clone
-    return clone is None or (clone.clone is not None and clone.clone.clone_max == 1)
+    return rsc.top.clone is None or rsc.top.clone.clone_max == 1
 
 
-def _lock_protected_indexes(ws: WorkingSet) -> set[int]:
-    """Return the indexes of the resources that a lock resource protects."""
+def _find_followers(
+    cluster: Cluster, orders: Sequence[Order], colocations: Sequence[Colocation]
+) -> dict[Resource, list[Resource]]:
+    """Return for each resource those that run only after it, and only on its node."""
     ordered_pairs = {
-        (ordering.first_rsc.index, ordering.then_rsc.index)
-        for ordering in ws.orderings
-        if ordering.first_rsc is not None
-        and ordering.then_rsc is not None
-        and ordering.flags & _MANDATORY_ORDER_FLAGS == _MANDATORY_ORDER_FLAGS
-        and split_key(ordering.then_key or "__0")[1] in ("start", "promote")
+        (order.firsts[0], order.then)
+        for order in orders
+        if order.kind is OrderKind.MANDATORY
+        and order.is_symmetric
+        and not (order.is_inverse or order.firsts_min)
+        and order.first_task in ("start", "promote")
+        and order.then_task in ("start", "promote")
     }
-    dependents: dict[int, list[Resource]] = {}
-    for colocation in ws.colocations:
-        primary, dependent = colocation.primary, colocation.dependent
-        if colocation.score >= INFINITY and (primary.index, dependent.index) in ordered_pairs:
-            dependents.setdefault(primary.index, []).append(dependent)
-    protected_indexes: set[int] = set()
-    stack = [rsc for rsc in ws.all_resources if rsc.agent == LOCK_AGENT and _has_one_instance(rsc)]
-    while stack:
-        rsc = stack.pop()
-        if rsc.index in protected_indexes:
-            continue
-        protected_indexes.add(rsc.index)
-        stack += rsc.children
-        stack += dependents.get(rsc.index, ())
-        group = rsc.parent
-        if group is not None and group.kind is ResourceVariant.GROUP and is_ordered(group) and is_colocated(group):
-            stack += dependents.get(
-                group.index, ()
-            )  # A resource that depends on the whole group also depends on this member, so it is protected too.
-    return protected_indexes
+    followers: dict[Resource, list[Resource]] = {rsc: [] for rsc in cluster.all_resources}
+    for colocation in colocations:
+        if colocation.score >= INFINITY and (colocation.primary, colocation.dependent) in ordered_pairs:
+            followers[colocation.primary].append(colocation.dependent)
+    for group in cluster.all_resources:
+        if group.kind is GROUP and group.children and is_ordered(group) and is_colocated(group):
+            for earlier, later in pairwise(group.children):
+                followers[earlier].append(later)
+            followers[group.children[-1]] += followers[group]
+    return followers

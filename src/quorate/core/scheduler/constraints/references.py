@@ -1,136 +1,97 @@
-"""Resolves the references that all kinds of constraints share: resources by id, tag or template, resource sets, and
-roles.
-"""
+"""Resolves what all kinds of constraints share: resources by ID, tag or template, resource sets, and roles."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
 from quorate.model.sentences import say
+from quorate.model.values import parse_score
 
-from ..facts.options import resolve_id_ref
-from ..facts.resource_options import parse_role
-from ..working_set import Resource, ResourceVariant, Role, WorkingSet
+from ..cluster import Cluster, Resource, Role, parse_role
+from ..cluster.queries import primitives_below
+from ..configuration.reader import Reader
 
 if TYPE_CHECKING:
     from lxml import etree
 
 
-def expand_reference(ws: WorkingSet, name: str) -> list[str] | None:
-    """Return the resource ids that the name of a resource, tag or template refers to, or None if the name is unknown."""
-    if name in ws.resource_by_id and ws.resource_by_id[name].instance_number < 0:
+def expand_reference(cluster: Cluster, name: str) -> list[str]:
+    """Return the resource IDs in a tag or of a template. Any other name stands for itself."""
+    if name in cluster.resource_by_id:
         return [name]
-    if name in ws.templates:
-        return list(ws.templates[name])
-    if name in ws.tags:
-        ids: list[str] = []
-        for member in ws.tags[name]:
-            if member in ws.tags or member in ws.templates:
-                ids += expand_reference(ws, member) or []
+    if name in cluster.tags:
+        return [resource_id for member in cluster.tags[name] for resource_id in expand_reference(cluster, member)]
+    return list(cluster.templates.get(name, [name]))
+
+
+def find_resource(cluster: Cluster, name: str | None) -> Resource | None:
+    """Return the resource that a constraint means. A part of a clone or bundle stands for the whole."""
+    if (rsc := cluster.resource_by_id.get(name or "")) is not None:
+        return rsc.top_with_bundle if rsc.instance_number >= 0 or rsc.is_bundled else rsc
+    # An anonymous instance is known by its configured name only once it has a history.
+    instance = cluster.resource_by_id.get(f"{name}:0")
+    if instance and any(part.history_id == name and part.operations for part in primitives_below(instance.top)):
+        return instance.top_with_bundle
+    return None
+
+
+class ConstraintReader(Reader):
+    """Reads the references in constraints, and warns of the broken ones."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__(cluster.cib, cluster.now)
+        self.cluster = cluster
+
+    def find_resources(self, constraint: etree._Element, name: str) -> list[Resource]:
+        """Return those of the resources behind a name that exist."""
+        resources = []
+        for member in expand_reference(self.cluster, name):
+            if (rsc := find_resource(self.cluster, member)) is not None:
+                resources.append(rsc)
             else:
-                ids.append(member)
-        return ids
-    return None
+                text = say("warnings.constraint-resource", **_describe(constraint), resource=member)
+                self.warn("constraint-resource", text, constraint.get("id"))
+        return resources
+
+    def read_side(self, constraint: etree._Element, side: str) -> list[Resource]:
+        """Return the resources that an attribute of the constraint names."""
+        if (name := constraint.get(side)) is not None:
+            return self.find_resources(constraint, name)
+        fields = _describe(constraint)
+        text = say("warnings.constraint-side", **fields, side=side)
+        self.warn(f"{fields['kind']}-incomplete", text, constraint.get("id"), "error")
+        return []
+
+    def read_sets(self, constraint: etree._Element) -> list[etree._Element]:
+        return list(self.children(constraint, "resource_set"))
+
+    def read_members(self, constraint: etree._Element, resource_set: etree._Element) -> list[Resource] | None:
+        """Return the resources of a set, or None if one is unknown."""
+        resources = []
+        for reference in resource_set.iterchildren("resource_ref"):
+            for member in expand_reference(self.cluster, reference.get("id", "")):
+                if (rsc := find_resource(self.cluster, member)) is None:
+                    text = say("warnings.reference", name=str(constraint.get("id")), resource=member)
+                    self.warn("constraint-resource", text, constraint.get("id"))
+                    return None
+                resources.append(rsc)
+        return resources
+
+    def read_role(self, constraint: etree._Element, text: str | None) -> Role:
+        """Return the role to which a constraint is limited, or UNKNOWN if it applies to all."""
+        role = parse_role(text)
+        if text is not None and role is Role.UNKNOWN:
+            name = constraint.get("id", "")
+            self.warn("role", say("warnings.constraint-role", name=name, role=text), name, "error")
+        return Role.UNKNOWN if role is Role.STARTED else role
+
+    def read_score(self, constraint: etree._Element, text: str | None) -> int | None:
+        """Return the score, which is 0 by default, or None if it is invalid."""
+        if (score := parse_score(text, 0)) is None:
+            message = say("warnings.constraint-score", **_describe(constraint), score=str(text))
+            self.warn("score", message, constraint.get("id"), "error")
+        return score
 
 
-def find_resource(ws: WorkingSet, name: str | None) -> Resource | None:
-    """Return the resource that a constraint means by `name`. A clone instance resolves to its clone, and a bundle's
-    part to the bundle.
-    """
-    if name is None:
-        return None
-    rsc = ws.resource_by_id.get(name) or _instance_by_history_name(ws, name)
-    if rsc is None:
-        return None
-    while rsc.parent is not None:
-        clone = rsc.enclosing_clone
-        if clone is None:
-            break
-        rsc = clone
-    if rsc.parent is not None and rsc.parent.kind is ResourceVariant.BUNDLE:
-        return rsc.parent
-    return rsc
-
-
-def _instance_by_history_name(ws: WorkingSet, name: str) -> Resource | None:
-    """Return the instance of an anonymous clone that some node's history records under this name."""
-    first_instance = ws.resource_by_id.get(f"{name}:0")
-    clone = first_instance.enclosing_clone if first_instance is not None else None
-    if clone is None:
-        return None
-    queue = list(clone.children)
-    while queue:
-        rsc = queue.pop(0)
-        if rsc.children:
-            queue += rsc.children
-        elif rsc.history_id == name and rsc.operations:
-            return rsc
-    return None
-
-
-def find_resource_or_warn(ws: WorkingSet, name: str, kind: str, constraint_id: str | None) -> Resource | None:
-    """Return `find_resource(name)`, and warn if there is no such resource. `kind` and `constraint_id` identify the
-    constraint.
-    """
-    rsc = find_resource(ws, name)
-    if rsc is None:
-        ws.warn(
-            "constraint-resource",
-            say("warnings.constraint-resource", kind=kind, name=str(constraint_id), resource=name),
-            constraint_id,
-        )
-    return rsc
-
-
-def constraint_side_resource_ids(ws: WorkingSet, element: etree._Element, kind: str, side: str) -> list[str] | None:
-    """Return the ids of the resources on one side of an ordering or colocation. Warn and return None if that side names
-    nothing.
-    """
-    name, constraint_id = element.get(side), element.get("id")
-    if name is None:
-        ws.warn(
-            f"{kind}-incomplete",
-            say("warnings.constraint-side", kind=kind, name=str(constraint_id), side=side),
-            constraint_id,
-            "error",
-        )
-        return None
-    names = expand_reference(ws, name)
-    return [name] if names is None and find_resource_or_warn(ws, name, kind, constraint_id) is not None else names
-
-
-def constraint_role(ws: WorkingSet, text: str | None, constraint_id: str) -> Role:
-    role = parse_role(text)
-    if text is not None and role is Role.UNKNOWN:
-        ws.warn("role", say("warnings.constraint-role", name=constraint_id, role=text), constraint_id, "error")
-    return role
-
-
-def resource_sets(ws: WorkingSet, element: etree._Element) -> list[etree._Element]:
-    return [
-        resource_set
-        for child in element
-        if child.tag == "resource_set" and (resource_set := resolve_id_ref(ws, child)) is not None
-    ]
-
-
-def resources_in_set(ws: WorkingSet, resource_set: etree._Element, element: etree._Element) -> list[Resource] | None:
-    """Return the resources of a `resource_set`, with tags and templates expanded. Warn and return None if one is
-    unknown.
-    """
-    resources: list[Resource] = []
-    for reference in resource_set:
-        if reference.tag != "resource_ref":
-            continue
-        name = reference.get("id") or ""
-        for member in expand_reference(ws, name) or [name]:
-            rsc = find_resource(ws, member)
-            if rsc is None:
-                ws.warn(
-                    "constraint-resource",
-                    say("warnings.reference", name=str(element.get("id")), resource=member),
-                    element.get("id"),
-                )
-                return None
-            resources.append(rsc)
-    return resources
+def _describe(constraint: etree._Element) -> dict[str, str]:
+    return {"kind": str(constraint.tag).removeprefix("rsc_"), "name": str(constraint.get("id"))}

@@ -1,17 +1,16 @@
-"""Unpacks ticket constraints, and applies their loss policy to resources whose ticket is not granted or is in standby."""
+"""Reads ticket constraints, and decides what the lack of a ticket means for each primitive."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from quorate.model.sentences import say
-from quorate.model.values import INFINITY
+from quorate.model.sentences import LocalizedText, say
 
-from ..facts.activity import add_node_score
-from ..facts.fencing import fence_node
-from ..facts.resource_options import parse_role
-from ..working_set import Resource, Role, Ticket, TicketConstraint, WorkingSet
-from .references import expand_reference, find_resource_or_warn, resource_sets, resources_in_set
+from ..cluster import Resource, Role, parse_role
+from ..cluster.queries import primitives_below
+from .references import ConstraintReader
+from .values import Constraints, TicketConstraint
 
 if TYPE_CHECKING:
     from lxml import etree
@@ -19,77 +18,50 @@ if TYPE_CHECKING:
 _POLICIES = ("stop", "demote", "fence", "freeze")
 
 
-def unpack_ticket(ws: WorkingSet, element: etree._Element) -> None:
-    name = element.get("ticket")
-    constraint_id = element.get("id") or ""
-    if name is None:
-        ws.warn("ticket", say("warnings.no-ticket", name=constraint_id), constraint_id, "error")
+def read_tickets(reader: ConstraintReader, element: etree._Element) -> Iterator[TicketConstraint]:
+    """Yield what an `rsc_ticket` element means for each of its resources."""
+    name = element.get("id", "")
+    if (ticket := element.get("ticket")) is None:
+        reader.warn("ticket", say("warnings.no-ticket", name=name), name, "error")
         return
-    ticket = ws.ticket(name)
-    policy = element.get("loss-policy")
-    sets = resource_sets(ws, element)
-    if sets:
-        for resource_set in sets:
-            for rsc in resources_in_set(ws, resource_set, element) or []:
-                _add_ticket_constraint(ws, constraint_id, ticket, rsc, parse_role(resource_set.get("role")), policy)
-        return
-    reference = element.get("rsc") or ""
-    for resource_id in expand_reference(ws, reference) or [reference]:
-        if (resource := find_resource_or_warn(ws, resource_id, "ticket", constraint_id)) is not None:
-            _add_ticket_constraint(ws, constraint_id, ticket, resource, parse_role(element.get("rsc-role")), policy)
+    subjects = [(reader.read_members(element, holder), holder.get("role")) for holder in reader.read_sets(element)]
+    subjects = subjects or [(reader.find_resources(element, element.get("rsc", "")), element.get("rsc-role"))]
+    for resources, role_text in subjects:
+        role = Role.UNKNOWN if parse_role(role_text) is Role.STARTED else parse_role(role_text)
+        for rsc in resources or ():
+            policy = _read_policy(reader, element) or ("demote" if role is Role.PROMOTED else "stop")
+            yield TicketConstraint(name, reader.cluster.ticket(ticket), rsc, role, policy)
 
 
-def _add_ticket_constraint(
-    ws: WorkingSet, constraint_id: str, ticket: Ticket, rsc: Resource, role: Role, policy: str | None
-) -> None:
-    if role is Role.STARTED:
-        role = Role.UNKNOWN
-    if policy is not None and policy.lower() not in _POLICIES:
-        ws.warn(
-            "loss-policy",
-            say("warnings.loss-policy", name=constraint_id, policy=policy, policies=_POLICIES),
-            constraint_id,
-            "error",
-        )
-        policy = None
-    policy = policy.lower() if policy is not None else "demote" if role is Role.PROMOTED else "stop"
-    if policy == "fence" and not ws.fencing_enabled:
-        ws.warn("loss-policy", say("warnings.loss-policy-fence", name=constraint_id), constraint_id)
-        policy = "stop"
-    constraint = TicketConstraint(constraint_id, ticket, rsc, role, policy)
-    rsc.tickets.append(constraint)
-    apply_ticket(ws, rsc, constraint)
+def list_ticket_losses(constraints: Constraints, *responses: str) -> Iterator[tuple[Resource, TicketConstraint]]:
+    """Yield the primitives for which a missing ticket has the effect of one of these loss policies."""
+    for rsc, needs in constraints.tickets.items():
+        for need in needs:
+            if not need.is_met:
+                yield from ((part, need) for part in primitives_below(rsc) if _response(part, need) in responses)
 
 
-def apply_ticket(ws: WorkingSet, rsc: Resource, constraint: TicketConstraint) -> None:
-    ticket = constraint.ticket
-    if ticket.granted and not ticket.standby:
-        return
-    if rsc.children:
-        for child in rsc.children:
-            apply_ticket(ws, child, constraint)
-        return
-    policy = constraint.loss_policy
-    if ticket.granted or not rsc.running_on:
-        # The ticket is in standby, or the resource is not running, so the loss policy does not apply. The resource is
-        # kept stopped, but may run unpromoted if it only needs the ticket for promotion.
-        if constraint.role is not Role.PROMOTED or policy == "stop":
-            _ban_from_all_nodes(ws, rsc)
-    elif policy == "stop":
-        _ban_from_all_nodes(ws, rsc)
-    elif policy == "demote":
-        if constraint.role is not Role.PROMOTED:
-            _ban_from_all_nodes(ws, rsc)
-    elif constraint.role not in (Role.UNKNOWN, rsc.role):
-        return
-    elif policy == "fence":
-        _ban_from_all_nodes(ws, rsc)
-        for node in rsc.running_on:
-            fence_node(ws, node, say("reasons.ticket-lost"))
-    elif policy == "freeze":
-        rsc.mark_blocked()
+def list_ticket_fencings(constraints: Constraints) -> dict[str, LocalizedText]:
+    """Return the names of the nodes to fence, each with the reason."""
+    losses = list_ticket_losses(constraints, "fence")
+    return {node.name: say("reasons.ticket-lost") for rsc, _ in losses for node in rsc.running_on}
 
 
-def _ban_from_all_nodes(ws: WorkingSet, rsc: Resource) -> None:
-    for node in ws.nodes:
-        add_node_score(rsc, node, -INFINITY)
+def _response(rsc: Resource, need: TicketConstraint) -> str | None:
+    """Return the loss policy in effect. Only a revoked ticket that was in use can fence or freeze."""
+    if need.loss_policy in ("fence", "freeze") and rsc.running_on and not need.ticket.granted:
+        return need.loss_policy if need.role in (Role.UNKNOWN, rsc.role) else None
+    return "demote" if need.role is Role.PROMOTED and need.loss_policy != "stop" else "stop"
+
+
+def _read_policy(reader: ConstraintReader, element: etree._Element) -> str | None:
+    name, text = element.get("id", ""), element.get("loss-policy")
+    if text is None:
+        return None
+    if (policy := text.lower()) not in _POLICIES:
+        reader.warn("loss-policy", say("warnings.loss-policy", name=name, policy=text, policies=_POLICIES), name, "error")
+        return None
+    if policy == "fence" and not reader.cluster.fencing_enabled:
+        reader.warn("loss-policy", say("warnings.loss-policy-fence", name=name), name)
+        return "stop"
+    return policy

@@ -54,6 +54,10 @@ class TicketConstraint(msgspec.Struct, frozen=True, eq=False):
     role: Role
     loss_policy: str
 
+    @property
+    def is_met(self) -> bool:
+        return self.ticket.granted and not self.ticket.standby
+
 
 class Constraints(msgspec.Struct, frozen=True, eq=False, kw_only=True):
     """All constraints of a cluster. Each mapping has only the resources that some constraint names."""
