@@ -1,1 +1,99 @@
-"""The scheduler's placement stage, which assigns each resource a node and a role."""
+"""Decides where each primitive runs, and in which role. The rules are in docs/dev/scheduler/placement.md."""
+
+from __future__ import annotations
+
+from quorate.model.addresses.reports import ADDRESS_AGENT
+from quorate.model.values import parse_integer
+
+from ..cluster import PRIMITIVE, Cluster, Resource, Role
+from ..constraints import Colocation, Constraints
+from ..constraints.inheritance import as_dependent, as_primary
+from ..constraints.tickets import list_ticket_losses
+from .agenda import build_agenda
+from .base import base_scores
+from .decisions import NOWHERE, Decisions, Problem
+from .placer import Placer
+from .readiness import list_awaited_clones
+from .scores import is_node_available
+from .values import Assignment, Placement, Restrictions
+
+__all__ = ["Assignment", "Placement", "Restrictions", "place"]
+
+
+def place(cluster: Cluster, constraints: Constraints, restrictions: Restrictions) -> Placement:
+    """Return the wanted node and role of every primitive."""
+    problem = _state_problem(cluster, constraints, restrictions)
+    decisions = Decisions(
+        problem=problem,
+        scores=base_scores(cluster, constraints, restrictions),
+        choices={rsc: None for rsc in cluster.all_resources if rsc.kind is PRIMITIVE},
+        available=frozenset(filter(is_node_available, cluster.nodes)),
+        loads=dict.fromkeys(cluster.nodes, 0),
+        capacity={
+            node: {name: parse_integer(text) or 0 for name, text in node.utilization.items()} for node in cluster.nodes
+        },
+        sequence=[],
+    )
+    placer = Placer(decisions)
+    resources = list(cluster.resources)
+    if cluster.options.placement_strategy != "default":
+        resources.sort(key=placer.resource_rank)
+    resources.sort(key=lambda rsc: not rsc.is_remote_connection)
+    placer.apply(decisions, build_agenda(problem, resources))
+    return Placement(
+        assignments={rsc: _conclude(decisions, rsc) for rsc in decisions.sequence},
+        collective_scores={rsc: scores for rsc, scores in decisions.scores.items() if rsc.kind is not PRIMITIVE},
+        promotion_scores=placer.promotion_scores,
+        remaining_capacity=decisions.capacity,
+        awaited_clones=list_awaited_clones(decisions),
+        messages=(),
+        recheck_at=None,
+    )
+
+
+def _state_problem(cluster: Cluster, constraints: Constraints, restrictions: Restrictions) -> Problem:
+    resources = cluster.all_resources
+    blocked = {rsc for rsc in resources if rsc.blocked or rsc.id in restrictions.kept}
+    blocked.update(rsc for rsc, _ in list_ticket_losses(constraints, "freeze"))
+    unmanaged = blocked.union(rsc for rsc in resources if not rsc.managed)
+    if cluster.fencing_enabled and not cluster.have_fencing_device:
+        unmanaged.update(rsc for rsc in resources if rsc.kind is PRIMITIVE and _needs_fence_device(cluster, rsc))
+    return Problem(
+        cluster=cluster,
+        constraints=constraints,
+        restrictions=restrictions,
+        followed={rsc: as_dependent(constraints, rsc) for rsc in resources},
+        heeded={rsc: [tie for tie in as_primary(constraints, rsc) if _has_say(tie, rsc)] for rsc in resources},
+        blocked=frozenset(blocked),
+        unmanaged=frozenset(unmanaged),
+        name_ranks={node: rank for rank, node in enumerate(sorted(cluster.nodes, key=lambda node: node.name))},
+    )
+
+
+def _has_say(colocation: Colocation, primary: Resource) -> bool:
+    """Return whether the dependent's preferences count. A bundle's working connection never moves its container."""
+    rsc = colocation.dependent
+    if rsc.is_remote_connection and rsc.replica is not None and len(rsc.running_on) == 1 and not rsc.failed:
+        return False
+    return colocation.influence or not primary.running_on
+
+
+def _needs_fence_device(cluster: Cluster, rsc: Resource) -> bool:
+    """Return whether a cluster without a fence device leaves the primitive alone.
+
+    A deleted resource no longer says that it was harmless. It is stopped if a harmless service remains, or if an
+    `ocf:quorate:address` has been deleted too.
+    """
+    if not rsc.removed:
+        return not rsc.skips_fencing
+    return not cluster.overlaps.harmless_ids and not any(
+        other.removed and other.agent == ADDRESS_AGENT for other in cluster.resources
+    )
+
+
+def _conclude(decisions: Decisions, rsc: Resource) -> Assignment:
+    node, role = decisions.choices[rsc] or NOWHERE
+    problem = decisions.problem
+    return Assignment(
+        node, role or Role.STARTED, decisions.scores[rsc], rsc in problem.blocked, rsc not in problem.unmanaged
+    )

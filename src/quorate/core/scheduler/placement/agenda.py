@@ -1,0 +1,95 @@
+"""The order of all decisions, as a value. See "The agenda" in docs/dev/scheduler/placement.md."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
+
+from ..cluster import BUNDLE, GROUP, PRIMITIVE, Resource
+from ..constraints import Colocation
+from .decisions import Problem
+
+
+class Follow(NamedTuple):
+    """The primitive's scores take account of where a primary has been placed."""
+
+    rsc: Resource
+    colocation: Colocation
+
+
+class Heed(NamedTuple):
+    """The resource's scores take account of where a dependent would like to run."""
+
+    rsc: Resource
+    colocation: Colocation
+
+
+class AwaitClones(NamedTuple):
+    """The harmless primitive keeps off the nodes on which its clones do not run yet."""
+
+    rsc: Resource
+
+
+class Choose(NamedTuple):
+    """The primitive gets its node."""
+
+    rsc: Resource
+
+
+class Distribute(NamedTuple):
+    """The instances of the clone, or the replicas of the bundle, get their nodes and roles."""
+
+    rsc: Resource
+
+
+Entry = Follow | Heed | AwaitClones | Choose | Distribute
+
+
+def build_agenda(problem: Problem, resources: Iterable[Resource]) -> list[Entry]:
+    """Return the entries for these top-level resources. Each resource is expanded where it is first needed."""
+    agenda: list[Entry] = []
+    expanded: set[Resource] = set()
+    pending: list[Entry | Resource] = [*resources][::-1]
+    while pending:
+        item = pending.pop()
+        if not isinstance(item, Resource):
+            agenda.append(item)
+        elif item not in expanded:
+            expanded.add(item)
+            pending += reversed(list(_expand(problem, item)))
+    return agenda
+
+
+def list_entries(problem: Problem, primitive: Resource) -> list[Entry]:
+    """Return the primitive's own entries."""
+    mandatory: list[Entry] = []
+    optional: list[Entry] = []
+    for colocation in problem.followed[primitive]:
+        (mandatory if colocation.mandatory else optional).append(Follow(primitive, colocation))
+    if primitive.is_harmless:
+        mandatory.append(AwaitClones(primitive))
+    for colocation in problem.heeded[primitive]:
+        (mandatory if colocation.mandatory else optional).append(Heed(primitive, colocation))
+    return [*mandatory, *optional, Choose(primitive)]
+
+
+def _expand(problem: Problem, rsc: Resource) -> Iterator[Entry | Resource]:
+    if rsc.kind is GROUP:
+        yield from rsc.children
+    elif rsc.kind is PRIMITIVE:
+        for entry in list_entries(problem, rsc):
+            if isinstance(entry, Follow):
+                yield from _list_prerequisites(entry.colocation)
+            yield entry
+    else:
+        for colocation in problem.followed[rsc]:
+            yield from _list_prerequisites(colocation)
+        if rsc.kind is not BUNDLE:
+            yield from (Heed(rsc, colocation) for colocation in problem.heeded[rsc])
+        yield Distribute(rsc)
+
+
+def _list_prerequisites(colocation: Colocation) -> list[Resource]:
+    """Return what is placed for the sake of a colocation. A member goes out of turn only if its group has begun."""
+    top = colocation.primary.top_with_bundle
+    return [top, colocation.primary] if top.kind is GROUP else [top]

@@ -1,0 +1,150 @@
+"""The scores that no decision has affected yet. See "Base scores" in docs/dev/scheduler/placement.md."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
+
+from quorate.model.cib.crash_loops import list_waivable_bans
+from quorate.model.values import score_or_zero
+
+from ..cluster import BUNDLE, GROUP, PRIMITIVE, Cause, Cluster, Discovery, Node, QuorumPolicy, Resource
+from ..cluster.queries import (
+    active_nodes_of,
+    fail_count,
+    fail_count_name,
+    guest_connection_in,
+    hard_error_scope,
+    is_colocated,
+)
+from ..configuration.options import health_score
+from ..constraints import Constraints, Location
+from ..constraints.colocations import find_enclosing_node
+from ..constraints.reach import list_reachable
+from ..constraints.tickets import list_ticket_losses
+from .addresses import list_address_bans
+from .discovery import discovery_modes, is_in_effect, list_locations
+from .doubts import IN_DOUBT_BAN_REASON
+from .scores import Scores
+from .values import Restrictions
+
+
+class _Ban(NamedTuple):
+    """Forbids a resource and all its descendants on some nodes."""
+
+    rsc: Resource
+    nodes: Iterable[Node]
+    cause: Cause
+    subject: object = None
+
+
+def base_scores(cluster: Cluster, constraints: Constraints, restrictions: Restrictions) -> dict[Resource, Scores]:
+    """Return the scores of every resource, before any colocation applies."""
+    scores = {rsc: _sum_preferences(cluster, constraints, restrictions, rsc) for rsc in cluster.all_resources}
+    for ban in (
+        *_list_state_bans(cluster, constraints),
+        *_list_threshold_bans(cluster, restrictions),
+        *_list_revision_bans(cluster, restrictions),
+    ):
+        for rsc in list_reachable([ban.rsc], lambda rsc: rsc.children):
+            scores[rsc] = scores[rsc].ban(ban.nodes, ban.cause, ban.subject)
+    for rsc, node, trouble in list_address_bans(cluster, constraints, scores):
+        scores[rsc] = scores[rsc].ban([node], Cause.ADDRESS, trouble)
+    return scores
+
+
+def _sum_preferences(cluster: Cluster, constraints: Constraints, restrictions: Restrictions, rsc: Resource) -> Scores:
+    nodes = cluster.nodes
+    scores = Scores({nodes[index]: score for index, score in rsc.base_scores.items()})
+    locations = list_locations(constraints, rsc)
+    if restrictions.disk_bans:
+        locations.append(_locate_failed_disks(cluster, restrictions, rsc.top))
+    for location in locations:
+        if not is_in_effect(location, rsc):
+            continue
+        if location.rsc is not rsc and _follows_first_member(rsc):
+            scores = scores.replace({**dict.fromkeys(location.scores, 0), **scores.by_node}, Cause.LOCATION)
+        else:
+            scores = scores.add(location.scores, Cause.LOCATION, location.id)
+    if any(location.discovery is Discovery.EXCLUSIVE for location in locations):
+        modes = discovery_modes(constraints, rsc)
+        unprobed = [node for node in scores.by_node if modes.get(node.index) is not Discovery.EXCLUSIVE]
+        scores = scores.ban(unprobed, Cause.DISCOVERY)
+    if rsc.kind is not PRIMITIVE or not rsc.managed:
+        return scores
+    if rsc.stickiness and len(rsc.running_on) == 1 and (cluster.symmetric or rsc.running_on[0] in scores.by_node):
+        scores = scores.add({rsc.running_on[0]: rsc.stickiness}, Cause.STICKINESS)
+    return _ban_unsuitable_nodes(cluster, rsc, scores) if cluster.have_remote_nodes else scores
+
+
+def _follows_first_member(rsc: Resource) -> bool:
+    group = rsc.parent
+    return group is not None and group.kind is GROUP and rsc is not group.children[0] and is_colocated(group)
+
+
+def _locate_failed_disks(cluster: Cluster, restrictions: Restrictions, top: Resource) -> Location:
+    nodes = [node for node in cluster.nodes if (top.id, node.name) in restrictions.disk_bans]
+    scores = dict.fromkeys(nodes, health_score(cluster.options, "red"))
+    return Location(id=cluster.options.node_health_strategy, rsc=top, scores=scores)
+
+
+def _ban_unsuitable_nodes(cluster: Cluster, rsc: Resource, scores: Scores) -> Scores:
+    """Keep the primitive inside its container's node, and off remote nodes if it needs the cluster stack or quorum."""
+    if (enclosing := find_enclosing_node(cluster, rsc)) is not None:
+        scores = scores.ban([node for node in scores.by_node if node is not enclosing], Cause.OPTION, "container")
+    if rsc.is_remote_connection or rsc.is_fencing_device or (guest_connection_in(rsc) and rsc.replica is None):
+        return scores.ban([node for node in scores.by_node if node.is_remote_or_guest], Cause.OPTION, "remote-node")
+    if rsc.running_on and cluster.policy.frozen_partition and is_frozen(cluster):
+        scores = scores.ban([node for node in cluster.nodes if node.is_remote and node not in rsc.running_on], Cause.QUORUM)
+    return scores
+
+
+def is_frozen(cluster: Cluster) -> bool:
+    """Return whether no resource may take a higher role than it has, for lack of quorum."""
+    return not cluster.has_quorum and cluster.quorum_policy is QuorumPolicy.FREEZE
+
+
+def _list_state_bans(cluster: Cluster, constraints: Constraints) -> Iterator[_Ban]:
+    for rsc, node, reason in cluster.bans:
+        yield _Ban(rsc, cluster.nodes if node is None else [node], Cause.FAILURE, reason)
+    for rsc, need in list_ticket_losses(constraints, "stop", "fence"):
+        yield _Ban(rsc, cluster.nodes, Cause.TICKET, need.id)
+    for rsc in cluster.all_resources if cluster.options.shutdown_lock else ():
+        if rsc.lock_node is not None:
+            yield _Ban(rsc, [node for node in cluster.nodes if node is not rsc.lock_node], Cause.SHUTDOWN_LOCK)
+
+
+def _list_threshold_bans(cluster: Cluster, restrictions: Restrictions) -> Iterator[_Ban]:
+    """Yield the bans by `migration-threshold`. A fail count that is about to be cleared bans nothing."""
+    cleared = {(cleanup.rsc, cleanup.node) for cleanup in cluster.cleanups}
+    culprits: dict[tuple[Resource, Node], str] = {}
+    for rsc in cluster.all_resources:
+        if rsc.kind is PRIMITIVE and (rsc.fail_counts or rsc.contained_resources) and not rsc.failure_ignored:
+            for node in cluster.nodes:
+                if (rsc, node) not in cleared and 0 < rsc.migration_threshold <= _count(restrictions, rsc, node):
+                    culprits.setdefault((hard_error_scope(rsc), node), rsc.id)
+    return (_Ban(scope, [node], Cause.FAIL_COUNT, culprit) for (scope, node), culprit in culprits.items())
+
+
+def _count(restrictions: Restrictions, rsc: Resource, node: Node) -> int:
+    """Return the fail count, without a late start failure whose ban is waived."""
+    count, name = fail_count(rsc, node).count, fail_count_name(rsc)
+    if count and name in restrictions.waived_bans and name in list_waivable_bans(node.attributes):
+        return sum(
+            score_or_zero(value)
+            for attribute, value in node.attributes.items()
+            if attribute.startswith(f"fail-count-{name}#") and not attribute.endswith("#start_0")
+        )
+    return count
+
+
+def _list_revision_bans(cluster: Cluster, restrictions: Restrictions) -> Iterator[_Ban]:
+    for name, node_name in sorted(restrictions.futile_bans):
+        yield _Ban(cluster.resource_by_id[name], [cluster.node_by_name[node_name]], Cause.ORDERING)
+    for name, task in sorted(restrictions.pinned):
+        if task == "start":
+            rsc = cluster.resource_by_id[name]
+            # An anonymous instance may always restart in place, because that adds no instance.
+            spared = [] if rsc.unique and (name, task) in restrictions.withheld else active_nodes_of(rsc)
+            others = [node for node in cluster.nodes if node not in spared]
+            yield _Ban(hard_error_scope(rsc), others, Cause.FAILURE, IN_DOUBT_BAN_REASON)

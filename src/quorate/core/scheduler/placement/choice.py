@@ -1,0 +1,55 @@
+"""Chooses a primitive's node from its final scores. See "Choosing" in docs/dev/scheduler/placement.md."""
+
+from __future__ import annotations
+
+from quorate.model.values import INFINITY
+
+from ..cluster import CLONE, PRIMITIVE, Cause, Node, Resource, Role
+from ..cluster.queries import current_node
+from ..constraints.values import NODE_NAME_ATTRIBUTE
+from .addresses import ban_less_fit_nodes
+from .base import is_frozen
+from .capacity import Demands
+from .decisions import NOWHERE, Choice, Decisions
+from .ranking import find_best_node
+from .readiness import ban_unready_nodes, is_placed_by_readiness
+from .scores import Scores
+
+
+def choose(decisions: Decisions, demands: Demands, rsc: Resource, favourite: Node | None) -> tuple[Choice, Scores]:
+    """Return the choice for the primitive, and its scores with the bans that were decided last."""
+    cluster, current = decisions.problem.cluster, current_node(rsc)
+    scores = _avoid_placed_rivals(decisions, rsc)
+    if rsc.role_limit is Role.STOPPED:
+        scores = scores.ban(cluster.nodes, Cause.TARGET_ROLE, rsc.role_limit_reason)
+    if rsc in decisions.problem.unmanaged:
+        stays = current is not None and (rsc.role is Role.PROMOTED or not rsc.failed)
+        return Choice(current, rsc.role) if stays else NOWHERE, scores.note(Cause.UNMANAGED)
+    if cluster.stop_all:
+        return NOWHERE, scores.note(Cause.OPTION, "stop-all-resources")
+    if cluster.options.placement_strategy != "default":
+        scores, roomiest = demands.ban_full_nodes(decisions, rsc, scores)
+        favourite = favourite or roomiest
+    if is_placed_by_readiness(cluster, rsc):
+        scores = ban_less_fit_nodes(decisions, rsc, ban_unready_nodes(decisions, rsc, scores))
+    table = scores.by_node
+    is_sticky = current in table and table[current] > 0 and not (rsc.parent and rsc.parent.kind is CLONE and rsc.unique)
+    favourites = [favourite, current] if is_sticky else [favourite]
+    node = find_best_node(decisions, table, decisions.open_nodes(table), current, favourites)
+    role = min(rsc.role_limit, rsc.role) if is_frozen(cluster) else rsc.role_limit
+    return NOWHERE if node is None else Choice(node, role), scores
+
+
+def _avoid_placed_rivals(decisions: Decisions, rsc: Resource) -> Scores:
+    """Ban the nodes of primitives that must avoid this one, but that a cycle has placed first (decision 0112)."""
+    scores = decisions.scores[rsc]
+    for ban in decisions.problem.constraints.by_primary.get(rsc, ()):
+        if (
+            ban.score <= -INFINITY
+            and ban.dependent.kind is PRIMITIVE
+            and ban.dependent_role is ban.primary_role is Role.UNKNOWN
+            and ban.node_attribute == NODE_NAME_ATTRIBUTE
+            and (node := decisions.node_of(ban.dependent)) is not None
+        ):
+            scores = scores.ban([node], Cause.COLOCATION, ban)
+    return scores

@@ -1,0 +1,109 @@
+"""The fixed input of all decisions, and the record of those made so far. The rules only read both."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple, TypeVar
+
+import msgspec
+
+from ..cluster import PRIMITIVE, Cluster, Node, Resource, Role
+from ..constraints import Colocation, Constraints
+from .scores import Scores, ScoreTable
+from .values import Restrictions
+
+_ValueT = TypeVar("_ValueT")
+Relation = Mapping[Resource, Sequence[Colocation]]
+
+
+class Problem(msgspec.Struct, frozen=True, eq=False, kw_only=True):
+    """What is to be placed."""
+
+    cluster: Cluster
+    constraints: Constraints
+    restrictions: Restrictions
+    followed: Relation  # For each resource, its colocations with primaries, including the inherited ones.
+    heeded: Relation  # The same for the dependents that have a say in its placement.
+    blocked: frozenset[Resource]
+    unmanaged: frozenset[Resource]  # These include the blocked ones.
+    name_ranks: Mapping[Node, int]
+
+
+class Choice(NamedTuple):
+    """The decision about a primitive. The role is UNKNOWN while nothing dictates it."""
+
+    node: Node | None
+    role: Role
+
+
+NOWHERE = Choice(None, Role.STOPPED)
+
+
+class Decisions(msgspec.Struct, eq=False):
+    """The scores and choices so far, and what they leave of the nodes."""
+
+    problem: Problem
+    scores: dict[Resource, Scores]
+    choices: dict[Resource, Choice | None]  # Every primitive is a key.
+    available: frozenset[Node]
+    loads: dict[Node, int]  # The number of primitives assigned to each node.
+    capacity: dict[Node, Mapping[str, int]]
+    sequence: list[Resource]  # The primitives in the order of their choices.
+
+    def node_of(self, rsc: Resource) -> Node | None:
+        """Return the node of a primitive, or the one node that the placed members of a group share."""
+        if rsc.kind is PRIMITIVE:
+            return (self.choices[rsc] or NOWHERE).node
+        nodes = {self.node_of(member) for member in rsc.children} - {None}
+        return nodes.pop() if len(nodes) == 1 else None
+
+    def role_of(self, rsc: Resource) -> Role:
+        if rsc.kind is not PRIMITIVE:
+            return max(map(self.role_of, rsc.children), default=Role.UNKNOWN)
+        choice = self.choices[rsc]
+        return rsc.role_limit if choice is None else choice.role
+
+    def is_decided(self, rsc: Resource) -> bool:
+        return self.choices[rsc] is not None if rsc.kind is PRIMITIVE else all(map(self.is_decided, rsc.children))
+
+    def open_nodes(self, table: ScoreTable) -> list[Node]:
+        available = self.available
+        return [node for node, score in table.items() if score >= 0 and node in available]
+
+    def record(self, rsc: Resource, choice: Choice) -> None:
+        self.choices[rsc] = choice
+        self.sequence.append(rsc)
+        if (node := choice.node) is not None:
+            self.loads[node] += 1
+            if rsc.utilization:
+                amounts = self.capacity[node].items()
+                self.capacity[node] = {name: amount - rsc.utilization.get(name, 0) for name, amount in amounts}
+        if rsc.is_remote_connection and (remote := self.problem.cluster.node_by_name.get(rsc.id)) is not None:
+            is_usable = node is not None and choice.role is not Role.STOPPED and self._is_usable_if_connected(remote)
+            self.available = self.available | {remote} if is_usable else self.available - {remote}
+
+    def branch(self) -> Decisions:
+        """Return a record that continues this one without changing it. The cost does not grow with the resources."""
+        scores, choices = _Overlay(self.scores), _Overlay(self.choices)
+        return Decisions(self.problem, scores, choices, self.available, dict(self.loads), dict(self.capacity), [])
+
+    def adopt(self, branch: Decisions) -> None:
+        self.scores.update(branch.scores)
+        self.choices.update(branch.choices)
+        self.sequence += branch.sequence
+        self.available, self.loads, self.capacity = branch.available, branch.loads, branch.capacity
+
+    def _is_usable_if_connected(self, node: Node) -> bool:
+        if node.is_remote and node.remote_was_fenced and not node.online and self.problem.cluster.policy.fenced_remote:
+            return False
+        return not (node.shutdown or node.standby or node.maintenance or (node.unclean and not node.lacks_status_entry))
+
+
+class _Overlay(dict[Resource, _ValueT]):
+    """Holds changes to a table, and reads all other keys from that table."""
+
+    def __init__(self, table: Mapping[Resource, _ValueT]) -> None:
+        self._table = table
+
+    def __missing__(self, rsc: Resource) -> _ValueT:
+        return self._table[rsc]

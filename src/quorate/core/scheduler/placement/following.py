@@ -1,0 +1,131 @@
+"""What a placed primary means for its dependent. See "Following" in docs/dev/scheduler/placement.md."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from quorate.model.values import INFINITY, add_scores
+
+from ..cluster import BUNDLE, CLONE, GROUP, Node, Resource, Role
+from ..cluster.queries import instances_of, is_blocked, is_colocated, is_interleaved, role_bearing_resource
+from ..constraints import Colocation
+from ..constraints.values import NODE_NAME_ATTRIBUTE
+from .decisions import Decisions
+from .ranking import find_best_node
+from .scores import ScoreTable
+
+
+def follow(decisions: Decisions, rsc: Resource, colocation: Colocation) -> ScoreTable | None:
+    """Return the primitive's new scores, or None if it is an instance that cannot run for lack of a counterpart."""
+    table, primary = decisions.scores[rsc].by_node, colocation.primary
+    if not decisions.is_decided(primary):
+        return table
+    units: Sequence[Resource] = [primary]
+    if primary.kind >= CLONE:
+        hosts = find_hosts(decisions, colocation)
+        if is_by_role(colocation):
+            return _follow_role(decisions, table, colocation, hosts)
+        if is_pairwise(colocation):
+            node = find_best_node(decisions, table, [node for node in hosts if node in table])
+            if node is None:
+                return None if colocation.score >= INFINITY else table
+            units = hosts[node][:1]
+        elif colocation.score >= INFINITY:
+            return {node: score if node in hosts else -INFINITY for node, score in table.items()}
+        else:
+            units = instances_of(primary)
+    if has_role(decisions, rsc, colocation.dependent_role):
+        for partner in list_partners(decisions, colocation, units):
+            shifted = _shift(table, colocation, decisions.node_of(partner))
+            if colocation.mandatory or decisions.open_nodes(shifted):
+                table = shifted
+    return table
+
+
+def find_hosts(decisions: Decisions, colocation: Colocation) -> dict[Node, list[Resource]]:
+    """Return by node the instances of a clone or bundle on which the dependent can rely."""
+    primary = colocation.primary
+    needs_role = primary.promotable or (primary.kind is BUNDLE and not is_pairwise(colocation))
+    hosts: dict[Node, list[Resource]] = {}
+    for instance in instances_of(primary):
+        node = decisions.node_of(instance)
+        if node is not None and (is_by_role(colocation) or not is_blocked(instance)):
+            if not needs_role or has_role(decisions, instance, colocation.primary_role):
+                hosts.setdefault(node, []).append(instance)
+    return hosts
+
+
+def list_partners(decisions: Decisions, colocation: Colocation, units: Sequence[Resource]) -> list[Resource]:
+    """Return the primitives that stand for these primitives or groups, as far as they have the required role."""
+    partners: list[Resource] = []
+    for unit in units:
+        if unit.kind is not GROUP:
+            partners.append(unit)
+        elif is_colocated(unit):
+            partners += unit.children[-1:] if colocation.score >= INFINITY else unit.children[:1]
+        elif colocation.score < INFINITY:
+            partners += unit.children
+    return [partner for partner in partners if has_role(decisions, partner, colocation.primary_role)]
+
+
+def has_role(decisions: Decisions, rsc: Resource, role: Role) -> bool:
+    return role is Role.UNKNOWN or decisions.role_of(role_bearing_resource(rsc)) is role
+
+
+def is_by_role(colocation: Colocation) -> bool:
+    return colocation.primary.promotable and colocation.primary_role is not Role.UNKNOWN
+
+
+def is_pairwise(colocation: Colocation) -> bool:
+    """Return whether each instance of the dependent has one counterpart. A ban concerns all (decision 0112)."""
+    dependent, primary = colocation.dependent, colocation.primary
+    if dependent.kind < CLONE:
+        return False
+    if primary.kind is BUNDLE:
+        return True
+    is_alike = instances_per_node(dependent) == instances_per_node(primary)
+    return is_alike and is_interleaved(dependent) and colocation.score > -INFINITY
+
+
+def instances_per_node(rsc: Resource) -> int:
+    return rsc.bundle.replicas_per_host if rsc.bundle else rsc.clone.clone_node_max if rsc.clone else 1
+
+
+def site_of(node: Node, colocation: Colocation) -> Node | str | None:
+    """Return a value that is equal for the nodes that the colocation counts as one."""
+    if colocation.node_attribute == NODE_NAME_ATTRIBUTE:
+        return node
+    value = node.attributes.get(colocation.node_attribute)
+    return value and value.lower()
+
+
+def _shift(table: ScoreTable, colocation: Colocation, host: Node | None) -> ScoreTable:
+    """Return the scores after the colocation with one primitive, which runs on the host or nowhere."""
+    score = colocation.score
+    if host is None:
+        return {node: add_scores(own, -score) for node, own in table.items()} if score > 0 else table
+    if colocation.node_attribute == NODE_NAME_ATTRIBUTE:
+        site = [host] if host in table else []
+    else:
+        site = [node for node in table if site_of(node, colocation) == site_of(host, colocation)]
+    if score >= INFINITY:
+        return dict.fromkeys(table, -INFINITY) | {node: table[node] for node in site}
+    return {**table, **{node: add_scores(table[node], score) for node in site}}
+
+
+def _follow_role(
+    decisions: Decisions, table: ScoreTable, colocation: Colocation, hosts: dict[Node, list[Resource]]
+) -> ScoreTable:
+    """Follow the instances in a role. A dependent that must run with one takes over its score."""
+    if colocation.score < INFINITY:
+        for node, instances in hosts.items():
+            for _ in instances:
+                table = _shift(table, colocation, node)
+        return table
+    if colocation.dependent_role is colocation.primary_role is Role.PROMOTED:
+        return table
+    inherited = {
+        site_of(node, colocation): decisions.scores[(instances[-1].children or instances[-1:])[0]].by_node.get(node, 0)
+        for node, instances in hosts.items()
+    }
+    return {node: add_scores(own, inherited.get(site_of(node, colocation), -INFINITY)) for node, own in table.items()}

@@ -1,0 +1,184 @@
+"""Decides which instances of a clone are promoted. See "Promotion" in docs/dev/scheduler/placement.md."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from functools import reduce
+
+from quorate.model.cib.status_marks import STILL_SOUGHT_ATTRIBUTE
+from quorate.model.values import INFINITY, add_scores, score_or_zero
+
+from ..cluster import CLONE, GROUP, Cause, Node, Resource, Role
+from ..cluster.queries import (
+    current_node,
+    current_role,
+    instances_of,
+    primitives_below,
+    strip_instance_number,
+)
+from ..cluster import Cluster
+from ..constraints import Colocation
+from .base import is_frozen
+from .decisions import Decisions, Problem
+from .following import find_hosts, is_by_role, is_pairwise, list_partners, site_of
+from .influence import Influence
+from .instances import is_hosted
+from .scores import Scores, ScoreTable
+
+
+def promotion_score_on(cluster: Cluster, rsc: Resource, node: Node) -> int | None:
+    """Return the promotion score that the agent has set for the primitive on the node."""
+    container = _find_attribute_container(rsc, node)
+    return _read_score(rsc, node if container is None else current_node(container))
+
+
+def read_promotion_scores(decisions: Decisions, clone: Resource) -> dict[Resource, ScoreTable]:
+    """Return the promotion scores of each instance. Those of a group are the sums of its members'.
+
+    A score counts only where the primitive may run, and where its state is known, unless it is known nowhere.
+    """
+    known: dict[str, set[int]] = {}
+    for part in primitives_below(clone):
+        known.setdefault(_shared_id(part), set()).update(part.known_on, (node.index for node in part.running_on))
+    tables: dict[Resource, ScoreTable] = {}
+    for instance in clone.children:
+        tables[instance] = table = Counter[Node]()
+        for part in primitives_below(instance):
+            is_new = not part.running_on and not part.known_on
+            for node, score in decisions.scores[part].by_node.items():
+                if score >= 0 and (is_new or node.index in known[_shared_id(part)]):
+                    container = _find_attribute_container(part, node)
+                    value = _read_score(part, node if container is None else decisions.node_of(container))
+                    if value is not None:
+                        table[node] += value
+    return tables
+
+
+def compute_claim(decisions: Decisions, instance: Resource, promotion_scores: ScoreTable, priority: int) -> int:
+    """Return how strongly the instance itself asks for promotion on its node."""
+    node, role = decisions.node_of(instance), decisions.role_of(instance)
+    if node is None:
+        return -INFINITY
+    by_role = {Role.PROMOTED: priority, Role.UNPROMOTED: -INFINITY, Role.STOPPED: -INFINITY}
+    problem, owner = decisions.problem, instance.top_with_bundle
+    locations = problem.constraints.locations.get(owner, ())
+    terms = [location.scores.get(node, 0) for location in locations if location.role is Role.PROMOTED]
+    host = decisions.node_of(instance.replica.container) if instance.replica else node
+    for colocation in problem.followed[owner]:
+        if host is not None and colocation.dependent_role >= Role.UNPROMOTED and decisions.is_decided(colocation.primary):
+            terms += _list_colocation_terms(decisions, colocation, host)
+    return reduce(add_scores, terms, by_role.get(role, promotion_scores.get(node, -1)))
+
+
+def rate_nodes(
+    decisions: Decisions, clone: Resource, claims: Mapping[Resource, int], primaries: Influence, dependents: Influence
+) -> Scores:
+    """Return the clone's scores for the promoted role."""
+    problem, scores, owner = decisions.problem, decisions.scores[clone], clone.top_with_bundle
+    for instance, claim in claims.items():
+        if (node := decisions.node_of(instance)) is not None:
+            term = INFINITY if decisions.role_of(instance) is Role.PROMOTED else max(claim, 0)
+            scores = scores.add({node: term}, Cause.PROMOTION, instance.id)
+    table = scores.by_node
+    for colocation in problem.followed[owner]:
+        if colocation.dependent_role is Role.PROMOTED:
+            table = primaries.add(decisions, table, colocation, is_binding=colocation.score >= INFINITY)
+    for colocation in problem.heeded[owner]:
+        if colocation.primary_role is Role.PROMOTED:
+            table = dependents.add(decisions, table, colocation, may_ban=False)
+    scores = scores.replace(table, Cause.PROMOTION)
+    for need in problem.constraints.tickets.get(clone, ()):
+        if need.role is Role.PROMOTED and not need.is_met:
+            scores = scores.ban(problem.cluster.nodes, Cause.PROMOTION, need.id)
+    return scores
+
+
+def final_promotion_score(decisions: Decisions, instance: Resource, claim: int) -> int:
+    """Return the instance's score, once the clone has its scores for the promoted role."""
+    node = decisions.node_of(instance)
+    if instance in decisions.problem.unmanaged and decisions.role_of(instance) is Role.PROMOTED:
+        return INFINITY
+    return claim if node is None or claim < 0 else decisions.scores[instance.top].by_node[node]
+
+
+def select_promoted(decisions: Decisions, clone: Resource, candidates: Sequence[Resource]) -> list[Resource]:
+    """Return the first of the ranked candidates that can be promoted within the clone's limits."""
+    assert clone.clone is not None
+    problem = decisions.problem
+    promoted = [instance for instance in clone.children if _keeps_promotion(problem, instance)]
+    lowest_role = _find_lowest_promotable_role(problem, clone)
+    for instance in candidates:
+        if instance in promoted or (node := decisions.node_of(instance)) is None or lowest_role is None:
+            continue
+        has_room = len(promoted) < clone.clone.promoted_max or not clone.managed
+        has_room &= sum(decisions.node_of(other) is node for other in promoted) < clone.clone.promoted_node_max
+        if has_room and current_role(instance) >= lowest_role:
+            if all(_is_promotable(decisions, part) for part in primitives_below(instance)):
+                promoted.append(instance)
+    return promoted
+
+
+def _keeps_promotion(problem: Problem, instance: Resource) -> bool:
+    """Return whether the instance is promoted on a healthy node, and cannot be demoted."""
+    return problem.cluster.policy.kept_promotion and any(
+        node.online and not node.unclean
+        for part in primitives_below(instance)
+        if part.role is Role.PROMOTED and part in problem.unmanaged
+        for node in part.running_on
+    )
+
+
+def _find_lowest_promotable_role(problem: Problem, clone: Resource) -> Role | None:
+    """Return the role that an instance must have now in order to be promoted next, or None if none may be."""
+    parts = list(primitives_below(clone))
+    holds = {(rsc.id, "promote") for rsc in (clone, *parts)}
+    if holds & problem.restrictions.withheld:
+        return None
+    has_unknown_role = any(
+        STILL_SOUGHT_ATTRIBUTE in failure.xml.attrib
+        for part in parts
+        if part in problem.unmanaged and part.running_on
+        for failure in part.failures
+    )
+    is_pinned = holds & problem.restrictions.pinned or has_unknown_role or is_frozen(problem.cluster)
+    return Role.PROMOTED if is_pinned else Role.UNKNOWN
+
+
+def _is_promotable(decisions: Decisions, part: Resource) -> bool:
+    node = decisions.node_of(part)
+    if node is None or part in decisions.problem.unmanaged:
+        return node is not None and part.role is Role.PROMOTED
+    return node in decisions.available and is_hosted(decisions, node)
+
+
+def _list_colocation_terms(decisions: Decisions, colocation: Colocation, node: Node) -> Iterator[int]:
+    """Yield what a colocation of the promoted or the unpromoted role adds to the claim of an instance on the node."""
+    primary, is_for_promoted = colocation.primary, colocation.dependent_role is Role.PROMOTED
+    reward = colocation.score if is_for_promoted else -colocation.score
+    penalty = -INFINITY if is_for_promoted and colocation.score >= INFINITY else 0
+    units: Sequence[Resource] = [primary]
+    if primary.kind >= CLONE:
+        neighbours = find_hosts(decisions, colocation).get(node, [])
+        if is_by_role(colocation) and is_for_promoted:
+            yield reward if neighbours else penalty
+            return
+        units = neighbours[:1] if is_pairwise(colocation) else instances_of(primary) if colocation.score < INFINITY else ()
+    for host in filter(None, map(decisions.node_of, list_partners(decisions, colocation, units))):
+        yield reward if site_of(host, colocation) == site_of(node, colocation) else penalty
+
+
+def _shared_id(part: Resource) -> str:
+    return part.id if part.unique else part.definition.id
+
+
+def _find_attribute_container(rsc: Resource, node: Node) -> Resource | None:
+    """Return the container of a guest node if the resource keeps its node attributes on that container's host."""
+    connection = node.remote_resource
+    return connection.container if connection and rsc.meta.get("container-attribute-target") == "host" else None
+
+
+def _read_score(rsc: Resource, node: Node | None) -> int | None:
+    attributes = {} if node is None else node.attributes
+    text = attributes.get(f"master-{rsc.history_id}") or attributes.get(f"master-{_shared_id(rsc)}")
+    return None if text is None else score_or_zero(text)
