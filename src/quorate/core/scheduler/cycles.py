@@ -1,4 +1,4 @@
-"""Finds the cycles of a directed graph in linear time. Source: Kosaraju's algorithm."""
+"""Finds the paths and, by Kosaraju's algorithm, the cycles of a directed graph in linear time."""
 
 from __future__ import annotations
 
@@ -28,6 +28,18 @@ def find_cycles(neighbours: Mapping[Vertex, Iterable[Vertex]]) -> list[list[Vert
         if len(component) > 1:
             cycles.append(component)
     return cycles
+
+
+def list_reachable(neighbours: Mapping[Vertex, Iterable[Vertex]], roots: Iterable[Vertex]) -> list[Vertex]:
+    """Return the roots and all vertices to which a path leads from them, the nearest first."""
+    vertices = list(dict.fromkeys(roots))
+    visited = set(vertices)
+    for vertex in vertices:  # The list grows during the loop.
+        for other in neighbours.get(vertex, ()):
+            if other not in visited:
+                visited.add(other)
+                vertices.append(other)
+    return vertices
 
 
 def _list_postorder(neighbours: Mapping[Vertex, Iterable[Vertex]]) -> list[Vertex]:

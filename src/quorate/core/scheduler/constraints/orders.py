@@ -143,9 +143,7 @@ def _read_ends(cluster: Cluster, element: etree._Element, messages: list[Message
         members = [rsc for name in names if (rsc := find_resource(cluster, name)) is not None]
         if (number := element.get(f"{end}-instance")) is not None:
             messages += [
-                _warning("order-instance", element.get("id", ""), "error", resource=rsc.id)
-                for rsc in members
-                if not rsc.clone
+                _warning("order-instance", element.get("id", ""), resource=rsc.id) for rsc in members if not rsc.clone
             ]
             members = [child for rsc in members for child in rsc.children if str(child.instance_number) == number]
         task = element.get(f"{end}-action", task)

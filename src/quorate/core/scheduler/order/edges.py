@@ -46,3 +46,12 @@ class Addition(NamedTuple):
 def link(firsts: Iterable[Step], thens: Sequence[Step], *kinds: EdgeKind) -> list[Edge]:
     """Return an edge of each kind from each of `firsts` to each of `thens`."""
     return [Edge(first, kind, then) for first in firsts for then in thens for kind in kinds]
+
+
+def require_when_needed(firsts: Iterable[Step], then: Step) -> list[Edge]:
+    """Return edges by which `then` is impossible without `firsts`, unless it stays latent."""
+    edges = []
+    for first in firsts:
+        gate = Step(first.task, first.resource, is_latent=True, is_pseudo=True)
+        edges += Edge(first, ENABLES, gate), Edge(then, FORCES, gate), Edge(gate, BLOCKS, then)
+    return edges

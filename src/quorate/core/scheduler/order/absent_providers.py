@@ -1,0 +1,81 @@
+"""Keeps a start or promotion from relying on an instance that it cannot use (decision 0951)."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+
+from ..cluster import BUNDLE, CLONE, Cluster, Node, Resource, Role
+from ..cluster.queries import strip_instance_number
+from ..constraints import Constraints
+from ..constraints.orders import Order
+from ..constraints.values import NODE_NAME_ATTRIBUTE
+from ..steps.terms import Step, StepIndex
+from .edges import BLOCKS, ENABLES, SUPPORTS, Edge, link, require_when_needed
+from .phases import lineage_of, milestone, work_of
+
+
+def list_absence_edges(
+    cluster: Cluster, constraints: Constraints, orders: Sequence[Order], steps: StepIndex
+) -> Iterator[Edge]:
+    if not cluster.policy.absent_provider:
+        return
+    dependencies = [order for order in orders if order.is_dependency]
+    yield from _require_local_instances(constraints, dependencies, steps)
+    stopping = {pending.rsc for pending in cluster.pending_operations if pending.op.task == "stop"}
+    absent = {
+        rsc
+        for node in cluster.nodes
+        if node.is_awaited and node.unclean
+        for rsc in node.running_resources
+        if rsc.blocked
+    }
+    absent.update(rsc for rsc in stopping if rsc.serves_while_blocked)
+    for order in dependencies if absent else ():
+        yield from _require_present_provider(order, steps, absent, stopping)
+
+
+def _require_present_provider(
+    order: Order, steps: StepIndex, absent: Collection[Resource], stopping: Collection[Resource]
+) -> Iterator[Edge]:
+    """An absent provider counts as running, so that its dependents stay and can restart in place. But it may be dead."""
+    works = [(first, work_of(steps, first, order.first_task)) for first in order.firsts if first.kind is not BUNDLE]
+    if not any(step.resource in absent for _, work in works for step in work):
+        return
+    quota = milestone(order.first, "start", max(1, order.firsts_min))
+    for first, work in works:
+        parts: dict[str, Step] = {}  # Each primitive of the provider needs one instance that is present.
+        for step in work:
+            assert step.resource is not None
+            part = parts.setdefault(strip_instance_number(step.resource.id), milestone(step.resource, "start", 1))
+            if step.resource not in absent:
+                yield Edge(step, SUPPORTS, part)
+        if parts:
+            whole = milestone(first, "start")
+            yield from (*link(parts.values(), [whole], ENABLES), Edge(whole, SUPPORTS, quota))
+    for step in work_of(steps, order.then, order.then_task):
+        rsc = step.resource
+        assert rsc is not None
+        if not step.is_pseudo and (step.node not in rsc.running_on or (rsc in stopping and not rsc.failed)):
+            yield from require_when_needed([quota], step)
+
+
+def _require_local_instances(
+    constraints: Constraints, dependencies: Sequence[Order], steps: StepIndex
+) -> Iterator[Edge]:
+    """Let a start that needs an anonymous clone on its own node depend on the new instance there."""
+    ordered = {(order.first, order.then) for order in dependencies if order.first_task == order.then_task == "start"}
+    for clone, colocations in constraints.by_primary.items():
+        if clone.kind is not CLONE or clone.unique:
+            continue
+        new_starts: dict[Node | None, list[Step]] = {}
+        for start in work_of(steps, clone, "start"):
+            if not steps.of(start.resource, "stop"):
+                new_starts.setdefault(start.node, []).append(start)
+        for colocation in colocations if new_starts else ():
+            is_local = (
+                colocation.mandatory and colocation.score > 0 and colocation.node_attribute == NODE_NAME_ATTRIBUTE
+            )
+            if is_local and colocation.dependent_role is not Role.PROMOTED:
+                for start in work_of(steps, colocation.dependent, "start"):
+                    if any((clone, rsc) in ordered for rsc in lineage_of(start.resource)):
+                        yield from link(new_starts.get(start.node, ()), [start], BLOCKS)

@@ -1,0 +1,71 @@
+"""Finishes the migrations whose guests count as arrived. See "Begun migrations" in docs/dev/scheduler/steps.md.
+
+The steps are added to the solved plan, because nothing may call them off, and they restart nothing. Whatever else the
+plan does with such a guest, including a further migration, follows them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import pairwise
+
+from ..cluster import BegunMigration, Cluster, Requires
+from ..steps.lifecycle import migration_step
+from ..steps.terms import Step
+from .edges import PRECEDES, Addition, Edge, link
+from .phases import ends_of, lineage_of
+from .plan import Plan
+
+
+def are_migrations_continued(cluster: Cluster, plan: Plan) -> bool:
+    """Return whether an ordinary plan lets each migrating guest arrive on its target."""
+    return all(plan.taken(begun.rsc, "migrate_from", begun.target) for begun in cluster.begun_migrations.values())
+
+
+def add_remaining_steps(cluster: Cluster, plan: Plan) -> Addition:
+    """Add the remaining steps of each migration, and order them before all that depends on its guest."""
+    if not cluster.assumptions.counts_guests_as_arrived:
+        return Addition()
+    successors: dict[Step, list[Step]] = {}
+    for first, kind, then in plan.edges:
+        if kind is PRECEDES:
+            successors.setdefault(first, []).append(then)
+    steps, edges = [], []
+    for migration in cluster.begun_migrations.values():
+        rsc, source, target = migration.rsc, migration.source, migration.target
+        final_stops = [] if plan.taken(rsc, "migrate_to", target) else plan.taken(rsc, "stop", target)
+        # A guest that has to stop gets no `migrate_from`. The cause may be a lost ticket or lock, which forbids that.
+        tasks = [task for task, _ in migration.remaining_steps[:-1] if task == "migrate_to" or not final_stops]
+        transfer, cleanup = [migration_step(rsc, task, source, target) for task in tasks], Step("stop", rsc, source)
+        steps += *transfer, cleanup
+        edges += [Edge(first, PRECEDES, then) for first, then in pairwise((*transfer, *final_stops, cleanup))]
+        if "migrate_from" in tasks:
+            edges += link(_list_clearances(plan, migration), transfer[-1:], PRECEDES)
+        edges += link([cleanup], list(_list_followers(plan, migration, final_stops, successors)), PRECEDES)
+    return Addition(steps, edges)
+
+
+def _list_clearances(plan: Plan, migration: BegunMigration) -> Iterator[Step]:
+    """Yield the probes and fencings for which a start of the guest would wait."""
+    yield from (step for step in plan.taken(migration.rsc, "monitor") if not step.interval_ms)
+    for fencing in plan.taken(None, "stonith") if migration.rsc.requires >= Requires.FENCING else ():
+        if fencing.node is not None and fencing.node.unclean and not fencing.node.is_guest:
+            yield fencing
+
+
+def _list_followers(
+    plan: Plan, migration: BegunMigration, final_stops: Sequence[Step], successors: Mapping[Step, Sequence[Step]]
+) -> Iterator[Step]:
+    """Yield the steps that wait for the end of the migration."""
+    rsc, steps = migration.rsc, plan.steps
+    yield from plan.taken(None, "do_shutdown", migration.source)
+    for connection in filter(None, (migration.source.remote_resource, migration.target.remote_resource)):
+        yield from (*steps.of(connection, "stop"), *steps.of(connection, "migrate_to"))
+    anchors = final_stops
+    if not final_stops:
+        yield from (step for step in steps.of(rsc) if step.task != "monitor" or step.interval_ms)
+        anchors = [
+            end for ancestor in lineage_of(rsc) for task in ("stop", "start") for end in ends_of(steps, ancestor, task)
+        ]
+    for anchor in anchors:
+        yield from successors.get(anchor, ())

@@ -1,0 +1,48 @@
+"""Lets a node's capacity be freed before it is used again. See "Capacity" in docs/dev/scheduler/order.md."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from ..cluster import Cluster, Node
+from ..cycles import find_cycles, list_reachable
+from ..steps.terms import Step
+from .edges import PRECEDES, Addition, Edge
+from .plan import Plan
+
+
+def add_capacity_waits(cluster: Cluster, plan: Plan) -> Addition:
+    if cluster.options.placement_strategy == "default":
+        return Addition()
+    users = [(step, step.node) for step in plan.inputs if step.node and step.resource and step.resource.utilization]
+    vacancies: dict[Node, Step] = {}
+    edges = []
+    for step, node in users:
+        if step.task == "stop":
+            name = f"load_stopped_{node.name}"
+            edges.append(Edge(step, PRECEDES, vacancies.setdefault(node, Step(name, is_pseudo=True))))
+    edges += [
+        Edge(vacancies[node], PRECEDES, step) for step, node in users if step.task == "start" and node in vacancies
+    ]
+    departures = {
+        step: vacancy
+        for step, _ in users
+        if step.task == "migrate_to" and plan.steps.find(step.resource, "migrate_to") is step
+        if (vacancy := vacancies.get(cluster.node_by_name[step.meta["migrate_target"]])) is not None
+    }
+    return Addition(list(vacancies.values()), edges + _list_feasible_waits(plan, edges, departures))
+
+
+def _list_feasible_waits(plan: Plan, edges: Sequence[Edge], departures: Mapping[Step, Step]) -> list[Edge]:
+    """Let each migration wait for room on its target. Of guests that would wait for one another, the first does not."""
+    if not departures:
+        return []
+    waits = [Edge(vacancy, PRECEDES, departure) for departure, vacancy in departures.items()]
+    inputs = {step: list(firsts) for step, firsts in plan.inputs.items()}
+    for first, _, then in (*edges, *waits):
+        inputs.setdefault(then, []).append(first)
+    entangled = {step for cycle in find_cycles(inputs) for step in cycle}
+    for departure, vacancy in departures.items():
+        if departure in entangled and departure in list_reachable(inputs, [vacancy]):
+            inputs[departure].remove(vacancy)
+    return [wait for wait in waits if wait.first in inputs[wait.then]]

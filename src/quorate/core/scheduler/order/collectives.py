@@ -1,0 +1,105 @@
+"""The milestones and edges of groups, clones and bundles. See "Collectives" in docs/dev/scheduler/order.md."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from itertools import combinations, pairwise, takewhile
+
+from ..cluster import BUNDLE, CLONE, GROUP, Resource
+from ..cluster.queries import is_ordered, replicas_of
+from ..steps.routes import Routes
+from ..steps.terms import PHASE_ENDS, Step, StepIndex, confirmation_task
+from .edges import BLOCKS, ENABLES, FORCES, PRECEDES, SUPPORTS, Edge, link
+from .phases import ASCENTS, confirmations_of, ends_of, members_of, milestone, proofs_of, work_of
+
+_ADDRESS_AGENT = "ocf:quorate:address"
+
+
+def list_milestones(rsc: Resource) -> Iterator[Step]:
+    for task in _list_phases(rsc):
+        supporters_min = int(task in ASCENTS and rsc.kind is not GROUP)
+        yield milestone(rsc, task)
+        yield milestone(rsc, PHASE_ENDS[task], supporters_min)
+        if rsc.kind is CLONE and rsc.notify:
+            yield milestone(rsc, confirmation_task(task))
+
+
+def list_collective_edges(steps: StepIndex, rsc: Resource) -> Iterator[Edge]:
+    phases = _list_phases(rsc)
+    for task in phases:
+        yield from _enclose_members(steps, rsc, task)
+    if rsc.kind is not BUNDLE or "promote" in phases:
+        for earlier, later in combinations(phases, 2):
+            yield from link(ends_of(steps, rsc, earlier), steps.of(rsc, later), PRECEDES)
+    if rsc.clone is not None and rsc.clone.ordered:
+        yield from _order_instances(steps, rsc)
+    for replica in replicas_of(rsc):
+        if replica.ip is not None:
+            yield from link(steps.of(replica.ip, "start"), steps.of(replica.container, "start"), PRECEDES, ENABLES)
+            yield from link(steps.of(replica.container, "stop"), steps.of(replica.ip, "stop"), PRECEDES)
+
+
+def list_member_pairs(group: Resource, named: Collection[Resource]) -> list[tuple[Resource, Resource]]:
+    """Return each member with each that directly follows it. `named` has the resources that some order names."""
+    members = group.children if is_ordered(group) else ()
+    addresses = list(takewhile(lambda member: member.is_harmless and member.agent == _ADDRESS_AGENT, members))[1:]
+    if not addresses or "ordered" in group.meta or any(address in named for address in addresses):
+        return list(pairwise(members))
+    rest = members[len(addresses) + 1 :]
+    return [
+        *((members[0], address) for address in addresses),
+        *((address, member) for address in addresses for member in rest[:1]),
+        *pairwise(rest),
+    ]
+
+
+def list_member_edges(steps: StepIndex, routes: Routes, pairs: Sequence[tuple[Resource, Resource]]) -> Iterator[Edge]:
+    """Yield the edges between the members of ordered groups."""
+    stops_beneath: dict[Resource, Sequence[Step]] = {}  # For an inactive member: the stops of the nearest active one.
+    for earlier, later in pairs:
+        starts, stops, later_stops = steps.of(earlier, "start"), steps.of(earlier, "stop"), steps.of(later, "stop")
+        renewal = () if routes[earlier].migration_source else (FORCES,)
+        yield from link(starts, work_of(steps, later, "start"), PRECEDES, ENABLES, *renewal)
+        yield from link(later_stops, stops, PRECEDES, ENABLES if routes[later].blocked else BLOCKS)
+        yield from link(stops, later_stops, FORCES)
+        stops_beneath[later] = stops or stops_beneath.get(earlier, ())
+        if not routes[earlier].sources:
+            yield from link(later_stops, [*starts, *stops_beneath[later]], PRECEDES)
+        if earlier.top.promotable:
+            yield from link(proofs_of(steps, earlier, "promote"), steps.of(later, "promote"), PRECEDES, ENABLES, FORCES)
+            yield from link(steps.of(later, "demote"), steps.of(earlier, "demote"), PRECEDES)
+
+
+def _list_phases(rsc: Resource) -> Sequence[str]:
+    clone = rsc.top if rsc.bundle is None else rsc.bundle.child
+    return tuple(PHASE_ENDS) if clone is not None and clone.promotable else ("stop", "start")
+
+
+def _enclose_members(steps: StepIndex, rsc: Resource, task: str) -> Iterator[Edge]:
+    """Put the members' steps of one phase between its two milestones."""
+    (begin,), (end,) = steps.of(rsc, task), ends_of(steps, rsc, task)
+    yield from link([begin], [end], PRECEDES, ENABLES)
+    yield Edge(end, FORCES, begin)
+    yield from link([end], steps.of(rsc, confirmation_task(task)), PRECEDES, ENABLES, FORCES)
+    members = members_of(rsc, task)
+    for member in members if task in ASCENTS else ():
+        yield from link([begin], steps.of(member, task), ENABLES)
+        if rsc.kind is GROUP:
+            yield from link(proofs_of(steps, member, task), [end], ENABLES)
+        else:
+            yield from link(ends_of(steps, member, task), [end], SUPPORTS)
+    for member in members:
+        yield from link([begin], steps.of(member, task), PRECEDES)
+        yield from link(ends_of(steps, member, task), [end], PRECEDES, FORCES)
+    if rsc.bundle is not None and (clone := rsc.bundle.child) is not None:
+        yield from link([begin], steps.of(clone, task), PRECEDES)
+        yield from link(confirmations_of(steps, clone, task), [end], PRECEDES, FORCES)
+
+
+def _order_instances(steps: StepIndex, clone: Resource) -> Iterator[Edge]:
+    """Let the instances start and be promoted by ascending number, and do the opposite by descending number."""
+    instances = sorted(clone.children, key=lambda instance: instance.instance_number)
+    for task in _list_phases(clone):
+        queue = instances if task in ASCENTS else instances[::-1]
+        for earlier, later in combinations(queue, 2) if task in ("start", "stop") else pairwise(queue):
+            yield from link(ends_of(steps, earlier, task), steps.of(later, task), PRECEDES)

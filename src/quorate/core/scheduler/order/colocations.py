@@ -1,0 +1,46 @@
+"""The edges that mandatory colocations imply. See "Colocations" in docs/dev/scheduler/order.md."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ..cluster import Resource, Role
+from ..cluster.queries import primitives_below
+from ..constraints import Colocation, Constraints
+from ..steps.terms import Step, StepIndex
+from .edges import ENABLES, PRECEDES, SUPPORTS, Edge, link
+from .phases import confirmations_of, milestone, work_of
+
+_TASKS_LEAVING = {Role.PROMOTED: ("demote",), Role.UNPROMOTED: ("stop", "promote")}
+_TASKS_ENTERING = {Role.PROMOTED: ("promote",), Role.UNPROMOTED: ("start", "demote")}
+
+
+def list_colocation_edges(constraints: Constraints, steps: StepIndex) -> Iterator[Edge]:
+    followers: dict[tuple[Resource, str], list[Step]] = {}
+    for colocation in constraints.colocations:
+        if not colocation.mandatory:
+            continue
+        if colocation.score < 0:
+            yield from _separate(steps, colocation)
+        elif colocation.primary.parent is None or colocation.primary.replica is not None:
+            needed_task = "promote" if colocation.primary_role is Role.PROMOTED else "start"
+            task = "promote" if colocation.dependent_role is Role.PROMOTED else "start"
+            followers.setdefault((colocation.primary, needed_task), []).extend(
+                step for part in primitives_below(colocation.dependent) for step in work_of(steps, part, task)
+            )
+    for (primary, task), thens in followers.items():
+        if supporters := [step for step in work_of(steps, primary, task) if step.obstacle is None]:
+            presence = milestone(primary, task, supporters_min=1)
+            yield from link(supporters, [presence], SUPPORTS)
+            yield from link([presence], thens, ENABLES)
+
+
+def _separate(steps: StepIndex, colocation: Colocation) -> Iterator[Edge]:
+    """Let each of two rivals leave its role on a node before the other enters its own there."""
+    ends = (colocation.dependent, colocation.dependent_role), (colocation.primary, colocation.primary_role)
+    for (leaver, old_role), (rival, new_role) in (ends, ends[::-1]):
+        entries = [step for task in _TASKS_ENTERING.get(new_role, ("start",)) for step in steps.of(rival, task)]
+        for task in _TASKS_LEAVING.get(old_role, ("stop",)):
+            for edge in link(confirmations_of(steps, leaver, task), entries, PRECEDES):
+                if edge.first.node is edge.then.node or edge.first.node is None or edge.then.node is None:
+                    yield edge

@@ -1,0 +1,107 @@
+"""Expands orders into edges. See "Orders" in docs/dev/scheduler/order.md."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from quorate.model.sentences import say
+
+from ..cluster import CLONE, PRIMITIVE, Message, Node, Resource
+from ..cluster.queries import role_bearing_resource
+from ..constraints.orders import Order, OrderKind
+from ..placement import Placement
+from ..steps.routes import Routes
+from ..steps.terms import PHASE_ENDS, Step, StepIndex
+from .edges import ENABLES, FORCES, PRECEDES, SUPPORTS, Addition, Edge, link, require_when_needed
+from .interleaving import is_order_interleaved, pair_instances
+from .phases import ROLE_CHANGES, confirmations_of, milestone, proofs_of, sole_node, work_of
+
+
+def expand_orders(orders: Sequence[Order], placement: Placement, routes: Routes, steps: StepIndex) -> Addition:
+    expansion = _Expansion(placement, routes, steps)
+    edges: list[Edge] = []
+    messages = []
+    for order in orders:
+        if _precedes_own_container(steps, order):
+            text = say("warnings.guest-ordering", resource=order.first.id, guest=order.then.id)
+            messages.append(Message("guest-ordering", text, order.then.id))
+        else:
+            edges += expansion.expand(order)
+    return Addition(edges=edges, messages=messages)
+
+
+def _precedes_own_container(steps: StepIndex, order: Order) -> bool:
+    contents = order.then.contained_resources
+    firsts = steps.of(order.first, order.first_task) if contents and steps.of(order.then, order.then_task) else ()
+    return any(step.node is not None and step.node.remote_resource in contents for step in firsts)
+
+
+class _Expansion:
+    """Expands orders, and lets all dependents of a clone share the conditions that describe it."""
+
+    def __init__(self, placement: Placement, routes: Routes, steps: StepIndex) -> None:
+        self._placement, self._routes, self._steps = placement, routes, steps
+        self._renewals: dict[tuple[Resource, str], dict[Node | None, Step]] = {}
+
+    def expand(self, order: Order) -> Iterator[Edge]:
+        steps = self._steps
+        for first in order.firsts:
+            yield from self._sequence(order, first, order.then)
+        if order.firsts_min:
+            quota = milestone(None, "one-or-more", order.firsts_min, name=f"one-or-more:{order.id}")
+            for first in order.firsts:
+                yield from link(proofs_of(steps, first, order.first_task)[:1], [quota], SUPPORTS)
+            yield from link([quota], steps.of(order.then, order.then_task), ENABLES)
+        elif is_order_interleaved(order):
+            if order.is_dependency:
+                yield from link(
+                    proofs_of(steps, order.first, order.first_task), steps.of(order.then, order.then_task), ENABLES
+                )
+            for partner, instance, _ in pair_instances(self._placement, order):
+                first = role_bearing_resource(partner) if partner and order.first_task == "stop" else partner
+                then = role_bearing_resource(instance) if order.then_task in ROLE_CHANGES else instance
+                if first is not None and steps.of(first, order.first_task):
+                    yield from self._sequence(order, first, then)
+                    yield from self._bind(order, first, then)
+        elif order.first is not order.then or order.first_task != order.then_task:
+            yield from self._bind(order, order.first, order.then)
+
+    def _sequence(self, order: Order, first: Resource, then: Resource) -> list[Edge]:
+        if order.kind is OrderKind.OPTIONAL and order.first_task == "stop" and self._is_migrating(first):
+            return []
+        return link(
+            confirmations_of(self._steps, first, order.first_task), self._steps.of(then, order.then_task), PRECEDES
+        )
+
+    def _bind(self, order: Order, first: Resource, then: Resource) -> Iterator[Edge]:
+        """Yield what a mandatory order says beyond the sequence."""
+        if not order.is_mandatory:
+            return
+        steps, task = self._steps, order.first_task
+        if not order.is_symmetric:
+            proofs = proofs_of(steps, first, task)
+            for step in work_of(steps, then, order.then_task):
+                yield from require_when_needed(proofs, step)
+            return
+        if order.is_dependency or (
+            task == "stop" and first.kind is then.kind is PRIMITIVE and self._routes[first].blocked
+        ):
+            yield from link(proofs_of(steps, first, task), steps.of(then, order.then_task), ENABLES)
+        if not order.is_inverse and not self._is_migrating(first):
+            yield from self._renew(first, task, then, work_of(steps, then, order.then_task))
+
+    def _renew(self, first: Resource, task: str, then: Resource, thens: Sequence[Step]) -> Iterator[Edge]:
+        """Let the steps be repeated with the phase of `first`. Of a clone, an uncloned dependent sees only its node."""
+        if first.kind < CLONE:
+            yield from link(confirmations_of(self._steps, first, task), thens, FORCES)
+            return
+        renewals = self._renewals.setdefault((first, task), {})
+        node = sole_node(self._placement.nodes_of(then)) if then.kind < CLONE and first.kind is CLONE else None
+        if node not in renewals:
+            renewals[node] = milestone(first, PHASE_ENDS.get(task, task))
+            causes = (step for step in work_of(self._steps, first, task) if node is None or step.node is node)
+            yield from link(causes, [renewals[node]], FORCES)
+        yield from link([renewals[node]], thens, FORCES)
+
+    def _is_migrating(self, rsc: Resource) -> bool:
+        return rsc.kind is PRIMITIVE and self._routes[rsc].migration_source is not None

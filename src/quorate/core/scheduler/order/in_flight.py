@@ -1,0 +1,77 @@
+"""Fits the operations that are already in flight into a plan. See "In flight" in docs/dev/scheduler/steps.md.
+
+A step *adopts* such an operation: the controller waits for its result instead of requesting it again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from msgspec.structs import replace
+
+from ..cluster import UNDOING_TASKS, Cluster, PendingOperation, Role
+from ..steps.routes import Route, Routes
+from ..steps.terms import Step
+from .edges import PRECEDES, Addition, Edge, link
+from .phases import work_of
+from .plan import Plan
+from .solver import extend
+
+
+def list_lasting(cluster: Cluster, routes: Routes, plan: Plan) -> list[PendingOperation]:
+    """Return the starts and promotions in flight that count as done, and that the plan leaves in place."""
+    return [
+        pending
+        for pending in cluster.pending_operations
+        if pending.op.task in UNDOING_TASKS and _is_lasting(pending, routes[pending.rsc], plan)
+    ]
+
+
+def adopt_in_flight(cluster: Cluster, routes: Routes, plan: Plan) -> Plan:
+    adopted = {
+        step: pending.op.xml.get("transition-key", "")
+        for pending in cluster.pending_operations
+        for step in plan.taken(pending.rsc, pending.op.task, pending.node)
+        if _is_same_operation(pending, routes[pending.rsc], step)
+    }
+    edges = [*_order_after_adopted(plan, adopted), *_order_after_doomed_sources(cluster, plan)]
+    return extend(replace(plan, adopted=adopted), Addition(edges=edges))
+
+
+def _is_lasting(pending: PendingOperation, route: Route, plan: Plan) -> bool:
+    rsc, node, task = pending.rsc, pending.node, pending.op.task
+    if rsc.failed or node.unclean or not node.online or list(route.sources) != [node] or route.target is not node:
+        return False
+    if task == "promote" and route.target_role < Role.PROMOTED:
+        return False
+    return not any(step in plan.needed for undoing in UNDOING_TASKS[task] for step in plan.steps.of(rsc, undoing))
+
+
+def _is_same_operation(pending: PendingOperation, route: Route, step: Step) -> bool:
+    """A start or promotion that counts as done is not adopted: the step is a second one, as in a restart."""
+    if step.is_pseudo or step.interval_ms or (step.task in UNDOING_TASKS and step.task != route.awaited_task):
+        return False
+    ends = ("migrate_source", "migrate_target") if step.task.startswith("migrate_") else ()
+    return all(step.meta[end] == pending.op.xml.get(end) for end in ends)
+
+
+def _order_after_adopted(plan: Plan, adopted: Mapping[Step, str]) -> Iterator[Edge]:
+    for step in adopted:
+        rsc = step.resource
+        if step.task == "migrate_to":  # It can no longer wait for what the guest needs, so `migrate_from` does.
+            arrivals = [arrival for arrival in plan.taken(rsc, "migrate_from") if step in plan.inputs[arrival]]
+            yield from link(plan.inputs[step], arrivals, PRECEDES)
+        elif step.task == "promote" and rsc is not None:
+            # During its promotion, an agent may choose the instances to promote next, as Galera's does. Those need an
+            # instance that is already promoted, and give up if there is none.
+            promotions = work_of(plan.steps, rsc.top, "promote")
+            yield from link([step], [other for other in promotions if other not in adopted], PRECEDES)
+
+
+def _order_after_doomed_sources(cluster: Cluster, plan: Plan) -> Iterator[Edge]:
+    """Stop a guest on its target only once the node that is sending it has been fenced."""
+    for pending in cluster.pending_operations:
+        rsc, source, target = pending.rsc, pending.node, pending.migration_target
+        if target is not None and source.unclean and not target.unclean:
+            if source.online or target not in (*rsc.must_stop_on, *rsc.running_on):
+                yield from link(plan.taken(None, "stonith", source), plan.taken(rsc, "stop", target), PRECEDES)

@@ -1,0 +1,44 @@
+"""The edges between the steps of one primitive. See "Primitives" in docs/dev/scheduler/order.md."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import combinations
+
+from ..policy import Policy
+from ..steps.routes import Route
+from ..steps.terms import Step
+from .edges import BLOCKS, ENABLES, FALLS_BACK_TO, FORCES, PRECEDES, Edge, EdgeKind
+
+# By the tasks of two steps: the edges from the first to the second.
+_EDGES: dict[tuple[str, str], tuple[EdgeKind, ...]] = {
+    ("demote", "stop"): (PRECEDES,),
+    ("demote", "migrate_to"): (PRECEDES,),
+    ("demote", "start"): (PRECEDES,),
+    ("demote", "promote"): (PRECEDES, FORCES),
+    ("migrate_to", "migrate_from"): (PRECEDES,),
+    ("migrate_from", "stop"): (PRECEDES,),
+    ("migrate_from", "start"): (PRECEDES,),
+    ("stop", "demote"): (FORCES,),
+    ("stop", "start"): (PRECEDES, FORCES, BLOCKS),
+    ("start", "stop"): (FORCES, FALLS_BACK_TO),
+    ("start", "promote"): (PRECEDES, ENABLES),
+}
+_EDGES_WITHOUT_NEW_PROMOTION = _EDGES | {("demote", "promote"): (PRECEDES,)}
+_EDGES_WHILE_UNMANAGED = _EDGES_WITHOUT_NEW_PROMOTION | {("start", "stop"): (FORCES,)}
+
+
+def list_primitive_edges(policy: Policy, route: Route, steps: Sequence[Step]) -> Iterator[Edge]:
+    table = (
+        _EDGES_WHILE_UNMANAGED
+        if not route.managed
+        else _EDGES
+        if policy.promoted_again
+        else _EDGES_WITHOUT_NEW_PROMOTION
+    )
+    for one, other in combinations(steps, 2):
+        if other.node is not None:
+            for kind in table.get((one.task, other.task), ()):
+                yield Edge(one, kind, other)
+            for kind in table.get((other.task, one.task), ()):
+                yield Edge(other, kind, one)

@@ -1,0 +1,52 @@
+"""Stops surplus copies. See "Surplus copies" in docs/dev/scheduler/steps.md.
+
+These stops are added to the solved plan, so that they restart neither the surviving copy nor its dependents.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from quorate.model.cib.overlap import SURVIVOR_META
+
+from ..cluster import Cluster, Node, Resource
+from ..cluster.queries import primitives_below
+from ..steps.terms import Step
+from .edges import PRECEDES, Addition, link
+from .plan import Plan
+from .providers import Reliance
+
+
+def add_surplus_stops(cluster: Cluster, reliances: Sequence[Reliance], plan: Plan) -> Addition:
+    """Stop each surplus copy after its dependents on the same node, and before any start there."""
+    stops = {
+        (rsc, node): _stop_copy(rsc, node) for rsc in cluster.all_resources if rsc.managed for node in rsc.surplus_nodes
+    }
+    dependents: dict[Resource, list[Resource]] = {}
+    for reliance in reliances if stops else ():
+        for provider in primitives_below(reliance.provider):
+            dependents.setdefault(provider, []).extend(primitives_below(reliance.dependent))
+    edges = []
+    for (rsc, node), stop in stops.items():
+        edges += link([stop], [*plan.taken(rsc, "start", node), *plan.taken(None, "do_shutdown", node)], PRECEDES)
+        pending, visited = list(dependents.get(rsc, ())), {rsc}
+        while pending:
+            if (dependent := pending.pop()) in visited:
+                continue
+            visited.add(dependent)
+            # A probe may find that the dependent runs there too.
+            firsts = [probe for probe in plan.taken(dependent, "monitor", node) if not probe.interval_ms]
+            if (dependent, node) in stops:  # That stop waits for the rest.
+                firsts.append(stops[dependent, node])
+            else:
+                firsts += plan.taken(dependent, "stop", node)
+                pending += dependents.get(dependent, ())
+            edges += link(firsts, [stop], PRECEDES)
+    return Addition(list(stops.values()), edges)
+
+
+def _stop_copy(rsc: Resource, node: Node) -> Step:
+    if not rsc.is_harmless:
+        return Step("stop", rsc, node, reason="another node holding the lock")
+    meta = {SURVIVOR_META: survivor.name for survivor in rsc.running_on[:1]}
+    return Step("stop", rsc, node, reason="being multiply active", meta=meta)

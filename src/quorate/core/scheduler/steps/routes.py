@@ -1,0 +1,88 @@
+"""The way of each primitive from its present to its wanted state. See "Routes" in docs/dev/scheduler/steps.md."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from typing import NamedTuple
+
+from ..cluster import Cluster, MultipleActive, Node, PendingOperation, QuorumPolicy, Requires, Resource, Role
+from ..cluster.queries import current_node
+from ..placement import Assignment, Placement
+
+
+class Route(NamedTuple):
+    sources: Sequence[Node]  # Where it is active.
+    role: Role
+    target: Node | None
+    target_role: Role
+    managed: bool
+    blocked: bool
+    is_interrupted: bool = False  # Its own state or placement takes it through the stopped role.
+    migration_source: Node | None = None  # Set if it moves by a live migration.
+    spared_node: Node | None = None  # With `stop_unexpected`, the copy there only counts as restarted.
+    awaited_task: str | None = None  # This start or promotion is in flight, and counts as not done.
+
+
+Routes = Mapping[Resource, Route]
+
+
+def find_routes(cluster: Cluster, placement: Placement, changed: Collection[Resource]) -> dict[Resource, Route]:
+    """Return the route of every primitive. The definitions of those in `changed` demand a restart."""
+    stopping = {p.rsc for p in cluster.pending_operations if p.op.task == "stop" and p.node in p.rsc.running_on}
+    return {
+        rsc: _find_route(cluster, rsc, assignment, rsc in changed, rsc in stopping)
+        for rsc in cluster.all_resources
+        if (assignment := placement.assignments.get(rsc)) is not None
+    }
+
+
+def rewind(route: Route, pending: PendingOperation) -> Route:
+    """Return the route as it was before this start or promotion began."""
+    if pending.op.task == "promote":
+        return route._replace(role=Role.UNPROMOTED, awaited_task="promote")
+    return route._replace(sources=(), role=Role.STOPPED, awaited_task="start")
+
+
+def _find_route(cluster: Cluster, rsc: Resource, assignment: Assignment, is_changed: bool, is_stopping: bool) -> Route:
+    sources, target = rsc.running_on, assignment.node if assignment.role > Role.STOPPED else None
+    route = Route(sources, rsc.role, target, assignment.role, assignment.managed, assignment.blocked)
+    if not assignment.managed:
+        return _hold_route(rsc, route)
+    if not sources:
+        return route
+    if (
+        route.target_role is Role.PROMOTED
+        and lacks_quorum(cluster, rsc)
+        and cluster.quorum_policy is QuorumPolicy.DEMOTE
+    ):
+        route = route._replace(target_role=Role.UNPROMOTED)
+    source = current_node(rsc)
+    copies = [node for node in sources if rsc.requires >= Requires.FENCING or (node.online and not node.unclean)]
+    if rsc.partial_migration_target is not None:
+        is_single = (
+            target is rsc.partial_migration_target and source is rsc.partial_migration_source and len(sources) == 2
+        )
+    else:
+        is_single = len(copies) <= 1
+        if not is_single and rsc.multiple_active is MultipleActive.STOP_UNEXPECTED and target in sources:
+            route = route._replace(spared_node=target)
+    if source is target:
+        is_restarted = rsc.stop_on_failure or is_stopping or not is_single or (is_changed and rsc.role > Role.STARTED)
+        return route._replace(is_interrupted=True) if is_restarted else route
+    can_migrate = rsc.migratable and is_single and not (rsc.failed or rsc.start_pending or is_changed)
+    are_ends_clean = all(node is not None and not node.unclean for node in (source, target))
+    return route._replace(is_interrupted=True, migration_source=source if can_migrate and are_ends_clean else None)
+
+
+def _hold_route(rsc: Resource, route: Route) -> Route:
+    """Return the route of a primitive that gets no action. It has a target only if its dependents may rely on it."""
+    source = current_node(rsc)
+    if rsc.serves_while_blocked or (rsc.blocked and source is not None and source.is_awaited):
+        return route._replace(target=source, target_role=rsc.role)
+    return route._replace(target=None) if route.blocked else route
+
+
+def lacks_quorum(cluster: Cluster, rsc: Resource) -> bool:
+    return (
+        not cluster.has_quorum and cluster.quorum_policy is not QuorumPolicy.IGNORE and rsc.requires > Requires.NOTHING
+    )
