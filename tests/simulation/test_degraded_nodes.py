@@ -15,8 +15,8 @@ from quorate.core.manager.disk_probes import DiskProber
 from quorate.core.manager.promise_records import PromiseRecords
 from quorate.core.replication.replica import Replica
 from quorate.core.replication.saving import DiskSaver
-from quorate.core.scheduler.constraints.defence import ACCEPTED
 from quorate.model.ids import SECOND
+from quorate.model.options.cluster import ACCEPTED
 from quorate.simulation.faults.nodes import DiskFull, DiskStall
 from quorate.simulation.faults.surroundings import ArbiterDown
 

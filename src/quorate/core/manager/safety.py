@@ -23,7 +23,7 @@ from quorate.core.manager.upkeep import ConfigurationUpkeep
 from quorate.core.quorum.rights import can_any_partition_take_over, partitions_may_overlap
 from quorate.core.replication.guard import INTERNAL_CLIENT_NAME, two_node_refusal_element, two_node_refusal_xml
 from quorate.core.scheduler import resources_refused_without_protection
-from quorate.core.scheduler.constraints.defence import ACCEPTED, REFUSED
+from quorate.model.options.cluster import ACCEPTED, REFUSED
 from quorate.model.sentences import Sentence, say
 
 from .cluster import ClusterView

@@ -14,11 +14,11 @@ from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
 from quorate.core.executor.interface import ExecutorView
 from quorate.core.parts import ClusterEventContext, ManagerPart
-from quorate.core.scheduler.constraints.defence import ACCEPTED
 from quorate.model.cib.overlap import overlap_sections
 from quorate.model.cib.start_requirements import has_harmless_services
 from quorate.model.engine import group
 from quorate.model.fencing.configuration import has_enabled_device
+from quorate.model.options.cluster import ACCEPTED
 
 from .cluster import ClusterView
 

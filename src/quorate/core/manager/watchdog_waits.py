@@ -24,9 +24,9 @@ from quorate.core.effects import ManagerOutput
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import Presence, blocks_failover
 from quorate.core.quorum.rights import QuorumFacts, check_quorum
-from quorate.core.scheduler.constraints.defence import ACCEPTED
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
+from quorate.model.options.cluster import ACCEPTED
 from quorate.model.self_fencing.promises import Promise, wait_ms
 
 from .cluster import ClusterView

@@ -25,7 +25,6 @@ from lxml import etree
 
 from quorate.core.quorum import agreement, last_man
 from quorate.core.quorum.conditions import Presence, is_present
-from quorate.core.scheduler.constraints.defence import REFUSED, TWO_NODE_DEFENCE_OPTION
 from quorate.model import entries
 from quorate.model.cib import Cib, CibResult, Operation, apply, status, update_marks
 from quorate.model.cib.document import Element
@@ -36,6 +35,7 @@ from quorate.model.cib.private import without_private_attributes
 from quorate.model.cib.remotes import is_connected, remote_names
 from quorate.model.cib.status_marks import is_awaiting_probe, mark_awaiting_probe
 from quorate.model.entries import changes_only_status
+from quorate.model.options.cluster import REFUSED, TWO_NODE_DEFENCE_OPTION
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
 from quorate.model.settings import agreed

@@ -164,7 +164,7 @@ def _format_ban(reason: Reason) -> str:
         case Cause.FAIL_COUNT:
             return f"the fail count of {reason.subject} has reached its limit"
         case Cause.FAILURE:
-            return _FAILURE_TEXTS.get(reason.subject, "an operation has failed")
+            return _FAILURE_TEXTS.get(str(reason.subject), "an operation has failed")
         case Cause.LOCATION:
             return f"banned by {reason.subject}"
         case Cause.ADDRESS:

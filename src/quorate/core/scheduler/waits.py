@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from .cluster import Node, Resource, Role
-from .constraints.orders import Order, OrderKind
+from .constraints import Order
 from .outcome import primitives, self_and_ancestors, will_run
 from .pipeline import Schedule
 from .placement import capacity, readiness
@@ -16,7 +16,7 @@ def find_unmet_orders(result: Schedule, rsc: Resource) -> Iterator[tuple[Order, 
     """Yield each order that prevents the resource's start or promotion, with the resource that it waits for."""
     lineage = list(self_and_ancestors(rsc))
     for order in result.constraints.orders:
-        if order.then in lineage and order.kind is OrderKind.MANDATORY and order.then_task in ("start", "promote"):
+        if order.then in lineage and order.is_mandatory and order.then_task in ("start", "promote"):
             missing = [first for first in order.firsts if not _can_complete(result, first, order.first_task)]
             if len(order.firsts) - len(missing) < (order.firsts_min or len(order.firsts)):
                 yield from ((order, first) for first in (missing or order.firsts)[:1] if first not in lineage)

@@ -16,7 +16,6 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from quorate.core.fencing.watchdog_fencing import WATCHDOG_DEVICE
 from quorate.core.replication.apply import SELF_FENCING_DEVICE
-from quorate.core.scheduler.constraints.defence import ACCEPTED, REFUSED, TWO_NODE_DEFENCE_OPTION
 from quorate.model.arbiters import Nature
 from quorate.model.cib import Cib, effective_option_name
 from quorate.model.fencing.advice import UnfenceableNode, option_findings, unfenceable_nodes, ways_to_fence
@@ -30,6 +29,7 @@ from quorate.model.fencing.configuration import (
     read_devices,
 )
 from quorate.model.fencing.devices import FenceDevice
+from quorate.model.options.cluster import ACCEPTED, REFUSED, TWO_NODE_DEFENCE_OPTION
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings import Settings
 from quorate.model.state.fencings import MANUAL_DEVICE, NEW_BOOT_DEVICE, FencingAttempts, merge_attempts

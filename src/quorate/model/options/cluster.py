@@ -8,6 +8,9 @@ from __future__ import annotations
 
 from .option import NO_MINIMUM, Option, ValueKind
 
+TWO_NODE_DEFENCE_OPTION = "two-nodes-without-defence"
+REFUSED, ACCEPTED = "refused", "accepted"  # The values of that option.
+
 _STRING, _INTEGER, _BOOLEAN, _TIME, _PERCENTAGE, _SELECT, _SCORE = (
     ValueKind.STRING,
     ValueKind.INTEGER,
@@ -244,7 +247,7 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         description="If false, the cluster assumes that no resources run on a lost node any more. If this is wrong, data may be damaged.",
     ),
     Option(
-        name="two-nodes-without-defence",
+        name=TWO_NODE_DEFENCE_OPTION,
         kind=_SELECT,
         default=None,
         values=("refused", "accepted"),

@@ -19,9 +19,9 @@ import msgspec
 from lxml import etree
 
 from quorate.core.scheduler import unpack
-from quorate.core.scheduler.constraints.defence import REFUSED, TWO_NODE_DEFENCE_OPTION
 from quorate.model.cib import Cib, agent_state
 from quorate.model.cib.masks import find_new_masks
+from quorate.model.options.cluster import REFUSED, TWO_NODE_DEFENCE_OPTION
 from quorate.model.self_fencing.promises import AUTO, FAILOVER_TIME
 from quorate.model.words import in_words
 

@@ -28,8 +28,6 @@ from .explanation import FAILURE, ExplainedCause, Explanation, NodeRating, cause
 __all__ = ["ExplainedCause", "Explanation", "NodeRating", "explain_placement", "find_resource_or_clone", "main_cause"]
 
 NO_NODE = cause_kind(Cause.NO_NODE)
-# Such a ban of a group or clone applies to its members. Its location constraints are among their own reasons.
-_INHERITED_CAUSES = (Cause.FAIL_COUNT, Cause.FAILURE, Cause.COLOCATION)
 
 
 def find_resource_or_clone(cluster: Cluster, name: str) -> Resource | None:
@@ -193,14 +191,12 @@ def _recorded_reasons(plan: Schedule, rsc: Resource) -> list[Reason]:
     score, not the constraint's configured score.
     """
     reasons = plan.placement.reasons_of(rsc)
-    for ancestor in self_and_ancestors(rsc.parent):
+    for ancestor in self_and_ancestors(rsc.parent):  # Its other bans are among the reasons of its members.
         reasons += [
             reason
             for reason in plan.placement.reasons_of(ancestor)
-            if reason.cause in _INHERITED_CAUSES and reason.score <= -INFINITY
+            if reason.cause is Cause.COLOCATION and reason.score <= -INFINITY
         ]
-    if plan.placement.assignments[rsc].blocked or stopped.why_unmanaged(plan.cluster, rsc) is None:
-        reasons = [reason for reason in reasons if reason.cause is not Cause.UNMANAGED]
     return reasons
 
 

@@ -12,10 +12,10 @@ from quorate.core.scheduler import waits
 from quorate.core.scheduler.cluster import Cause, Cluster, Requires, Resource, ResourceVariant, Role
 from quorate.core.scheduler.cluster.queries import is_unsupported_connection
 from quorate.core.scheduler.constraints import TicketConstraint
-from quorate.core.scheduler.constraints.defence import REFUSED, TWO_NODE_DEFENCE_OPTION
 from quorate.core.scheduler.outcome import departed_node_running, format_departed_node_advice, self_and_ancestors
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.model.addresses.reports import AddressTrouble
+from quorate.model.options.cluster import REFUSED, TWO_NODE_DEFENCE_OPTION
 from quorate.model.values import INFINITY, is_true
 
 from . import drbd, explanation
@@ -73,12 +73,6 @@ def why_stopped(plan: Schedule, rsc: Resource, placement: Explanation) -> Iterat
                 kind=cause_kind(Cause.CLONE_LIMIT), subject="clone-max", resource=rsc.parent.id, score=limit
             )
             is_explained = True
-    options = dict.fromkeys(
-        str(reason.subject) for reason in plan.placement.reasons_of(rsc) if reason.cause is Cause.OPTION
-    )
-    if options and not plan.cluster.stop_all:
-        yield from (ExplainedCause(kind="option", subject=option) for option in options)
-        is_explained = True
     if not is_explained or plan.placement.node_of(rsc) is None:
         if _lacks_fence_device(plan.cluster, rsc):
             yield ExplainedCause(

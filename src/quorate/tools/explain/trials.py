@@ -14,11 +14,11 @@ from lxml import etree
 
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.cluster import Cluster, Resource, Role
-from quorate.core.scheduler.constraints.defence import ACCEPTED
 from quorate.core.scheduler.outcome import final_node, primitives, will_run
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.core.scheduler.prospects import is_node_available
 from quorate.model.dates.zones import LocalTime, zone_of
+from quorate.model.options.cluster import ACCEPTED
 from quorate.model.storage.drbd import is_fence_ban
 from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import INFINITY

@@ -15,7 +15,6 @@ from lxml import etree
 
 from quorate.core.scheduler import Cluster, unpack
 from quorate.core.scheduler.cluster import Node, Resource, ResourceVariant, Ticket
-from quorate.core.scheduler.constraints.tickets import unpack_ticket
 from quorate.model.cib.status_marks import exit_reason
 from quorate.model.messages import protocol
 from quorate.model.options import invalid_value_messages
@@ -173,8 +172,9 @@ def build_status(
     already_blocked = {rsc.id for rsc in cluster.all_resources if rsc.blocked}
     # the effect of a lost ticket on its resources is shown along with the tickets
     if options.has_section("tickets") or options.has_section("bans"):
-        for element in cib.iterfind("configuration/constraints/rsc_ticket"):
-            unpack_ticket(cluster, element)
+        from quorate.core.scheduler.prospects import apply_ticket_losses  # Short commands need no constraints.
+
+        cluster = apply_ticket_losses(cluster)
     return ClusterStatus(
         cluster=cluster,
         now=now,

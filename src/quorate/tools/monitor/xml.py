@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from lxml import etree
 
-from quorate.core.scheduler.cluster import BundleReplica, Cluster, Node, Resource, ResourceVariant
+from quorate.core.scheduler.cluster import BundleReplica, Node, Resource, ResourceVariant
 from quorate.model.cib.failures import failed_resource
 from quorate.model.messages import protocol
 
@@ -143,14 +143,14 @@ def _add_summary(root: Element, status: ClusterStatus) -> None:
 def _add_nodes(root: Element, status: ClusterStatus) -> None:
     section = _add_child(root, "nodes")
     for node in shown_nodes(status):
-        element = add_node_element(section, status.cluster, node)
+        element = _add_node(section, status, node)
         if status.options.by_node:
             for rsc in node.running_resources:
                 if status.shows_any_part_of(rsc.top_with_bundle):
                     _add_primitive(element, rsc, with_description=True)
 
 
-def add_node_element(parent: Element, cluster: Cluster, node: Node) -> Element:
+def _add_node(parent: Element, status: ClusterStatus, node: Node) -> Element:
     element = _add_child(
         parent,
         "node",
@@ -162,7 +162,7 @@ def add_node_element(parent: Element, cluster: Cluster, node: Node) -> Element:
         maintenance=_format_bool(node.maintenance),
         pending=_format_bool(node.pending),
         unclean=_format_bool(node.unclean),
-        health=node_health(cluster, node),
+        health=node_health(status.cluster, node),
     )
     feature_set = feature_set_of(status, node)
     if feature_set is not None and node.online:

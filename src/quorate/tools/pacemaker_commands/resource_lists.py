@@ -9,8 +9,8 @@ from lxml import etree
 from quorate.core.scheduler import Cluster, resources_refused_without_protection
 from quorate.core.scheduler.cluster import Requires, Resource, ResourceVariant, Role
 from quorate.core.scheduler.cluster.queries import replicas_of
-from quorate.core.scheduler.constraints.defence import REFUSED, TWO_NODE_DEFENCE_OPTION
 from quorate.model.cib import parse_fragment
+from quorate.model.options.cluster import REFUSED, TWO_NODE_DEFENCE_OPTION
 from quorate.model.values import is_true
 from quorate.model.words import in_words
 from quorate.tools.monitor.formatting import ListWriter, format_ctime, status_text

@@ -255,7 +255,7 @@ def _check_split_brain_protection(cib: Cib, now: float) -> Iterator[ConfigFindin
     from quorate.core.scheduler import resources_refused_without_protection
 
     # the cluster option, and its value, with which an operator accepts the risk of a split brain
-    from quorate.core.scheduler.constraints.defence import ACCEPTED, TWO_NODE_DEFENCE_OPTION
+    from quorate.model.options.cluster import ACCEPTED, TWO_NODE_DEFENCE_OPTION
 
     names = resources_refused_without_protection(cib.root, int(now))
     if names:

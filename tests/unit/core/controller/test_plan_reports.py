@@ -49,7 +49,7 @@ A, B = primitive("a"), primitive("b")
     ],
 )
 def test_a_wanted_resource_without_a_node_is_explained(resources, state, expected):
-    problems = find_placement_problems(plan(resources, **state).cluster)
+    problems = find_placement_problems(plan(resources, **state))
     assert len(problems) == len(expected), problems
     assert all(text in problem.why for text, problem in zip(expected, problems, strict=True)), problems
 

@@ -270,9 +270,9 @@ def write(cib: Cib, updates: Updates) -> int:
 
 
 def place(document: bytes) -> str:
-    cluster = schedule(Cib.parse(document).root, WELL.wall_clock_s).cluster
-    assert cluster is not None and cluster.resources[0].assigned_node is not None
-    return cluster.resources[0].assigned_node.name
+    result = schedule(Cib.parse(document).root, WELL.wall_clock_s)
+    (node,) = result.placement.nodes_of(result.cluster.resources[0])
+    return node.name
 
 
 @pytest.mark.parametrize(

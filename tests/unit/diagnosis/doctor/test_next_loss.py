@@ -7,6 +7,7 @@ from itertools import pairwise, product
 import pytest
 
 from quorate.core.scheduler.cluster import Node
+from quorate.core.scheduler.prospects import assess
 from quorate.diagnosis.doctor import next_loss
 
 from .states import NOW, cluster, resource, up
@@ -22,7 +23,8 @@ def test_each_service_is_visited_once_although_many_paths_lead_to_it(monkeypatch
     constraints = [f'<rsc_colocation id="{a}-{b}" rsc="{a}" with-rsc="{b}" score="INFINITY"/>' for a, b in pairs]
     constraints.append(f'<rsc_location id="l" rsc="{names[-1]}" node="n2" score="-INFINITY"/>')
     state = cluster(up(*names), resources="".join(map(resource, names)), constraints="".join(constraints), size=2)
-    unpacked = next_loss.constrained_cluster(state.cib, NOW)
+    prospects = assess(state.cib.root, NOW)
+    by_id = prospects.cluster.resource_by_id
     visits: list[str] = []
     see = next_loss.is_node_available
 
@@ -31,9 +33,7 @@ def test_each_service_is_visited_once_although_many_paths_lead_to_it(monkeypatch
         return see(node, score)
 
     monkeypatch.setattr(next_loss, "is_node_available", counted)
-    assert next_loss.find_pinned_service(unpacked, unpacked.resource_by_id["a0"]) is None, (
-        "it could follow the last one"
-    )
+    assert not next_loss.find_pinned_services(prospects, [by_id["a0"]]), "it could follow the last one"
     assert len(visits) < 10 * len(names)
-    last = next_loss.find_pinned_service(unpacked, unpacked.resource_by_id[names[-1]])
-    assert last is not None and (last.node, last.reason) == ("n1", "configured")
+    (last,) = next_loss.find_pinned_services(prospects, [by_id[names[-1]]])
+    assert (last.node, last.reason) == ("n1", "configured")

@@ -106,7 +106,8 @@ def is_reported(state: State, now: int) -> tuple[bool, bool, bool]:
 @pytest.mark.parametrize("name", OFF)
 def test_a_service_is_down_only_while_the_scheduler_would_run_it(name: str) -> None:
     for now, should_run in ((NOW, False), (LATER, True)):
-        assert will_run(schedule(OFF[name].cib.copy().root, now).cluster.resource_by_id["app"]) == should_run
+        result = schedule(OFF[name].cib.copy().root, now)
+        assert will_run(result, result.cluster.resource_by_id["app"]) == should_run
         assert is_reported(OFF[name], now) == (should_run,) * 3
 
 

@@ -185,12 +185,8 @@ def test_after_a_cleanup_a_service_may_move_at_once() -> None:
                 b'name="resource-stickiness" value="100"', b'name="resource-stickiness" value="0"'
             )
         )
-        unpacked = schedule(cib.root, NOW).cluster
-        return {
-            rsc.assigned_node.name
-            for rsc in unpacked.resources
-            if rsc.id in ("app", "disk") and rsc.assigned_node is not None
-        }
+        assignments = schedule(cib.root, NOW).placement.assignments
+        return {wanted.node.name for rsc, wanted in assignments.items() if rsc.id in ("app", "disk") and wanted.node}
 
     assert (places(fails={"app": (2, 3), "disk": (2, 3)}), len(places())) == ({"n1"}, 2)
     assert in_words(points("it has failed on the other nodes")[0].next_step).endswith(

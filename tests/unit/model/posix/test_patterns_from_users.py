@@ -6,7 +6,8 @@ from __future__ import annotations
 
 from lxml import etree
 
-from quorate.core.scheduler import schedule, unpack
+from quorate.core.scheduler import Cluster, schedule, unpack
+from quorate.core.scheduler.constraints import read_constraints
 from quorate.model.cib import Cib, status
 from quorate.model.fencing.configuration import fencing_levels
 from quorate.tools.commands.attributes import AttributeSelection
@@ -34,10 +35,14 @@ def with_patterns(constraints: str, node: str = "n1") -> Cib:
     )
 
 
+def location_scores(cluster: Cluster) -> list[object]:
+    return [location.scores for locations in read_constraints(cluster).locations.values() for location in locations]
+
+
 def test_a_costly_pattern_in_a_location_constraint() -> None:
     document = with_patterns(f'<rsc_location id="l" rsc-pattern="!{COSTLY}" node="n1" score="5"/>')
     cluster = schedule(document.root, 0).cluster
-    assert cluster is not None and [location.scores for location in cluster.locations] == [{0: 5}]
+    assert location_scores(cluster) == [{cluster.nodes[0]: 5}]
     assert [
         rsc.id for rsc in constrained_resources(cluster, document.configuration.find("constraints/rsc_location"))
     ] == [NAME]
@@ -48,7 +53,7 @@ def test_a_submatch_becomes_part_of_an_attribute_name() -> None:
     cluster = schedule(
         with_patterns(f'<rsc_location id="l" rsc-pattern="-([a-z])$">{rule}</rsc_location>').root, 0
     ).cluster
-    assert cluster is not None and [location.scores for location in cluster.locations] == [{0: 7}]
+    assert location_scores(cluster) == [{cluster.nodes[0]: 7}]
 
 
 def test_an_invalid_pattern_is_reported_and_skipped() -> None:

@@ -329,11 +329,6 @@ def test_unmanaged_is_what_blocks() -> None:
     assert [(one.kind, one.subject, one.resource) for one in view.blocked] == [("unmanaged", "is-managed", "a")]
 
 
-def test_the_normal_path_keeps_no_ledger() -> None:
-    done = schedule(scenario(primitive("a")), NOW)
-    assert done.cluster is not None and done.cluster.score_ledger is None
-
-
 def test_answers_as_text_and_values() -> None:
     root = scenario(primitive("a"), '<rsc_location id="never" rsc="a" node="n1" score="-INFINITY"/>')
     text = command.format_explanation(root, NOW, "a", None, False)

@@ -22,13 +22,13 @@ import msgspec
 from lxml import etree
 
 from quorate.core.promises.choice import limit_of, no_promise_reason, times_for
-from quorate.core.scheduler.constraints.defence import ACCEPTED
 from quorate.model.cib import CibError, effective_option_name, parse_fragment
 from quorate.model.dates.time import parse_interval_ms
 from quorate.model.entries import PROMISES
 from quorate.model.fencing.advice import ways_to_fence
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.messages import protocol
+from quorate.model.options.cluster import ACCEPTED
 from quorate.model.self_fencing.promises import COMPATIBLE
 from quorate.model.self_fencing.watchdog_driver import whole_seconds
 from quorate.model.sentences import LocalizedText, Sentence, say

@@ -1,0 +1,63 @@
+"""Where each resource could run, before any is placed. The status asks this, because it is cheaper than a schedule."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from quorate.model.values import INFINITY
+
+from .cluster import Assumptions, Cluster, Node, Reason, Resource
+from .constraints import Constraints, read_constraints
+from .constraints.tickets import list_ticket_fencings, list_ticket_losses
+from .placement import Restrictions
+from .placement.base import base_scores
+from .placement.promotion import promotion_score_on as promotion_score_on
+from .placement.scores import Scores
+from .placement.scores import is_node_available as is_node_available
+from .state import unpack
+
+if TYPE_CHECKING:
+    from lxml import etree
+
+
+class Prospects(msgspec.Struct, frozen=True, eq=False):
+    """A cluster with its constraints, and the scores that no colocation or capacity has affected."""
+
+    cluster: Cluster
+    constraints: Constraints
+    scores: Mapping[Resource, Scores]
+
+    def scores_of(self, rsc: Resource) -> Mapping[Node, int]:
+        """Return the resource's scores. A node that is missing is not allowed."""
+        return self.scores[rsc].by_node
+
+    def reasons_of(self, rsc: Resource) -> list[Reason]:
+        return self.scores[rsc].list_reasons()
+
+    def list_providers(self, top: Resource) -> Iterator[Resource]:
+        """Yield the resources that a top-level resource or its members must run with, or start after."""
+        for part in (top, *top.children):
+            colocations = self.constraints.by_dependent.get(part, ())
+            yield from (colocation.primary for colocation in colocations if colocation.score >= INFINITY)
+        for order in self.constraints.orders:
+            if order.then.top is top and order.is_mandatory and order.first_task in ("start", "promote"):
+                yield from () if order.firsts_min else order.firsts
+
+
+def assess(cib: etree._Element, now: int) -> Prospects:
+    cluster = apply_ticket_losses(unpack(cib, now))
+    constraints = read_constraints(cluster)
+    return Prospects(cluster, constraints, base_scores(cluster, constraints, Restrictions()))
+
+
+def apply_ticket_losses(cluster: Cluster) -> Cluster:
+    """Return the cluster in which `loss-policy` has blocked resources, and made nodes unclean."""
+    if cluster.cib.find("configuration/constraints/rsc_ticket") is None:
+        return cluster
+    constraints = read_constraints(cluster)
+    fenced = list_ticket_fencings(constraints)
+    frozen = frozenset(rsc.id for rsc, _ in list_ticket_losses(constraints, "freeze"))
+    return unpack(cluster.cib, cluster.now, Assumptions(fenced=fenced, blocked=frozen)) if fenced or frozen else cluster
