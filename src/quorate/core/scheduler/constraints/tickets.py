@@ -59,7 +59,9 @@ def _read_policy(reader: ConstraintReader, element: etree._Element) -> str | Non
     if text is None:
         return None
     if (policy := text.lower()) not in _POLICIES:
-        reader.warn("loss-policy", say("warnings.loss-policy", name=name, policy=text, policies=_POLICIES), name, "error")
+        reader.warn(
+            "loss-policy", say("warnings.loss-policy", name=name, policy=text, policies=_POLICIES), name, "error"
+        )
         return None
     if policy == "fence" and not reader.cluster.fencing_enabled:
         reader.warn("loss-policy", say("warnings.loss-policy-fence", name=name), name)

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from quorate.model.cib.crash_loops import list_waivable_bans
 from quorate.model.values import score_or_zero
 
-from ..cluster import BUNDLE, GROUP, PRIMITIVE, Cause, Cluster, Discovery, Node, QuorumPolicy, Resource
+from ..cluster import GROUP, PRIMITIVE, Cause, Cluster, Discovery, Node, QuorumPolicy, Resource
 from ..cluster.queries import (
     active_nodes_of,
     fail_count,
@@ -95,7 +95,9 @@ def _ban_unsuitable_nodes(cluster: Cluster, rsc: Resource, scores: Scores) -> Sc
     if rsc.is_remote_connection or rsc.is_fencing_device or (guest_connection_in(rsc) and rsc.replica is None):
         return scores.ban([node for node in scores.by_node if node.is_remote_or_guest], Cause.OPTION, "remote-node")
     if rsc.running_on and cluster.policy.frozen_partition and is_frozen(cluster):
-        scores = scores.ban([node for node in cluster.nodes if node.is_remote and node not in rsc.running_on], Cause.QUORUM)
+        scores = scores.ban(
+            [node for node in cluster.nodes if node.is_remote and node not in rsc.running_on], Cause.QUORUM
+        )
     return scores
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from quorate.model.values import INFINITY
 
-from ..cluster import CLONE, GROUP, PRIMITIVE, Cause, Cluster, Node, Resource
+from ..cluster import CLONE, GROUP, Cause, Cluster, Node, Resource
 from ..cluster.queries import is_colocated, list_departures, primitives_below
 from ..constraints import Constraints
 from ..constraints.inheritance import as_dependent, as_primary
@@ -63,7 +63,11 @@ class Demands:
         if rsc not in self._consumers:
             resources = colocated_resources(self._constraints, rsc)
             # Another clone needs room for one instance.
-            units = [other.children[0] if other.kind is CLONE else other for other in resources if other is not rsc.enclosing_clone]
+            units = [
+                other.children[0] if other.kind is CLONE else other
+                for other in resources
+                if other is not rsc.enclosing_clone
+            ]
             parts = dict.fromkeys(part for unit in units if unit.kind <= GROUP for part in primitives_below(unit))
             consumers = [part for part in parts if part.utilization]
             is_mutual = rsc.top_with_bundle.kind < CLONE and sum(other.kind >= CLONE for other in resources) <= 1

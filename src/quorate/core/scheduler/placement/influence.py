@@ -78,7 +78,9 @@ class Influence:
                 pending += [(onward, weight, depth + 1) for onward in self._links_from(link.speaker)[::-1]]
             elif depth or not is_binding:
                 continue
-            table = total if may_ban else {node: 1 if score < 0 < table[node] else score for node, score in total.items()}
+            table = (
+                total if may_ban else {node: 1 if score < 0 < table[node] else score for node, score in total.items()}
+            )
         return table
 
     def _list_links(self, colocations: Iterable[Colocation]) -> list[_Link]:
@@ -159,7 +161,8 @@ def _weigh(decisions: Decisions, nodes: Iterable[Node], link: _Link, weight: flo
     if weight < 0 and not _is_cornered(decisions, colocation):
         scores = {node: max(score, 0) for node, score in scores.items()}
     return {
-        node: score and int(copysign(max(1, abs(score * weight) + 0.5), score * weight)) for node, score in scores.items()
+        node: score and int(copysign(max(1, abs(score * weight) + 0.5), score * weight))
+        for node, score in scores.items()
     }
 
 
@@ -175,5 +178,6 @@ def _is_cornered(decisions: Decisions, colocation: Colocation) -> bool:
 
 def _add_terms(table: ScoreTable, terms: ScoreTable, may_ban: bool) -> ScoreTable:
     return {
-        node: add_scores(score, terms[node]) if may_ban or score else max(0, terms[node]) for node, score in table.items()
+        node: add_scores(score, terms[node]) if may_ban or score else max(0, terms[node])
+        for node, score in table.items()
     }

@@ -44,7 +44,9 @@ def spread(
         unusable = [node for node in branch.scores[instance].by_node if node not in usable]
         for part in (instance, *instance.children):
             scores = branch.scores[part]
-            branch.scores[part] = scores.replace({**scores.by_node, **dict.fromkeys(unusable, -INFINITY)}, Cause.CLONE_LIMIT, collective.id)
+            branch.scores[part] = scores.replace(
+                {**scores.by_node, **dict.fromkeys(unusable, -INFINITY)}, Cause.CLONE_LIMIT, collective.id
+            )
         evaluate(branch, instance, home)
         return branch
 

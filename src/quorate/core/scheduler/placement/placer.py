@@ -15,7 +15,7 @@ from .choice import choose
 from .decisions import NOWHERE, Choice, Decisions
 from .following import follow
 from .influence import Influence, find_dependent_speaker, find_primary_speaker
-from .instances import instance_rank, is_hosted, spread
+from .instances import instance_rank, spread
 from .promotion import compute_claim, final_promotion_score, rate_nodes, read_promotion_scores, select_promoted
 from .readiness import ban_unstarted_nodes
 from .scores import Scores, ScoreTable
@@ -97,7 +97,9 @@ class Placer:
                 if not decisions.is_decided(part):  # It belongs to a replica that has been removed.
                     decisions.record(part, NOWHERE)
             if (clone := bundle.child) is not None and clone.promotable:
-                self._rescore(decisions, clone, Scores({replica.node: 0 for replica in bundle.replicas if replica.node}))
+                self._rescore(
+                    decisions, clone, Scores({replica.node: 0 for replica in bundle.replicas if replica.node})
+                )
                 self._promote(clone, self._add_promotion_scores(clone))
 
     def _fill_replica(self, replica: BundleReplica) -> None:
@@ -110,8 +112,13 @@ class Placer:
             self.apply(decisions, [Follow(replica.remote, tie)])
         if replica.child is not None:
             scores = decisions.scores[replica.child]
-            has_failed_out = any(reason.cause is Cause.FAIL_COUNT and replica.node and reason.node == replica.node.index for reason in scores.list_reasons())
-            table = {node: INFINITY if node is replica.node and not has_failed_out else -INFINITY for node in scores.by_node}
+            has_failed_out = any(
+                reason.cause is Cause.FAIL_COUNT and replica.node and reason.node == replica.node.index
+                for reason in scores.list_reasons()
+            )
+            table = {
+                node: INFINITY if node is replica.node and not has_failed_out else -INFINITY for node in scores.by_node
+            }
             self._rescore(decisions, replica.child, scores.replace(table, Cause.OPTION, "container"))
         for part in filter(None, (replica.ip, replica.remote, replica.child)):
             self._place_unit(decisions, part)
@@ -145,7 +152,9 @@ class Placer:
         }
         self._rescore(decisions, clone, rate_nodes(decisions, clone, claims, self._primaries, self._dependents))
         finals = {instance: final_promotion_score(decisions, instance, claim) for instance, claim in claims.items()}
-        ranked = sorted(finals, key=lambda rsc: (-finals[rsc], -current_role(rsc), self._instance_rank(rsc, claims[rsc])))
+        ranked = sorted(
+            finals, key=lambda rsc: (-finals[rsc], -current_role(rsc), self._instance_rank(rsc, claims[rsc]))
+        )
         promoted = select_promoted(decisions, clone, [instance for instance in ranked if finals[instance] >= 0])
         for instance in ranked:
             self.promotion_scores[instance] = finals[instance]

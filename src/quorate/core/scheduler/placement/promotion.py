@@ -9,15 +9,13 @@ from functools import reduce
 from quorate.model.cib.status_marks import STILL_SOUGHT_ATTRIBUTE
 from quorate.model.values import INFINITY, add_scores, score_or_zero
 
-from ..cluster import CLONE, GROUP, Cause, Node, Resource, Role
+from ..cluster import CLONE, Cause, Cluster, Node, Resource, Role
 from ..cluster.queries import (
     current_node,
     current_role,
     instances_of,
     primitives_below,
-    strip_instance_number,
 )
-from ..cluster import Cluster
 from ..constraints import Colocation
 from .base import is_frozen
 from .decisions import Decisions, Problem
@@ -66,7 +64,11 @@ def compute_claim(decisions: Decisions, instance: Resource, promotion_scores: Sc
     terms = [location.scores.get(node, 0) for location in locations if location.role is Role.PROMOTED]
     host = decisions.node_of(instance.replica.container) if instance.replica else node
     for colocation in problem.followed[owner]:
-        if host is not None and colocation.dependent_role >= Role.UNPROMOTED and decisions.is_decided(colocation.primary):
+        if (
+            host is not None
+            and colocation.dependent_role >= Role.UNPROMOTED
+            and decisions.is_decided(colocation.primary)
+        ):
             terms += _list_colocation_terms(decisions, colocation, host)
     return reduce(add_scores, terms, by_role.get(role, promotion_scores.get(node, -1)))
 
@@ -107,15 +109,13 @@ def select_promoted(decisions: Decisions, clone: Resource, candidates: Sequence[
     assert clone.clone is not None
     problem = decisions.problem
     promoted = [instance for instance in clone.children if _keeps_promotion(problem, instance)]
-    lowest_role = _find_lowest_promotable_role(problem, clone)
-    for instance in candidates:
-        if instance in promoted or (node := decisions.node_of(instance)) is None or lowest_role is None:
+    for instance in _drop_held(problem, clone, candidates):
+        if instance in promoted or (node := decisions.node_of(instance)) is None:
             continue
         has_room = len(promoted) < clone.clone.promoted_max or not clone.managed
         has_room &= sum(decisions.node_of(other) is node for other in promoted) < clone.clone.promoted_node_max
-        if has_room and current_role(instance) >= lowest_role:
-            if all(_is_promotable(decisions, part) for part in primitives_below(instance)):
-                promoted.append(instance)
+        if has_room and all(_is_promotable(decisions, part) for part in primitives_below(instance)):
+            promoted.append(instance)
     return promoted
 
 
@@ -129,20 +129,22 @@ def _keeps_promotion(problem: Problem, instance: Resource) -> bool:
     )
 
 
-def _find_lowest_promotable_role(problem: Problem, clone: Resource) -> Role | None:
-    """Return the role that an instance must have now in order to be promoted next, or None if none may be."""
+def _drop_held(problem: Problem, clone: Resource, candidates: Sequence[Resource]) -> Sequence[Resource]:
+    """Return the candidates, or only the promoted ones while another promoted instance may exist unnoticed."""
     parts = list(primitives_below(clone))
     holds = {(rsc.id, "promote") for rsc in (clone, *parts)}
     if holds & problem.restrictions.withheld:
-        return None
+        return []
+    incumbents = [instance for instance in candidates if current_role(instance) is Role.PROMOTED]
+    if holds & problem.restrictions.pinned:
+        return [instance for instance in incumbents if not instance.failed]
     has_unknown_role = any(
         STILL_SOUGHT_ATTRIBUTE in failure.xml.attrib
         for part in parts
         if part in problem.unmanaged and part.running_on
         for failure in part.failures
     )
-    is_pinned = holds & problem.restrictions.pinned or has_unknown_role or is_frozen(problem.cluster)
-    return Role.PROMOTED if is_pinned else Role.UNKNOWN
+    return incumbents if has_unknown_role or is_frozen(problem.cluster) else candidates
 
 
 def _is_promotable(decisions: Decisions, part: Resource) -> bool:
@@ -163,7 +165,9 @@ def _list_colocation_terms(decisions: Decisions, colocation: Colocation, node: N
         if is_by_role(colocation) and is_for_promoted:
             yield reward if neighbours else penalty
             return
-        units = neighbours[:1] if is_pairwise(colocation) else instances_of(primary) if colocation.score < INFINITY else ()
+        units = (
+            neighbours[:1] if is_pairwise(colocation) else instances_of(primary) if colocation.score < INFINITY else ()
+        )
     for host in filter(None, map(decisions.node_of, list_partners(decisions, colocation, units))):
         yield reward if site_of(host, colocation) == site_of(node, colocation) else penalty
 

@@ -17,7 +17,7 @@ from ..cluster import CLONE, Cause, Cluster, Node, Resource, Role
 from ..cluster.healing import is_free_of_data, is_running_on, marks_on
 from ..cluster.queries import current_node, primitives_below
 from ..constraints import Colocation, Constraints
-from ..constraints.inheritance import as_dependent, as_primary
+from ..constraints.inheritance import as_dependent
 from ..constraints.reach import list_reachable
 from ..constraints.values import NODE_NAME_ATTRIBUTE
 from .decisions import Decisions
@@ -45,7 +45,12 @@ def ban_unstarted_nodes(decisions: Decisions, rsc: Resource, scores: Scores) -> 
     This precedes its dependents' preferences, which could otherwise drive it off the only node that works.
     """
     cluster, constraints = decisions.problem.cluster, decisions.problem.constraints
-    if not is_placed_by_readiness(cluster, rsc) or not rsc.managed or rsc.role_limit is Role.STOPPED or cluster.stop_all:
+    if (
+        not is_placed_by_readiness(cluster, rsc)
+        or not rsc.managed
+        or rsc.role_limit is Role.STOPPED
+        or cluster.stop_all
+    ):
         return scores
     nodes = [node for node in decisions.open_nodes(scores.by_node) if node is not current_node(rsc)]
     for clone in required_clones(constraints, rsc) if nodes else ():

@@ -2,7 +2,7 @@
 
 A resource is in doubt on a node if every call of its agent there has failed since boot. The operating system may have
 started an instance on that node, and the cluster cannot see it. Each "doubt" below is one such case, an
-`UnseenResource` from `facts/unseen`.
+`UnseenResource`.
 
 If a transition would start or promote the service elsewhere, it is recomputed with a "hold", a temporary ban on that
 operation. At first the hold allows only the service's current node. If the new transition still contains a start, for
@@ -14,167 +14,133 @@ The node in doubt is also fenced if the agent keeps failing, or if the node want
 would erase the record of the doubt. An instance that runs elsewhere is never stopped because of a doubt. Source:
 docs/decisions/0260-what-a-node-left-holds.md.
 
-Holds also delay a switchover while a node joins, and block the resources beneath a blocked service (decision 0951).
+Holds also delay a switchover while a node joins (decision 0951).
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING
 
-from quorate.model.graph import ActionKind, Graph
-from quorate.model.sentences import say
+from msgspec.structs import replace
 
-from ..facts.activity import ban_from_node, hard_error_scope
-from ..facts.failcounts import strip_instance_number
-from ..facts.fencing import can_fence, fence_node
-from ..facts.nodes import is_quorate_cib
-from ..facts.operations import operation_settings
-from ..facts.unseen import REPROBES_BEFORE_FENCING, UnseenResource, active_nodes_of, unseen_resources_of
-from ..working_set import Node, OnFail, QuorumPolicy, Resource, Role, WorkingSet
-from ..working_set.exclusive import has_instance_limit, is_exclusive
-from ..working_set.parts import primitives_below
-from ..working_set.terms import HoldLevel
+from quorate.model.sentences import LocalizedText, say
 
-IN_DOUBT_BAN_REASON = "in-doubt-elsewhere"
+from ..cluster import Cluster, OnFail, QuorumPolicy, Resource, Role, UnseenResource
+from ..cluster.queries import active_nodes_of, has_instance_limit, operation_settings, primitives_below
+from ..constraints import Constraints
+from ..placement import Restrictions
+from ..placement.base import base_scores
+from ..placement.doubts import list_doubts
+from ..placement.scores import is_node_available
+from ..steps.fencing import can_fence
+
+if TYPE_CHECKING:
+    from ..pipeline import Draft
+
+REPROBES_BEFORE_FENCING = 2  # The number of repeated probes before the node may be fenced.
 # After this many repeated probes, a node is fenced even if that costs quorum. The time since `REPROBES_BEFORE_FENCING`
 # lets another node in doubt, which was fenced then, come back.
 REPROBES_MAX = 8
-# Maps an operation to the kind of hold that blocks it.
-_HOLD_KIND_BY_OPERATION = {"start": "start", "migrate_to": "start", "promote": "promote"}
-HoldsByOperation = Mapping[tuple[str, str], HoldLevel]  # The key is (resource ID, "start", "promote" or "stop").
 
 
-def tightened_holds(ws: WorkingSet, graph: Graph) -> HoldsByOperation:
-    """Return the current holds, each one level tighter if the graph still starts or promotes a resource that is in
-    doubt.
-    """
-    doubts = list(_doubts(ws))
-    new_holds = dict(ws.holds)
-    for action in (action for synapse in graph.synapses for action in synapse.actions) if doubts else ():
-        hold_kind = _HOLD_KIND_BY_OPERATION.get(action.operation)
-        if hold_kind is None or action.kind is not ActionKind.RESOURCE or action.in_flight_key:
-            continue
-        for rsc in (
-            doubt.rsc for doubt in doubts if _conflicts_with_doubt(ws, doubt.rsc, hold_kind, action.resource or "")
+def tighten_holds(draft: Draft) -> Restrictions:
+    """Return the restrictions, with a tighter hold on each service in doubt that the plan still starts or promotes."""
+    cluster, restrictions = draft.cluster, draft.restrictions
+    conflicts = {
+        (doubt.rsc.id, task)
+        for doubt in list_doubts(cluster)
+        for task in ("start", "promote")
+        if _adds_owner(draft, doubt.rsc, task)
+    }
+    clones = cluster.resources if cluster.policy.promotion_awaits_probe else ()
+    premature = {
+        (clone.id, "promote") for clone in clones if clone.promotable and _is_promotion_premature(draft, clone)
+    }
+    return replace(
+        restrictions,
+        pinned=restrictions.pinned | conflicts | premature,
+        withheld=restrictions.withheld | (restrictions.pinned & conflicts),
+    )
+
+
+def list_doubt_fencings(
+    cluster: Cluster, constraints: Constraints, restrictions: Restrictions
+) -> dict[str, LocalizedText]:
+    """Return the names of the nodes whose doubt must be resolved by fencing now, each with the reason."""
+    doubts = list_doubts(cluster)
+    fencings: dict[str, LocalizedText] = {}
+    for unseen in cluster.unseen:
+        if _may_fence(cluster, unseen) and (
+            _must_fence(cluster, restrictions, unseen, set(fencings))
+            if unseen in doubts
+            else _could_recover_elsewhere(cluster, constraints, restrictions, unseen)
         ):
-            new_holds[rsc.id, hold_kind] = HoldLevel(
-                min(ws.holds.get((rsc.id, hold_kind), HoldLevel.NONE) + 1, HoldLevel.BLOCKED_EVERYWHERE)
-            )
-    for clone in ws.resources:
-        if clone.promotable and is_quorate_cib(ws) and _is_promotion_premature(clone):
-            new_holds[clone.id, "promote"] = HoldLevel.CURRENT_NODE_ONLY
-    for stop in ws.withheld_stops:  # Nothing may count on a move or restart that cannot happen.
-        if stop.rsc is not None and not stop.optional:
-            new_holds[stop.rsc.id, "stop"] = HoldLevel.BLOCKED_EVERYWHERE
-    return new_holds
+            fencings.setdefault(unseen.node.name, say("reasons.resource-failed", resource=unseen.rsc.id))
+    return fencings
 
 
-def _is_promotion_premature(clone: Resource) -> bool:
+def _adds_owner(draft: Draft, rsc: Resource, task: str) -> bool:
+    """Return whether the plan has a new start or promotion that an unseen instance of the resource conflicts with."""
+    if task == "start" and not has_instance_limit(draft.cluster, rsc):
+        return False
+    peers = [part for part in primitives_below(rsc.top) if part.definition.id == rsc.definition.id]
+    return any(
+        not step.is_pseudo and step not in draft.plan.adopted
+        for peer in ([rsc] if task == "start" and rsc.unique else peers)
+        for name in (("start", "migrate_to") if task == "start" else (task,))
+        for step in draft.plan.taken(peer, name)
+    )
+
+
+def _is_promotion_premature(draft: Draft, clone: Resource) -> bool:
     """Return whether a clone that has a promoted instance is to get another, while a joining node cannot be probed.
 
     The new promotion is blocked. Without a hold, the old instance would still be demoted, or its dependents moved.
     """
     parts = list(primitives_below(clone))
-    monitors = (action for part in parts for action in part.actions_by_task.get("monitor", ()))
+    chosen = (part for part in parts if draft.placement.role_of(part) is Role.PROMOTED)
+    monitors = (step for part in parts for step in draft.plan.steps.of(part, "monitor"))
     return (
         any(part.role is Role.PROMOTED for part in parts)
-        and any(part.next_role is Role.PROMOTED and (part.failed or part.role < Role.PROMOTED) for part in parts)
-        and any(action.node is not None and action.node.pending and action.key.endswith("_0") for action in monitors)
+        and any(part.failed or part.role < Role.PROMOTED for part in chosen)
+        and any(step.node is not None and step.node.pending and not step.interval_ms for step in monitors)
     )
 
 
-def apply_holds_and_fence(ws: WorkingSet) -> None:
-    """Apply the holds, and fence the nodes whose doubt must be resolved now.
-
-    Call this before resources are assigned.
-    """
-    for name, hold_kind in ws.holds:
-        if hold_kind == "stop":
-            rsc = ws.resource_by_id[name]
-            rsc.serves_while_blocked |= not rsc.blocked
-            rsc.mark_blocked()
-    doubts = list(_doubts(ws))
-    for doubt in doubts:
-        _hold_starts(ws, doubt.rsc)
-        if _may_fence(ws, doubt) and _must_fence(ws, doubt, doubts):
-            fence_node(ws, doubt.node, say("reasons.resource-failed", resource=doubt.rsc.id))
-
-
-def is_promotion_held(ws: WorkingSet, clone: Resource, *, is_promoted: bool) -> bool:
-    """Return whether a hold keeps an instance of this clone from being chosen for promotion."""
-    holds = (
-        hold
-        for (name, hold_kind), hold in ws.holds.items()
-        if hold_kind == "promote" and ws.resource_by_id[name].top is clone
-    )
-    return max(holds, default=HoldLevel.NONE) >= (
-        HoldLevel.BLOCKED_EVERYWHERE if is_promoted else HoldLevel.CURRENT_NODE_ONLY
-    )
-
-
-def has_unstoppable_resource_in_doubt(ws: WorkingSet, node: Node) -> bool:
-    """Return whether the node has failed to stop a service that may be running on it. Such a node may not leave the
-    cluster.
-    """
+def _could_recover_elsewhere(
+    cluster: Cluster, constraints: Constraints, restrictions: Restrictions, unseen: UnseenResource
+) -> bool:
+    """Return whether a wanted service is stuck on its only node, although another node could run it."""
+    rsc = unseen.rsc
+    if unseen.is_active_elsewhere or not _is_persistent(unseen) or rsc.target_role is Role.STOPPED or cluster.stop_all:
+        return False
+    scores = base_scores(cluster, constraints, restrictions)[rsc]
     return any(
-        doubt.node is node and doubt.was_managed and doubt.cannot_stop and not node.maintenance for doubt in _doubts(ws)
+        node is not unseen.node and node.index in rsc.top.known_on and is_node_available(node, score)
+        for node, score in scores.by_node.items()
     )
 
 
-def _doubts(ws: WorkingSet) -> Iterator[UnseenResource]:
-    """Yield the doubts about services that a second instance could harm.
-
-    Lost nodes are skipped, because they are fenced before any start anyway.
-    """
-    for unseen in unseen_resources_of(ws):
-        rsc = unseen.rsc
-        if unseen.is_active_elsewhere and unseen.node.online and is_exclusive(ws, rsc):
-            if (
-                operation_settings(ws, rsc, unseen.node, "stop", 0).on_fail is not OnFail.IGNORE
-                or not unseen.cannot_stop
-            ):
-                yield unseen
+def _is_persistent(unseen: UnseenResource) -> bool:
+    return unseen.reprobe_count >= REPROBES_BEFORE_FENCING and not unseen.has_pending_operation
 
 
-def _conflicts_with_doubt(ws: WorkingSet, rsc: Resource, hold_kind: str, instance_name: str) -> bool:
-    """Return whether a start or a promotion of the instance with this name conflicts with a doubt about `rsc`."""
-    has_same_base_name = strip_instance_number(instance_name) == strip_instance_number(rsc.id)
-    if hold_kind == "promote":
-        return has_same_base_name
-    return has_instance_limit(ws, rsc) and (instance_name == rsc.id if rsc.unique else has_same_base_name)
-
-
-def _hold_starts(ws: WorkingSet, rsc: Resource) -> None:
-    """Ban the resource from the nodes that its start hold excludes.
-
-    An instance of an anonymous clone may always restart in place, because that adds no instance.
-    """
-    hold = ws.holds.get((rsc.id, "start"), HoldLevel.NONE)
-    if hold is HoldLevel.NONE:
-        return
-    allowed_nodes = list(active_nodes_of(rsc)) if hold is HoldLevel.CURRENT_NODE_ONLY or not rsc.unique else []
-    for node in ws.nodes:
-        if node not in allowed_nodes:
-            ban_from_node(ws, hard_error_scope(rsc), node, IN_DOUBT_BAN_REASON)
-
-
-def _may_fence(ws: WorkingSet, doubt: UnseenResource) -> bool:
+def _may_fence(cluster: Cluster, doubt: UnseenResource) -> bool:
     node = doubt.node
-    on_fail = operation_settings(ws, doubt.rsc, node, "stop", 0).on_fail
-    is_fencing_configured = (
-        on_fail is OnFail.FENCE or on_fail is OnFail.RESTART_CONTAINER and node.is_guest
-    )  # Restarting its container is how a guest node is fenced.
+    on_fail = operation_settings(doubt.rsc, node, "stop").on_fail
+    # Restarting its container is how a guest node is fenced.
+    is_fencing_configured = on_fail is OnFail.FENCE or (on_fail is OnFail.RESTART_CONTAINER and node.is_guest)
     return (
         is_fencing_configured
         and doubt.cannot_stop
         and doubt.was_managed
         and not node.maintenance
-        and can_fence(ws, node)
+        and can_fence(cluster, node)
     )
 
 
-def _must_fence(ws: WorkingSet, doubt: UnseenResource, doubts: list[UnseenResource]) -> bool:
-    """Return whether the doubt must be resolved by fencing now.
+def _must_fence(cluster: Cluster, restrictions: Restrictions, doubt: UnseenResource, fenced_names: set[str]) -> bool:
+    """Return whether the doubt must be resolved by fencing now, besides the nodes that are to be fenced already.
 
     If fencing would cost the cluster its quorum, all services would stop until the node has rebooted. In that case a
     node whose agent keeps failing is fenced if the cluster can spare it alone, or if the service is on hold and no other
@@ -182,35 +148,25 @@ def _must_fence(ws: WorkingSet, doubt: UnseenResource, doubts: list[UnseenResour
     """
     if doubt.node.shutdown:
         return True
-    node_indexes = {
-        other_doubt.node.index
-        for other_doubt in doubts
-        if strip_instance_number(other_doubt.rsc.id) == strip_instance_number(doubt.rsc.id)
-    }
-    is_held = any((doubt.rsc.id, hold_kind) in ws.holds for hold_kind in ("start", "promote"))
-    is_persistent = doubt.reprobe_count >= REPROBES_BEFORE_FENCING and not doubt.has_pending_operation
-    if is_held and _keeps_quorum(ws, node_indexes):
+    names = {other.node.name for other in list_doubts(cluster) if other.rsc.definition.id == doubt.rsc.definition.id}
+    is_held = any((doubt.rsc.id, task) in restrictions.pinned for task in ("start", "promote"))
+    if is_held and _keeps_quorum(cluster, fenced_names | names):
         return True
-    may_run_twice = len(node_indexes) > 1 or bool(list(active_nodes_of(doubt.rsc)))
-    if not is_persistent or not (is_held or may_run_twice):
+    may_run_twice = len(names) > 1 or bool(active_nodes_of(doubt.rsc))
+    if not _is_persistent(doubt) or not (is_held or may_run_twice):
         return False
     return (
-        _keeps_quorum(ws, {doubt.node.index})
-        or (is_held and len(node_indexes) == 1)
+        _keeps_quorum(cluster, fenced_names | {doubt.node.name})
+        or (is_held and len(names) == 1)
         or doubt.reprobe_count >= REPROBES_MAX
     )
 
 
-def _keeps_quorum(ws: WorkingSet, fenced_indexes: set[int]) -> bool:
-    """Return whether the cluster can continue after fencing the nodes with these indexes. A two-node cluster can
-    continue with one node.
-    """
-    members = [node for node in ws.nodes if not node.is_remote_or_guest]
-    if not any(node.index in fenced_indexes for node in members):
+def _keeps_quorum(cluster: Cluster, fenced_names: set[str]) -> bool:
+    """Return whether the cluster can continue without these nodes. A two-node cluster can continue with one."""
+    members = [node for node in cluster.nodes if not node.is_remote_or_guest]
+    if not any(node.name in fenced_names for node in members):
         return True
-    survivor_count = sum(node.online and not node.unclean and node.index not in fenced_indexes for node in members)
-    return (
-        2 * survivor_count > len(members)
-        or survivor_count > 0
-        and (len(members) == 2 or ws.quorum_policy is QuorumPolicy.IGNORE)
-    )
+    survivor_count = sum(node.online and not node.unclean and node.name not in fenced_names for node in members)
+    needs_majority = len(members) != 2 and cluster.quorum_policy is not QuorumPolicy.IGNORE
+    return survivor_count > (len(members) // 2 if needs_majority else 0)

@@ -8,87 +8,68 @@ bear on that, so the plans with and without the check are compared.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Protocol, TypeVar
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
 
 from quorate.model.state.failed_disks import MOUNTS_ATTRIBUTE, uses_failed_disk
-from quorate.model.values import is_true
 
-from ..constraints.locations import add_location
-from ..facts.options import health_score
-from ..facts.resource_options import parameters
-from ..working_set import ResourceVariant, Role, WorkingSet
+from ..cluster import PRIMITIVE, Cluster, Role
+from ..cluster.queries import parameters
+from ..constraints import Constraints
+from ..constraints.locations import tolerates_bad_health
+from ..placement import Placement, Restrictions
 
-
-class _Plan(Protocol):
-    working_set: WorkingSet | None
-
-
-PlanT = TypeVar("PlanT", bound=_Plan)
-DiskBans = frozenset[tuple[str, int]]  # the ID of a top-level resource, and the index of a node
-PASSES_MAX = 3  # If these find no harmless plan, nothing moves.
+if TYPE_CHECKING:
+    from ..pipeline import Draft
 
 
-def avoid_failed_disks(plan: Callable[[DiskBans], PlanT]) -> PlanT:
-    """Return the schedule that `plan` makes with those bans that cost no service."""
-    baseline = plan(frozenset())
-    assert baseline.working_set is not None
-    bans = _find_bans(baseline.working_set)
-    for _ in range(PASSES_MAX):
-        if not bans:
-            break
-        candidate = plan(bans)
-        assert candidate.working_set is not None
-        lost_services = _list_services(baseline.working_set) - _list_services(candidate.working_set)
+def avoid_failed_disks(plan: Callable[[Restrictions], Draft], restrictions: Restrictions) -> Draft:
+    """Return the draft that `plan` makes with those bans that cost no service. Each round has fewer bans."""
+    baseline = plan(restrictions)
+    bans = _find_bans(baseline.cluster)
+    while bans:
+        candidate = plan(replace(restrictions, disk_bans=bans))
+        lost_services = _list_services(baseline.placement) - _list_services(candidate.placement)
         if not lost_services:
             return candidate
-        needed_ids = _with_primaries(baseline.working_set, {top_id for top_id, _, _ in lost_services})
-        bans = frozenset(ban for ban in bans if ban[0] not in needed_ids)
+        needed_ids = _with_primaries(baseline.constraints, {top_id for top_id, _, _ in lost_services})
+        if not (costly_bans := {ban for ban in bans if ban[0] in needed_ids}):
+            break
+        bans -= costly_bans
     return baseline
 
 
-def apply_disk_bans(ws: WorkingSet, bans: DiskBans) -> None:
-    """Give the nodes of `bans` the score of a red node."""
-    for rsc in ws.resources if bans else ():
-        for node in ws.nodes:
-            if (rsc.id, node.index) in bans:
-                add_location(ws, ws.options.node_health_strategy, rsc).scores[node.index] = health_score(ws, "red")
-
-
-def _find_bans(ws: WorkingSet) -> DiskBans:
-    if ws.options.node_health_strategy == "none":
+def _find_bans(cluster: Cluster) -> frozenset[tuple[str, str]]:
+    if cluster.options.node_health_strategy == "none":
         return frozenset()
-    may_starts_wait = not ws.has_quorum or any(node.unclean for node in ws.nodes)
+    may_starts_wait = not cluster.has_quorum or any(node.unclean for node in cluster.nodes)
     return frozenset(
-        (rsc.top.id, node.index)
-        for node in ws.nodes
+        (rsc.top.id, node.name)
+        for node in cluster.nodes
         if (mounts := node.attributes.get(MOUNTS_ATTRIBUTE))
-        for rsc in ws.all_resources
-        if rsc.kind is ResourceVariant.PRIMITIVE
-        and not is_true(rsc.top.meta.get("allow-unhealthy-nodes"))
+        for rsc in cluster.all_resources
+        if rsc.kind is PRIMITIVE
+        and not rsc.is_bundled
+        and not tolerates_bad_health(rsc.top)
         and not (may_starts_wait and node in rsc.top.running_on)
-        and uses_failed_disk(mounts, parameters(ws, rsc, node).values())
+        and uses_failed_disk(mounts, parameters(rsc, node).values())
     )
 
 
-def _list_services(ws: WorkingSet) -> set[tuple[str, str, Role]]:
+def _list_services(placement: Placement) -> set[tuple[str, str, Role]]:
     """Return the top-level ID, the name and the roles of whatever has a node. One anonymous instance is enough."""
     return {
-        (rsc.top.id, rsc.id if rsc.unique else rsc.id.partition(":")[0], role)
-        for rsc in ws.all_resources
-        if rsc.kind is ResourceVariant.PRIMITIVE and rsc.assigned_node is not None
+        (rsc.top.id, rsc.id if rsc.unique else rsc.definition.id, role)
+        for rsc, assignment in placement.assignments.items()
         for role in (Role.STARTED, Role.PROMOTED)
-        if rsc.next_role >= role
+        if assignment.role >= role
     }
 
 
-def _with_primaries(ws: WorkingSet, top_ids: set[str]) -> set[str]:
+def _with_primaries(constraints: Constraints, top_ids: set[str]) -> set[str]:
     """Return these top-level resources, and those on whose placement they depend."""
-    dependencies = [
-        (rsc.top.id, colocation.primary.top.id)
-        for rsc in ws.all_resources
-        for colocation in rsc.this_with
-        if colocation.mandatory
-    ]
+    dependencies = [(tie.dependent.top.id, tie.primary.top.id) for tie in constraints.colocations if tie.mandatory]
     while primary_ids := {primary for dependent, primary in dependencies if dependent in top_ids} - top_ids:
         top_ids = top_ids | primary_ids
     return top_ids
