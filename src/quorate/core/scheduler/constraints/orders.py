@@ -12,8 +12,8 @@ import msgspec
 from quorate.model.sentences import say
 from quorate.model.values import is_true, parse_score
 
-from ..cluster import Cluster, Message, Resource
-from .references import constraint_side_resource_ids, find_resource, resource_sets, resources_in_set
+from ..cluster import Resource
+from .references import ConstraintReader
 
 if TYPE_CHECKING:
     from lxml import etree
@@ -65,23 +65,18 @@ class _Side(NamedTuple):
     requires_all: bool = True
 
 
-def read_orders(cluster: Cluster, messages: list[Message]) -> list[Order]:
-    """Return the orders of all constraints, and append the warnings to `messages`."""
-    elements = cluster.cib.iterfind("configuration/constraints/rsc_order")
-    return [order for element in elements for order in _read_constraint(cluster, element, messages)]
-
-
-def _read_constraint(cluster: Cluster, element: etree._Element, messages: list[Message]) -> Iterator[Order]:
-    name, kind = element.get("id", ""), _read_kind(element, messages)
+def read_orders(reader: ConstraintReader, element: etree._Element) -> Iterator[Order]:
+    """Yield the orders of an `rsc_order` element."""
+    name, kind = element.get("id", ""), _read_kind(reader, element)
     is_symmetric = is_true(element.get("symmetrical"), kind is not OrderKind.SERIALIZE)
     if is_symmetric and kind is OrderKind.SERIALIZE:
         is_symmetric = False
-        messages.append(_warning("order-symmetrical", name))
-    sets = resource_sets(cluster, element)
-    sides = _read_sets(cluster, element, sets, messages) if sets else _read_ends(cluster, element, messages)
+        reader.warn("order-symmetrical", say("warnings.order-symmetrical", name=name), name)
+    sets = reader.read_sets(element)
+    sides = _read_sets(reader, element, sets) if sets else _read_ends(reader, element)
     has_inverse = is_symmetric and all(side.task in OPPOSITE_TASKS for side in sides)
     if is_symmetric and not has_inverse:
-        messages.append(_warning("order-inverse", name))
+        reader.warn("order-inverse", say("warnings.order-inverse", name=name), name)
     for earlier, later in _list_neighbours(sides, kind):
         lasts = earlier.members[-1:] if earlier.is_sequential else earlier.members
         heads = later.members[:1] if later.is_sequential else later.members
@@ -112,46 +107,36 @@ def _instances_min(element: etree._Element, first: Resource) -> int:
     return first.clone.clone_min or int(not is_true(element.get("require-all"), True))
 
 
-def _read_kind(element: etree._Element, messages: list[Message]) -> OrderKind:
-    text = element.get("kind")
+def _read_kind(reader: ConstraintReader, element: etree._Element) -> OrderKind:
+    name, text = element.get("id", ""), element.get("kind")
     if text is None:
         return OrderKind.MANDATORY if parse_score(element.get("score"), 1) else OrderKind.OPTIONAL
     if text.upper() not in OrderKind.__members__:
-        messages.append(_warning("order-kind", element.get("id", ""), "error", kind=text))
+        reader.warn("order-kind", say("warnings.order-kind", name=name, kind=text), name, "error")
     return OrderKind.__members__.get(text.upper(), OrderKind.MANDATORY)
 
 
-def _read_sets(
-    cluster: Cluster, element: etree._Element, sets: Sequence[etree._Element], messages: list[Message]
-) -> list[_Side]:
+def _read_sets(reader: ConstraintReader, element: etree._Element, sets: Sequence[etree._Element]) -> list[_Side]:
     """Return the sets, or none if one of them names an unknown resource."""
     sides = []
     for xml in sets:
-        if (members := resources_in_set(cluster, xml, element, messages)) is None:
+        if (members := reader.read_members(element, xml)) is None:
             return []
         is_sequential, requires_all = (is_true(xml.get(name), True) for name in ("sequential", "require-all"))
         sides.append(_Side(members, xml.get("action", "start"), is_sequential, requires_all))
     return sides
 
 
-def _read_ends(cluster: Cluster, element: etree._Element, messages: list[Message]) -> list[_Side]:
+def _read_ends(reader: ConstraintReader, element: etree._Element) -> list[_Side]:
     """Return what `first` and `then` name, or nothing if one of them is unknown."""
-    sides, task = [], "start"
+    name, sides, task = element.get("id", ""), [], "start"
     for end in ("first", "then"):
-        if (names := constraint_side_resource_ids(cluster, element, "order", end, messages)) is None:
+        if not (members := reader.read_side(element, end)):
             return []
-        members = [rsc for name in names if (rsc := find_resource(cluster, name)) is not None]
         if (number := element.get(f"{end}-instance")) is not None:
-            messages += [
-                _warning("order-instance", element.get("id", ""), resource=rsc.id) for rsc in members if not rsc.clone
-            ]
-            members = [child for rsc in members for child in rsc.children if str(child.instance_number) == number]
+            if members[0].clone is None:
+                reader.warn("order-instance", say("warnings.order-instance", name=name, resource=members[0].id), name)
+            members = [child for child in members[0].children if str(child.instance_number) == number]
         task = element.get(f"{end}-action", task)
         sides.append(_Side(members, task))
     return sides
-
-
-def _warning(code: str, name: str, level: str = "warning", **fields: str) -> Message:
-    return Message(
-        level=level, code=code, localized_message=say(f"warnings.{code}", name=name, **fields), object_id=name
-    )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import enum
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from ..cluster import Message
@@ -41,6 +41,7 @@ class Addition(NamedTuple):
     edges: Sequence[Edge] = ()
     messages: Sequence[Message] = ()
     recheck_at: int | None = None
+    marks: Mapping[Step, Mapping[str, str]] = {}  # Further meta attributes of steps.
 
 
 def link(firsts: Iterable[Step], thens: Sequence[Step], *kinds: EdgeKind) -> list[Edge]:

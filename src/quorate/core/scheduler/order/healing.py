@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from msgspec.structs import replace
-
 from quorate.model.cib.healing import AWAITED_META, PROBE_FIRST_META, TRACKED_META
 from quorate.model.return_codes import OP_STATUS_TIMEOUT
 
@@ -16,19 +14,20 @@ from ..constraints import Constraints
 from ..placement import Placement
 from ..placement.readiness import required_clones
 from ..steps.terms import Step
+from .edges import Addition
 from .plan import Plan
 
 
-def mark_healing_steps(cluster: Cluster, constraints: Constraints, placement: Placement, plan: Plan) -> Plan:
+def mark_healing_steps(cluster: Cluster, constraints: Constraints, placement: Placement, plan: Plan) -> Addition:
     """Mark the steps that a placement relies on or waits for, and the stops that follow a failed start."""
-    marks = dict(plan.marks)
+    marks: dict[Step, dict[str, str]] = {}
     for name, steps in (
         (TRACKED_META, _list_tracked(cluster, constraints, plan)),
         (AWAITED_META, _list_awaited(placement, plan)),
         (PROBE_FIRST_META, _list_doubtful_stops(cluster, plan)),
     ):
         marks.update({step: {**marks.get(step, {}), name: "true"} for step in steps})
-    return replace(plan, marks=marks)
+    return Addition(marks=marks)
 
 
 def _list_tracked(cluster: Cluster, constraints: Constraints, plan: Plan) -> Iterator[Step]:

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
-from ..cluster import Node, Resource
+from ..cluster import Message, Node, Resource
 from ..steps.terms import Step, StepIndex
 from .edges import Edge
 
@@ -22,6 +22,8 @@ class Plan(msgspec.Struct, frozen=True, eq=False, kw_only=True):
     inputs: Mapping[Step, Sequence[Step]]  # Each step that is taken, with the taken steps that it waits for.
     adopted: Mapping[Step, str] = {}  # The steps that are in flight already, each with its transition key.
     marks: Mapping[Step, Mapping[str, str]] = {}  # Meta attributes that follow from the solved plan.
+    messages: Sequence[Message] = ()
+    recheck_at: int | None = None
 
     def is_taken(self, step: Step | None) -> bool:
         """Return whether the step is both needed and possible."""

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from msgspec.structs import replace
 
+from ..cluster import Message
 from ..steps.terms import Step, StepIndex
 from .edges import BLOCKS, ENABLES, FALLS_BACK_TO, FORCES, PRECEDES, SUPPORTS, TRIGGERS, Addition, Edge
 from .plan import Plan
@@ -19,14 +20,14 @@ _Outgoing = Mapping[Step, Sequence[Edge]]
 _EMPTY = Plan(steps=StepIndex(()), edges=(), needed={}, impossible={}, inputs={})
 
 
-def solve(steps: Sequence[Step], edges: Sequence[Edge]) -> Plan:
+def solve(steps: Sequence[Step], edges: Sequence[Edge], messages: Sequence[Message] = ()) -> Plan:
     """Return the plan for these steps. An end of an edge that is not among them is a condition, and is never taken."""
-    return extend(_EMPTY, Addition(steps, edges))
+    return extend(_EMPTY, Addition(steps, edges, messages))
 
 
 def extend(plan: Plan, addition: Addition) -> Plan:
     """Return the plan with further steps and edges. An edge into a step that it has already must be `PRECEDES`."""
-    if not addition.steps and not addition.edges:
+    if not any(addition):
         return plan
     needed, impossible = _decide(plan, addition)
     inputs = dict(plan.inputs)
@@ -46,6 +47,9 @@ def extend(plan: Plan, addition: Addition) -> Plan:
         needed=needed,
         impossible=impossible,
         inputs=inputs,
+        marks={**plan.marks, **{step: {**plan.marks.get(step, {}), **meta} for step, meta in addition.marks.items()}},
+        messages=[*plan.messages, *addition.messages],
+        recheck_at=min(filter(None, (plan.recheck_at, addition.recheck_at)), default=None),
     )
 
 

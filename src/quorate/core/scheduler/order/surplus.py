@@ -48,5 +48,5 @@ def add_surplus_stops(cluster: Cluster, reliances: Sequence[Reliance], plan: Pla
 def _stop_copy(rsc: Resource, node: Node) -> Step:
     if not rsc.is_harmless:
         return Step("stop", rsc, node, reason="another node holding the lock")
-    meta = {SURVIVOR_META: survivor.name for survivor in rsc.running_on[:1]}
+    meta = {SURVIVOR_META: rsc.running_on[0].name} if rsc.running_on else {}
     return Step("stop", rsc, node, reason="being multiply active", meta=meta)

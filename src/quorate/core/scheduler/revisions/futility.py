@@ -1,107 +1,83 @@
-"""Detects futile placements: clone instances that can never start on their node and so disturb other resources.
-
-An instance waits forever if it is ordered after something that may not run, such as another clone that is banned from
-the node. Pacemaker then restarts, in every transition, the resources that are ordered after the clone. It also places
-the resources that are colocated with the clone next to the stuck instance.
-
-quorate instead runs the scheduler a second time with the clone banned from such nodes, provided that the clone is
-active somewhere.
-"""
+"""Keeps placement from relying on what cannot happen. See "Revisions" in docs/dev/scheduler/order.md."""
 
 from __future__ import annotations
 
-from quorate.model.graph import ActionKind, Graph
-from quorate.model.values import INFINITY
+from msgspec.structs import replace
 
-from ..constraints.colocations import with_this_colocations
-from ..facts.nodes import is_quorate_cib
-from ..working_set import Action, Node, Resource, ResourceVariant, WorkingSet
-from ..working_set.parts import instances_of, is_active_now
-from ..working_set.terms import CLONE, OPTIONAL, RUNNABLE
-
-CloneBans = tuple[tuple[str, str], ...]  # (clone ID, node name) pairs
-
-
-def futile_placements(ws: WorkingSet, graph: Graph) -> CloneBans:
-    """Return the (clone, node) pairs to ban in a second pass, or none if the stuck instances harm no other resource.
-
-    An instance that waits for quorum, for fencing or for its own recovery is not stuck, because that wait can end.
-    """
-    if unsupported_bans := _ban_unsupported(ws):
-        return unsupported_bans
-    if not ws.has_quorum or ws.fence_actions:
-        return ()
-    bans: list[tuple[str, str]] = []
-    harms_dependent = False
-    for rsc in ws.all_resources:
-        if (
-            rsc.kind is not ResourceVariant.CLONE
-            or rsc.clone is None
-            or not _has_required_start(rsc)
-            or not is_active_now(rsc)
-        ):
-            continue
-        starts = list(_required_starts(rsc))
-        if not starts or any(action.flags & RUNNABLE or _is_recovery(action) for action in starts):
-            continue
-        nodes = [action.node for action in starts if action.node is not None]
-        bans += sorted({(rsc.id, node.name) for node in nodes})
-        harms_dependent = harms_dependent or any(
-            colocation.score >= INFINITY and _is_assigned_to(ws, colocation.dependent, nodes)
-            for colocation in with_this_colocations(rsc)
-        )
-    return tuple(bans) if harms_dependent or (bans and count_restarts(graph)) else ()
+from ..cluster import CLONE, GROUP, PRIMITIVE, Cluster, Node, Resource
+from ..cluster.queries import instances_of, is_active_now
+from ..constraints.inheritance import as_primary
+from ..order.phases import work_of
+from ..order.plan import Plan
+from ..order.providers import find_kept_providers
+from ..placement import Restrictions
+from . import Draft
 
 
-def _is_assigned_to(ws: WorkingSet, rsc: Resource, nodes: list[Node]) -> bool:
-    members = rsc.children if rsc.kind is ResourceVariant.GROUP and is_quorate_cib(ws) else [rsc]
-    return any(member.assigned_node in nodes for member in members)
+def keep_providers(draft: Draft) -> Restrictions:
+    """Block the providers that would have to stop beneath a blocked resource."""
+    plan, places = draft.plan, find_kept_providers(draft.cluster, draft.constraints)
+    names = {rsc.id for rsc, node in places if plan.steps.find(rsc, "stop", node) in plan.needed}
+    return replace(draft.restrictions, kept=draft.restrictions.kept | names)
 
 
-def _ban_unsupported(ws: WorkingSet) -> CloneBans:
-    """Return bans for the instances that lack their interleaved counterpart, if placement has relied on one of them.
+def ban_futile_instances(draft: Draft) -> Restrictions:
+    """Ban clones from the nodes where their instances can never start, if that harms another resource."""
+    bans = draft.restrictions.futile_bans
+    return replace(draft.restrictions, futile_bans=bans | (_ban_unsupported(draft) - bans or _ban_stuck(draft)))
+
+
+def _ban_unsupported(draft: Draft) -> set[tuple[str, str]]:
+    """Return bans for the instances that lack their interleaved provider, if placement has relied on one of them.
 
     It has if something is colocated with the clone, if an instance is to be promoted, or if another node is left over.
     A provider with few instances is banned too, so that it does not move to the node that has become emptier.
     """
-    places = [place for place in ws.unsupported_instances if place[0].top_with_bundle.kind is CLONE]
-    if not is_quorate_cib(ws) or not any(
-        clone.promotable or _has_spare_node(ws, clone) or with_this_colocations(clone) for clone, _, _ in places
+    cluster = draft.cluster
+    gaps = [gap for gap in draft.gaps if gap.clone.kind is CLONE and cluster.policy.stuck_instance]
+    if not any(
+        clone.promotable or _has_spare_node(cluster, clone) or as_primary(draft.constraints, clone)
+        for clone, _, _ in gaps
     ):
-        return ()
-    bans = {(clone.id, node.name) for clone, _, node in places}
-    bans.update((provider.id, node.name) for _, provider, node in places if _has_spare_node(ws, provider))
-    return tuple(sorted(bans - set(ws.futile_bans)))
+        return set()
+    bans = {(gap.clone.id, gap.node.name) for gap in gaps}
+    return bans | {(gap.provider.id, gap.node.name) for gap in gaps if _has_spare_node(cluster, gap.provider)}
 
 
-def _has_spare_node(ws: WorkingSet, collective: Resource) -> bool:
-    return len(instances_of(collective)) < len(ws.nodes)
+def _ban_stuck(draft: Draft) -> set[tuple[str, str]]:
+    """An instance that waits for quorum or for fencing is not stuck, because that wait can end."""
+    cluster, plan = draft.cluster, draft.plan
+    if not cluster.has_quorum or plan.steps.of(None, "stonith"):
+        return set()
+    clones = (rsc for rsc in cluster.all_resources if rsc.kind is CLONE and is_active_now(rsc))
+    stuck = [(clone, node) for clone in clones for node in _list_stuck_nodes(plan, clone)]
+    is_harmful = stuck and (_has_restart(plan) or any(_has_dependent_on(draft, clone, node) for clone, node in stuck))
+    return {(clone.id, node.name) for clone, node in stuck if is_harmful}
 
 
-def count_restarts(graph: Graph) -> int:
-    """Return the number of resources that the graph stops and starts again on the same node."""
-    stops: set[tuple[str | None, str | None]] = set()
-    starts: set[tuple[str | None, str | None]] = set()
-    for synapse in graph.synapses:
-        for action in synapse.actions:
-            if action.kind is ActionKind.RESOURCE and action.operation in ("stop", "start"):
-                (stops if action.operation == "stop" else starts).add(
-                    (action.resource_long_id or action.resource, action.node)
-                )
-    return len(stops & starts)
+def _list_stuck_nodes(plan: Plan, clone: Resource) -> list[Node]:
+    """Return the nodes of the clone's needed starts, if all are impossible and none is a recovery."""
+    nodes = []
+    for start in work_of(plan.steps, clone, "start"):
+        if start in plan.needed and (rsc := start.resource) and start.node:
+            if plan.is_taken(start) or not rsc.managed or start.node in rsc.running_on:
+                return []
+            nodes.append(start.node)
+    return nodes
 
 
-def _has_required_start(clone: Resource) -> bool:
-    return any(action.task == "start" and not action.flags & OPTIONAL for action in clone.actions)
+def _has_restart(plan: Plan) -> bool:
+    return any(
+        step.task == "stop" and not step.is_pseudo and plan.taken(step.resource, "start", step.node)
+        for step in plan.inputs
+    )
 
 
-def _is_recovery(start: Action) -> bool:
-    """Return whether the start is a restart in place, or belongs to a blocked or unmanaged resource."""
-    return start.rsc is not None and (start.node in start.rsc.running_on or start.rsc.blocked or not start.rsc.managed)
+def _has_dependent_on(draft: Draft, clone: Resource, node: Node) -> bool:
+    kinds = (PRIMITIVE, GROUP) if draft.cluster.policy.stuck_instance else (PRIMITIVE,)
+    dependents = (tie.dependent for tie in as_primary(draft.constraints, clone) if tie.mandatory and tie.score > 0)
+    return any(dependent.kind in kinds and node in draft.placement.nodes_of(dependent) for dependent in dependents)
 
 
-def _required_starts(rsc: Resource) -> list[Action]:
-    """Return the non-optional start actions of all primitives in the resource."""
-    if rsc.children:
-        return [action for child in rsc.children for action in _required_starts(child)]
-    return [action for action in rsc.actions if action.task == "start" and not action.flags & OPTIONAL]
+def _has_spare_node(cluster: Cluster, collective: Resource) -> bool:
+    return len(instances_of(collective)) < len(cluster.nodes)

@@ -39,7 +39,7 @@ def list_lifecycle_steps(given: Circumstances, rsc: Resource, route: Route) -> I
             {"migrate_from": target} if rsc.partial_migration_target else {"migrate_to": source, "migrate_from": target}
         )
         for task, node in ends.items():
-            yield migration_step(rsc, task, source, target, given.outlook.obstacle(rsc, task, node))
+            yield migration_step(rsc, task, source, target, given.outlook.obstacle(task, node))
     is_renewed = route.is_interrupted or not route.sources
     yield _ascent(given, rsc, route, "start", target, is_renewed or rsc in given.restarts)
     if route.target_role is Role.PROMOTED:
@@ -90,12 +90,12 @@ def _list_stops(given: Circumstances, rsc: Resource, route: Route) -> Iterator[S
 def _descent(given: Circumstances, rsc: Resource, route: Route, task: str, node: Node, is_needed: bool) -> Step:
     """Return a stop or a demotion."""
     reason = NO_NODE if route.target is None else "being multiply active" if route.spared_node else None
-    if given.outlook.is_implied(rsc, task, node):
+    if given.outlook.is_implied(task, node):
         return Step(task, rsc, node, is_latent=not route.managed, is_pseudo=True, reason=reason)
     if not route.managed:
         return Step(task, rsc, node, is_latent=True, obstacle=UNMANAGED)
     dependent = given.kept.get((rsc, node))
-    obstacle = f"unrunnable {dependent.id} stop" if dependent else given.outlook.obstacle(rsc, task, node)
+    obstacle = f"unrunnable {dependent.id} stop" if dependent else given.outlook.obstacle(task, node)
     return Step(task, rsc, node, is_latent=not is_needed, obstacle=obstacle, reason=reason)
 
 
@@ -113,8 +113,7 @@ def _ascent(given: Circumstances, rsc: Resource, route: Route, task: str, node: 
         node,
         is_latent=not (is_needed and is_executed),
         is_pseudo=is_implied or not is_executed,
-        obstacle=(None if is_serving else given.outlook.obstacle(rsc, task, node))
-        or _find_veto(given, rsc, route, task),
+        obstacle=(None if is_serving else given.outlook.obstacle(task, node)) or _find_veto(given, rsc, route, task),
         reason=given.restarts.get(rsc),
         is_repeated=task == "start" and rsc.start_pending and is_executed,
     )

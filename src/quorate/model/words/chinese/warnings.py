@@ -80,6 +80,7 @@ SENTENCES: Mapping[str, str] = {
         "colocation 约束 {one} 与 {other} 互相矛盾：{dependent} 和 {primary} 既必须又不能在同一节点上；请删除其中一个"
     ),
     "order-loop": "order 约束（{names:row}）在 {resources:row} 之间形成循环：它们都不会启动；请删除或反转其中一个约束",
+    "plan-cycle": "操作 {actions:row} 互相等待，因此都不会执行；请检查 order 约束",
     "order-kind": "order 约束 {name}：'{kind}' 不是有效的 kind；使用 Mandatory",
     "order-instance": "order 约束 {name}：{resource} 不是克隆",
     "order-inverse": "order 约束 {name} 没有反向约束",

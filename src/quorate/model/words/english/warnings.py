@@ -103,6 +103,7 @@ SENTENCES: Mapping[str, str] = {
         "order constraints form a loop ({names:row}) between {resources:row}: none of them will ever start; remove or reverse one of the "
         "constraints"
     ),
+    "plan-cycle": "the actions {actions:row} wait for one another, so none of them will run; check the order constraints",
     "order-kind": "order constraint '{name}': '{kind}' is not a kind; using Mandatory",
     "order-instance": "order constraint '{name}': {resource} is not a clone",
     "order-inverse": "order constraint '{name}' has no inverse",

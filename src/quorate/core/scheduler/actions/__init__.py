@@ -1,1 +1,0 @@
-"""The scheduler stage that creates the actions needed to reach the chosen placement, and orders them."""

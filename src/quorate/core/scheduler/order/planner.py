@@ -1,0 +1,101 @@
+"""Makes the plan for a placement. See "The plan" in docs/dev/scheduler/order.md."""
+
+from __future__ import annotations
+
+from quorate.model.sentences import say
+
+from ..cluster import PRIMITIVE, Cluster, Message
+from ..constraints import Constraints
+from ..cycles import find_cycles
+from ..placement import Placement
+from ..steps.definitions import find_changes
+from ..steps.fencing import assess_nodes
+from ..steps.lifecycle import Circumstances, find_demands, list_lifecycle_steps
+from ..steps.routes import Routes, find_routes, rewind
+from ..steps.terms import StepIndex
+from .absent_providers import list_absence_edges
+from .begun_migrations import add_remaining_steps
+from .capacity import add_capacity_waits
+from .collectives import list_collective_edges, list_member_edges, list_milestones
+from .colocations import list_colocation_edges
+from .constraints import expand_orders
+from .edges import Addition, Edge
+from .healing import mark_healing_steps
+from .in_flight import adopt_in_flight, list_lasting
+from .interleaving import narrow_order
+from .migrations import add_migration_waits, find_cold_moves
+from .monitors import add_monitors
+from .nodes import add_node_steps, finish_node_steps
+from .notifications import add_notifications
+from .plan import Plan
+from .primitives import list_primitive_edges
+from .providers import find_kept_providers, list_group_pairs, list_reliances
+from .solver import extend, solve
+from .surplus import add_surplus_stops
+
+
+def make_plan(cluster: Cluster, constraints: Constraints, placement: Placement) -> Plan:
+    planner = _Planner(cluster, constraints, placement)
+    routes, plan = planner.settle(find_routes(cluster, placement, planner.changes.restarts))
+    if lasting := list_lasting(cluster, routes, plan):
+        routes, plan = planner.settle({**routes, **{each.rsc: rewind(routes[each.rsc], each) for each in lasting}})
+    return planner.complete(routes, plan)
+
+
+class _Planner:
+    """Holds what is the same for all routes that are tried."""
+
+    def __init__(self, cluster: Cluster, constraints: Constraints, placement: Placement) -> None:
+        self.cluster, self.constraints, self.placement = cluster, constraints, placement
+        self.outlook = assess_nodes(cluster, constraints, placement)
+        self.changes = find_changes(cluster, placement)
+        self.orders = [narrow_order(cluster, constraints, placement, order) for order in constraints.orders]
+        self.reliances = list_reliances(cluster, self.orders)
+        kept, demands = find_kept_providers(cluster, constraints), find_demands(cluster, self.outlook)
+        self.circumstances = Circumstances(
+            cluster, self.outlook, constraints.refused, self.changes.restarts, kept, demands
+        )
+
+    def settle(self, routes: Routes) -> tuple[Routes, Plan]:
+        """Solve until all remaining migrations can take place."""
+        plan = self._solve(routes)
+        while guests := find_cold_moves(self.cluster.policy, routes, self.reliances, plan):
+            routes = {**routes, **{guest: routes[guest]._replace(migration_source=None) for guest in guests}}
+            plan = self._solve(routes)
+        return routes, plan
+
+    def complete(self, routes: Routes, plan: Plan) -> Plan:
+        """Add the steps and waits that make nothing else needed or impossible."""
+        cluster, constraints, placement = self.cluster, self.constraints, self.placement
+        plan = extend(plan, add_migration_waits(cluster.policy, routes, self.reliances, plan))
+        plan = extend(plan, add_monitors(cluster, placement, self.changes, plan))
+        plan = extend(plan, add_remaining_steps(cluster, plan))
+        plan = extend(plan, add_capacity_waits(cluster, plan))
+        plan = extend(plan, add_surplus_stops(cluster, self.reliances, plan))
+        plan = adopt_in_flight(cluster, routes, plan)
+        plan = extend(plan, add_notifications(cluster, placement, plan))
+        plan = extend(plan, finish_node_steps(cluster, constraints, placement, self.outlook, plan))
+        plan = extend(plan, mark_healing_steps(cluster, constraints, placement, plan))
+        return extend(plan, _report_cycles(plan))
+
+    def _solve(self, routes: Routes) -> Plan:
+        cluster, constraints, placement = self.cluster, self.constraints, self.placement
+        collectives = [rsc for rsc in cluster.all_resources if rsc.kind is not PRIMITIVE]
+        work = (step for rsc, route in routes.items() for step in list_lifecycle_steps(self.circumstances, rsc, route))
+        steps = StepIndex((*work, *(step for rsc in collectives for step in list_milestones(rsc))))
+        edges: list[Edge] = []
+        for rsc, route in routes.items():
+            edges += list_primitive_edges(cluster.policy, route, steps.of(rsc))
+        for rsc in collectives:
+            edges += list_collective_edges(steps, rsc)
+        edges += list_member_edges(steps, routes, list_group_pairs(cluster, self.orders))
+        edges += list_colocation_edges(constraints, steps)
+        edges += list_absence_edges(cluster, constraints, self.orders, steps)
+        orders = expand_orders(self.orders, placement, routes, steps)
+        nodes = add_node_steps(cluster, constraints, placement, self.outlook, self.changes, steps)
+        return solve([*steps, *nodes.steps], [*edges, *orders.edges, *nodes.edges], [*orders.messages, *nodes.messages])
+
+
+def _report_cycles(plan: Plan) -> Addition:
+    cycles = sorted(tuple(sorted({step.key for step in cycle})) for cycle in find_cycles(plan.inputs))
+    return Addition(messages=[Message("plan-cycle", say("warnings.plan-cycle", actions=keys)) for keys in cycles])
