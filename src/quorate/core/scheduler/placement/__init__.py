@@ -92,8 +92,13 @@ def _needs_fence_device(cluster: Cluster, rsc: Resource) -> bool:
 
 
 def _conclude(decisions: Decisions, rsc: Resource) -> Assignment:
-    node, role = decisions.choices[rsc] or NOWHERE
+    node, role, reported = decisions.choices[rsc] or NOWHERE
     problem = decisions.problem
     return Assignment(
-        node, role or Role.STARTED, decisions.scores[rsc], rsc in problem.blocked, rsc not in problem.unmanaged
+        node,
+        role or Role.STARTED,
+        decisions.scores[rsc],
+        rsc in problem.blocked,
+        rsc not in problem.unmanaged,
+        reported,
     )

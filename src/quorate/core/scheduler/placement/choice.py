@@ -10,7 +10,7 @@ from ..constraints.values import NODE_NAME_ATTRIBUTE
 from .addresses import ban_less_fit_nodes
 from .base import is_frozen
 from .capacity import Demands
-from .decisions import NOWHERE, Choice, Decisions
+from .decisions import Choice, Decisions
 from .ranking import find_best_node
 from .readiness import ban_unready_nodes, is_placed_by_readiness
 from .scores import Scores
@@ -22,11 +22,12 @@ def choose(decisions: Decisions, demands: Demands, rsc: Resource, favourite: Nod
     scores = _avoid_placed_rivals(decisions, rsc)
     if rsc.role_limit is Role.STOPPED:
         scores = scores.ban(cluster.nodes, Cause.TARGET_ROLE, rsc.role_limit_reason)
+    nowhere = Choice(None, Role.STOPPED, reported := scores.by_node)
     if rsc in decisions.problem.unmanaged:
         stays = current is not None and (rsc.role is Role.PROMOTED or not rsc.failed)
-        return Choice(current, rsc.role) if stays else NOWHERE, scores.note(Cause.UNMANAGED)
+        return Choice(current, rsc.role, reported) if stays else nowhere, scores.note(Cause.UNMANAGED)
     if cluster.stop_all:
-        return NOWHERE, scores.note(Cause.OPTION, "stop-all-resources")
+        return nowhere, scores.note(Cause.OPTION, "stop-all-resources")
     if cluster.options.placement_strategy != "default":
         scores, roomiest = demands.ban_full_nodes(decisions, rsc, scores)
         favourite = favourite or roomiest
@@ -37,7 +38,7 @@ def choose(decisions: Decisions, demands: Demands, rsc: Resource, favourite: Nod
     favourites = [favourite, current] if is_sticky else [favourite]
     node = find_best_node(decisions, table, decisions.open_nodes(table), current, favourites)
     role = min(rsc.role_limit, rsc.role) if is_frozen(cluster) else rsc.role_limit
-    return NOWHERE if node is None else Choice(node, role), scores
+    return nowhere if node is None else Choice(node, role, reported), scores
 
 
 def _avoid_placed_rivals(decisions: Decisions, rsc: Resource) -> Scores:

@@ -34,6 +34,7 @@ class Choice(NamedTuple):
 
     node: Node | None
     role: Role
+    reported_scores: ScoreTable = {}
 
 
 NOWHERE = Choice(None, Role.STOPPED)

@@ -12,7 +12,7 @@ from ..constraints import Colocation
 from .agenda import AwaitClones, Choose, Distribute, Entry, Follow, Heed, list_entries
 from .capacity import Demands
 from .choice import choose
-from .decisions import NOWHERE, Choice, Decisions
+from .decisions import NOWHERE, Decisions
 from .following import follow
 from .influence import Influence, find_dependent_speaker, find_primary_speaker
 from .instances import instance_rank, spread
@@ -53,7 +53,12 @@ class Placer:
                     favourite = rsc.partial_migration_target if rsc.is_remote_connection else home
                     choice, scores = choose(decisions, self._demands, rsc, favourite)
                     available = decisions.available
-                    decisions.record(rsc, NOWHERE if is_stranded and rsc not in self._problem.unmanaged else choice)
+                    decisions.record(
+                        rsc,
+                        choice._replace(node=None, role=Role.STOPPED)
+                        if is_stranded and rsc not in self._problem.unmanaged
+                        else choice,
+                    )
                     if rsc.is_remote_connection and decisions.available != available:
                         self._primaries.forget_all()
                         self._dependents.forget_all()
@@ -159,6 +164,6 @@ class Placer:
         for instance in ranked:
             self.promotion_scores[instance] = finals[instance]
             for part in primitives_below(instance):
-                if (node := decisions.node_of(part)) is not None:
-                    role = (decisions.role_of(part) or Role.PROMOTED) if instance in promoted else Role.UNPROMOTED
-                    decisions.choices[part] = Choice(node, role)
+                if (choice := decisions.choices[part]) is not None and choice.node is not None:
+                    role = (choice.role or Role.PROMOTED) if instance in promoted else Role.UNPROMOTED
+                    decisions.choices[part] = choice._replace(role=role)

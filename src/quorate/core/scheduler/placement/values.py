@@ -31,6 +31,7 @@ class Assignment(msgspec.Struct, frozen=True, eq=False):
     scores: Scores
     blocked: bool = False  # No action may be scheduled for it.
     managed: bool = True  # False if it is unmanaged or blocked, for whatever reason.
+    reported_scores: Mapping[Node, int] = {}
 
 
 class Placement(msgspec.Struct, frozen=True, eq=False, kw_only=True):
@@ -62,6 +63,11 @@ class Placement(msgspec.Struct, frozen=True, eq=False, kw_only=True):
     def scores_of(self, rsc: Resource) -> Mapping[Node, int]:
         """Return the final scores. A node that is missing was never allowed."""
         return self._scores(rsc).by_node
+
+    def reported_scores_of(self, rsc: Resource) -> Mapping[Node, int]:
+        """Return the scores as `crm_simulate` shows them, which is before capacity and readiness narrow the choice."""
+        assignment = self.assignments.get(rsc)
+        return self.scores_of(rsc) if assignment is None else assignment.reported_scores
 
     def reasons_of(self, rsc: Resource) -> list[Reason]:
         """Return what has changed the resource's scores, oldest first."""
