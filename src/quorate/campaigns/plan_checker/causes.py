@@ -11,7 +11,7 @@ from .cluster import Presence
 from .configuration import reachable_ids, rival_instances, unmet_needs
 from .definitions import has_changed_definition
 from .fencing import has_fencing_cause
-from .placement import broken_colocations, find_ban, is_discouraged, is_multiply_active
+from .placement import broken_colocations, find_ban, host_of, is_discouraged, is_multiply_active
 from .plan import Plan, Span
 from .preferences import judge_preference
 from .state import ROLE_LEFT_BY, Instance, Role
@@ -38,6 +38,8 @@ def _judge_interruption(plan: Plan, span: Span) -> Finding:
     if any(other.origin is span and other.opener is None for other in plan.spans[resource.id, role]):
         return None  # This stop completes a migration.
     if _is_provider_interrupted(plan, instance, role) or _must_leave(plan, instance, role):
+        return None
+    if role is Role.STARTED and _follows_bundled_start(plan, instance):
         return None
     if resource.is_implicit and resource.is_in_bundle:
         return Unjudged.BUNDLE
@@ -121,6 +123,20 @@ def _is_provider_interrupted(plan: Plan, instance: Instance, role: Role) -> bool
             ):
                 return True
     return any(need.is_lasting for need in unmet_needs(configuration, plan.initial_state, instance, role))
+
+
+def _follows_bundled_start(plan: Plan, instance: Instance) -> bool:
+    """Return whether a mandatory order puts the instance after a bundle whose service starts, on this host if local."""
+    cluster = plan.cluster
+    return any(
+        not ordering.is_local or host_of(cluster, plan.final_state, step.instance).name == instance.node
+        for ordering in cluster.configuration.constraints.orderings
+        if (ordering.kind, ordering.first_operation, ordering.then_operation) == ("Mandatory", "start", "start")
+        and instance.resource in ordering.then
+        for id in ordering.first
+        if cluster.resources[id].bundle_nodes
+        for step in plan.find_steps(id, "start")
+    )
 
 
 def _must_leave(plan: Plan, instance: Instance, role: Role) -> bool:

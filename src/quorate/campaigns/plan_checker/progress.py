@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from .capacity import demand_of, has_room
 from .cluster import Cluster, Presence
-from .configuration import rival_instances, unmet_needs
+from .configuration import reachable_ids, rival_instances, unmet_needs
 from .definitions import has_changed_definition
 from .dependents import has_frozen_dependent, outlasts_other_promotion
 from .fencing import has_fencing_cause, is_fencing_due
@@ -204,10 +204,12 @@ def _find_doubt(plan: Plan, state: State, instance: Instance, role: Role) -> Fin
         return Exemption.BLOCKED_BY_DEPENDENT
     if any(cluster.has_failure(other) and is_frozen(cluster, other) for other in state.phases if other.resource in ids):
         return Unjudged.UNCLEAR_HISTORY
-    # A resource that waits for another may already have been given its room.
-    competitors = [
-        id for id in cluster.resources if configuration.needs[id] and not state.active_nodes(id, Role.STARTED)
-    ]
+    # A resource that waits for another may already have been given its room, and so may its followers.
+    stopped_ids = [id for id in cluster.resources if not state.active_nodes(id, Role.STARTED)]
+    competitors = reachable_ids(
+        (id for id in stopped_ids if configuration.needs[id]),
+        lambda id: (link.dependent for link in configuration.followers[id] if link.dependent in stopped_ids),
+    )
     if not has_room(cluster, state, instance.node, configuration.colocated_ids(resource.id)):
         return Unjudged.CAPACITY
     if demand_of(cluster, resource.id) and not has_room(cluster, state, instance.node, [resource.id, *competitors]):

@@ -241,3 +241,21 @@ def test_a_settled_cluster_is_judged_by_what_really_runs() -> None:
     assert list(map(str, check_settled(cib, NOW, State({})).violations)) == [
         "PROGRESS: a on n1 could be started, but is not."
     ]
+
+
+def test_the_follower_of_a_waiting_resource_may_hold_the_capacity() -> None:
+    cpu = pairs("utilization", cpu=1)
+    resources = primitive("off", target_role="Stopped") + A + primitive("b", cpu) + primitive("c", cpu)
+    options = {"placement_strategy": "balanced"}
+    verdict = judge(build_cib(resources, order("off", "a") + colocation("b", "a"), options=options, n1=cpu), "")
+    assert (verdict.violations, verdict.unjudged) == ([], {Unjudged.CAPACITY: 1})
+    assert broken(build_cib(resources, order("off", "a") + colocation("b", "off"), options=options, n1=cpu), "") == {
+        "PROGRESS c"
+    }
+
+
+def test_a_start_inside_a_bundle_is_a_cause_for_what_follows_the_bundle() -> None:
+    resources = f'<bundle id="box"><docker image="image"/><network control-port="3121"/>{A}</bundle>{B}'
+    cib = build_cib(resources, order("box", "b"), "start:box-docker-0@n1 start:box-0@n1 start:b@n1")
+    assert "CAUSE b" not in broken(cib, "stop:b@n1 start:a@box-0 start:b@n1")
+    assert "CAUSE b" in broken(cib, "stop:b@n1 start:b@n1")
