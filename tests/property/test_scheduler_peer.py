@@ -22,12 +22,11 @@ from tests.property.drawn.campaign import judge_input
 from tests.property.drawn.comparison import compare
 from tests.property.drawn.differences import DIFFERENCES
 from tests.property.drawn.inputs import NOW, draw_input
-from tests.property.drawn.plans import PEER, without_live_marks
+from tests.property.drawn.plans import needs_peer, without_live_marks
 
 SEEDS = range(1, 151)
 
 cached_input = cache(draw_input)
-needs_peer = pytest.mark.skipif(not PEER.exists(), reason="Pacemaker 3 is missing: run tests/machines/pacemaker3.sh")
 
 
 def test_an_input_is_a_live_clusters_cib_until_its_marks_are_removed() -> None:

@@ -10,6 +10,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Literal, NamedTuple
 
+import pytest
 from lxml import etree
 
 from quorate.core.scheduler.cluster import Cluster, Node, Resource
@@ -18,6 +19,8 @@ from tests.property.scheduler_helpers import NOW
 from tests.waiting import PATIENCE_SECONDS
 
 PEER = Path(__file__).resolve().parents[3] / "build/pacemaker3/crm_simulate"  # tests/machines/pacemaker3.sh writes it.
+
+needs_peer = pytest.mark.skipif(not PEER.exists(), reason="Pacemaker 3 is missing: run tests/machines/pacemaker3.sh")
 
 
 class PacemakerCrashError(AssertionError):

@@ -7,10 +7,10 @@ from functools import cached_property
 from typing import NamedTuple
 
 from lxml import etree
-from quorate.core.scheduler.output.scores import format_scores
 
 from quorate.campaigns.plan_checker import Violation, check_plan, parse_graph
 from quorate.core.scheduler import schedule
+from quorate.core.scheduler.output.scores import list_score_lines
 from quorate.core.scheduler.policy import PACEMAKER
 from tests.machines.previous_scheduler import plan_with_previous
 from tests.property.drawn.plans import PacemakerCrashError, run_pacemaker, without_live_marks
@@ -23,7 +23,8 @@ class Comparison:
     def __init__(self, cib: etree._Element, now: int) -> None:
         self.cib, self.now = cib, now
         self.result = schedule(cib, now)
-        self.facts = list_facts(self.result.graph, format_scores(self.result.placement))
+        score_lines = list_score_lines(self.result.cluster, self.result.placement)
+        self.facts = list_facts(self.result.graph, (line.text for line in score_lines))
         self.previous_graph, previous_scores = plan_with_previous(etree.tostring(cib), now)
         self.changes = find_changes(list_facts(self.previous_graph, previous_scores), self.facts)
 

@@ -20,7 +20,16 @@ from tests.property.drawn.inputs import NOW, draw_input
 from tests.property.previous.variations import vary
 
 Input = tuple[etree._Element, int]
-_CAMPAIGNS = ("addresses", "crossed", "daily", "disks", "life", "pairs", "services", "storage", "store")
+_CAMPAIGNS = (
+    "addresses",
+    "crossed",
+    "daily",
+    "disks",
+    "life",
+    "pairs",
+    "services",
+    "store",
+)  # "storage" runs no scheduler.
 _CASE_BYTES_MAX = 60_000
 _SEEDS_PER_SIMULATION = 200
 
