@@ -27,9 +27,9 @@ def add_remaining_steps(cluster: Cluster, plan: Plan) -> Addition:
     if not cluster.assumptions.counts_guests_as_arrived:
         return Addition()
     successors: dict[Step, list[Step]] = {}
-    for first, kind, then in plan.edges:
-        if kind is PRECEDES:
-            successors.setdefault(first, []).append(then)
+    for edge in plan.edges:
+        if edge.kind is PRECEDES:
+            successors.setdefault(edge.first, []).append(edge.then)
     steps, edges = [], []
     for migration in cluster.begun_migrations.values():
         rsc, source, target = migration.rsc, migration.source, migration.target

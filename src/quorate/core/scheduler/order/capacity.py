@@ -39,8 +39,8 @@ def _list_feasible_waits(plan: Plan, edges: Sequence[Edge], departures: Mapping[
         return []
     waits = [Edge(vacancy, PRECEDES, departure) for departure, vacancy in departures.items()]
     inputs = {step: list(firsts) for step, firsts in plan.inputs.items()}
-    for first, _, then in (*edges, *waits):
-        inputs.setdefault(then, []).append(first)
+    for edge in (*edges, *waits):
+        inputs.setdefault(edge.then, []).append(edge.first)
     entangled = {step for cycle in find_cycles(inputs) for step in cycle}
     for departure, vacancy in departures.items():
         if departure in entangled and departure in list_reachable(inputs, [vacancy]):

@@ -6,6 +6,8 @@ import enum
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
+import msgspec
+
 from ..cluster import Message
 from ..steps.terms import Step
 
@@ -18,20 +20,22 @@ class EdgeKind(enum.IntEnum):
     BLOCKS = enum.auto()  # If `first` is needed and impossible, `then` is impossible.
     SUPPORTS = enum.auto()  # `then` is impossible unless `then.supporters_min` such steps are possible.
     FORCES = enum.auto()  # If `first` is needed, so is `then`.
-    TRIGGERS = enum.auto()  # If `first` is needed and possible, `then` is needed.
     FALLS_BACK_TO = enum.auto()  # If `first` is impossible, `then` is needed.
 
 
 PRECEDES, ENABLES, BLOCKS, SUPPORTS = EdgeKind.PRECEDES, EdgeKind.ENABLES, EdgeKind.BLOCKS, EdgeKind.SUPPORTS
-FORCES, TRIGGERS, FALLS_BACK_TO = EdgeKind.FORCES, EdgeKind.TRIGGERS, EdgeKind.FALLS_BACK_TO
+FORCES, FALLS_BACK_TO = EdgeKind.FORCES, EdgeKind.FALLS_BACK_TO
 
 
-class Edge(NamedTuple):
+class Edge(msgspec.Struct, frozen=True, gc=False):
     """One statement about two steps. It reads as a sentence, such as "`first` precedes `then`"."""
 
     first: Step
     kind: EdgeKind
     then: Step
+
+    def __iter__(self):
+        return iter((self.first, self.kind, self.then))
 
 
 class Addition(NamedTuple):

@@ -5,18 +5,17 @@ Nothing here knows what a resource is.
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Sequence
 
 from msgspec.structs import replace
 
 from ..cluster import Message
 from ..steps.terms import Step, StepIndex
-from .edges import BLOCKS, ENABLES, FALLS_BACK_TO, FORCES, PRECEDES, SUPPORTS, TRIGGERS, Addition, Edge
+from .edges import ENABLES, FALLS_BACK_TO, FORCES, PRECEDES, SUPPORTS, Addition, Edge
 from .plan import Plan
 
 _Verdicts = dict[Step, Edge | None]  # Each step has the edge that has decided it, or None if it has decided itself.
-_Outgoing = Mapping[Step, Sequence[Edge]]
 _EMPTY = Plan(steps=StepIndex(()), edges=(), needed={}, impossible={}, inputs={})
 
 
@@ -35,9 +34,9 @@ def extend(plan: Plan, addition: Addition) -> Plan:
         if (step in needed or step.is_repeated) and step not in impossible:
             inputs[step] = ()
     additional_inputs: dict[Step, list[Step]] = {}
-    for first, kind, then in addition.edges:
-        if kind is PRECEDES and then in inputs and first in inputs and first is not then:
-            additional_inputs.setdefault(then, []).append(first)
+    for edge in addition.edges:
+        if edge.kind is PRECEDES and edge.then in inputs and edge.first in inputs and edge.first is not edge.then:
+            additional_inputs.setdefault(edge.then, []).append(edge.first)
     for then, firsts in additional_inputs.items():
         inputs[then] = tuple(dict.fromkeys((*inputs[then], *firsts)))
     return replace(
@@ -54,64 +53,35 @@ def extend(plan: Plan, addition: Addition) -> Plan:
 
 
 def _decide(plan: Plan, addition: Addition) -> tuple[_Verdicts, _Verdicts]:
-    """Return the needed and the impossible steps. Each round but the last finds more that are impossible."""
-    outgoing: dict[Step, list[Edge]] = {step: [] for step in addition.steps}
-    supporters: Counter[Step] = Counter()
+    """Return the needed and the impossible steps. A step enters the worklist whenever it becomes either."""
+    outgoing: defaultdict[Step, list[Edge]] = defaultdict(list)
+    supporters: defaultdict[Step, set[Step]] = defaultdict(set)
     for edge in addition.edges:
         if edge.kind is not PRECEDES:
-            outgoing.setdefault(edge.first, []).append(edge)
+            outgoing[edge.first].append(edge)
             if edge.kind is SUPPORTS:
-                supporters[edge.then] += 1
-    impossible = dict(plan.impossible)
-    findings = {
-        step: impossible.get(step)
-        for step in outgoing
-        if step.obstacle is not None
-        or step in impossible
-        or (step.supporters_min and supporters[step] < step.supporters_min and step not in plan.inputs)
-    }
-    wanted = {step: plan.needed.get(step) for step in outgoing if not step.is_latent or step in plan.needed}
-    while True:
-        _spread_impossibility(findings, outgoing, supporters, impossible)
-        needed = _find_needed(wanted, outgoing, impossible)
-        stuck_edges = _list_edges(outgoing, (step for step in impossible if step in needed))
-        findings = {edge.then: edge for edge in stuck_edges if edge.kind is BLOCKS and edge.then not in impossible}
-        if not findings:
-            return {**plan.needed, **needed}, impossible
-
-
-def _spread_impossibility(
-    findings: _Verdicts, outgoing: _Outgoing, supporters: Counter[Step], impossible: _Verdicts
-) -> None:
-    """Add the findings to `impossible`, with all that they enable or that loses too many of its `supporters`."""
-    impossible.update(findings)
-    worklist = list(findings)
+                supporters[edge.then].add(edge.first)
+    needed, impossible = dict(plan.needed), dict(plan.impossible)
+    for step in (*addition.steps, *outgoing):
+        if not step.is_latent:
+            needed.setdefault(step, None)
+        if step.obstacle or (
+            step.supporters_min and len(supporters[step]) < step.supporters_min and step not in plan.steps
+        ):
+            impossible.setdefault(step, None)
+    worklist = [step for step in outgoing if step in needed or step in impossible]
     for step in worklist:
+        is_needed, is_impossible = step in needed, step in impossible
         for edge in outgoing.get(step, ()):
-            _, kind, then = edge
-            if kind is SUPPORTS:
-                supporters[then] -= 1
-            if then not in impossible and (
-                kind is ENABLES or (kind is SUPPORTS and supporters[then] < then.supporters_min)
-            ):
-                impossible[then] = edge
+            kind, then = edge.kind, edge.then
+            if kind is FORCES or kind is FALLS_BACK_TO:
+                verdicts, applies = needed, is_needed if kind is FORCES else is_impossible
+            elif kind is SUPPORTS and is_impossible:
+                supporters[then].discard(step)
+                verdicts, applies = impossible, len(supporters[then]) < then.supporters_min
+            else:
+                verdicts, applies = impossible, is_impossible and (kind is ENABLES or is_needed)
+            if applies and then not in verdicts:
+                verdicts[then] = edge
                 worklist.append(then)
-
-
-def _find_needed(wanted: _Verdicts, outgoing: _Outgoing, impossible: _Verdicts) -> _Verdicts:
-    needed = dict(wanted)
-    for edge in _list_edges(outgoing, impossible):
-        if edge.kind is FALLS_BACK_TO:
-            needed.setdefault(edge.then, edge)
-    worklist = list(needed)
-    for step in worklist:
-        for edge in outgoing.get(step, ()):
-            _, kind, then = edge
-            if then not in needed and (kind is FORCES or (kind is TRIGGERS and step not in impossible)):
-                needed[then] = edge
-                worklist.append(then)
-    return needed
-
-
-def _list_edges(outgoing: _Outgoing, steps: Iterable[Step]) -> list[Edge]:
-    return [edge for step in steps for edge in outgoing.get(step, ())]
+    return needed, impossible

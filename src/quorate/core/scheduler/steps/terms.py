@@ -58,6 +58,9 @@ class StepIndex:
     def __iter__(self) -> Iterator[Step]:
         return iter(self._steps)
 
+    def __contains__(self, step: Step) -> bool:
+        return step in self.of(step.resource, step.task)
+
     def extended(self, steps: Sequence[Step]) -> StepIndex:
         """Return an index that has these steps too."""
         if not steps:
