@@ -225,7 +225,7 @@ def explain_placement(snapshot: ClusterSnapshot, name: str) -> Why | None:
             *(Reason(kind="address", text=explanation_text(note)) for note in unreachable_notes(cluster, rsc)),
             *(
                 Reason(kind="drbd-advice", text=explanation_text(advice))
-                for advice in drbd.ways_out(cluster, rsc)
+                for advice in drbd.ways_out(schedule_result, rsc)
                 if isinstance(advice, Sentence)
             ),
             *_reasons_from_causes(list_former_causes(obstacles)),

@@ -22,7 +22,7 @@ from quorate.core.effects import ManagerOutput
 from quorate.core.manager.upkeep import ConfigurationUpkeep
 from quorate.core.quorum.rights import can_any_partition_take_over, partitions_may_overlap
 from quorate.core.replication.guard import INTERNAL_CLIENT_NAME, two_node_refusal_element, two_node_refusal_xml
-from quorate.core.scheduler import resources_refused_without_protection
+from quorate.core.scheduler.outcome import resources_refused_without_protection
 from quorate.model.options.cluster import ACCEPTED, REFUSED
 from quorate.model.sentences import Sentence, say
 

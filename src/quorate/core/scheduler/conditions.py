@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.cib import Cib
 from quorate.model.cib.healing import ServiceCondition
@@ -16,6 +18,7 @@ from .cluster.queries import fail_count, fail_count_name, history_on
 from .constraints import Constraints, read_constraints
 from .placement.scores import is_node_available
 
+_SHIPPED_PROVIDER = "quorate"
 _ADDRESS_TYPES = ("address", "IPaddr", "IPaddr2", "IPv6addr")
 
 
@@ -33,7 +36,7 @@ def find_conditions(cib: Cib, node_name: str, now: int) -> dict[str, ServiceCond
     return {name: _condition(cluster, constraints, instances, node) for name, instances in instances_by_name.items()}
 
 
-def format_retry(cluster: Cluster, rsc: Resource, nodes: list[Node]) -> Sentence | None:
+def format_retry(cluster: Cluster, rsc: Resource, nodes: Sequence[Node]) -> Sentence | None:
     """Return when the first of the resource's bans on these nodes expires, or None if no node has announced that."""
     retries = [
         (mark.retry_at, node.name) for node in nodes if node.online for mark in marks_on(rsc, node) if mark.retry_at
@@ -102,6 +105,6 @@ def _serves_without(rsc: Resource, node: Node) -> bool:
     """Return whether the resource's group serves on another node. An address without its server serves nobody."""
     return rsc.enclosing_clone is None and any(
         _runs_elsewhere(member, node)
-        and (member.agent_type not in _ADDRESS_TYPES or rsc.agent_provider == SHIPPED_PROVIDER)
+        and (member.agent_type not in _ADDRESS_TYPES or rsc.agent_provider == _SHIPPED_PROVIDER)
         for member in rsc.top.children
     )

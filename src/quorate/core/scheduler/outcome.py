@@ -72,6 +72,17 @@ def format_departed_node_advice(node: Node) -> str:
     )
 
 
+def resources_refused_without_protection(cib: etree._Element, now: int) -> tuple[str, ...]:
+    """Return the resources that are not started because a two-node cluster has no split-brain protection. Only the
+    configuration is used.
+    """
+    from . import constraints, state  # Short commands import this module, and need neither.
+
+    cluster = state.unpack(cib, now, with_status=False)
+    refused = constraints.read_constraints(cluster).refused if cluster.lacks_split_brain_protection else ()
+    return tuple(dict.fromkeys(rsc.top_with_bundle.id for rsc in cluster.all_resources if rsc in refused))
+
+
 def unmanaged_by_node(cib: etree._Element, now: int) -> dict[str, tuple[str, ...]]:
     """Return, by node name, the history IDs of the unmanaged resources that run or may be running there.
 

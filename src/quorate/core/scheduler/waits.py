@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from .cluster import Node, Resource, Role
 from .constraints import Order
+from .order.providers import find_kept_providers
 from .outcome import primitives, self_and_ancestors, will_run
 from .pipeline import Schedule
 from .placement import capacity, readiness
@@ -35,7 +36,7 @@ def format_start_obstacle(result: Schedule, rsc: Resource) -> str | None:
     """Return why the primitive's start is impossible, or None if it is possible or not planned."""
     start = result.plan.steps.find(rsc, "start")
     if start is None or (edge := result.plan.impossible.get(start)) is None:
-        return start and start.obstacle
+        return None if start is None else start.obstacle
     owner = edge.first.resource
     return f"unrunnable {owner.id} {edge.first.task}" if owner else f"unrunnable {edge.first.task}"
 
@@ -54,6 +55,12 @@ def find_start_prerequisites(result: Schedule, rsc: Resource) -> Iterator[Node |
                 yield step.node
             elif step.task == "start" and step.resource is not None and step.resource.is_remote_connection:
                 yield step.resource
+
+
+def find_blocked_dependent(result: Schedule, rsc: Resource) -> Resource | None:
+    """Return the blocked resource for whose sake the primitive may not stop."""
+    kept = find_kept_providers(result.cluster, result.constraints)
+    return next((dependent for (provider, _), dependent in kept.items() if provider is rsc), None)
 
 
 def find_awaited_service(result: Schedule, rsc: Resource) -> Resource | None:

@@ -116,9 +116,8 @@ def other_points(states: ClusterStates, earlier_points: Sequence[VerdictPoint]) 
         yield make_point("ok", "well", services=len(states.services), nodes=len(online_nodes))
     elif states.services_without_ticket:
         names = tuple(rsc.id for rsc in states.services_without_ticket)
-        tickets = tuple(
-            dict.fromkeys(dependency.ticket.id for rsc in states.services_without_ticket for dependency in rsc.tickets)
-        )
+        needs = states.prospects.constraints.tickets
+        tickets = tuple(dict.fromkeys(need.ticket.id for rsc in states.services_without_ticket for need in needs[rsc]))
         point = make_point("notice", "no-ticket", names=names, tickets=tickets)
         yield replace(point, services=names, next_step=say("cluster.on-other-site"), commands=("crm_ticket --info",))
     elif states.off_by_date_ids:

@@ -147,8 +147,8 @@ def _assumptions(rehearsal: Rehearsal, primaries: tuple[PrimaryImpact, ...]) -> 
         if names := tuple(
             rsc.id for rsc in cluster.resource_by_id.values() if rsc.lock_node and rsc.lock_node.name == node
         ):
-            if cluster.shutdown_lock_ms:
-                yield say("prediction.locked-until", names=names, node=node, seconds=cluster.shutdown_lock_ms // 1000)
+            if limit_ms := cluster.options.shutdown_lock_limit_ms:
+                yield say("prediction.locked-until", names=names, node=node, seconds=limit_ms // 1000)
             else:
                 yield say("prediction.locked", names=names, node=node)
     if rehearsal.failing_primitive and not rehearsal.has_stop_failed:

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from quorate.core.remotes.options import monitor_timeout_ns, providing_resource
 from quorate.core.remotes.rights import TRUSTED_META_ATTRIBUTE, is_trusted
-from quorate.core.scheduler import resources_refused_without_protection
+from quorate.core.scheduler.outcome import resources_refused_without_protection
 from quorate.diagnosis.doctor.storage import nfs_export_findings
 from quorate.model.agents.kinds import holds_data
 from quorate.model.cib import bundles

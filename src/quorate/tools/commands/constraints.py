@@ -168,7 +168,7 @@ def _set_members(cluster: Cluster, resource_set: etree._Element) -> list[str]:
 
 def _expand_name(cluster: Cluster, name: str) -> list[str]:
     """Return the resources that a tag or template stands for, or else `name` itself."""
-    return cluster.tags.get(name) or cluster.templates.get(name) or [name]
+    return list(cluster.tags.get(name) or cluster.templates.get(name) or [name])
 
 
 def _normalize_role(text: str | None) -> str | None:

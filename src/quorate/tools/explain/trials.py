@@ -170,7 +170,7 @@ def find_moves(
 
 def _try_waiting(plan: Schedule, rsc: Resource, now: int, current_placement: _Placement) -> Trial | None:
     """Return what the passing of time changes: a failure expires, a start is retried, or a date rule ends."""
-    recheck_at = plan.graph.recheck_at
+    recheck_at = plan.recheck_at
     for _ in range(RECHECKS_MAX):
         if recheck_at is None:
             return None
@@ -183,7 +183,7 @@ def _try_waiting(plan: Schedule, rsc: Resource, now: int, current_placement: _Pl
             return Trial(
                 kind="time", subject=str(recheck_at - now), node=None, remedy=None, target_nodes=outcome.target_nodes
             )
-        recheck_at = later_plan.graph.recheck_at
+        recheck_at = later_plan.recheck_at
     return None
 
 
@@ -290,8 +290,8 @@ def _changes_for_cause(
     """
     kind, subject, other_id = cause.kind, cause.subject, cause.resource
     stopped_resource = None
-    if kind in ("colocation", "ordering") and other_id in cluster.resource_by_id:
-        stopped_resource = stopped.disabling_resource(cluster.resource_by_id[other_id])
+    if kind in ("colocation", "ordering") and (other := cluster.resource_by_id.get(other_id or "")):
+        stopped_resource = stopped.disabling_resource(other)
         if stopped_resource is not None:
             yield _meta_change(stopped_resource, "target-role", "Started")
     if kind == "health" and node is not None and cause.detail:

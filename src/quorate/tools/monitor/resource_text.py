@@ -10,7 +10,7 @@ longer configured. Its `history_id` is its ID in the CIB's status section.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from quorate.core.scheduler.cluster import BundleReplica, Cluster, Node, Resource, ResourceVariant, Role
 from quorate.model.reports import exit_description
@@ -280,7 +280,7 @@ class ResourceListWriter:
         node = replica.container.running_on[0] if replica.container.running_on and self.with_nodes else None
         self.writer.add_item(self._format_line(rsc, name, node))
 
-    def write_brief(self, resources: list[Resource], *, by_node: bool = False, with_totals: bool = False) -> None:
+    def write_brief(self, resources: Sequence[Resource], *, by_node: bool = False, with_totals: bool = False) -> None:
         """Write the number of active resources by agent and node. With `with_totals`, or if inactive ones are listed,
         add the total.
         """

@@ -16,7 +16,7 @@ from collections.abc import Iterator
 
 from lxml import etree
 
-from quorate.core.scheduler.cluster import BundleReplica, Cluster, Node, Resource, ResourceVariant, Role
+from quorate.core.scheduler.cluster import ROLE_TEXT, BundleReplica, Cluster, Node, Resource, ResourceVariant, Role
 from quorate.model.reports import exit_description
 from quorate.model.return_codes import OCF_INVALID_PARAMETER, OCF_NOT_INSTALLED, OP_STATUS_NOT_INSTALLED
 
@@ -120,7 +120,7 @@ def shown_role(rsc: Resource) -> str:
     role = rsc.role
     if role is Role.STARTED and rsc.top.promotable:
         role = Role.UNPROMOTED
-    return role.text
+    return ROLE_TEXT[role]
 
 
 def shown_state(rsc: Resource) -> str:
@@ -206,7 +206,7 @@ def format_primitive(
     if rsc.removed:
         text += " ORPHANED"
     if rsc.role > Role.UNPROMOTED and rsc.failed:
-        text += f" FAILED {rsc.role.text}"
+        text += f" FAILED {ROLE_TEXT[rsc.role]}"
     elif rsc.failed:
         text += " FAILED"
     else:

@@ -13,7 +13,7 @@ A node is lost if it is offline and not fenced yet. What may still run on a lost
 from __future__ import annotations
 
 import enum
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 import msgspec
 
@@ -149,7 +149,9 @@ def controllers(cluster: Cluster) -> list[Node]:
     return [node for node in cluster.nodes if not node.is_remote_or_guest]
 
 
-def _locate_set(cluster: Cluster, storage_set: StorageSet, active_nodes: list[Node]) -> tuple[StorageSetLocation, str]:
+def _locate_set(
+    cluster: Cluster, storage_set: StorageSet, active_nodes: Sequence[Node]
+) -> tuple[StorageSetLocation, str]:
     lost_nodes = [node.name for node in active_nodes if _is_lost(node)]
     if lost_nodes:
         return StorageSetLocation.UNKNOWN, lost_nodes[0]

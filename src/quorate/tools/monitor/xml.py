@@ -127,8 +127,8 @@ def _add_summary(root: Element, status: ClusterStatus) -> None:
             "no-quorum-policy": "suicide" if policy == "fence" else policy,
             "maintenance-mode": _format_bool(cluster.maintenance_mode),
             "stop-all-resources": _format_bool(cluster.stop_all),
-            "stonith-timeout-ms": str(cluster.fencing_timeout_ms),
-            "priority-fencing-delay-ms": str(cluster.priority_fencing_delay_ms),
+            "stonith-timeout-ms": str(cluster.options.stonith_timeout_ms),
+            "priority-fencing-delay-ms": str(cluster.options.priority_fencing_delay_ms or 0),
         }
         if installed_schema_supports(
             FENCING_VERSION, by_default=True

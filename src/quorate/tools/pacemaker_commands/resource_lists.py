@@ -6,9 +6,10 @@ from __future__ import annotations
 
 from lxml import etree
 
-from quorate.core.scheduler import Cluster, resources_refused_without_protection
+from quorate.core.scheduler import Cluster
 from quorate.core.scheduler.cluster import Requires, Resource, ResourceVariant, Role
 from quorate.core.scheduler.cluster.queries import replicas_of
+from quorate.core.scheduler.outcome import resources_refused_without_protection
 from quorate.model.cib import parse_fragment
 from quorate.model.options.cluster import REFUSED, TWO_NODE_DEFENCE_OPTION
 from quorate.model.values import is_true
@@ -168,13 +169,12 @@ def show_operations(output: CommandOutput, cluster: Cluster, name: str, node: st
 
 def show_xml(output: CommandOutput, cluster: Cluster, backend: Backend, name: str, *, raw: bool) -> int:
     rsc = resources.require_resource(cluster, name)
-    element = rsc.xml
-    if raw and rsc.config_xml is not None:  # the XML as configured, which differs only if there is a template
-        element = rsc.config_xml
+    is_unmerged = raw and rsc.definition.template is not None  # Only a template makes the configured XML differ.
+    element = rsc.definition.xml if is_unmerged else rsc.xml
     element_copy = parse_fragment(etree.tostring(element, with_tail=False))
     if not raw and element_copy.get("template") is not None:
         _order_template_attributes(element_copy, rsc.definition.template)
-    if not (raw and rsc.config_xml is not None) and rsc.enclosing_clone is not None:
+    if not is_unmerged and rsc.enclosing_clone is not None:
         for part in element_copy.iter("primitive", "group"):
             part.set("clone", "0" if rsc.instance_number < 0 else str(rsc.instance_number))
     text = serialize(element_copy)

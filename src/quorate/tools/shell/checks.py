@@ -252,7 +252,7 @@ def _check_overruled_options(cib: Cib) -> Iterator[ConfigFinding]:
 
 
 def _check_split_brain_protection(cib: Cib, now: float) -> Iterator[ConfigFinding]:
-    from quorate.core.scheduler import resources_refused_without_protection
+    from quorate.core.scheduler.outcome import resources_refused_without_protection
 
     # the cluster option, and its value, with which an operator accepts the risk of a split brain
     from quorate.model.options.cluster import ACCEPTED, TWO_NODE_DEFENCE_OPTION
