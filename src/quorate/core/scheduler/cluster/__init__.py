@@ -28,6 +28,7 @@ from .terms import (
 )
 from .values import (
     UNDOING_TASKS,
+    UNSUPPORTED_REASON,
     Assumptions,
     Ban,
     BegunMigration,
@@ -86,6 +87,7 @@ __all__ = [
     "Role",
     "Ticket",
     "UNDOING_TASKS",
+    "UNSUPPORTED_REASON",
     "UnseenResource",
     "parse_role",
 ]

@@ -10,18 +10,23 @@ from collections.abc import Iterator
 from quorate.model.cib.healing import HealingMark, placement_mark
 
 from .queries import fail_count_name
+from .settings import ResourceSettings
 from .terms import ResourceVariant
 from .values import Cluster, Node, Resource
 
 
 def is_free_of_data(cluster: Cluster, rsc: Resource) -> bool:
     """Return whether the primitive is harmless, as is everything that groups, orders and colocations tie to it."""
-    return rsc.id in cluster.data_free_ids
+    return rsc.definition.id in cluster.data_free_ids
 
 
 def can_heal(cluster: Cluster, rsc: Resource) -> bool:
     """Return whether the primitive's failures expire by themselves, because the user has not said what follows them."""
-    if not is_free_of_data(cluster, rsc) or "failure-timeout" in rsc.meta:
+    return is_free_of_data(cluster, rsc) and has_default_recovery(rsc)
+
+
+def has_default_recovery(rsc: ResourceSettings) -> bool:
+    if "failure-timeout" in rsc.meta:
         return False
     operations = [("start", 0), ("stop", 0), *((op.name or "", op.interval_ms) for op in rsc.configured_operations)]
     return all(

@@ -4,7 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from quorate.model.return_codes import OCF_INVALID_PARAMETER, OCF_NOT_INSTALLED, OP_STATUS_NOT_INSTALLED
+from quorate.model.return_codes import (
+    OCF_INVALID_PARAMETER,
+    OCF_NOT_INSTALLED,
+    OP_STATUS_COMPLETE,
+    OP_STATUS_NOT_INSTALLED,
+)
 from quorate.model.values import add_scores, is_true
 
 from .settings import ConfiguredOperation, NodeSettings, OperationSettings, ResourceSettings
@@ -191,3 +196,28 @@ def list_departures(rsc: Resource) -> list[tuple[Node, str]]:
         for source, op in last_operations.items()
         if op.task == "migrate_to" and source in rsc.running_on
     ]
+
+
+def entries_since_stop(history: Sequence[Operation]) -> Sequence[Operation]:
+    """Return the entries from the one that shows the resource's present run to have begun. A stop leaves none."""
+    stops = [index for index, op in enumerate(history) if op.task == "stop" and op.status == OP_STATUS_COMPLETE]
+    run = history[stops[-1] + 1 :] if stops else history
+    starts = [index for index, op in enumerate(run) if op.task in ("start", "migrate_from")]
+    return run[starts[-1] :] if starts else run
+
+
+def can_fence(cluster: Cluster, node: Node) -> bool:
+    """Return whether the node can be fenced. A guest node can if the nodes of its container can."""
+    container = node.remote_resource.container if node.remote_resource is not None else None
+    hosts = [node] if container is None else container.running_on
+    return all(cluster.may_fence(host, host.online) for host in hosts)
+
+
+def is_fenced_remote(cluster: Cluster, node: Node) -> bool:
+    """Return whether this is a remote node that was fenced, and has not been connected since (decision 0190)."""
+    return node.is_remote and node.remote_was_fenced and cluster.policy.fenced_remote
+
+
+def departed_node_running(rsc: Resource) -> Node | None:
+    """Return a node that has left the cluster while the resource ran there."""
+    return next((node for node in rsc.running_on if node.is_holding and not node.online and not node.is_awaited), None)

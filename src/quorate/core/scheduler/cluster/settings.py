@@ -43,6 +43,15 @@ class ClusterSettings(msgspec.Struct, frozen=True, eq=False):
     overlaps: OverlapDeclarations
     suspended_ids: frozenset[str]  # See `model/cib/uncommitted_overlaps`.
 
+    def may_fence(self, node: NodeSettings, is_online: bool) -> bool:
+        """Return whether this partition may fence a cluster or remote node. Without quorum, only its own members."""
+        has_right = self.has_quorum or self.quorum_policy is QuorumPolicy.IGNORE
+        return (
+            self.fencing_enabled
+            and self.have_fencing_device
+            and (has_right or (is_online and not node.is_remote_or_guest))
+        )
+
 
 class NodeSettings(msgspec.Struct, frozen=True, eq=False):
     """The identity and the attributes of a node."""

@@ -20,12 +20,13 @@ from quorate.model.values import parse_integer
 
 from .reasons import Message
 from .settings import ClusterSettings, NodeSettings, ResourceSettings
-from .terms import BUNDLE, CLONE, Discovery, Role
+from .terms import BUNDLE, CLONE, Role
 
 if TYPE_CHECKING:
     from lxml import etree
 
 OperationKey = tuple[str, str, str]  # resource ID, node name, task
+UNSUPPORTED_REASON = "services inside this bundle cannot run"
 UNDOING_TASKS = {"start": ("stop", "migrate_to"), "promote": ("demote", "stop")}
 
 
@@ -47,9 +48,12 @@ class Node(NodeSettings, frozen=True, eq=False):
     unclean: bool = False  # It must be fenced before anything that it may be running can move.
     fence_reason: LocalizedText | None = None
     is_fencing_delayed: bool = False  # It has vanished, so `priority-fencing-delay` applies.
-    lacks_status_entry: bool = False  # Anything may be running there.
+    lacks_status_entry: bool = False  # Anything may be running there. A new connection to it makes a fencing needless.
     pending: bool = False  # It is joining the cluster. It counts as in standby too.
-    is_awaited: bool = False  # It is absent and is not fenced for now. What it ran is blocked.
+    is_holding: bool = False  # It has left with services running, is awaited, or is a remote node beyond reach.
+    is_awaited: bool = False  # It is lost, but may be about to return. What it ran is blocked.
+    is_guest_interrupted: bool = False  # It is offline only while its container is probed or migrated.
+    is_followed_since_boot: bool = False  # The cluster's record of it has no gap.
     is_rejoining: bool = False  # It is pending, and what it runs is blocked until it has joined.
     shutdown: bool = False
     shutdown_time: int = 0  # Wall-clock seconds.
@@ -69,6 +73,7 @@ class Node(NodeSettings, frozen=True, eq=False):
     running_resources: Sequence[Resource] = ()  # The primitives that are active here.
     histories: Mapping[str, Sequence[Operation]] = {}  # By the ID of the `lrm_resource`, oldest entry first.
     sought_ids: Sequence[str] = ()  # The histories that were cleared, and await a probe.
+    dismissed_ids: Sequence[str] = ()  # Those of them whose failed probe or stop an administrator has cleaned up.
 
     def __repr__(self) -> str:
         return f"<Node {self.name}>"
@@ -157,13 +162,11 @@ class Resource(ResourceSettings, frozen=True, eq=False):
     instance_number: int  # -1 outside a clone.
     removed: bool  # It is no longer configured, or is an instance beyond `clone-max`.
     parent: Resource | None
-    children: Sequence[Resource]
-    base_scores: Mapping[int, int]  # The nodes that are allowed before any constraint or ban.
-    discovery: Mapping[int, Discovery]  # Where a bundle restricts probes.
 
     # For a collective resource, these two cover all members.
     running_on: Sequence[Node]
     known_on: Mapping[int, Node]  # The nodes on which it needs no probe.
+
     operations: Sequence[Operation] = ()
     failures: Sequence[Operation] = ()
 
@@ -191,6 +194,7 @@ class Resource(ResourceSettings, frozen=True, eq=False):
     dangling_migration_nodes: Sequence[Node] = ()  # It has migrated away from there, and the stop is still due.
     surplus_nodes: Sequence[Node] = ()  # A second copy there is only stopped. They are not in `running_on`.
 
+    children: Sequence[Resource] = ()
     bundle: BundleInfo | None = None
     replica: BundleReplica | None = None  # Set for each part of a replica.
     container: Resource | None = None  # The resource that contains this one, as a VM contains its guest connection.

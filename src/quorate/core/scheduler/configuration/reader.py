@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import cached_property
 from typing import TYPE_CHECKING
 
+from quorate.model.cib.document import element_xpath
 from quorate.model.cib.resolved import Resolver
 from quorate.model.rules import NvpairSets, RuleInput
 from quorate.model.sentences import LocalizedText, say
@@ -13,6 +15,10 @@ from ..cluster import Message
 
 if TYPE_CHECKING:
     from lxml import etree
+
+_find_rules_and_references = element_xpath(
+    "(configuration/resources | configuration/op_defaults)/descendant::*[self::rule or @id-ref]"
+)
 
 
 class Reader(Resolver):
@@ -24,6 +30,15 @@ class Reader(Resolver):
         self.recheck_at: int | None = None
         self._now = now
         self._rule_problems: set[LocalizedText] = set()
+
+    @cached_property
+    def may_vary(self) -> bool:
+        """Whether any attribute set of a resource may have a rule. If none has, the sets need not be searched."""
+        return bool(_find_rules_and_references(self.root))
+
+    @cached_property
+    def has_utilization(self) -> bool:
+        return self.root.find("configuration/resources//utilization") is not None
 
     def warn(self, code: str, text: LocalizedText, object_id: str | None = None, level: str = "warning") -> None:
         self.messages.append(Message(code, text, object_id, level))

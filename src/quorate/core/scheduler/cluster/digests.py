@@ -1,0 +1,82 @@
+"""Compares the parameter digests of a history entry with the configuration.
+
+`host` is the node of a bundle's container. It is the address of a connection whose `addr` is `#uname`.
+"""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Mapping
+
+from quorate.model.cib.digests import parameters_digest
+from quorate.model.secrets import MASKED
+
+from .queries import operation_settings, parameters
+from .settings import NodeSettings, ResourceSettings
+from .values import Entry
+
+_EXCLUDED_FROM_DIGEST = frozenset(("id", "crm_feature_set", "op-digest", "on_node", "on_node_uuid", "pcmk_external_ip"))
+
+
+class DigestMatch(enum.Enum):
+    MATCH = 0
+    RESTART_PARAMETER_CHANGED = 1  # A parameter that requires a restart has changed.
+    ANY_PARAMETER_CHANGED = 2
+    UNKNOWN = 3  # The entry has no digest.
+
+
+def needs_container_host_address(rsc: ResourceSettings) -> bool:
+    return rsc.is_remote_connection and "container" in rsc.meta and parameters(rsc, None).get("addr") == "#uname"
+
+
+def operation_parameters(
+    rsc: ResourceSettings, node: NodeSettings | None, task: str, interval_ms: int, host: NodeSettings | None = None
+) -> dict[str, str]:
+    """Return what goes into an operation's digest: the agent's parameters, and the timeout if it recurs."""
+    pairs = {
+        name: value
+        for name, value in parameters(rsc, node).items()
+        if name not in _EXCLUDED_FROM_DIGEST and not name.startswith("CRM_meta_")
+    }
+    if host is not None and needs_container_host_address(rsc):
+        pairs["addr"] = host.name
+    if interval_ms:
+        pairs["CRM_meta_timeout"] = str(operation_settings(rsc, node, task, interval_ms).timeout_ms)
+    return _own_parameters(rsc, task, interval_ms) | pairs
+
+
+def compare_digests(
+    rsc: ResourceSettings, node: NodeSettings, entry: Entry, host: NodeSettings | None = None, task: str | None = None
+) -> DigestMatch:
+    """Compare the entry with the configuration of its own operation, or of `task`."""
+    task, recorded = task or entry.task, entry.xml.get
+    pairs = operation_parameters(rsc, node, task, entry.interval_ms, host)
+    secrets = recorded("op-secure-params", "").split()
+    is_masked = bool(secrets) and any(pairs.get(name) in ("****", MASKED) for name in secrets)  # It is a saved CIB.
+    if is_masked and _do_public_parameters_match(entry, pairs, secrets):
+        return DigestMatch.MATCH
+    if (restart_digest := recorded("op-restart-digest")) is not None:
+        names = recorded("op-force-restart")
+        restart_pairs = {name: value for name, value in pairs.items() if names is None or f" {name} " in names}
+        if parameters_digest(restart_pairs) != restart_digest:
+            return DigestMatch.RESTART_PARAMETER_CHANGED
+    if (digest := recorded("op-digest")) is None:
+        return DigestMatch.UNKNOWN
+    if digest == parameters_digest(pairs) or (
+        rsc.parameters_vary and _do_public_parameters_match(entry, pairs, secrets)
+    ):
+        return DigestMatch.MATCH
+    if not entry.interval_ms and _own_parameters(rsc, task, 0):
+        return DigestMatch.RESTART_PARAMETER_CHANGED
+    return DigestMatch.ANY_PARAMETER_CHANGED
+
+
+def _own_parameters(rsc: ResourceSettings, task: str, interval_ms: int) -> dict[str, str]:
+    op = rsc.definition.find_operation(task, interval_ms)
+    return {} if op is None else rsc.definition.operation_parameters(op, task)
+
+
+def _do_public_parameters_match(entry: Entry, pairs: Mapping[str, str], secrets: list[str]) -> bool:
+    public_pairs = {name: value for name, value in pairs.items() if name not in (*secrets, "CRM_meta_timeout")}
+    agent_pairs = {name: value for name, value in public_pairs.items() if not name.startswith("pcmk_")}
+    return entry.xml.get("op-secure-digest") in (parameters_digest(public_pairs), parameters_digest(agent_pairs))

@@ -1,0 +1,48 @@
+"""The first stage of the scheduler: `unpack` says what a CIB means.
+
+Source: docs/dev/scheduler/state.md.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ..cluster import Assumptions, Cluster
+from ..configuration import read_configuration, review_agent_settings
+from .assembly import Assembly
+from .conclusions import draw_conclusions
+from .migrations import continue_migrations
+from .nodes import demand_fencing
+from .survey import Survey
+from .tallies import Tallies
+
+if TYPE_CHECKING:
+    from lxml import etree
+
+
+def unpack(cib: etree._Element, now: int, assumptions: Assumptions | None = None, with_status: bool = True) -> Cluster:
+    """Return the cluster that a `cib` element describes at the wall-clock second `now`.
+
+    Without `assumptions`, the result is the state as it is shown. With them, even empty ones, it is the basis of a plan:
+    begun migrations are listed, and of several copies of a harmless service all but one are surplus.
+    """
+    tallies = Tallies(read_configuration(cib, now))
+    if with_status:
+        Survey(tallies).run()
+    if assumptions is None:
+        draw_conclusions(tallies)
+        return Assembly(tallies).build(Assumptions())
+    for name, reason in assumptions.fenced.items():
+        demand_fencing(tallies.node_by_name[name], reason)
+    draw_conclusions(tallies)
+    continue_migrations(tallies, assumptions.counts_guests_as_arrived)
+    for rsc in filter(None, map(tallies.find, assumptions.blocked)):
+        rsc.block(is_serving=rsc.serves_while_blocked or not rsc.blocked)
+    review_agent_settings(tallies.inventory, [node.settings for node in tallies.nodes])
+    cluster = Assembly(tallies).build(assumptions)
+    if cluster.overlaps.harmless_ids:
+        from .overlaps import set_surplus_aside  # It is imported late, so that short commands start faster.
+
+        if set_surplus_aside(cluster, tallies):
+            return Assembly(tallies).build(assumptions)
+    return cluster

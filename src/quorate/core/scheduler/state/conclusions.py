@@ -1,0 +1,55 @@
+"""Draws the conclusions that need the histories of all nodes.
+
+Source: docs/dev/scheduler/state.md, "Conclusions".
+"""
+
+from __future__ import annotations
+
+from ..cluster import BUNDLE, UNSUPPORTED_REASON, Role
+from .consequences import apply_multiple_active
+from .tallies import Tallies
+
+
+def draw_conclusions(tallies: Tallies) -> None:
+    for rsc in tallies.resources:
+        if len(rsc.running_on) > 1:
+            apply_multiple_active(tallies, rsc)
+    for container, node in tallies.failed_containers:
+        parent = container.slot.parent  # A bundle's connection may run on another node than its container.
+        container.must_stop_on += (
+            tuple(container.running_on[:1]) if parent and parent.settings.kind is BUNDLE else (node,)
+        )
+    for node in tallies.nodes:
+        if node.connection is not None and node.shutdown:
+            node.connection.limit = Role.STOPPED, "remote shutdown"
+        if node.connection is not None and node.connection.failed and node.unclean:
+            node.lacks_status_entry = False  # A new connection does not revoke the fencing.
+    _stop_possible_arrivals(tallies)
+    if tallies.cluster.policy.bundle_daemon:
+        _disable_unsupported_bundles(tallies)
+
+
+def _stop_possible_arrivals(tallies: Tallies) -> None:
+    """Demand a stop on the target of a migration whose outcome nobody is going to report."""
+    is_cut_off = tallies.cluster.policy.possible_arrival and not tallies.cluster.has_quorum
+    for (rsc, source, entry), target in tallies.departures:
+        if (entry.is_pending and source.unclean) or (is_cut_off and target.unclean):
+            rsc.must_stop_on += (target,)
+
+
+def _disable_unsupported_bundles(tallies: Tallies) -> None:
+    """Leave the connection into a container alone if that cannot run quorate's daemon. Its node is offline."""
+    for info, replicas in tallies.inventory.bundles.values():
+        for replica in () if info.has_quorate_daemon else replicas:
+            if replica.node is None or replica.remote is None:
+                continue
+            node, connection = tallies.nodes[replica.node.index], tallies.resources[replica.remote.index]
+            node.online = node.unclean = node.lacks_status_entry = node.remote_requires_reset = False
+            connection.override(managed=False)
+            connection.failed = connection.blocked = False
+            connection.limit = Role.STOPPED, UNSUPPORTED_REASON
+            for rsc in (connection, *node.running):
+                rsc.must_stop_on = rsc.must_demote_on = ()
+            tallies.cleanups = {
+                key: why for key, why in tallies.cleanups.items() if connection not in key and node not in key
+            }

@@ -1,0 +1,163 @@
+"""Adds the verdict on one history to the tallies of its resource and its node.
+
+Source: docs/dev/scheduler/state.md, "Responses" and "Absent nodes".
+"""
+
+from __future__ import annotations
+
+from quorate.model.cib.holdings import RETURN_AWAITED_ATTRIBUTE
+from quorate.model.return_codes import OP_STATUS_NOT_CONNECTED
+from quorate.model.sentences import say
+
+from ..cluster import MultipleActive, OnFail, QuorumPolicy, Requires, Role
+from .migrations import find_last_target
+from .nodes import demand_fencing, is_guest_being_probed, is_guest_migrating
+from .tallies import NodeTally, Record, ResourceTally, Tallies
+from .verdicts import Verdict
+
+_MIGRATING_GUEST_RECHECK_S = 2
+
+
+def apply_verdict(tallies: Tallies, rsc: ResourceTally, node: NodeTally, verdict: Verdict) -> None:
+    if verdict.failures:
+        _note_failures(tallies, rsc, node, verdict)
+    if verdict.role_limit is not None:
+        rsc.limit = verdict.role_limit, "failure" if verdict.role_limit else None
+    if verdict.role:
+        rsc.known_on.append(node)
+    is_active, response = verdict.role > Role.STOPPED, verdict.response
+    if is_active and (not node.online or node.pending) and rsc.settings.managed and not node.maintenance:
+        _handle_absence(tallies, rsc, node, has_failed=bool(response))
+    if node.unclean:  # The fencing is the response.
+        response = OnFail.IGNORE
+    if response:
+        _respond(tallies, rsc, node, response, is_active)
+    if is_active:
+        rsc.role = max(rsc.role, verdict.role)
+        add_copy(tallies, rsc, node)
+        if rsc.settings.priority and not response:
+            for beneficiary in (node, *(node.container.running_on if node.container else ())):
+                beneficiary.priority += rsc.settings.priority + (verdict.role is Role.PROMOTED)
+
+
+def add_copy(tallies: Tallies, rsc: ResourceTally, node: NodeTally) -> None:
+    """Count the primitive as active on the node."""
+    if node in rsc.running_on:
+        return
+    rsc.running_on.append(node)
+    node.running.append(rsc)
+    if node.maintenance and node.online:
+        rsc.override(managed=False, maintenance=True)
+    if not rsc.settings.unique:
+        clone = rsc.slot.top
+        instance = clone.children[rsc.slot.number]
+        tallies.busy_instances.add(instance)
+        tallies.instance_on.setdefault((clone, node), instance)
+
+
+def apply_multiple_active(tallies: Tallies, rsc: ResourceTally) -> None:
+    """Apply the values of `multiple-active` that keep a primitive with several copies from being recovered."""
+    settings, parent = rsc.settings, rsc.slot.parent
+    copies = {node for node in rsc.running_on if node.is_healthy or settings.requires >= Requires.FENCING}
+    is_migrating = tallies.cluster.policy.begun_migration and copies == set(rsc.half_migration or ())
+    if len(copies) < 2 or not settings.managed or settings.is_harmless or is_migrating:
+        return
+    if settings.multiple_active is MultipleActive.STOP_ONLY:
+        tallies.bans.append((rsc.slot, None, "multiple-active"))
+    elif settings.multiple_active is MultipleActive.BLOCK:
+        is_shared = (
+            parent is not None and not parent.settings.clone and parent.settings.multiple_active is MultipleActive.BLOCK
+        )
+        for slot in parent.children if parent and is_shared else [rsc.slot]:
+            tallies.resources[slot.index].block()
+
+
+def _note_failures(tallies: Tallies, rsc: ResourceTally, node: NodeTally, verdict: Verdict) -> None:
+    tallies.failures += [Record(rsc, node, entry) for entry in verdict.failures]
+    rsc.failure_ignored |= verdict.has_ignored_failure
+    for ban in verdict.bans:
+        tallies.bans.append(
+            (rsc.error_scope if ban.covers_clone else rsc.slot, None if ban.covers_all_nodes else node, ban.reason)
+        )
+    was_disconnected = any(entry.status == OP_STATUS_NOT_CONNECTED for entry in verdict.failures)
+    if was_disconnected and node.connection is not None and node.connection.settings.managed:
+        node.connection.fail()
+
+
+def _handle_absence(tallies: Tallies, rsc: ResourceTally, node: NodeTally, *, has_failed: bool) -> None:
+    """Wait for an offline or joining node on which a managed resource is active, or have it fenced."""
+    cluster, name = tallies.cluster, rsc.slot.id
+    if node.online:
+        if cluster.policy.joining_node and not node.unclean:
+            rsc.block(is_serving=not has_failed)
+    elif is_guest_being_probed(tallies, node):
+        rsc.block()
+    elif is_guest_migrating(tallies, node):
+        rsc.block(is_serving=not has_failed)
+        tallies.reader.request_recheck(cluster.now + _MIGRATING_GUEST_RECHECK_S)
+    elif _is_in_unmanaged_guest(tallies, node):
+        rsc.block()
+    elif node.container is not None:
+        rsc.fail()
+        demand_fencing(node, say("reasons.active", resource=name))
+    else:
+        if cluster.fencing_enabled and not node.unclean:
+            node.lacks_status_entry = may_reconnect = node.connection is not None and not node.connection.failed
+            demand_fencing(node, say("reasons.active-revocable" if may_reconnect else "reasons.active", resource=name))
+        if RETURN_AWAITED_ATTRIBUTE in node.marks:
+            if not _must_stop_at_target(tallies, rsc, node):
+                rsc.block()
+        elif node.is_holding and not cluster.fencing_enabled and not rsc.settings.is_fencing_device:
+            rsc.block()
+            tallies.reader.warn("held", say("warnings.held", resource=name, node=node.name), name)
+
+
+def _must_stop_at_target(tallies: Tallies, rsc: ResourceTally, source: NodeTally) -> bool:
+    """Return whether the resource may have migrated into this partition, which must stop everything."""
+    if tallies.cluster.has_quorum or tallies.cluster.quorum_policy in (QuorumPolicy.IGNORE, QuorumPolicy.FREEZE):
+        return False
+    targets = (find_last_target(tallies, history) for node, history in rsc.histories if node is source)
+    return any(target is not None and target.online for target in targets)
+
+
+def _is_in_unmanaged_guest(tallies: Tallies, node: NodeTally) -> bool:
+    container = node.container
+    if container is None or container.settings.managed or not tallies.cluster.policy.unmanaged_guest:
+        return False
+    return any(not host.unclean for host in container.running_on)
+
+
+def _respond(tallies: Tallies, rsc: ResourceTally, node: NodeTally, response: OnFail, is_active: bool) -> None:
+    if response in (OnFail.FENCE, OnFail.RESTART_CONTAINER) and _is_in_unmanaged_guest(tallies, node):
+        response = OnFail.BLOCK
+    if is_active or response in (OnFail.RESTART_CONTAINER, OnFail.RESET_REMOTE):
+        rsc.failed = True
+        rsc.stop_on_failure |= response not in (OnFail.DEMOTE, OnFail.BLOCK)
+    if is_active and response in (OnFail.RESTART, OnFail.RESET_REMOTE):
+        rsc.must_stop_on += (node,)
+    match response:
+        case OnFail.DEMOTE:
+            rsc.must_demote_on += (node,)
+        case OnFail.RESTART_CONTAINER if rsc.container is not None:
+            tallies.failed_containers.append((rsc.container, node))
+        case OnFail.RESET_REMOTE:
+            remote = tallies.node_by_name.get(rsc.slot.id)
+            if (
+                remote is not None
+                and tallies.cluster.fencing_enabled
+                and not remote.remote_was_fenced
+                and not remote.container
+            ):
+                demand_fencing(remote, say("reasons.remote-lost"))
+            if rsc.settings.remote_reconnect_ms:
+                rsc.limit = Role.STOPPED, "remote reset"
+        case OnFail.BAN:
+            tallies.bans.append((rsc.slot, node, "__action_migration_auto__"))
+        case OnFail.BLOCK:
+            rsc.block()
+        case OnFail.STOP:
+            rsc.limit = Role.STOPPED, "on-fail=stop"
+        case OnFail.STANDBY:
+            node.standby = node.standby_onfail = True
+        case OnFail.FENCE:
+            demand_fencing(node, say("reasons.resource-failed", resource=rsc.slot.id))

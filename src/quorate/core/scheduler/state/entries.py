@@ -1,0 +1,133 @@
+"""Reads the entries of a history in their order, and classifies the result of each.
+
+Source: docs/dev/scheduler/state.md, "Entries".
+"""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Sequence
+from functools import lru_cache
+from typing import TYPE_CHECKING
+
+from quorate.model import return_codes as codes
+from quorate.model.cib.status import effective_rc, expected_rc_of
+from quorate.model.cib.status_marks import PENDING_ORIGIN
+from quorate.model.values import parse_integer
+
+from ..cluster import Entry
+from ..cluster.queries import is_masked_probe
+
+if TYPE_CHECKING:
+    from lxml import etree
+
+
+class Result(enum.IntEnum):
+    """What an entry says. The values from `SOFT` on are failures."""
+
+    VOID = 0
+    PENDING = 1
+    SUCCESS = 2
+    UNUSABLE = 3  # A probe has found that the resource cannot run on the node.
+    SOFT = 4  # Another attempt may succeed.
+    HARD = 5  # It cannot succeed on this node.
+    FATAL = 6  # It cannot succeed on any node.
+
+
+STATE_RCS = (codes.OCF_OK, codes.OCF_NOT_RUNNING, codes.OCF_PROMOTED)  # With these, an agent reports a healthy state.
+DEGRADED_RCS = (codes.OCF_DEGRADED, codes.OCF_DEGRADED_PROMOTED)
+_RESULT_BY_STATUS = {
+    codes.OP_STATUS_PENDING: Result.PENDING,
+    codes.OP_STATUS_TIMEOUT: Result.SOFT,
+    codes.OP_STATUS_NOT_SUPPORTED: Result.SOFT,
+    codes.OP_STATUS_NOT_CONNECTED: Result.SOFT,
+    codes.OP_STATUS_INVALID: Result.SOFT,
+    codes.OP_STATUS_ERROR_HARD: Result.HARD,
+    codes.OP_STATUS_NOT_INSTALLED: Result.HARD,
+    codes.OP_STATUS_NO_FENCE_DEVICE: Result.HARD,
+    codes.OP_STATUS_NO_SECRETS: Result.HARD,
+    codes.OP_STATUS_ERROR_FATAL: Result.FATAL,
+}
+_RESULT_BY_RC = {
+    codes.OCF_INVALID_PARAMETER: Result.HARD,
+    codes.OCF_UNIMPLEMENTED: Result.HARD,
+    codes.OCF_PERMISSION: Result.HARD,
+    codes.OCF_NOT_INSTALLED: Result.HARD,
+    codes.OCF_NOT_CONFIGURED: Result.FATAL,
+}
+ANSWERED_STATUSES = (codes.OP_STATUS_COMPLETE, codes.OP_STATUS_ERROR)  # The exit code is the agent's own.
+
+
+def read_entries(history: etree._Element, name: str) -> list[Entry]:
+    """Return the entries of an `lrm_resource`, oldest first."""
+    entries = []
+    for element in history:
+        get = element.get
+        if (task := get("operation")) is None:
+            continue
+        entry_id, target_rc, time = get("id", ""), expected_rc_of(get("transition-key", "")), get("last-rc-change")
+        entries.append(
+            Entry(
+                entry_id,
+                get("operation_key") or entry_id,
+                task,
+                _parse_number(get("interval", "")),
+                _parse_number(get("call-id", "")),
+                _parse_number(get("rc-code", "")),
+                _parse_number(get("op-status", "")),
+                -1 if target_rc is None else target_rc,
+                _parse_number(time) if time else None,
+                name,
+                element,
+            )
+        )
+    if len(entries) > 1:
+        entries.sort(key=lambda entry: (entry.call_id, entry.last_change or 0))
+        if entries[0].call_id < 0:
+            return _place_uncalled(entries)
+    return entries
+
+
+def classify(entry: Entry, is_managed: bool) -> Result:
+    if entry.task in ("notify", "meta-data"):
+        return Result.VOID
+    if is_masked_probe(entry):
+        return Result.UNUSABLE
+    if entry.status not in ANSWERED_STATUSES:
+        return _RESULT_BY_STATUS.get(entry.status, Result.VOID)
+    rc = effective_rc(entry.rc)
+    if rc == entry.target_rc or (rc == codes.OCF_NOT_RUNNING and not is_managed):
+        return Result.SUCCESS
+    if rc in STATE_RCS and (entry.is_probe or entry.target_rc < 0):
+        return Result.SUCCESS
+    return Result.SOFT if entry.interval_ms and rc == codes.OCF_UNIMPLEMENTED else _RESULT_BY_RC.get(rc, Result.SOFT)
+
+
+def is_in_flight(entry: Entry) -> bool:
+    """Return whether quorate has requested this one-time operation, which is therefore certain to get a result."""
+    return entry.is_pending and not entry.interval_ms and entry.xml.get("crm-debug-origin") == PENDING_ORIGIN
+
+
+def is_last_failure(entry: Entry) -> bool:
+    """Return whether this is the copy of a failed entry that outlives the next call of the operation."""
+    return entry.id.endswith("_last_failure_0")
+
+
+@lru_cache(maxsize=4096)
+def _parse_number(text: str) -> int:
+    return parse_integer(text) or 0
+
+
+def _place_uncalled(entries: Sequence[Entry]) -> list[Entry]:
+    """Move each entry without a call ID before the first that a later transition of the same DC has asked for."""
+    ordered = [entry for entry in entries if entry.call_id >= 0]
+    for entry in entries[: len(entries) - len(ordered)]:
+        dc, number = _read_transition(entry)
+        later = (i for i, other in enumerate(map(_read_transition, ordered)) if other[0] == dc and other[1] > number)
+        ordered.insert(next(later, len(ordered)), entry)
+    return ordered
+
+
+def _read_transition(entry: Entry) -> tuple[str, int]:
+    parts = entry.xml.get("transition-magic", "").partition(";")[2].split(":", 3)
+    return (parts[3], _parse_number(parts[1])) if len(parts) == 4 else ("", 0)

@@ -1,0 +1,137 @@
+"""Reads fail counts, and decides which failures have expired and which counts are to be cleared.
+
+Source: docs/dev/scheduler/state.md, "Expiry".
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from quorate.model.cib.status import effective_rc
+from quorate.model.values import add_scores, parse_integer, parse_score
+
+from ..cluster import Entry, FailCount, OnFail
+from ..cluster.digests import DigestMatch, compare_digests, needs_container_host_address
+from ..cluster.queries import operation_settings, strip_instance_number
+from ..configuration.options import ms_to_seconds
+from .entries import STATE_RCS, Result, classify, is_last_failure
+from .tallies import NodeTally, Record, ResourceTally, Tallies
+
+_NO_FAILURES = FailCount(0, 0)
+
+
+def read_fail_counts(attributes: Mapping[str, str]) -> dict[str, FailCount]:
+    """Return the sums over all operations. What is recorded for "NAME:N" is part of the sum for "NAME" too."""
+    counts: dict[str, FailCount] = {}
+    for attribute, value in attributes.items():
+        if attribute.startswith("fail-count-"):
+            count, time = parse_score(value, 0) or 0, 0
+        elif attribute.startswith("last-failure-"):
+            count, time = 0, parse_integer(value) or 0
+        else:
+            continue
+        name = attribute.split("-", 2)[2].partition("#")[0]
+        for key in dict.fromkeys((name, strip_instance_number(name))):
+            total = counts.get(key, _NO_FAILURES)
+            counts[key] = FailCount(add_scores(total.count, count), max(total.last_failure, time))
+    return counts
+
+
+def count_failures(tallies: Tallies, rsc: ResourceTally, node: NodeTally) -> FailCount:
+    """Return the resource's fail count on the node, and note when it expires."""
+    total = node.fail_counts.get(count_name(rsc), _NO_FAILURES)
+    if not (total.count and total.last_failure and rsc.settings.failure_timeout_ms):
+        return total
+    expires_at = total.last_failure + rsc.settings.failure_timeout_ms // 1000 + 1
+    tallies.reader.request_recheck(expires_at)
+    return total._replace(is_expired=tallies.cluster.now >= expires_at)
+
+
+def count_name(rsc: ResourceTally) -> str:
+    return rsc.history_id if rsc.settings.unique else rsc.settings.definition.id
+
+
+def drop_expired(tallies: Tallies, rsc: ResourceTally, node: NodeTally, entries: Sequence[Entry]) -> Sequence[Entry]:
+    """Return the entries that still count, and request the cleanups for the others."""
+    now, total = tallies.cluster.now, count_failures(tallies, rsc, node)
+    if total.count and _has_blocking_failure(rsc, entries):
+        rsc.override(failure_timeout_ms=0)
+        return entries
+    if _awaits_recovery(tallies, rsc, node, entries):
+        if total.is_expired:
+            node.fail_counts = {**node.fail_counts, count_name(rsc): FailCount(total.count, now)}
+        return entries
+    timeout = ms_to_seconds(rsc.settings.failure_timeout_ms)
+    expiries = {
+        entry: entry.last_change + timeout
+        for entry in entries
+        if entry.last_change is not None and not (entry.interval_ms and _awaits_fencing(tallies, rsc))
+    }
+    unexpected = [entry for entry in expiries if entry.rc != entry.target_rc]
+    for entry in unexpected:
+        tallies.reader.request_recheck(expiries[entry])
+    if total.count and not total.is_expired:
+        return entries
+    old = [entry for entry, time in expiries.items() if time <= now]
+    if old and total.count:
+        tallies.cleanups[rsc, node] = "it expired"
+    elif rsc.settings.remote_reconnect_ms and any(map(is_last_failure, old)):
+        tallies.cleanups[rsc, node] = "reconnect interval is set"
+    expired = [entry for entry in unexpected if entry in old and _can_expire(entry, node)]
+    tallies.expired_entries.update(expired)
+    tallies.expired_monitors += [Record(rsc, node, entry) for entry in expired if entry.interval_ms]
+    return [entry for entry in entries if entry not in expired]
+
+
+def is_failure_outdated(rsc: ResourceTally, node: NodeTally, entry: Entry) -> bool:
+    """Return whether a start or monitor has failed with parameters that have been changed since."""
+    if entry.task not in ("start", "monitor") or not is_last_failure(entry) or rsc.slot.removed and rsc.slot.number < 0:
+        return False
+    if needs_container_host_address(rsc.settings):  # Its parameters depend on the placement.
+        return False
+    return compare_digests(rsc.settings, node.settings, entry) not in (DigestMatch.MATCH, DigestMatch.UNKNOWN)
+
+
+def _can_expire(entry: Entry, node: NodeTally) -> bool:
+    """A probe's finding never expires, and a monitor's failure does only where the monitor can be started again."""
+    rc = effective_rc(entry.rc)
+    if entry.is_pending or rc == entry.target_rc:
+        return False
+    return node.is_healthy if entry.interval_ms else not (entry.is_probe and rc in STATE_RCS)
+
+
+def _has_blocking_failure(rsc: ResourceTally, entries: Sequence[Entry]) -> bool:
+    failed = {
+        (entry.task, entry.interval_ms) for entry in entries if is_last_failure(entry) or entry.rc != entry.target_rc
+    }
+    return any(
+        (op.name, op.interval_ms) in failed and op.xml.get("on-fail") == "block"
+        for op in rsc.settings.configured_operations
+    )
+
+
+def _awaits_fencing(tallies: Tallies, rsc: ResourceTally) -> bool:
+    """Return whether this is a connection that must not be tried again before its node has been fenced."""
+    remote = tallies.node_by_name.get(rsc.slot.id) if rsc.settings.remote_reconnect_ms else None
+    return remote is not None and tallies.cluster.fencing_enabled and not remote.remote_was_fenced
+
+
+def _awaits_recovery(tallies: Tallies, rsc: ResourceTally, node: NodeTally, entries: Sequence[Entry]) -> bool:
+    """Return whether a recurring monitor has failed, and nothing has been done about that yet (decision 0840)."""
+    settings = rsc.settings
+    is_recoverable = settings.managed and not settings.is_remote_connection and node.online and not node.maintenance
+    if not is_recoverable or not tallies.cluster.policy.unrecovered_failure:
+        return False
+    latest: dict[int, Entry] = {}
+    for entry in entries:
+        if not entry.interval_ms:
+            latest.clear()
+        elif not entry.is_pending:
+            latest[entry.interval_ms] = entry
+    active_intervals = {entry.interval_ms for entry in entries if not is_last_failure(entry)}
+    return any(
+        interval_ms in active_intervals
+        and classify(entry, True) >= Result.SOFT
+        and operation_settings(settings, node.settings, entry.task, interval_ms).on_fail is not OnFail.IGNORE
+        for interval_ms, entry in latest.items()
+    )

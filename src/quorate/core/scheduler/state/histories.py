@@ -1,0 +1,115 @@
+"""Judges one history: finds the effect of each entry, and notes what is in flight or migrating.
+
+Source: docs/dev/scheduler/state.md, "Verdicts" and "Migrations".
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ..cluster import Entry, Role
+from ..cluster.healing import has_default_recovery
+from .consequences import add_copy
+from .entries import Result, classify, is_in_flight, is_last_failure
+from .fail_counts import count_name, drop_expired, is_failure_outdated
+from .migrations import MIGRATION_TASKS, Progress, find_target, has_departure_record, read_migration
+from .nodes import is_fenceable
+from .tallies import History, NodeTally, Record, ResourceTally, Tallies
+from .verdicts import ACTIVE, NOTHING, Circumstances, Effect, Verdict, find_effect, find_failure_effect, fold
+
+_DEPARTURE_EFFECTS = {Progress.PAST: NOTHING, Progress.ARRIVED: Effect(Role.STOPPED)}
+
+
+def judge_history(tallies: Tallies, rsc: ResourceTally, node: NodeTally, history: History) -> Verdict:
+    entries = drop_expired(tallies, rsc, node, history.entries) if rsc.settings.failure_timeout_ms else history.entries
+    effects: list[tuple[Entry, Effect]] = []
+    for entry in entries:
+        result = classify(entry, rsc.settings.managed)
+        if result is Result.PENDING and _has_failed_already(entry, entries):
+            continue
+        if result >= Result.SOFT:
+            effect = find_failure_effect(entry, result, _describe(tallies, rsc, node))
+        else:
+            effect = find_effect(entry, result)
+        if result is Result.PENDING:
+            effect = _note_pending(tallies, Record(rsc, node, entry), effects) or effect
+        elif result and entry.task in MIGRATION_TASKS:
+            result = Result.SUCCESS if effect.is_ignored else result
+            if result >= Result.SOFT or entry.task == "migrate_to":
+                progress = _note_migration(tallies, Record(rsc, node, entry), history, result)
+                if result is Result.SUCCESS:
+                    effects.append((entry, _DEPARTURE_EFFECTS.get(progress, Effect(Role.STARTED))))
+        if is_last_failure(entry) and is_failure_outdated(rsc, node, entry):
+            tallies.cleanups.setdefault((rsc, node), "resource parameters have changed")
+        effects.append((entry, effect))
+    return fold(effects, rsc.settings, lowest_role(rsc))
+
+
+def lowest_role(rsc: ResourceTally) -> Role:
+    return Role.UNPROMOTED if rsc.slot.top.settings.promotable else Role.STARTED
+
+
+def _describe(tallies: Tallies, rsc: ResourceTally, node: NodeTally) -> Circumstances:
+    is_free = rsc.settings.definition.id in tallies.data_free_ids
+    has_failed_start = f"fail-count-{count_name(rsc)}#start_0" in node.settings.attributes
+    is_retried = (
+        is_free and has_failed_start and not node.settings.is_remote_or_guest and has_default_recovery(rsc.settings)
+    )
+    return Circumstances(
+        rsc.settings, node.settings, rsc.slot.removed, is_fenceable(tallies, node), is_free, is_retried
+    )
+
+
+def _has_failed_already(pending: Entry, entries: Sequence[Entry]) -> bool:
+    """Return whether a failure was recorded for the pending operation without replacing its entry."""
+    return (
+        not is_in_flight(pending)
+        and pending.last_change is not None
+        and any(
+            other.key == pending.key
+            and (other.last_change or 0) >= pending.last_change
+            and classify(other, True) >= Result.SOFT
+            for other in entries[: entries.index(pending)]
+        )
+    )
+
+
+def _note_pending(tallies: Tallies, record: Record, earlier: Sequence[tuple[Entry, Effect]]) -> Effect | None:
+    """Note an operation without a result. Return its effect if a migration changes that."""
+    rsc, node, entry = record
+    rsc.start_pending |= entry.task == "start"
+    if entry.is_probe:
+        rsc.is_being_probed |= node.online
+    elif rsc.pending is None:
+        rsc.pending = node, entry
+    if (target := find_target(tallies, entry)) is not None:
+        tallies.departures.append((record, target))
+    if not is_in_flight(entry):
+        return None
+    tallies.in_flight.append(record)
+    role = fold(earlier, rsc.settings, Role.STARTED).role
+    if entry.task == "stop":
+        if node in rsc.dangling_migration_nodes and role is Role.STOPPED:
+            return NOTHING  # The guest has left this node, and the stop only cleans up.
+        rsc.override(migratable=False)
+    elif entry.task == "migrate_from" and not has_departure_record(tallies, entry):
+        rsc.start_pending = True  # Its dependents wait for a start, which follows the arrival.
+        return ACTIVE
+    return ACTIVE if entry.task == "migrate_to" and role is Role.UNKNOWN else None
+
+
+def _note_migration(tallies: Tallies, record: Record, history: History, result: Result) -> Progress:
+    rsc, node, entry = record
+    progress, peer = read_migration(tallies, node, history, entry, result)
+    if progress in (Progress.ARRIVED, Progress.LEFTOVER):
+        rsc.dangling_migration_nodes += (node,)
+    elif progress is Progress.STRANDED:
+        rsc.fail()
+        rsc.override(migratable=False)
+    elif peer is not None and progress in (Progress.HALFWAY, Progress.BOTH):
+        add_copy(tallies, rsc, peer)
+        if progress is Progress.HALFWAY:
+            rsc.half_migration = node, peer
+    if peer is not None and entry.task == "migrate_to" and progress not in (Progress.PAST, Progress.ARRIVED):
+        tallies.departures.append((record, peer))
+    return progress

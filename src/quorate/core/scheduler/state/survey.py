@@ -1,0 +1,223 @@
+"""Goes through the status section, node by node.
+
+Source: docs/dev/scheduler/state.md, "Order of reading".
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from quorate.model.cib.document import attributes_of
+from quorate.model.cib.holdings import FIRST_PROBE_ATTRIBUTE, HOLDING_ATTRIBUTE, NEVER_STARTED_ATTRIBUTE
+from quorate.model.cib.overlap import POSTPONED_ATTRIBUTE
+from quorate.model.cib.shutdown_locks import LOCK_ATTRIBUTE
+from quorate.model.cib.status_marks import RUNNING_ELSEWHERE, is_awaiting_probe, never_seen_mark
+from quorate.model.return_codes import OCF_OK
+from quorate.model.sentences import say
+from quorate.model.values import parse_integer
+
+from ..cluster import OnFail, Role
+from ..cluster.queries import operation_settings
+from ..configuration.options import ms_to_seconds
+from ..configuration.resources import Slot
+from . import nodes
+from .consequences import apply_verdict
+from .entries import is_in_flight, read_entries
+from .histories import judge_history, lowest_role
+from .owners import Owners
+from .tallies import History, NodeTally, Record, ResourceTally, Tallies
+from .verdicts import Verdict
+
+if TYPE_CHECKING:
+    from lxml import etree
+
+_LOCK_AGENT = "ocf:quorate:lock"
+
+
+class Survey:
+    """Adds all histories to the tallies. Three kinds wait until the ordinary ones have shown what runs elsewhere."""
+
+    def __init__(self, tallies: Tallies) -> None:
+        self._tallies, self._owners = tallies, Owners(tallies)
+        self._lock_starts: list[tuple[NodeTally, History]] = []
+        self._unseen: list[tuple[Slot, NodeTally, History]] = []
+        self._refreshed: list[tuple[NodeTally, History]] = []
+
+    def run(self) -> None:
+        tallies = self._tallies
+        for turn, (node, state) in enumerate(self._visit_nodes(), 1):
+            node.turn = turn
+            if node.settings.is_remote_or_guest:
+                nodes.read_remote_node(tallies, node, state)
+            for history in node.histories.values():
+                self._sort_history(node, history)
+        for node, history in self._lock_starts:
+            self._read_lock_start(node, history)
+        self._read_unseen()
+        for node, history in self._refreshed:
+            self._assume_active(node, history)
+        for node in tallies.nodes:
+            if not node.turn:
+                nodes.judge_connection(tallies, node)
+
+    def _visit_nodes(self) -> Iterator[tuple[NodeTally, etree._Element]]:
+        """Yield the nodes whose histories count, each as soon as what has been read shows that they do."""
+        tallies = self._tallies
+        waiting = {state: self._load(state) for state in tallies.cluster.cib.iterfind("status/node_state")}
+        for state in (state for state, node in waiting.items() if node is None):
+            name = state.get("uname") or state.get("id", "")
+            text = say("warnings.state-unknown", node=name) if state.get("id") else say("warnings.state-without-id")
+            tallies.reader.warn("node-state", text)
+        count = -1
+        while count != len(waiting):
+            count = len(waiting)
+            for state, node in list(waiting.items()):
+                node = waiting[state] = node or self._load(state)  # A removed connection brings its node along.
+                if node is not None and nodes.is_readable(tallies, node):
+                    del waiting[state]
+                    yield node, state
+        for state, node in waiting.items():
+            if node is not None:
+                node.is_guest_interrupted = nodes.is_guest_being_probed(tallies, node) or nodes.is_guest_migrating(
+                    tallies, node
+                )
+                if (
+                    tallies.cluster.fencing_enabled
+                    or node.is_guest_interrupted
+                    or nodes.holds_when_unreachable(tallies, node)
+                ):
+                    yield node, state
+
+    def _load(self, state: etree._Element) -> NodeTally | None:
+        """Parse a `node_state`, and return its node."""
+        tallies, marks = self._tallies, attributes_of(state)
+        node = tallies.node_by_id.get(marks.get("id", "")) or tallies.node_by_name.get(marks.get("uname", ""))
+        if node is None or not marks.get("id"):
+            return None
+        node.marks = marks
+        for element in state.iter("lrm_resource"):
+            if name := element.get("id"):
+                node.histories[name] = History(name, element, read_entries(element, name))
+        if node.settings.is_remote_or_guest:
+            node.remote_was_fenced = bool(parse_integer(marks.get("node_fenced", "")))
+        else:
+            nodes.read_cluster_node(tallies, node, state)
+        return node
+
+    def _sort_history(self, node: NodeTally, history: History) -> None:
+        entries, slot = history.entries, self._owners.find_primitive(history.name)
+        has_lock = self._tallies.cluster.options.shutdown_lock and LOCK_ATTRIBUTE in history.xml.attrib
+        if slot is not None and not node.online and not has_lock and _is_written_off(slot, node):
+            return
+        if _is_refreshed(history):
+            node.sought_ids.append(history.name)
+            if not node.online and not any(FIRST_PROBE_ATTRIBUTE in entry.xml.attrib for entry in entries):
+                self._refreshed.append((node, history))
+            if entries or slot is None:
+                self._read(node, history)
+        elif not entries:
+            if has_lock and slot is not None:
+                self._read(node, history)
+        elif slot is not None and not slot.removed and all(never_seen_mark(entry.xml) for entry in entries):
+            self._unseen.append((slot, node, history))
+        elif slot is not None and _is_unfinished_lock_start(slot, history):
+            self._lock_starts.append((node, history))
+        else:
+            self._read(node, history)
+
+    def _read(self, node: NodeTally, history: History) -> ResourceTally:
+        rsc, verdict = self._judge(node, history)
+        apply_verdict(self._tallies, rsc, node, verdict)
+        return rsc
+
+    def _judge(self, node: NodeTally, history: History) -> tuple[ResourceTally, Verdict]:
+        tallies, rsc = self._tallies, self._owners.assign(node, history)
+        rsc.histories.append((node, history))
+        verdict = judge_history(tallies, rsc, node, history)
+        # An anonymous instance takes on the number in a history's name only to be able to stop that copy.
+        rsc.history_id = rsc.slot.id if ":" in history.name and verdict.role <= Role.STOPPED else history.name
+        options = tallies.cluster.options
+        if options.shutdown_lock and (locked_at := parse_integer(history.xml.get(LOCK_ATTRIBUTE, ""))):
+            if 0 < ms_to_seconds(options.shutdown_lock_limit_ms) < tallies.cluster.now - locked_at:
+                tallies.expired_locks.append((rsc, node))
+            else:
+                rsc.lock = node, locked_at
+        return rsc, verdict
+
+    def _read_lock_start(self, node: NodeTally, history: History) -> None:
+        """Count a lock's start as a mere wait if a healthy node holds the lock, which is granted to one node only."""
+        tallies, rsc = self._tallies, self._owners.assign(node, history)
+        is_stopping = any(
+            other is rsc and host in rsc.running_on and entry.task == "stop" for other, host, entry in tallies.in_flight
+        )
+        is_steady = rsc.settings.managed and not (rsc.failed or rsc.start_pending or is_stopping)
+        is_held, pending = is_steady and [host.is_healthy for host in rsc.running_on] == [True], rsc.pending
+        _, verdict = self._judge(node, history)
+        if is_held and node.is_healthy and not node.maintenance and verdict.response in (OnFail.IGNORE, OnFail.RESTART):
+            rsc.start_pending, rsc.pending = False, pending
+            rsc.surplus_nodes += (node,) if verdict.role > Role.STOPPED else ()
+            verdict = replace(verdict, role=Role.STOPPED, response=OnFail.IGNORE)
+        apply_verdict(tallies, rsc, node, verdict)
+
+    def _read_unseen(self) -> None:
+        """Read the histories in which the agent has only failed since the boot (decision 0260)."""
+        tallies = self._tallies
+        for slot, node, history in self._unseen:
+            rsc = tallies.resources[slot.index]
+            peers = (peer for peer in tallies.below(rsc.error_scope) if peer.slot.settings is slot.settings)
+            is_served = any(host is not node for peer in peers for host in peer.running_on)
+            is_served |= any(never_seen_mark(entry.xml) == RUNNING_ELSEWHERE for entry in history.entries)
+            tallies.unseen.append((rsc, node, history, is_served, rsc.settings.managed))
+        for rsc, node, history, is_served, was_managed in tallies.unseen:
+            if not is_served:
+                self._read(node, history)
+                continue
+            tallies.bans.append((rsc.error_scope, node, "never-seen"))
+            tallies.failures += [Record(rsc, node, entry) for entry in history.entries if not entry.is_pending]
+            if node.is_healthy:
+                rsc.known_on.append(node)
+            has_failed_stop = any(entry.xml.get(NEVER_STARTED_ATTRIBUTE) == "true" for entry in history.entries)
+            settings = operation_settings(rsc.settings, node.settings, "stop" if has_failed_stop else "monitor")
+            is_final = was_managed and node.online and not any(entry.is_pending for entry in history.entries)
+            if is_final and settings.has_explicit_on_fail and settings.on_fail >= OnFail.STANDBY:
+                apply_verdict(tallies, rsc, node, Verdict(response=settings.on_fail))
+
+    def _assume_active(self, node: NodeTally, history: History) -> None:
+        """Count a refreshed resource as active on an offline node, which cannot be probed."""
+        tallies = self._tallies
+        if not node.is_holding and (not node.unclean or node.container is not None):
+            return
+        rsc = self._owners.assign(node, history)
+        provides_node = rsc.settings.is_remote_connection or any(guest.container is rsc for guest in tallies.nodes)
+        if node.is_holding or not (rsc.running_on or provides_node):
+            rsc.history_id = history.name
+            apply_verdict(tallies, rsc, node, Verdict(lowest_role(rsc)))
+
+
+def _is_refreshed(history: History) -> bool:
+    if not history.entries:
+        return is_awaiting_probe(history.xml)
+    return history.entries[0].is_pending and all(entry.is_probe and is_in_flight(entry) for entry in history.entries)
+
+
+def _is_written_off(slot: Slot, node: NodeTally) -> bool:
+    """Return whether a harmless service counts as stopped on an offline node, because nobody waits for that."""
+    is_waited_for = node.maintenance or HOLDING_ATTRIBUTE in node.marks or POSTPONED_ATTRIBUTE in node.marks
+    return (
+        slot.settings.skips_fencing
+        and slot.settings.managed
+        and not (is_waited_for or node.settings.is_remote_or_guest)
+    )
+
+
+def _is_unfinished_lock_start(slot: Slot, history: History) -> bool:
+    """Return whether a lock's last start is pending or has failed, and no completed stop has followed."""
+    if slot.settings.agent_type != "lock" or slot.settings.agent != _LOCK_AGENT or slot.number >= 0:
+        return False
+    changes = [
+        entry for entry in history.entries if entry.task == "start" or (entry.task == "stop" and not entry.is_pending)
+    ]
+    return bool(changes) and changes[-1].task == "start" and (changes[-1].is_pending or changes[-1].rc != OCF_OK)

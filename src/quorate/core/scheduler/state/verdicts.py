@@ -1,0 +1,178 @@
+"""Folds the history of one resource on one node into a verdict.
+
+Each entry has an effect, which does not depend on the entries before it. `fold` combines the effects in their order.
+
+Source: docs/dev/scheduler/state.md, "Verdicts".
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from quorate.model import return_codes as codes
+from quorate.model.cib.holdings import NEVER_STARTED_ATTRIBUTE
+from quorate.model.cib.status import effective_rc
+
+from ..cluster import Entry, NodeSettings, OnFail, ResourceSettings, Role
+from ..cluster.queries import operation_settings
+from .entries import ANSWERED_STATUSES, DEGRADED_RCS, Result, classify, is_in_flight
+
+
+class BanKind(NamedTuple):
+    reason: str
+    covers_clone: bool = False  # It applies to all instances of an anonymous clone.
+    covers_all_nodes: bool = False
+
+
+class Effect(msgspec.Struct, frozen=True):
+    """What one entry does to the verdict."""
+
+    role: Role | None = None  # None leaves the role as it is.
+    is_active: bool = False  # If the role is not an active one after that, it becomes the lowest that is.
+    settles: frozenset[OnFail] = frozenset()  # These responses are no longer due.
+    response: OnFail = OnFail.IGNORE
+    role_limit: Role | None = None
+    bans: tuple[BanKind, ...] = ()
+    is_listed: bool = False  # The entry is shown among the failures.
+    is_ignored: bool = False  # It is a failure that counts as a success.
+
+
+class Verdict(msgspec.Struct, frozen=True):
+    """What a history says."""
+
+    role: Role = Role.UNKNOWN
+    response: OnFail = OnFail.IGNORE  # The most severe one that is still due.
+    role_limit: Role | None = None  # UNKNOWN lifts a limit, and None says nothing.
+    bans: tuple[BanKind, ...] = ()
+    failures: tuple[Entry, ...] = ()
+    has_ignored_failure: bool = False
+
+
+class Circumstances(NamedTuple):
+    """What the effect of a failure depends on, apart from its entry."""
+
+    rsc: ResourceSettings
+    node: NodeSettings
+    is_removed: bool
+    is_fenceable: bool
+    is_free_of_data: bool
+    is_being_retried: bool  # A start has failed, and the node tries it again by itself.
+
+
+class _Row(NamedTuple):
+    """The effects of a task."""
+
+    succeeded: Effect
+    failed: Role | None  # The resource is active in any case.
+    pending: Effect  # Pacemaker has requested it, and may have lost it.
+    in_flight: Effect  # quorate has requested it.
+
+
+STOP_FAILED = BanKind("__stop_fail__")
+_HARD_ERROR = BanKind("hard-error", covers_clone=True)
+_FATAL_ERROR = BanKind("fatal-error", covers_clone=True, covers_all_nodes=True)
+_STAYS_STOPPED = BanKind("on-fail=stop", covers_all_nodes=True)
+
+# The responses that a recovery settles. The others last until the failure is cleaned up.
+_RECOVERY = frozenset(OnFail) - {OnFail.BAN, OnFail.STOP, OnFail.STANDBY, OnFail.FENCE}
+NOTHING, ACTIVE = Effect(), Effect(is_active=True)
+_JUST_ACTIVE = Effect(Role.UNKNOWN, is_active=True)
+STOPPED, STARTED, _PROMOTED = (Effect(role, settles=_RECOVERY) for role in (Role.STOPPED, Role.STARTED, Role.PROMOTED))
+_DEMOTED = Effect(Role.UNPROMOTED, settles=frozenset({OnFail.DEMOTE}))
+_FOUND_PROMOTED = Effect(Role.PROMOTED)
+_UNUSABLE = Effect(Role.STOPPED, bans=(BanKind("masked-probe-failure", covers_clone=True),), is_listed=True)
+
+_OTHER_TASK = _Row(ACTIVE, None, NOTHING, ACTIVE)
+_TASKS = {
+    "start": _Row(STARTED, None, _JUST_ACTIVE, Effect(is_active=True, settles=_RECOVERY)),
+    "stop": _Row(STOPPED, None, NOTHING, _JUST_ACTIVE),
+    "promote": _Row(_PROMOTED, Role.PROMOTED, _FOUND_PROMOTED, _PROMOTED),
+    "demote": _Row(_DEMOTED, Role.UNPROMOTED, NOTHING, _FOUND_PROMOTED),
+    "migrate_to": _Row(NOTHING, Role.STARTED, NOTHING, NOTHING),  # `migrations` adds what the other end shows.
+    "migrate_from": _Row(STARTED, Role.STARTED, NOTHING, NOTHING),
+    "monitor": _Row(ACTIVE, None, NOTHING, NOTHING),
+}
+_FINDINGS = {codes.OCF_NOT_RUNNING: STOPPED, codes.OCF_PROMOTED: _FOUND_PROMOTED}
+
+
+def fold(effects: Iterable[tuple[Entry, Effect]], rsc: ResourceSettings, lowest_role: Role) -> Verdict:
+    """Combine the effects of a history. `lowest_role` is the lowest active role that the resource can have."""
+    verdict, failed_key = Verdict(), None
+    for entry, effect in effects:
+        role, response, limit = (
+            verdict.role if effect.role is None else effect.role,
+            verdict.response,
+            verdict.role_limit,
+        )
+        if effect.is_active and role <= Role.STOPPED:
+            role = lowest_role
+        has_recovered = entry.key == failed_key and entry.task == "monitor" and classify(entry, True) is Result.SUCCESS
+        must_wait = response is OnFail.RESET_REMOTE and rsc.remote_reconnect_ms > 0
+        if response in (_RECOVERY if has_recovered else effect.settles) and not must_wait:
+            response, limit = OnFail.IGNORE, Role.UNKNOWN
+        if effect.response and not effect.is_ignored:
+            failed_key = entry.key
+        verdict = Verdict(
+            role,
+            max(response, effect.response),
+            limit if effect.role_limit is None else max(effect.role_limit, limit or Role.UNKNOWN),
+            verdict.bans + effect.bans,
+            (*verdict.failures, entry) if effect.is_listed else verdict.failures,
+            verdict.has_ignored_failure or effect.is_ignored,
+        )
+    return verdict
+
+
+def find_effect(entry: Entry, result: Result) -> Effect:
+    """Return the effect of an entry that is no failure."""
+    row = _TASKS.get(entry.task, _OTHER_TASK)
+    if result is Result.SUCCESS:
+        effect = _find_success(entry.task, effective_rc(entry.rc))
+        return replace(effect, is_listed=True) if entry.rc in DEGRADED_RCS else effect
+    if result is Result.PENDING:
+        return row.in_flight if is_in_flight(entry) else row.pending
+    return _UNUSABLE if result is Result.UNUSABLE else NOTHING
+
+
+def find_failure_effect(entry: Entry, result: Result, circumstances: Circumstances) -> Effect:
+    rsc, task = circumstances.rsc, entry.task
+    settings = operation_settings(rsc, circumstances.node, task, entry.interval_ms)
+    response, limit = settings.on_fail, settings.role_after_failure
+    is_agent_missing = entry.status == codes.OP_STATUS_NOT_INSTALLED
+    if response is OnFail.IGNORE or (response is OnFail.RESTART_CONTAINER and task == "stop" and not is_agent_missing):
+        return replace(_find_success(task, entry.target_rc), response=response, is_listed=True, is_ignored=True)
+    bans: tuple[BanKind, ...] = (STOP_FAILED,) if task == "stop" else ()
+    if result is not Result.SOFT:
+        bans += (_FATAL_ERROR if result is Result.FATAL and not circumstances.is_free_of_data else _HARD_ERROR,)
+    was_never_started = entry.xml.get(NEVER_STARTED_ATTRIBUTE) == "true"
+    if task == "stop":
+        cannot_run = circumstances.is_removed or is_agent_missing or entry.rc == codes.OCF_NOT_INSTALLED
+        is_hopeless = result is Result.HARD and entry.status in ANSWERED_STATUSES and not circumstances.is_fenceable
+        is_dispensable = rsc.skips_fencing and not settings.has_explicit_on_fail
+        if (was_never_started and cannot_run) or (
+            is_dispensable and (response is OnFail.BLOCK or circumstances.is_being_retried)
+        ):
+            return replace(STOPPED, bans=bans, is_listed=True)
+        if is_hopeless or (was_never_started and response > OnFail.BLOCK):
+            response = OnFail.BLOCK
+    elif was_never_started:
+        response = OnFail.BLOCK
+    if limit is Role.STOPPED:
+        bans += (_STAYS_STOPPED,)
+    role = _TASKS.get(task, _OTHER_TASK).failed
+    if task == "demote" and response is OnFail.BLOCK:
+        role, limit = Role.PROMOTED, Role.STOPPED
+    elif role is None and effective_rc(entry.rc) in (codes.OCF_PROMOTED, codes.OCF_FAILED_PROMOTED):
+        role = Role.PROMOTED
+    response = max(response, OnFail.BAN) if is_agent_missing else response
+    return Effect(
+        role, True, response=response, role_limit=None if limit is Role.STARTED else limit, bans=bans, is_listed=True
+    )
+
+
+def _find_success(task: str, rc: int) -> Effect:
+    return _FINDINGS.get(rc) or _TASKS.get(task, _OTHER_TASK).succeeded
