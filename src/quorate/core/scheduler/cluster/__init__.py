@@ -27,6 +27,7 @@ from .terms import (
     parse_role,
 )
 from .values import (
+    LOCK_AGENT,
     UNDOING_TASKS,
     UNSUPPORTED_REASON,
     Assumptions,
@@ -87,6 +88,7 @@ __all__ = [
     "Role",
     "Ticket",
     "UNDOING_TASKS",
+    "LOCK_AGENT",
     "UNSUPPORTED_REASON",
     "UnseenResource",
     "parse_role",

@@ -216,8 +216,3 @@ def can_fence(cluster: Cluster, node: Node) -> bool:
 def is_fenced_remote(cluster: Cluster, node: Node) -> bool:
     """Return whether this is a remote node that was fenced, and has not been connected since (decision 0190)."""
     return node.is_remote and node.remote_was_fenced and cluster.policy.fenced_remote
-
-
-def departed_node_running(rsc: Resource) -> Node | None:
-    """Return a node that has left the cluster while the resource ran there."""
-    return next((node for node in rsc.running_on if node.is_holding and not node.online and not node.is_awaited), None)

@@ -20,12 +20,13 @@ from quorate.model.values import parse_integer
 
 from .reasons import Message
 from .settings import ClusterSettings, NodeSettings, ResourceSettings
-from .terms import BUNDLE, CLONE, Role
+from .terms import BUNDLE, CLONE, Discovery, Role
 
 if TYPE_CHECKING:
     from lxml import etree
 
 OperationKey = tuple[str, str, str]  # resource ID, node name, task
+LOCK_AGENT = "ocf:quorate:lock"
 UNSUPPORTED_REASON = "services inside this bundle cannot run"
 UNDOING_TASKS = {"start": ("stop", "migrate_to"), "promote": ("demote", "stop")}
 
@@ -162,6 +163,8 @@ class Resource(ResourceSettings, frozen=True, eq=False):
     instance_number: int  # -1 outside a clone.
     removed: bool  # It is no longer configured, or is an instance beyond `clone-max`.
     parent: Resource | None
+    base_scores: Mapping[int, int]  # The nodes that are allowed before any constraint or ban.
+    discovery: Mapping[int, Discovery]  # Where a bundle restricts probes.
 
     # For a collective resource, these two cover all members.
     running_on: Sequence[Node]

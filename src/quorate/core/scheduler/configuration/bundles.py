@@ -36,9 +36,9 @@ def read_bundle(
     if runtime is None or not runtime.get("image"):
         reader.warn("bundle-container", say("warnings.bundle-container", bundle=name), name, "error")
         return None
-    network = next(map(attributes_of, element.iterchildren("network")), {})
-    ports = list(map(attributes_of, element.iterfind("network/port-mapping")))
-    mounts = list(map(attributes_of, element.iterfind("storage/storage-mapping")))
+    network = next(map(_read_attributes, element.iterchildren("network")), {})
+    ports = list(map(_read_attributes, element.iterfind("network/port-mapping")))
+    mounts = list(map(_read_attributes, element.iterfind("storage/storage-mapping")))
     has_quorate_daemon = False
     if element.find("primitive") is not None:
         if not network.get("ip-range-start") and not network.get("control-port"):
@@ -59,12 +59,16 @@ def read_bundle(
         replicas_max=limit_instance_count(reader, name, replica_count, node_count),
         replicas_per_host=max(1, parse_score(runtime.get("replicas-per-host"), 1) or 1),
         promoted_max=promoted_max,
-        settings=attributes_of(runtime) | {f"network:{option}": value for option, value in network.items()},
+        settings=_read_attributes(runtime) | {f"network:{option}": value for option, value in network.items()},
         control_port=network.get("control-port"),
         has_quorate_daemon=has_quorate_daemon,
         ports=ports,
         mounts=mounts,
     )
+
+
+def _read_attributes(element: etree._Element) -> dict[str, str]:
+    return dict(attributes_of(element))
 
 
 class BundleParts:

@@ -67,17 +67,22 @@ def ms_to_seconds(span_ms: int) -> int:
     return max(1, (span_ms + 500) // 1000) if span_ms else 0
 
 
+def health_score(options: ClusterOptions, text: str) -> int:
+    """Return the score for the value of a health attribute, which is a colour or a number."""
+    red, yellow, green = {"migrate-on-red": (-INFINITY, 0, 0), "only-green": (-INFINITY, -INFINITY, 0)}.get(
+        options.node_health_strategy, (options.node_health_red, options.node_health_yellow, options.node_health_green)
+    )
+    return {"red": red, "yellow": yellow, "green": green}.get(text, parse_score(text) or 0)
+
+
 def sum_health(options: ClusterOptions, attributes: Mapping[str, str]) -> int:
     """Return the sum of a node's health attributes and the base score.
 
     The built-in disk check is left out, because it concerns only some resources.
     """
-    red, yellow, green = {"migrate-on-red": (-INFINITY, 0, 0), "only-green": (-INFINITY, -INFINITY, 0)}.get(
-        options.node_health_strategy, (options.node_health_red, options.node_health_yellow, options.node_health_green)
-    )
-    colours, total = {"red": red, "yellow": yellow, "green": green}, options.node_health_base
+    total = options.node_health_base
     for name, value in attributes.items():
         if name.startswith("#health") and not (name == COLOUR_ATTRIBUTE and MOUNTS_ATTRIBUTE in attributes):
-            score = colours[value] if value in colours else parse_score(value) or 0
+            score = health_score(options, value)
             total = -INFINITY if min(score, total) <= -INFINITY else clamp_score(total + score)
     return total

@@ -87,6 +87,7 @@ class Inventory:
         for provider in providers:
             if provider.id in self.by_id:
                 self._add_guest_connection(self.by_id[provider.id])
+        self.configured_node_count = len(self.nodes.nodes)
 
     def container_of(self, slot: Slot) -> Slot | None:
         container = self.by_id.get(self.container_ids.get(slot, ""))

@@ -11,6 +11,7 @@ from ..cluster import Assumptions, Cluster
 from ..configuration import read_configuration, review_agent_settings
 from .assembly import Assembly
 from .conclusions import draw_conclusions
+from .fail_counts import retry_failed_starts
 from .migrations import continue_migrations
 from .nodes import demand_fencing
 from .survey import Survey
@@ -35,6 +36,7 @@ def unpack(cib: etree._Element, now: int, assumptions: Assumptions | None = None
     for name, reason in assumptions.fenced.items():
         demand_fencing(tallies.node_by_name[name], reason)
     draw_conclusions(tallies)
+    retry_failed_starts(tallies)
     continue_migrations(tallies, assumptions.counts_guests_as_arrived)
     for rsc in filter(None, map(tallies.find, assumptions.blocked)):
         rsc.block(is_serving=rsc.serves_while_blocked or not rsc.blocked)

@@ -34,6 +34,7 @@ from ..cluster import (
     Ticket,
     UnseenResource,
 )
+from ..configuration.allowed import AllowedNodes
 from ..configuration.options import sum_health
 from ..configuration.resources import ReplicaSlots, Slot
 from .fail_counts import count_failures, count_name
@@ -54,6 +55,7 @@ _PENDING_TEXTS = {
 class Assembly:
     def __init__(self, tallies: Tallies) -> None:
         self._tallies = tallies
+        self._allowed = AllowedNodes(tallies.inventory)
         self._drained_name = drained_node(tallies.cluster.cib)
         self._failed_entries = {record.entry for record in tallies.failures}
         self._nodes = [self._build_node(node) for node in tallies.nodes]
@@ -198,6 +200,8 @@ class Assembly:
             instance_number=slot.number,
             removed=slot.removed,
             parent=self._resource(slot.parent),
+            base_scores=self._allowed.scores(slot),
+            discovery=self._allowed.discovery.get(slot, {}),
             running_on=list_nodes(running_on),
             known_on={node.index: nodes[node.index] for node in known_on},
             operations=[op for node, history in tally.histories for op in nodes[node.index].histories[history.name]],
@@ -258,7 +262,8 @@ class Assembly:
         return replica
 
     def _read_tickets(self) -> Iterator[Ticket]:
-        for state in map(attributes_of, self._tallies.cluster.cib.iterfind("status/tickets/ticket_state")):
+        for element in self._tallies.cluster.cib.iterfind("status/tickets/ticket_state"):
+            state = dict(attributes_of(element))
             if name := state.pop("id", None):
                 last_granted = parse_integer(state.get("last-granted", ""))
                 yield Ticket(name, is_true(state.get("granted")), is_true(state.get("standby")), last_granted, state)

@@ -17,6 +17,7 @@ from ..configuration.options import ms_to_seconds
 from .entries import STATE_RCS, Result, classify, is_last_failure
 from .tallies import NodeTally, Record, ResourceTally, Tallies
 
+START_RETRY_DELAY_MS = 30_000
 _NO_FAILURES = FailCount(0, 0)
 
 
@@ -81,6 +82,30 @@ def drop_expired(tallies: Tallies, rsc: ResourceTally, node: NodeTally, entries:
     tallies.expired_entries.update(expired)
     tallies.expired_monitors += [Record(rsc, node, entry) for entry in expired if entry.interval_ms]
     return [entry for entry in entries if entry not in expired]
+
+
+def retry_failed_starts(tallies: Tallies) -> None:
+    """Clear the count of a start that has failed for lack of something outside the cluster, after a pause."""
+    failing_nodes = [node for node in tallies.nodes if node.fail_counts and node.is_healthy]
+    for rsc in (rsc for rsc in tallies.resources if failing_nodes and _is_retried(tallies, rsc)):
+        name = count_name(rsc)
+        for node in failing_nodes:
+            attributes = node.settings.attributes
+            if f"fail-count-{name}#start_0" in attributes and f"fail-count-{name}#stop_0" not in attributes:
+                retry_at = node.fail_counts[name].last_failure + START_RETRY_DELAY_MS // 1000
+                tallies.reader.request_recheck(retry_at)
+                if retry_at <= tallies.cluster.now:
+                    tallies.cleanups.setdefault((rsc, node), "its start is tried again")
+
+
+def _is_retried(tallies: Tallies, rsc: ResourceTally) -> bool:
+    settings = rsc.settings
+    is_device = settings.is_fencing_device and tallies.cluster.policy.fence_device_retry
+    if not (is_device or settings.agent_provider == "quorate" or settings.agent == "ocf:heartbeat:makeRAID"):
+        return False
+    may_block = any(op.xml.get("on-fail") == "block" for op in settings.configured_operations)
+    has_own_rule = may_block or "failure-timeout" in settings.meta or not settings.migration_threshold
+    return not (has_own_rule or rsc.failure_ignored or rsc.slot.removed)
 
 
 def is_failure_outdated(rsc: ResourceTally, node: NodeTally, entry: Entry) -> bool:

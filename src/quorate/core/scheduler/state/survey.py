@@ -19,7 +19,7 @@ from quorate.model.return_codes import OCF_OK
 from quorate.model.sentences import say
 from quorate.model.values import parse_integer
 
-from ..cluster import OnFail, Role
+from ..cluster import LOCK_AGENT, OnFail, Role
 from ..cluster.queries import operation_settings
 from ..configuration.options import ms_to_seconds
 from ..configuration.resources import Slot
@@ -33,8 +33,6 @@ from .verdicts import Verdict
 
 if TYPE_CHECKING:
     from lxml import etree
-
-_LOCK_AGENT = "ocf:quorate:lock"
 
 
 class Survey:
@@ -93,7 +91,7 @@ class Survey:
 
     def _load(self, state: etree._Element) -> NodeTally | None:
         """Parse a `node_state`, and return its node."""
-        tallies, marks = self._tallies, attributes_of(state)
+        tallies, marks = self._tallies, dict(attributes_of(state))
         node = tallies.node_by_id.get(marks.get("id", "")) or tallies.node_by_name.get(marks.get("uname", ""))
         if node is None or not marks.get("id"):
             return None
@@ -215,7 +213,7 @@ def _is_written_off(slot: Slot, node: NodeTally) -> bool:
 
 def _is_unfinished_lock_start(slot: Slot, history: History) -> bool:
     """Return whether a lock's last start is pending or has failed, and no completed stop has followed."""
-    if slot.settings.agent_type != "lock" or slot.settings.agent != _LOCK_AGENT or slot.number >= 0:
+    if slot.settings.agent_type != "lock" or slot.settings.agent != LOCK_AGENT or slot.number >= 0:
         return False
     changes = [
         entry for entry in history.entries if entry.task == "start" or (entry.task == "stop" and not entry.is_pending)
