@@ -26,13 +26,12 @@ from msgspec.structs import replace
 from quorate.model.sentences import LocalizedText, say
 
 from ..cluster import Cluster, OnFail, QuorumPolicy, Resource, Role, UnseenResource
-from ..cluster.queries import active_nodes_of, has_instance_limit, operation_settings, primitives_below
+from ..cluster.queries import active_nodes_of, can_fence, has_instance_limit, operation_settings, primitives_below
 from ..constraints import Constraints
 from ..placement import Restrictions
 from ..placement.base import base_scores
 from ..placement.doubts import list_doubts
 from ..placement.scores import is_node_available
-from ..steps.fencing import can_fence
 
 if TYPE_CHECKING:
     from ..pipeline import Draft
