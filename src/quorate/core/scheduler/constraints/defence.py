@@ -20,11 +20,11 @@ from quorate.model.values import INFINITY
 
 from ..cluster import GROUP, PRIMITIVE, Cluster, Resource
 from ..cluster.queries import is_colocated, is_exclusive, is_ordered
+from ..cluster.values import LOCK_AGENT
 from .orders import Order, OrderKind
 from .reach import list_reachable
 from .values import Colocation
 
-LOCK_AGENT = "ocf:quorate:lock"
 TWO_NODE_DEFENCE_OPTION = "two-nodes-without-defence"
 REFUSED, ACCEPTED = "refused", "accepted"
 

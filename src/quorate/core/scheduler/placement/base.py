@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from quorate.model.cib.crash_loops import list_waivable_bans
-from quorate.model.values import score_or_zero
+from quorate.model.values import INFINITY, score_or_zero
 
 from ..cluster import GROUP, PRIMITIVE, Cause, Cluster, Discovery, Node, QuorumPolicy, Resource
 from ..cluster.queries import (
@@ -70,8 +70,10 @@ def _sum_preferences(cluster: Cluster, constraints: Constraints, restrictions: R
         modes = discovery_modes(constraints, rsc)
         unprobed = [node for node in scores.by_node if modes.get(node.index) is not Discovery.EXCLUSIVE]
         scores = scores.ban(unprobed, Cause.DISCOVERY)
-    if rsc.kind is not PRIMITIVE or not rsc.managed:
+    if rsc.kind is not PRIMITIVE:
         return scores
+    if not rsc.managed:
+        return scores.add(dict.fromkeys(rsc.running_on, INFINITY), Cause.UNMANAGED)
     if rsc.stickiness and len(rsc.running_on) == 1 and (cluster.symmetric or rsc.running_on[0] in scores.by_node):
         scores = scores.add({rsc.running_on[0]: rsc.stickiness}, Cause.STICKINESS)
     return _ban_unsuitable_nodes(cluster, rsc, scores) if cluster.have_remote_nodes else scores
@@ -111,7 +113,9 @@ def _list_state_bans(cluster: Cluster, constraints: Constraints) -> Iterator[_Ba
         yield _Ban(rsc, cluster.nodes if node is None else [node], Cause.FAILURE, reason)
     for rsc, need in list_ticket_losses(constraints, "stop", "fence"):
         yield _Ban(rsc, cluster.nodes, Cause.TICKET, need.id)
-    for rsc in cluster.all_resources if cluster.options.shutdown_lock else ():
+    for rsc in cluster.all_resources:
+        if rsc.removed and rsc.managed and not rsc.children:
+            yield _Ban(rsc, cluster.nodes, Cause.REMOVED)
         if rsc.lock_node is not None:
             yield _Ban(rsc, [node for node in cluster.nodes if node is not rsc.lock_node], Cause.SHUTDOWN_LOCK)
 
