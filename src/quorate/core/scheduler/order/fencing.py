@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from itertools import pairwise
 
-from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_OK
+from quorate.model.cib.holdings import may_be_running
 from quorate.model.sentences import say
 
-from ..cluster import Cluster, Message, Node, Operation, Requires, Resource, Role
+from ..cluster import Cluster, Message, Node, Requires, Resource, Role
 from ..cluster.queries import fail_count_name, strip_instance_number
 from ..placement import Placement
 from ..placement.doubts import has_unstoppable_resource_in_doubt
@@ -120,7 +120,7 @@ def _is_held_until_fenced(rsc: Resource, node: Node) -> bool:
 def _list_awaited_fencings(placement: Placement, outlook: Outlook, rsc: Resource, task: str) -> Iterable[Step]:
     if rsc.requires >= Requires.FENCING:
         return outlook.fenced.values()
-    allowed = placement.scores_of(rsc) if task == "start" else {}
+    allowed = placement.scores_of(rsc) if task == "start" and rsc.requires is Requires.QUORUM else {}
     known = rsc.parent.known_on if rsc.parent is not None and rsc.parent.clone and not rsc.unique else rsc.known_on
     return [fencing for node, fencing in outlook.fenced.items() if node in allowed and node.index not in known]
 
@@ -137,12 +137,8 @@ def _find_stopped_on_all(nodes: Iterable[Node]) -> set[str]:
     for node in nodes:
         verdicts: dict[str, bool] = {}
         for history_id, history in node.histories.items():
-            for name in (history_id, strip_instance_number(history_id)):
-                is_settled = bool(history) and not any(op.is_pending for op in history)
-                verdicts[name] = verdicts.get(name, True) and is_settled and _shows_stopped(history[-1])
+            element = history[0].xml.getparent() if history else None
+            for name in {history_id, strip_instance_number(history_id)}:
+                verdicts[name] = verdicts.get(name, True) and element is not None and not may_be_running(element)
         stopped_by_node.append({name for name, is_stopped in verdicts.items() if is_stopped})
     return set.intersection(*stopped_by_node) if stopped_by_node else set()
-
-
-def _shows_stopped(op: Operation) -> bool:
-    return (op.task == "stop" and op.rc == OCF_OK) or (op.is_probe and op.rc == OCF_NOT_RUNNING)

@@ -9,7 +9,7 @@ from ..steps.definitions import Changes
 from ..steps.fencing import Outlook, warn_of_unfenced
 from ..steps.terms import StepIndex
 from ..steps.unseen import resolve_unseen
-from .cleanups import add_cleanups
+from .cleanups import add_clearings, add_deletions, add_maintenance_notice
 from .edges import PRECEDES, Addition
 from .fencing import add_fencings, add_shutdowns, add_unfencings, warn_of_blocked_shutdowns
 from .plan import Plan
@@ -31,7 +31,9 @@ def add_node_steps(
     additions = (
         add_fencings(cluster, placement, outlook, steps),
         add_unfencings(cluster, outlook, changes, (*steps, *probes.steps)),
-        add_cleanups(cluster, outlook, steps),
+        add_clearings(cluster, outlook, steps),
+        add_deletions(cluster, steps),
+        add_maintenance_notice(cluster),
         probes,
         add_shutdowns(cluster, placement, outlook, steps),
     )

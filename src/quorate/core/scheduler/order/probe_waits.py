@@ -10,6 +10,7 @@ from quorate.model.values import INFINITY
 from ..cluster import CLONE, GROUP, Cluster, Resource, Role
 from ..cluster.queries import is_ordered
 from ..constraints import Constraints
+from ..cycles import list_reachable
 from ..placement import Placement
 from ..steps.fencing import Outlook
 from ..steps.probes import is_refreshed
@@ -36,9 +37,9 @@ def order_after_probes(
     for rsc, rival, task in _list_rivals(constraints):
         for then in _list_beginnings(plan, rival, task) if rsc in by_resource else ():
             pairs += [(probe, then) for probe in by_resource[rsc] if then.node in (None, probe.node)]
-    for first, kind, then in plan.edges:
-        if first.task == "stop" and kind is PRECEDES and _releases_node(first, then) and plan.is_taken(then):
-            pairs += [(probe, then) for probe in by_resource.get(first.resource, ())]
+    for edge in plan.edges:
+        if edge.first.task == "stop" and _releases_node(edge.first, edge.then) and plan.is_taken(edge.then):
+            pairs += [(probe, edge.then) for probe in by_resource.get(edge.first.resource, ())]
     for step in plan.inputs:
         if step.task in ("reload", "reload-agent"):
             pairs += [(probe, step) for probe in by_resource.get(step.resource, ())]
@@ -112,15 +113,10 @@ def _link_without_cycles(inputs: Mapping[Step, Sequence[Step]], pairs: Iterable[
     batches: dict[tuple[Step, ...], list[tuple[Step, Step]]] = {}
     for probe, then in pairs:
         batches.setdefault(tuple(inputs[probe]), []).append((probe, then))
-    added: dict[Step, list[Step]] = {}
+    waits = {step: list(firsts) for step, firsts in inputs.items() if firsts}
     for prerequisites, batch in batches.items():
-        earlier: set[Step] = set()
-        worklist = list(prerequisites)
-        while worklist:
-            if (step := worklist.pop()) not in earlier:
-                earlier.add(step)
-                worklist += [*inputs[step], *added.get(step, ())]
+        earlier = set(list_reachable(waits, prerequisites))
         for probe, then in batch:
             if then not in earlier:
-                added.setdefault(then, []).append(probe)
+                waits.setdefault(then, []).append(probe)
                 yield Edge(probe, PRECEDES, then)

@@ -11,6 +11,7 @@ from ..placement import Placement
 from ..steps.connections import ConnectionState, connection_state, is_healthy
 from ..steps.terms import Step, StepIndex
 from .edges import ENABLES, FORCES, PRECEDES, Edge, link
+from .phases import work_of
 
 
 class Timing(enum.Enum):
@@ -76,7 +77,7 @@ def order_remote_steps(
 def _awaited_starts(cluster: Cluster, steps: StepIndex, rsc: Resource) -> Sequence[Step]:
     """Return the start of a connection or container, unless it is up and the cluster leaves it alone."""
     is_left_up = not rsc.managed and not rsc.failed and not rsc.start_pending and any(map(is_healthy, rsc.running_on))
-    return () if is_left_up and cluster.policy.usable_connection else steps.of(rsc, "start")
+    return () if is_left_up and cluster.policy.usable_connection else work_of(steps, rsc, "start")
 
 
 def _find_timing(cluster: Cluster, placement: Placement, node: Node, connection: Resource, step: Step) -> Timing:

@@ -79,7 +79,7 @@ def _is_unclean(placement: Placement, node: Node) -> bool:
 def _manages_anything(cluster: Cluster) -> bool:
     """Return whether any resource is managed, or will be once the node that holds it is fenced."""
     return any(
-        rsc.managed or (rsc.blocked and any(node.is_awaited for node in rsc.running_on))
+        rsc.managed or (rsc.blocked and any(node.is_holding for node in rsc.running_on))
         for rsc in cluster.all_resources
     )
 
@@ -92,7 +92,8 @@ def _list_unnoticed(cluster: Cluster, node: Node, unknown: Sequence[Resource]) -
         return []
     if any(host.online and is_refreshed(connection, host) for host in cluster.nodes):
         return []
-    is_stranger = not node.is_followed_since_boot and any(op.task == "start" for op in connection.failures)
+    has_failed_start = any(f"fail-count-{connection.id}#start_0" in host.attributes for host in cluster.nodes)
+    is_stranger = has_failed_start and not node.is_followed_since_boot
     return [rsc for rsc in unknown if rsc.managed and not rsc.is_bundled and (is_stranger or is_refreshed(rsc, node))]
 
 
