@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from quorate.model.values import INFINITY
 
 from ..cluster import BUNDLE, GROUP, Resource
+from ..cluster.queries import is_colocated
 from .values import Colocation, Constraints
 
 
@@ -14,10 +15,14 @@ def as_dependent(constraints: Constraints, rsc: Resource) -> Sequence[Colocation
     """Return the colocations whose primaries the resource follows, by rank."""
     own = constraints.by_dependent.get(rsc, ())
     parent = _find_source(rsc)
-    if parent is None or not (inherited := as_dependent(constraints, parent)):
+    if parent is None:
         return own
-    if parent.kind is GROUP and rsc is not parent.children[0]:
-        if all(member.managed for member in parent.children[: parent.children.index(rsc)]):
+    inherited = as_dependent(constraints, parent)
+    if parent.kind is GROUP and rsc is parent.children[0] and is_colocated(parent):
+        ties = (tie for member in parent.children[1:] for tie in constraints.by_dependent.get(member, ()))
+        own = [*own, *(tie for tie in ties if tie.primary.parent is not parent)]
+    elif parent.kind is GROUP and rsc is not parent.children[0]:
+        if not inherited or all(member.managed for member in parent.children[: parent.children.index(rsc)]):
             return own
         inherited = [colocation for colocation in inherited if colocation.score >= INFINITY]
     return sorted([*inherited, *own], key=primary_rank) if own else inherited

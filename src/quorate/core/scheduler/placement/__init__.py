@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.values import parse_integer
 
 from ..cluster import PRIMITIVE, Cluster, Resource, Role
 from ..constraints import Colocation, Constraints
 from ..constraints.inheritance import as_dependent, as_primary
 from ..constraints.tickets import list_ticket_losses
+from ..state.overlaps import needs_no_fence_device
 from .agenda import build_agenda
 from .base import base_scores
 from .decisions import NOWHERE, Decisions, Problem
@@ -53,11 +53,11 @@ def place(cluster: Cluster, constraints: Constraints, restrictions: Restrictions
 
 def _state_problem(cluster: Cluster, constraints: Constraints, restrictions: Restrictions) -> Problem:
     resources = cluster.all_resources
-    blocked = {rsc for rsc in resources if rsc.blocked or rsc.id in restrictions.kept}
+    blocked = {rsc for rsc in resources if rsc.blocked}
     blocked.update(rsc for rsc, _ in list_ticket_losses(constraints, "freeze"))
     unmanaged = blocked.union(rsc for rsc in resources if not rsc.managed)
     if cluster.fencing_enabled and not cluster.have_fencing_device:
-        unmanaged.update(rsc for rsc in resources if rsc.kind is PRIMITIVE and _needs_fence_device(cluster, rsc))
+        unmanaged.update(rsc for rsc in resources if rsc.kind is PRIMITIVE and not needs_no_fence_device(cluster, rsc))
     return Problem(
         cluster=cluster,
         constraints=constraints,
@@ -76,19 +76,6 @@ def _has_say(colocation: Colocation, primary: Resource) -> bool:
     if rsc.is_remote_connection and rsc.replica is not None and len(rsc.running_on) == 1 and not rsc.failed:
         return False
     return colocation.influence or not primary.running_on
-
-
-def _needs_fence_device(cluster: Cluster, rsc: Resource) -> bool:
-    """Return whether a cluster without a fence device leaves the primitive alone.
-
-    A deleted resource no longer says that it was harmless. It is stopped if a harmless service remains, or if an
-    `ocf:quorate:address` has been deleted too.
-    """
-    if not rsc.removed:
-        return not rsc.skips_fencing
-    return not cluster.overlaps.harmless_ids and not any(
-        other.removed and other.agent == ADDRESS_AGENT for other in cluster.resources
-    )
 
 
 def _conclude(decisions: Decisions, rsc: Resource) -> Assignment:

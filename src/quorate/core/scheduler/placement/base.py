@@ -62,7 +62,7 @@ def _sum_preferences(cluster: Cluster, constraints: Constraints, restrictions: R
     for location in locations:
         if not is_in_effect(location, rsc):
             continue
-        if location.rsc is not rsc and _follows_first_member(rsc):
+        if location.rsc is not rsc and follows_first_member(rsc):
             scores = scores.replace({**dict.fromkeys(location.scores, 0), **scores.by_node}, Cause.LOCATION)
         else:
             scores = scores.add(location.scores, Cause.LOCATION, location.id)
@@ -79,7 +79,7 @@ def _sum_preferences(cluster: Cluster, constraints: Constraints, restrictions: R
     return _ban_unsuitable_nodes(cluster, rsc, scores) if cluster.have_remote_nodes else scores
 
 
-def _follows_first_member(rsc: Resource) -> bool:
+def follows_first_member(rsc: Resource) -> bool:
     group = rsc.parent
     return group is not None and group.kind is GROUP and rsc is not group.children[0] and is_colocated(group)
 

@@ -80,5 +80,5 @@ def _list_neighbours(constraints: Constraints, rsc: Resource) -> Iterator[Resour
         yield from rsc.children
     yield from (tie.primary for tie in as_dependent(constraints, rsc) if tie.score >= INFINITY)
     for tie in as_primary(constraints, rsc):
-        if tie.score >= INFINITY and (tie.dependent.kind < CLONE or rsc.kind >= CLONE):
+        if tie.score >= INFINITY and (tie.dependent.kind < CLONE or rsc.top.kind >= CLONE):
             yield tie.dependent

@@ -60,7 +60,7 @@ class Decisions(msgspec.Struct, eq=False):
 
     def role_of(self, rsc: Resource) -> Role:
         if rsc.kind is not PRIMITIVE:
-            return max(map(self.role_of, rsc.children), default=Role.UNKNOWN)
+            return max(set(map(self.role_of, rsc.children)) - {Role.STOPPED}, default=Role.STOPPED)
         choice = self.choices[rsc]
         return rsc.role_limit if choice is None else choice.role
 

@@ -15,8 +15,8 @@ from .ranking import find_best_node
 from .scores import ScoreTable
 
 
-def follow(decisions: Decisions, rsc: Resource, colocation: Colocation) -> ScoreTable | None:
-    """Return the primitive's new scores, or None if it is an instance that cannot run for lack of a counterpart."""
+def follow(decisions: Decisions, rsc: Resource, colocation: Colocation) -> ScoreTable:
+    """Return the primitive's new scores."""
     table, primary = decisions.scores[rsc].by_node, colocation.primary
     if not decisions.is_decided(primary):
         return table
@@ -28,7 +28,7 @@ def follow(decisions: Decisions, rsc: Resource, colocation: Colocation) -> Score
         if is_pairwise(colocation):
             node = find_best_node(decisions, table, [node for node in hosts if node in table])
             if node is None:
-                return None if colocation.score >= INFINITY else table
+                return dict.fromkeys(table, -INFINITY) if colocation.score >= INFINITY else table
             units = hosts[node][:1]
         elif colocation.score >= INFINITY:
             return {node: score if node in hosts else -INFINITY for node, score in table.items()}

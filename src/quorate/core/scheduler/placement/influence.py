@@ -8,10 +8,11 @@ from typing import NamedTuple
 
 from quorate.model.values import INFINITY, add_scores
 
-from ..cluster import GROUP, Node, Resource
+from ..cluster import GROUP, Cause, Node, Resource
 from ..cluster.queries import is_blocked
 from ..constraints import Colocation
 from ..constraints.values import NODE_NAME_ATTRIBUTE
+from .base import follows_first_member
 from .decisions import Decisions, Relation
 from .following import site_of
 from .scores import ScoreTable
@@ -132,7 +133,7 @@ def _is_plain(link: _Link) -> bool:
     """Return whether the link passes scores on unchanged. Those of an instance may belong to a mere trial."""
     colocation, speaker = link
     is_direct = colocation.score >= INFINITY and colocation.node_attribute == NODE_NAME_ATTRIBUTE
-    return is_direct and speaker.instance_number < 0 and speaker.replica is None
+    return is_direct and speaker.instance_number < 0 and speaker.replica is None and not _is_inner_member(link)
 
 
 def _is_summable(table: ScoreTable) -> bool:
@@ -153,27 +154,33 @@ def _sum_tables(decisions: Decisions, rsc: Resource, branches: list[ScoreTable |
 def _weigh(decisions: Decisions, nodes: Iterable[Node], link: _Link, weight: float) -> ScoreTable:
     """Return the speaker's best score in the site of each node, times the weight. No preference is rounded away."""
     colocation, speaker = link
-    table = decisions.scores[speaker].by_node
+    own = decisions.scores[speaker]
+    if _is_inner_member(link):
+        for location in decisions.problem.constraints.locations.get(speaker.top, ()):
+            own = own.add(location.scores, Cause.LOCATION)
+    table = own.by_node
     best: dict[object, int] = {}
     for node in sorted(decisions.available.intersection(table), key=table.__getitem__):
         best[site_of(node, colocation)] = table[node]
     scores = {node: best.get(site_of(node, colocation), -INFINITY) for node in nodes}
-    if weight < 0 and not _is_cornered(decisions, colocation):
-        scores = {node: max(score, 0) for node, score in scores.items()}
+    if weight < 0:
+        bar = -colocation.primary.stickiness if _is_cornered(decisions, colocation.dependent) else -INFINITY
+        scores = {node: score if score < bar else max(score, 0) for node, score in scores.items()}
     return {
         node: score and int(copysign(max(1, abs(score * weight) + 0.5), score * weight))
         for node, score in scores.items()
     }
 
 
-def _is_cornered(decisions: Decisions, colocation: Colocation) -> bool:
-    """Return whether the dependent has one node left, which the primary should vacate."""
-    dependent = colocation.dependent
-    return (
-        colocation.primary.stickiness < -colocation.score
-        and not is_blocked(dependent)
-        and sum(score >= 0 for score in decisions.scores[dependent].by_node.values()) == 1
-    )
+def _is_cornered(decisions: Decisions, dependent: Resource) -> bool:
+    """Return whether the dependent has one node left, which its rival should vacate."""
+    return not is_blocked(dependent) and sum(score >= 0 for score in decisions.scores[dependent].by_node.values()) == 1
+
+
+def _is_inner_member(link: _Link) -> bool:
+    """Return whether a constraint names a member that lacks its group's locations, which only the first one has."""
+    colocation, speaker = link
+    return colocation.explicit and follows_first_member(speaker)
 
 
 def _add_terms(table: ScoreTable, terms: ScoreTable, may_ban: bool) -> ScoreTable:

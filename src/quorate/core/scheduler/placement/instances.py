@@ -21,10 +21,10 @@ def instance_rank(decisions: Decisions, instance: Resource, priority: int, pull:
     node = current_node(instance)
     number = instance.replica.offset if instance.replica else instance.instance_number
     if node is None:
-        return True, -priority, number
+        return False, True, -priority, number
     is_banned = decisions.scores[instance].by_node.get(node, -1) < 0
     fitness = (0, 0, 0) if is_banned else (node not in decisions.available, _has_failed(instance), -pull)
-    return False, len(instance.running_on), is_banned, -priority, *fitness, number
+    return is_banned, False, len(instance.running_on), -priority, *fitness, number
 
 
 def spread(

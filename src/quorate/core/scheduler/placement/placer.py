@@ -44,7 +44,6 @@ class Placer:
 
     def apply(self, decisions: Decisions, entries: Iterable[Entry], home: Node | None = None) -> None:
         """Record the result of each entry. The home is the node that wins a tie."""
-        is_stranded = False
         for entry in entries:
             rsc = entry.rsc
             scores = decisions.scores[rsc]
@@ -53,20 +52,12 @@ class Placer:
                     favourite = rsc.partial_migration_target if rsc.is_remote_connection else home
                     choice, scores = choose(decisions, self._demands, rsc, favourite)
                     available = decisions.available
-                    decisions.record(
-                        rsc,
-                        choice._replace(node=None, role=Role.STOPPED)
-                        if is_stranded and rsc not in self._problem.unmanaged
-                        else choice,
-                    )
+                    decisions.record(rsc, choice)
                     if rsc.is_remote_connection and decisions.available != available:
                         self._primaries.forget_all()
                         self._dependents.forget_all()
                 case Follow(_, colocation):
-                    if (table := follow(decisions, rsc, colocation)) is None:
-                        is_stranded, scores = True, scores.note(Cause.COLOCATION, colocation)
-                    else:
-                        scores = scores.replace(table, Cause.COLOCATION, colocation)
+                    scores = scores.replace(follow(decisions, rsc, colocation), Cause.COLOCATION, colocation)
                 case Heed(_, colocation):
                     table = self._dependents.add(decisions, scores.by_node, colocation, may_ban=rsc.clone is None)
                     scores = scores.replace(table, Cause.COLOCATION, colocation)
@@ -155,7 +146,7 @@ class Placer:
             instance: compute_claim(decisions, instance, table, priorities[instance])
             for instance, table in read_promotion_scores(decisions, clone).items()
         }
-        self._rescore(decisions, clone, rate_nodes(decisions, clone, claims, self._primaries, self._dependents))
+        self._rescore(decisions, clone, rate_nodes(decisions, clone, claims, self._dependents))
         finals = {instance: final_promotion_score(decisions, instance, claim) for instance, claim in claims.items()}
         ranked = sorted(
             finals, key=lambda rsc: (-finals[rsc], -current_role(rsc), self._instance_rank(rsc, claims[rsc]))

@@ -34,18 +34,17 @@ def promotion_score_on(cluster: Cluster, rsc: Resource, node: Node) -> int | Non
 def read_promotion_scores(decisions: Decisions, clone: Resource) -> dict[Resource, ScoreTable]:
     """Return the promotion scores of each instance. Those of a group are the sums of its members'.
 
-    A score counts only where the primitive may run, and where its state is known, unless it is known nowhere.
+    A primitive with a history counts only the scores of its own nodes, and of probed nodes that run no instance.
     """
-    known: dict[str, set[int]] = {}
-    for part in primitives_below(clone):
-        known.setdefault(_shared_id(part), set()).update(part.known_on, (node.index for node in part.running_on))
+    probed = {index for part in primitives_below(clone) for index in part.known_on}
+    vacant = set() if clone.unique else probed.difference(node.index for node in clone.running_on)
     tables: dict[Resource, ScoreTable] = {}
     for instance in clone.children:
         tables[instance] = table = Counter[Node]()
         for part in primitives_below(instance):
-            is_new = not part.running_on and not part.known_on
+            own = {*part.known_on, *(node.index for node in part.running_on)}
             for node, score in decisions.scores[part].by_node.items():
-                if score >= 0 and (is_new or node.index in known[_shared_id(part)]):
+                if score >= 0 and (not own or node.index in own or node.index in vacant):
                     container = _find_attribute_container(part, node)
                     value = _read_score(part, node if container is None else decisions.node_of(container))
                     if value is not None:
@@ -73,9 +72,7 @@ def compute_claim(decisions: Decisions, instance: Resource, promotion_scores: Sc
     return reduce(add_scores, terms, by_role.get(role, promotion_scores.get(node, -1)))
 
 
-def rate_nodes(
-    decisions: Decisions, clone: Resource, claims: Mapping[Resource, int], primaries: Influence, dependents: Influence
-) -> Scores:
+def rate_nodes(decisions: Decisions, clone: Resource, claims: Mapping[Resource, int], dependents: Influence) -> Scores:
     """Return the clone's scores for the promoted role."""
     problem, scores, owner = decisions.problem, decisions.scores[clone], clone.top_with_bundle
     for instance, claim in claims.items():
@@ -83,9 +80,6 @@ def rate_nodes(
             term = INFINITY if decisions.role_of(instance) is Role.PROMOTED else max(claim, 0)
             scores = scores.add({node: term}, Cause.PROMOTION, instance.id)
     table = scores.by_node
-    for colocation in problem.followed[owner]:
-        if colocation.dependent_role is Role.PROMOTED:
-            table = primaries.add(decisions, table, colocation, is_binding=colocation.score >= INFINITY)
     for colocation in problem.heeded[owner]:
         if colocation.primary_role is Role.PROMOTED:
             table = dependents.add(decisions, table, colocation, may_ban=False)
@@ -168,8 +162,8 @@ def _list_colocation_terms(decisions: Decisions, colocation: Colocation, node: N
         units = (
             neighbours[:1] if is_pairwise(colocation) else instances_of(primary) if colocation.score < INFINITY else ()
         )
-    for host in filter(None, map(decisions.node_of, list_partners(decisions, colocation, units))):
-        yield reward if site_of(host, colocation) == site_of(node, colocation) else penalty
+    for host in map(decisions.node_of, list_partners(decisions, colocation, units)):
+        yield reward if host is not None and site_of(host, colocation) == site_of(node, colocation) else penalty
 
 
 def _shared_id(part: Resource) -> str:
