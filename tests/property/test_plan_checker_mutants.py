@@ -29,6 +29,12 @@ def find_broken_rules(seed, patches=()):
         (scheduler_mutants.probe_blocks_standing_promotion, Rule.CAUSE),
         (scheduler_mutants.migration_abandoned, Rule.DEPENDENTS),
         (scheduler_mutants.migration_abandoned, Rule.CAUSE),
+        (scheduler_mutants.lost_node_assumed_off, Rule.EXCLUSIVE),
+        (scheduler_mutants.orders_not_reversed, Rule.DEPENDENTS),
+        (scheduler_mutants.primaries_not_followed, Rule.NEEDS),
+        (scheduler_mutants.quorum_not_required, Rule.PROGRESS),
+        (scheduler_mutants.inputs_lost, Rule.NEEDS),
+        (scheduler_mutants.drafts_not_revised, Rule.NEEDS),
     ],
 )
 def test_the_checker_finds_the_mutant(mutant, rule):

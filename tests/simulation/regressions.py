@@ -25,8 +25,8 @@ from quorate.core.manager.engine_restarts import EngineRestarts
 from quorate.core.membership.neighbourhood import Neighbourhood
 from quorate.core.messaging.rounds import ViewChangeProtocol
 from quorate.core.replication import notices
-from quorate.core.scheduler.facts import overlaps
-from quorate.core.scheduler.graph import futility
+from quorate.core.scheduler.revisions import futility
+from quorate.core.scheduler.state import overlaps
 from quorate.model.cib import node_names
 from quorate.simulation.node import SimulatedNode
 from quorate.simulation.world import Violation, World
@@ -72,7 +72,7 @@ def _patch_during(owner: object, name: str, patch: Mutant) -> Mutant:
 
 def ban_no_futile_placement() -> Mutant:
     """Keep planning an instance of a clone on a node where it can never start."""
-    return mock.patch.object(futility, "futile_placements", lambda *_: ())
+    return mock.patch.object(futility, "_ban_stuck", lambda *_: set())
 
 
 def keep_fault_steps() -> Mutant:
@@ -135,12 +135,11 @@ def announce_once_behind_a_proxy() -> Mutant:
 def blame_the_surviving_copy() -> Mutant:
     """Count the failure of a surplus copy of a harmless service against the copy that stays."""
 
-    def keep_only(original: Any, ws: Any, unit: Any, members: list[Any], survivor: Any) -> None:
-        flags, early_actions = [(rsc.failed, rsc.stop_on_failure) for rsc in members], list(ws.early_actions)
-        original(ws, unit, members, survivor)
-        ws.early_actions[:] = early_actions
-        for member, member_flags in zip(members, flags, strict=True):
-            member.failed, member.stop_on_failure = member_flags
+    def keep_only(original: Any, cluster: Any, tallies: Any, member: Any, survivor: Any) -> None:
+        tally = tallies.resources[member.index]
+        failure = tally.failed, tally.stop_on_failure, tally.must_stop_on
+        original(cluster, tallies, member, survivor)
+        tally.failed, tally.stop_on_failure, tally.must_stop_on = failure
 
     return _wrap(overlaps, "_keep_only", keep_only)
 

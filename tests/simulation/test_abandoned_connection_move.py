@@ -2,7 +2,8 @@
 
 from unittest import mock
 
-from quorate.core.scheduler.actions import primitive
+from quorate.core.scheduler.cluster.queries import current_node
+from quorate.core.scheduler.steps import connections
 from quorate.model.cib.holdings import connection_host
 from quorate.model.ids import MILLISECOND, SECOND
 from tests.simulation.crossed_cluster import form_cluster
@@ -26,5 +27,7 @@ def stop_host_and_then_its_peer():
 
 
 def test_the_cluster_stops():
-    mutant = mock.patch.object(primitive, "_keep_connection_at_source", lambda *_: None)
+    mutant = mock.patch.object(
+        connections, "current_node", lambda rsc: rsc.partial_migration_target or current_node(rsc)
+    )
     assert_catches(mutant, stop_host_and_then_its_peer, "hangs")

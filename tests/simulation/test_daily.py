@@ -24,7 +24,7 @@ from quorate.campaigns.daily.mutants import BUGS
 from quorate.campaigns.daily.run import SimulatedDay
 from quorate.campaigns.daily.scenarios import heal_network, isolate_node
 from quorate.campaigns.runner import bug_applied
-from quorate.core.scheduler.placement import doubts
+from quorate.core.scheduler.revisions import doubts
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
 from quorate.simulation import idle

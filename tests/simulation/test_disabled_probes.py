@@ -5,7 +5,7 @@ from unittest import mock
 import pytest
 
 from quorate.core.replication import establish, sought
-from quorate.core.scheduler.actions import probes
+from quorate.core.scheduler.steps import probes
 from quorate.model.cib.status import find_history
 from quorate.model.ids import SECOND
 from quorate.simulation.faults.nodes import ActionsFail
@@ -38,7 +38,7 @@ def test_it_is_stopped_before_it_starts_elsewhere(workload, resource, setting):
         cluster.wait(3 * SECOND)
         assert cluster.owners(service) == [other]
 
-    assert_catches(mock.patch.object(probes, "is_refreshed_on", lambda *_: False), scenario, "two-")
+    assert_catches(mock.patch.object(probes, "is_refreshed", lambda *_: False), scenario, "two-")
 
 
 def test_a_node_where_the_agent_never_worked_is_left_alone():

@@ -17,7 +17,7 @@ from quorate.core import events as ev
 from quorate.core.executor.monitors import RecurringMonitors
 from quorate.core.executor.watched_starts import WatchedStarts
 from quorate.core.manager import Manager, ManagerConfiguration
-from quorate.core.scheduler.placement import waived_bans
+from quorate.core.scheduler.revisions import waived_bans
 from quorate.model.cib import crash_loops
 from quorate.model.dates.zones import UTC, LocalTime
 from quorate.model.ids import MILLISECOND, SECOND
@@ -245,7 +245,7 @@ def _keep_ban(cib, start, update=crash_loops.update_waivable_ban):
     [
         (WatchedStarts, "begin", lambda *_: None, move_to_the_healthy_node),
         (RecurringMonitors, "withdraw", lambda *_: None, move_to_the_healthy_node),
-        (waived_bans, "apply_waivers", lambda *_: None, retry_where_the_data_is),
+        (waived_bans, "_find_stranded", lambda *_: frozenset(), retry_where_the_data_is),
         (crash_loops, "update_waivable_ban", _keep_ban, retry_when_all_nodes_are_broken),
     ],
 )

@@ -9,17 +9,17 @@ import pytest
 from quorate.analysis.shell import run_crm
 from quorate.campaigns.daily import configuration
 from quorate.campaigns.daily.run import SimulatedDay
+from quorate.campaigns.scheduler_mutants import without_rule
 from quorate.core import effects as fx
 from quorate.core.controller import machine
 from quorate.core.controller.transition import Transition
 from quorate.core.executor.machine import Executor
-from quorate.core.scheduler.facts import history
 from quorate.model.ids import SECOND
 
 from .regressions import assert_catches
 
 ABORTING_RECHECK = mock.patch.object(machine, "must_defer_recheck", lambda *_: False)
-EARLY_EXPIRY = mock.patch.object(history, "_awaits_recovery", lambda *_: False)
+EARLY_EXPIRY = without_rule("unrecovered_failure")
 
 
 def start_group(slow_resource: str = "", on_fail: str = "restart") -> SimulatedDay:

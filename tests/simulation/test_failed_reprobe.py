@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from quorate.core.replication import sought
-from quorate.core.scheduler.placement import promotable
+from quorate.core.scheduler.placement import promotion
 from quorate.model.ids import SECOND
 from quorate.model.return_codes import OCF_NOT_INSTALLED
 from quorate.simulation.faults.nodes import ActionsFail
@@ -44,7 +44,7 @@ def test_no_other_instance_is_promoted_until_it_answers(in_maintenance):
         assert cluster.crm("resource cleanup") and cluster.crm(f"node standby {node}")
         assert cluster.wait_until(lambda: set(promoted_nodes(cluster)) - {node}, 20 * SECOND)
 
-    mutant = mock.patch.object(promotable, "_may_stay_promoted_unseen", lambda _: False)
+    mutant = mock.patch.object(promotion, "STILL_SOUGHT_ATTRIBUTE", "never-set")
     assert_catches(mutant, scenario, "two-promoted")
 
 

@@ -4,8 +4,8 @@ from unittest import mock
 
 import pytest
 
-from quorate.core.scheduler.facts import status
-from quorate.core.scheduler.placement import assignment
+from quorate.core.scheduler.state import nodes
+from quorate.core.scheduler.steps import connections
 from quorate.model.ids import SECOND
 from quorate.simulation.faults.nodes import PowerCut
 from quorate.simulation.faults.surroundings import RemoteNodeCut
@@ -13,8 +13,22 @@ from tests.simulation.crossed_cluster import form_cluster
 from tests.simulation.regressions import assert_catches
 
 
-@pytest.mark.parametrize("stage", [status, assignment], ids=["running attempt", "planned attempt"])
-def test_a_service_moves_and_fails_over_until_the_node_is_back(stage):
+def count_on_running_attempt():
+    original = nodes.judge_connection
+
+    def judge_connection(tallies, node):
+        original(tallies, node)
+        node.online |= node.connection is not None and node.connection.start_pending
+
+    return mock.patch.object(nodes, "judge_connection", judge_connection)
+
+
+def count_on_planned_attempt():
+    return mock.patch.object(connections, "is_fenced_remote", lambda *_: False)
+
+
+@pytest.mark.parametrize("mutant", [count_on_running_attempt, count_on_planned_attempt])
+def test_a_service_moves_and_fails_over_until_the_node_is_back(mutant):
     def scenario():
         cluster = form_cluster("remote", "device", "three")
         assert cluster.crm("configure location home site 1000: edge")
@@ -31,4 +45,4 @@ def test_a_service_moves_and_fails_over_until_the_node_is_back(stage):
         cut.repair(cluster)
         assert cluster.wait_until(lambda: cluster.owners("site") == ["edge"], 60 * SECOND)
 
-    assert_catches(mock.patch.object(stage, "is_fenced_remote", lambda *_: False), scenario, "waits")
+    assert_catches(mutant(), scenario, "waits")

@@ -191,7 +191,7 @@ def test_a_repair_does_not_open_the_storage_fence_of_the_loser() -> None:
         wait(cluster, 60)
         assert keys == {"n2"} and cluster.owners("web") == ["n2"]
 
-    mutant = mock.patch("quorate.core.scheduler.actions.fencing._may_have_lost_race", lambda _: False)
+    mutant = mock.patch("quorate.core.scheduler.steps.unfencing._may_have_been_fenced", lambda _: False)
     assert_catches(mutant, scenario, "the fence was opened")
 
 

@@ -13,17 +13,18 @@ from quorate.analysis.shell import SimulatedConnection, run_crm
 from quorate.campaigns.addresses.cluster import POLL_NS, AddressCluster
 from quorate.campaigns.addresses.plan import ADDRESS, IP, SERVER, AddressClusterPlan
 from quorate.campaigns.daily.configuration import ConfigurationPiece, format_primitive
+from quorate.campaigns.scheduler_mutants import alter_result
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.controller import requests
 from quorate.core.executor import early_monitors, own_probes
 from quorate.core.manager import healing
 from quorate.core.replication.machine import ReplicationMachine
-from quorate.core.scheduler import conditions, pipeline
-from quorate.core.scheduler.constraints import structure
-from quorate.core.scheduler.facts import healing as facts
-from quorate.core.scheduler.facts import history
-from quorate.core.scheduler.placement import assignment, readiness
+from quorate.core.scheduler import conditions
+from quorate.core.scheduler.configuration import ties
+from quorate.core.scheduler.order import collectives, planner
+from quorate.core.scheduler.placement import choice, readiness
+from quorate.core.scheduler.state import histories
 from quorate.model import entries
 from quorate.model.alerts import AlertQueued
 from quorate.model.cib import Cib
@@ -386,13 +387,13 @@ MUTANTS: dict[str, tuple[object, Callable[[], None], str]] = {
     ),
     "the address follows the plan": (constant(readiness, "is_running_on", True), fail_back, "disturbed"),
     "one node's error is fatal for all": (
-        constant(history, "is_free_of_data", False),
+        alter_result(histories, "_describe", lambda facts: facts._replace(is_free_of_data=False)),
         lambda: fail_back(rc=6),
         "disturbed",
     ),
     "a start is not awaited": (constant(requests, "is_awaited", False), take_the_first_server_that_runs, "not served"),
     "an order waits for all instances": (
-        constant(pipeline, "narrow_clone_orderings", None),
+        mock.patch.object(planner, "narrow_order", lambda cluster, constraints, placement, order: order),
         lambda: restart_slowly("ordered"),
         "not served",
     ),
@@ -414,7 +415,7 @@ MUTANTS: dict[str, tuple[object, Callable[[], None], str]] = {
         "not served",
     ),
     "an expired ban attracts a group": (
-        constant(assignment, "ban_unready_nodes", None),
+        mock.patch.object(choice, "ban_unready_nodes", lambda decisions, rsc, scores: scores),
         expire_beside_a_working_group,
         "disturbed",
     ),
@@ -429,7 +430,7 @@ MUTANTS: dict[str, tuple[object, Callable[[], None], str]] = {
         "not served",
     ),
     "ties to data are ignored": (
-        constant(facts, "_find_tied_to_data", set()),
+        constant(ties, "_list_referenced", ()),
         lambda: keep_the_ban(layout="with data"),
         "retried",
     ),
@@ -567,7 +568,7 @@ def test_the_addresses_of_a_group_move_together_and_the_server_waits_for_all() -
         assert (steps[0], steps[-1], pending_counts[-1]) == (("stop", SERVER), ("start", SERVER), 1)
         assert min(max(pending_counts[:7]), max(pending_counts[7:])) > 1, "one by one"
 
-    assert_catches(constant(structure, "_count_leading_addresses", 0), scenario, "one by one")
+    assert_catches(constant(collectives, "takewhile", ()), scenario, "one by one")
 
 
 def test_a_server_that_is_ordered_after_the_last_address_of_a_group_stops_before_all_of_them() -> None:

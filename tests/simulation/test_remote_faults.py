@@ -6,12 +6,12 @@ import pytest
 
 from quorate.analysis.shell import run_crm
 from quorate.campaigns.daily.configuration import format_primitive
+from quorate.campaigns.scheduler_mutants import without_rule
 from quorate.core.remotes import hosts
 from quorate.core.replication import apply
-from quorate.core.scheduler.actions import fencing as fencing_actions
-from quorate.core.scheduler.actions import probes
-from quorate.core.scheduler.actions import remote as remote_actions
-from quorate.core.scheduler.facts import activity, resources
+from quorate.core.scheduler.state import assembly
+from quorate.core.scheduler.steps import fencing as fencing_steps
+from quorate.core.scheduler.steps import probes
 from quorate.model.ids import SECOND
 from quorate.model.messages import remote
 from quorate.model.messages.settings import SettingsChange
@@ -185,7 +185,7 @@ def test_a_guest_that_leaves_during_a_refresh_is_drained():
         cluster.wait(10 * SECOND)
         assert_drained(cluster)
 
-    assert_catches(disable(remote_actions, "is_quorate_cib"), scenario, "two-owners")
+    assert_catches(without_rule("usable_connection"), scenario, "two-owners")
 
 
 def test_a_remote_node_that_is_deleted_during_a_refresh_is_drained():
@@ -196,7 +196,7 @@ def test_a_remote_node_that_is_deleted_during_a_refresh_is_drained():
         cluster.run("configure delete --force edge", 10)
         assert_drained(cluster)
 
-    assert_catches(disable(probes, "is_refreshed_on"), scenario, "two-owners")
+    assert_catches(disable(probes, "is_refreshed"), scenario, "two-owners")
 
 
 def test_a_deleted_virtual_machine_is_drained_first():
@@ -205,7 +205,7 @@ def test_a_deleted_virtual_machine_is_drained_first():
         cluster.run("configure delete --force vm", 3)
         assert cluster.owners("site") and not cluster.owners("vm"), "stays down"
 
-    assert_catches(disable(resources, "is_quorate_cib"), scenario, "stays down")
+    assert_catches(without_rule("bundle_daemon"), scenario, "stays down")
 
 
 @pytest.mark.parametrize("is_silent", [True, False], ids=["silence", "failed stop"])
@@ -222,7 +222,7 @@ def test_a_guest_is_left_alone_while_its_virtual_machine_is_in_maintenance(is_si
         cluster.run("resource maintenance vm off", 3)
         assert cluster.owners("site") == ["n2"]
 
-    assert_catches(disable(activity, "_is_unfenceable_guest"), scenario, "restless")
+    assert_catches(without_rule("unmanaged_guest"), scenario, "restless")
 
 
 def test_the_services_of_a_virtual_machine_in_maintenance_fail_over_once_its_host_is_fenced():
@@ -237,7 +237,7 @@ def test_the_services_of_a_virtual_machine_in_maintenance_fail_over_once_its_hos
         cluster.wait(30 * SECOND)
         assert cluster.owners("site") in (["n2"], ["n3"]), "stays down"
 
-    assert_catches(disable(fencing_actions, "_is_lost_with_host"), scenario, "stopped-in-vain: site")
+    assert_catches(without_rule("unmanaged_guest"), scenario, "stopped-in-vain: site")
 
 
 def test_the_daemon_of_a_node_in_maintenance_is_stopped_and_started():
@@ -276,7 +276,7 @@ def test_a_rebooted_cluster_waits_for_a_remote_node_that_it_can_neither_reach_no
         cluster.confirm("n1", "edge")
         assert cluster.wait_until(lambda: cluster.owners("site"), 10 * SECOND)
 
-    assert_catches(disable(probes, "_unprobed_resources", []), scenario, "two-owners")
+    assert_catches(disable(fencing_steps, "_list_unnoticed", []), scenario, "two-owners")
 
 
 @pytest.mark.parametrize("fencing", ["device", "stonith-disabled"])
@@ -288,7 +288,7 @@ def test_an_old_failed_start_casts_no_doubt_on_a_drained_remote_node(fencing):
         cluster.run("-F configure primitive extra ocf:heartbeat:Dummy", 5)
         assert cluster.owners("extra") and "fence edge" not in cluster.changes, "doubted"
 
-    assert_catches(disable(probes, "_is_followed_since_boot"), scenario, "doubted")
+    assert_catches(mock.patch.object(assembly, "LOGGED_SINCE_BOOT_ATTRIBUTE", "never-set"), scenario, "doubted")
 
 
 @pytest.mark.parametrize("fencing", ["device", "stonith-disabled"])

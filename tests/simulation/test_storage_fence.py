@@ -108,7 +108,7 @@ def test_a_storage_switch_is_still_used_after_it_has_fenced_a_running_node(monke
 def test_a_further_disk_is_unfenced_on_every_node(monkeypatch, parameter, is_mutant, count):
     """Any change unfences the node on which the device is started."""
     if is_mutant:
-        monkeypatch.setattr("quorate.core.scheduler.actions.fencing._has_outdated_unfencing", lambda *_: False)
+        monkeypatch.setattr("quorate.core.scheduler.steps.unfencing._find_outdated_digest", lambda *_: None)
     day = start_with_san()
     assert run_crm(day.cluster, "n1", "configure primitive db ocf:heartbeat:Dummy")[0] == 0
     day.wait_idle()

@@ -7,7 +7,7 @@ import pytest
 from quorate.core.manager.feeder_terms import FeederLink
 from quorate.core.replication import overlap_permits, saving
 from quorate.core.replication.replica import Replica
-from quorate.core.scheduler.facts import resource_options
+from quorate.core.scheduler.configuration import resource_options
 from quorate.model.cib import start_requirements
 from quorate.model.cib.uncommitted_overlaps import MARK_TAG
 from quorate.simulation.faults.nodes import DiskFull
@@ -75,7 +75,9 @@ def test_a_lone_node_with_a_suspended_requirement_is_not_reset_again_and_again()
         outage.reboot("n1")
         assert machine.is_on and machine.boot_count == boot_count + 1 and "n1" not in outage.owners, "has started it"
 
-    assert_catches(mock.patch.object(resource_options, "_is_suspended", lambda *_: False), scenario, "has started it")
+    assert_catches(
+        mock.patch.object(resource_options, "_is_requires_suspended", lambda *_: False), scenario, "has started it"
+    )
 
 
 def test_a_suspended_requirement_counts_once_it_is_committed():

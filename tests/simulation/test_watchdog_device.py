@@ -5,6 +5,7 @@ from unittest import mock
 import msgspec
 import pytest
 
+from quorate.campaigns.scheduler_mutants import without_rule
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.fencing import own_fencing
 from quorate.core.fencing.watchdog_fencing import SelfFenceWaits
@@ -14,8 +15,6 @@ from quorate.core.manager.watchdog_waits import WatchdogWaits
 from quorate.core.messaging.rounds import ViewChangeProtocol
 from quorate.core.promises import choice
 from quorate.core.promises.times import derive_times
-from quorate.core.scheduler.actions import probes
-from quorate.core.scheduler.facts import status
 from quorate.model.arbiters import Arbiter
 from quorate.model.ids import MILLISECOND
 from quorate.simulation.ground_truth import RunningService
@@ -97,10 +96,7 @@ def test_a_lost_remote_node_is_waited_for():
 
 
 def test_a_lost_remote_node_is_waited_for_although_fencing_is_disabled():
-    mutant = mock.patch.object(status, "_needs_proof", lambda *_: False)
-    lose_a_remote_node("false")
-    with mock.patch.object(probes, "_unprobed_resources", lambda *_: []):  # This second defence hides the mutant.
-        assert_catches(mutant, lambda: lose_a_remote_node("false"), "assumed off")
+    assert_catches(without_rule("unreachable_remote"), lambda: lose_a_remote_node("false"), "assumed off")
 
 
 def test_a_node_is_bound_while_its_first_probe_runs():

@@ -20,8 +20,7 @@ from quorate.core.addresses.hangs import HangDetector
 from quorate.core.addresses.interface import ClusterNodes, ConfiguredAddress
 from quorate.core.addresses.reachability import NetworkWatch
 from quorate.core.addresses.rivalry import Rivalry
-from quorate.core.scheduler import pipeline
-from quorate.core.scheduler.facts import activity, overlaps
+from quorate.core.scheduler.state import overlaps
 from quorate.model.cib import overlap
 
 BUGS: dict[str, ScenarioMutant] = {}
@@ -66,10 +65,7 @@ def nobody_yields() -> list[Any]:
 
 @bug("both copies are stopped when a split heals", "partition")
 def both_restarted() -> list[Any]:
-    return [
-        mock.patch.object(pipeline, "resolve_overlaps", lambda _: None),
-        mock.patch.object(activity, "_is_multiply_active", lambda ws, rsc: len(rsc.running_on) > 1),
-    ]
+    return [mock.patch.object(overlaps, "set_surplus_aside", lambda *_: False)]
 
 
 @bug("the copy that stays is not announced after the other has gone", "heartbeat-cut")

@@ -43,11 +43,11 @@ from quorate.core.manager.updating import RollingUpdateCoordinator
 from quorate.core.remotes import OfflineRemotePoller, RemoteConnections
 from quorate.core.replication import apply as log
 from quorate.core.replication import establish, guard, saving, unseen
-from quorate.core.scheduler import graph, pipeline
-from quorate.core.scheduler.actions import fencing, in_flight, probe_orders
+from quorate.core.scheduler import constraints
+from quorate.core.scheduler.configuration.reader import Reader
 from quorate.core.scheduler.constraints import locations
-from quorate.core.scheduler.placement import doubts
-from quorate.core.scheduler.working_set import WorkingSet
+from quorate.core.scheduler.order import planner
+from quorate.core.scheduler.revisions import doubts
 from quorate.core.update import facts as sight
 from quorate.core.update import steps, updater
 from quorate.model.cib import private, status
@@ -121,13 +121,13 @@ def device_minds_letters() -> list[Any]:
 @mutant("a ban on N1 does not match the node n1", "ban-in-capitals", "plain")
 def ban_minds_letters() -> list[Any]:
     """Make node names in location constraints case-sensitive."""
-    original = locations.unpack_resource_location
+    original = locations.read_locations
 
-    def unpack_single(ws: Any, element: Any, rsc: Any, role_text: Any, match: Any, set_score: Any = None) -> None:
-        if element.get("node") in (None, *(node.name for node in ws.nodes)):
-            original(ws, element, rsc, role_text, match, set_score)
+    def read_locations(reader: Any, element: Any) -> Any:
+        is_known = element.get("node") in (None, *(node.name for node in reader.cluster.nodes))
+        return original(reader, element) if is_known else ()
 
-    return [mock.patch.object(locations, "unpack_resource_location", unpack_single)]
+    return [mock.patch.object(constraints, "read_locations", read_locations)]
 
 
 @mutant("a ban with an invalid date applies on every node", "unreadable-ban")
@@ -298,7 +298,7 @@ def probes_not_awaited() -> list[Any]:
     """Let new transitions and their stops proceed without waiting for probes."""
     return [
         mock.patch.object(Transition, "has_probes", False),
-        mock.patch.object(probe_orders, "_order_refresh_probes", lambda ws: None),
+        scheduler_mutants.without_rule("refresh_awaits_probe"),
     ]
 
 
@@ -343,13 +343,13 @@ def failed_probe_condemns() -> list[Any]:
 @mutant("the cluster waits forever for an agent whose probes keep failing", "never-ready", "plain")
 def waits_for_the_agent() -> list[Any]:
     """Wait forever for an agent whose probes keep failing."""
-    return [mock.patch.object(pipeline, "fence_for_unseen_resources", lambda ws: None)]
+    return [mock.patch.object(doubts, "_could_recover_elsewhere", lambda *_: False)]
 
 
 @mutant("a service is started while its state on another node is unknown", "started-at-boot", "plain")
 def starts_despite_doubt() -> list[Any]:
     """Start a resource while its state on another node is unknown."""
-    return [mock.patch.object(doubts, "tightened_holds", lambda ws, graph: {})]
+    return [mock.patch.object(doubts, "_adds_owner", lambda *_: False)]
 
 
 @mutant("a service's unknown state on a node is never resolved while it runs elsewhere", "started-at-boot", "plain")
@@ -361,7 +361,7 @@ def doubt_never_ends() -> list[Any]:
 @mutant("every start needs the permission to fail over, whatever its resource requires", "unfenced-loss", "plain")
 def requires_ignored() -> list[Any]:
     """Ignore `requires=quorum`, so that every start waits until the lost nodes are fenced."""
-    return [mock.patch.object(graph, "relaxed_start_requirement", lambda ws, rsc, task: "")]
+    return [scheduler_mutants.without_rule("start_requires")]
 
 
 @mutant(
@@ -369,7 +369,7 @@ def requires_ignored() -> list[Any]:
 )
 def promotion_is_done() -> list[Any]:
     """Treat a promotion in flight as complete when a new transition is computed."""
-    return [mock.patch.object(in_flight, "lasting_starts_and_promotions", lambda ws: frozenset())]
+    return [mock.patch.object(planner, "list_lasting", lambda *_: [])]
 
 
 @mutant("notifications after a promotion do not say which instance was promoted", "turmoil-while-promoting", "database")
@@ -445,10 +445,10 @@ def reload_of_what_cannot() -> list[Any]:
 )
 def looks_too_early() -> list[Any]:
     """Recheck one second before a failure expires, and so miss the expiry."""
-    original = WorkingSet.request_recheck
+    original = Reader.request_recheck
     return [
         mock.patch.object(
-            WorkingSet,
+            Reader,
             "request_recheck",
             lambda self, recheck_at: original(self, None if recheck_at is None else recheck_at - 1),
         )
@@ -525,13 +525,13 @@ def each_failure_is_new() -> list[Any]:
 @mutant("resources are started without any protection against split brain", "without-defence")
 def undefended_all_the_same() -> list[Any]:
     """Start resources although the cluster has no protection against split brain."""
-    return [mock.patch.object(pipeline, "mark_refused_resources", lambda ws: None)]
+    return [mock.patch.object(constraints, "find_refused", lambda *_: frozenset())]
 
 
 @mutant("a restart on the same node waits for every pending fencing", "dies-meanwhile", "plain")
 def restarts_wait_for_fencing() -> list[Any]:
     """Make a restart on the same node wait for every pending fencing."""
-    return [mock.patch.object(fencing, "can_skip_fencing_wait", lambda ws, rsc, task, node: False)]
+    return [scheduler_mutants.without_rule("restart_before_fencing")]
 
 
 @mutant("a fence device is trusted although it does not stop the node", "feigned-fencing", "plain")

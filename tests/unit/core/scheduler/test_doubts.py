@@ -11,7 +11,7 @@ from lxml import etree
 
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.apply import mark_stopped, write_node_state
-from quorate.core.scheduler.placement.doubts import REPROBES_MAX
+from quorate.core.scheduler.revisions.doubts import REPROBES_MAX
 from quorate.model.cib import status
 from tests.build import clone, meta, primitive
 from tests.unit.core.replication.never_seen_helpers import FENCING, ON_FAIL, SVC, Cluster, service
