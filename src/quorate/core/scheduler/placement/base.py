@@ -8,7 +8,7 @@ from typing import NamedTuple
 from quorate.model.cib.crash_loops import list_waivable_bans
 from quorate.model.values import INFINITY, score_or_zero
 
-from ..cluster import GROUP, PRIMITIVE, Cause, Cluster, Discovery, Node, QuorumPolicy, Resource
+from ..cluster import GROUP, PRIMITIVE, Cause, Cluster, Discovery, MultipleActive, Node, QuorumPolicy, Resource
 from ..cluster.queries import (
     active_nodes_of,
     fail_count,
@@ -40,7 +40,13 @@ class _Ban(NamedTuple):
 
 def base_scores(cluster: Cluster, constraints: Constraints, restrictions: Restrictions) -> dict[Resource, Scores]:
     """Return the scores of every resource, before any colocation applies."""
-    scores = {rsc: _sum_preferences(cluster, constraints, restrictions, rsc) for rsc in cluster.all_resources}
+    scores = {rsc: _sum_locations(cluster, constraints, restrictions, rsc) for rsc in cluster.all_resources}
+    frozen = {rsc for rsc, _ in list_ticket_losses(constraints, "freeze") if rsc.managed}
+    for rsc in cluster.all_resources:
+        if rsc.kind is PRIMITIVE and rsc not in frozen:
+            scores[rsc] = _add_inertia(cluster, rsc, scores[rsc])
+            if rsc.managed and cluster.have_remote_nodes:
+                scores[rsc] = _ban_unsuitable_nodes(cluster, rsc, scores[rsc])
     for ban in (
         *_list_state_bans(cluster, constraints),
         *_list_threshold_bans(cluster, restrictions),
@@ -53,7 +59,7 @@ def base_scores(cluster: Cluster, constraints: Constraints, restrictions: Restri
     return scores
 
 
-def _sum_preferences(cluster: Cluster, constraints: Constraints, restrictions: Restrictions, rsc: Resource) -> Scores:
+def _sum_locations(cluster: Cluster, constraints: Constraints, restrictions: Restrictions, rsc: Resource) -> Scores:
     nodes = cluster.nodes
     scores = Scores({nodes[index]: score for index, score in rsc.base_scores.items()})
     locations = list_locations(constraints, rsc)
@@ -70,13 +76,18 @@ def _sum_preferences(cluster: Cluster, constraints: Constraints, restrictions: R
         modes = discovery_modes(constraints, rsc)
         unprobed = [node for node in scores.by_node if modes.get(node.index) is not Discovery.EXCLUSIVE]
         scores = scores.ban(unprobed, Cause.DISCOVERY)
-    if rsc.kind is not PRIMITIVE:
-        return scores
+    return scores
+
+
+def _add_inertia(cluster: Cluster, rsc: Resource, scores: Scores) -> Scores:
+    """Favour the node on which the primitive runs. One that is blocked for running twice has no rightful node."""
     if not rsc.managed:
+        if rsc.blocked and rsc.multiple_active is MultipleActive.BLOCK and len(rsc.top.running_on) > 1:
+            return scores
         return scores.add(dict.fromkeys(rsc.running_on, INFINITY), Cause.UNMANAGED)
     if rsc.stickiness and len(rsc.running_on) == 1 and (cluster.symmetric or rsc.running_on[0] in scores.by_node):
         scores = scores.add({rsc.running_on[0]: rsc.stickiness}, Cause.STICKINESS)
-    return _ban_unsuitable_nodes(cluster, rsc, scores) if cluster.have_remote_nodes else scores
+    return scores
 
 
 def follows_first_member(rsc: Resource) -> bool:

@@ -7,9 +7,9 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from quorate.model.values import INFINITY
 
-from ..cluster import CLONE, GROUP, Cause, Cluster, Node, Resource
+from ..cluster import CLONE, GROUP, Cause, Cluster, Node, Resource, Role
 from ..cluster.queries import is_colocated, list_departures, primitives_below
-from ..constraints import Constraints
+from ..constraints import Colocation, Constraints
 from ..constraints.inheritance import as_dependent, as_primary
 from ..constraints.reach import list_reachable
 from .decisions import Decisions
@@ -70,15 +70,22 @@ class Demands:
             ]
             parts = dict.fromkeys(part for unit in units if unit.kind <= GROUP for part in primitives_below(unit))
             consumers = [part for part in parts if part.utilization]
-            is_mutual = rsc.top_with_bundle.kind < CLONE and sum(other.kind >= CLONE for other in resources) <= 1
-            self._consumers |= dict.fromkeys(resources if is_mutual else [rsc], consumers)
+            peers = list_reachable([rsc], self._list_peers) if rsc.top_with_bundle.kind < CLONE else [rsc]
+            self._consumers |= dict.fromkeys(peers, consumers)
         return self._consumers[rsc]
+
+    def _list_peers(self, rsc: Resource) -> list[Resource]:
+        return [other for other in _list_neighbours(self._constraints, rsc) if other.kind < CLONE]
+
+
+def _is_binding(tie: Colocation) -> bool:
+    return tie.score >= INFINITY and tie.dependent_role is tie.primary_role is Role.UNKNOWN
 
 
 def _list_neighbours(constraints: Constraints, rsc: Resource) -> Iterator[Resource]:
     if rsc.kind is GROUP and is_colocated(rsc):
         yield from rsc.children
-    yield from (tie.primary for tie in as_dependent(constraints, rsc) if tie.score >= INFINITY)
+    yield from (tie.primary for tie in as_dependent(constraints, rsc) if _is_binding(tie))
     for tie in as_primary(constraints, rsc):
-        if tie.score >= INFINITY and (tie.dependent.kind < CLONE or rsc.top.kind >= CLONE):
+        if _is_binding(tie) and (tie.dependent.kind is CLONE or rsc.kind is not CLONE):
             yield tie.dependent

@@ -7,7 +7,14 @@ from collections.abc import Sequence
 from quorate.model.values import INFINITY, add_scores
 
 from ..cluster import BUNDLE, CLONE, GROUP, Node, Resource, Role
-from ..cluster.queries import instances_of, is_blocked, is_colocated, is_interleaved, role_bearing_resource
+from ..cluster.queries import (
+    instances_of,
+    is_blocked,
+    is_colocated,
+    is_interleaved,
+    primitives_below,
+    role_bearing_resource,
+)
 from ..constraints import Colocation
 from ..constraints.values import NODE_NAME_ATTRIBUTE
 from .decisions import Decisions
@@ -118,14 +125,15 @@ def _follow_role(
 ) -> ScoreTable:
     """Follow the instances in a role. A dependent that must run with one takes over its score."""
     if colocation.score < INFINITY:
-        for node, instances in hosts.items():
+        for node, instances in hosts.items() if colocation.dependent_role is Role.UNKNOWN else ():
             for _ in instances:
                 table = _shift(table, colocation, node)
         return table
     if colocation.dependent_role is colocation.primary_role is Role.PROMOTED:
         return table
+    leads = {node: next(primitives_below(instances[-1])) for node, instances in hosts.items()}
     inherited = {
-        site_of(node, colocation): decisions.scores[(instances[-1].children or instances[-1:])[0]].by_node.get(node, 0)
-        for node, instances in hosts.items()
+        site_of(node, colocation): 0 if lead in decisions.problem.unmanaged else decisions.scores[lead].by_node[node]
+        for node, lead in leads.items()
     }
     return {node: add_scores(own, inherited.get(site_of(node, colocation), -INFINITY)) for node, own in table.items()}

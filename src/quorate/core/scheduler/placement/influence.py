@@ -61,6 +61,7 @@ class Influence:
 
         The far end of a binding colocation counts even if that leaves no node open.
         """
+        original = table
         path: dict[Resource, None] = {}
         pending = [(link, 1.0, 0) for link in self._list_links([colocation])]
         while pending:
@@ -79,10 +80,10 @@ class Influence:
                 pending += [(onward, weight, depth + 1) for onward in self._links_from(link.speaker)[::-1]]
             elif depth or not is_binding:
                 continue
-            table = (
-                total if may_ban else {node: 1 if score < 0 < table[node] else score for node, score in total.items()}
-            )
-        return table
+            table = total
+        return (
+            table if may_ban else {node: 1 if score < 0 <= original[node] else score for node, score in table.items()}
+        )
 
     def _list_links(self, colocations: Iterable[Colocation]) -> list[_Link]:
         return [_Link(colocation, speaker) for colocation in colocations if (speaker := self._find_speaker(colocation))]
@@ -184,7 +185,7 @@ def _is_inner_member(link: _Link) -> bool:
 
 
 def _add_terms(table: ScoreTable, terms: ScoreTable, may_ban: bool) -> ScoreTable:
-    return {
-        node: add_scores(score, terms[node]) if may_ban or score else max(0, terms[node])
-        for node, score in table.items()
-    }
+    total = {node: add_scores(score, terms[node]) for node, score in table.items()}
+    if not may_ban:  # A score of 0 stays. A positive one that is overruled gains nothing from the rest of the branch.
+        total |= {node: -INFINITY if score else 0 for node, score in table.items() if total[node] < 0 <= score}
+    return total

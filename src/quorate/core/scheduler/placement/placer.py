@@ -131,11 +131,11 @@ class Placer:
 
     def _instance_rank(self, instance: Resource, priority: int) -> tuple[int, ...]:
         decisions, node, pull = self._decisions, current_node(instance), 0
-        if node is not None and instance.parent is not None:
-            table: ScoreTable = {node: decisions.scores[instance].by_node.get(node, 0)}
-            for colocation in self._problem.followed[instance.parent]:
+        if node and (parent := instance.parent) and (self._problem.followed[parent] or self._problem.heeded[parent]):
+            table: ScoreTable = {node: decisions.scores[parent].by_node.get(node, 0)}
+            for colocation in self._problem.followed[parent]:
                 table = self._primaries.add(decisions, table, colocation, is_binding=True)
-            for colocation in self._problem.heeded[instance.parent]:
+            for colocation in self._problem.heeded[parent]:
                 table = self._dependents.add(decisions, table, colocation, may_ban=False, is_binding=True)
             pull = table[node]
         return instance_rank(decisions, instance, priority, pull)

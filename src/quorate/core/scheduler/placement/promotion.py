@@ -155,9 +155,10 @@ def _list_colocation_terms(decisions: Decisions, colocation: Colocation, node: N
     penalty = -INFINITY if is_for_promoted and colocation.score >= INFINITY else 0
     units: Sequence[Resource] = [primary]
     if primary.kind >= CLONE:
-        neighbours = find_hosts(decisions, colocation).get(node, [])
+        hosts = find_hosts(decisions, colocation)
+        neighbours = hosts.get(node, [])
         if is_by_role(colocation) and is_for_promoted:
-            yield reward if neighbours else penalty
+            yield reward if site_of(node, colocation) in [site_of(host, colocation) for host in hosts] else penalty
             return
         units = (
             neighbours[:1] if is_pairwise(colocation) else instances_of(primary) if colocation.score < INFINITY else ()
