@@ -112,10 +112,9 @@ class Inventory:
         )
         if not self.cluster.options.stop_orphan_resources:
             settings = replace(settings, managed=False)
-        slot = self._place(settings, None, -1, True)
         if container := history.get("container"):
-            self.container_ids[slot] = container
-        return slot
+            settings = replace(settings, meta={**settings.meta, "container": container})
+        return self._place(settings, None, -1, True)
 
     def _place(self, settings: ResourceSettings, parent: Slot | None, number: int, is_removed: bool) -> Slot:
         definition = settings.definition

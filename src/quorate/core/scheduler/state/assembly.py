@@ -39,7 +39,7 @@ from ..configuration.options import sum_health
 from ..configuration.resources import ReplicaSlots, Slot
 from .fail_counts import count_failures, count_name
 from .membership import LOST_REASON
-from .tallies import NodeTally, ResourceTally, Tallies
+from .tallies import History, NodeTally, ResourceTally, Tallies
 
 _PENDING_TEXTS = {
     "start": "Starting",
@@ -58,17 +58,17 @@ class Assembly:
         self._allowed = AllowedNodes(tallies.inventory)
         self._drained_name = drained_node(tallies.cluster.cib)
         self._failed_entries = {record.entry for record in tallies.failures}
+        self._operations: dict[History, list[Operation]] = {}
         self._nodes = [self._build_node(node) for node in tallies.nodes]
         self._nodes_by_count_name: defaultdict[str, list[NodeTally]] = defaultdict(list)
         for node in tallies.nodes:
             for name in node.fail_counts:
                 self._nodes_by_count_name[name].append(node)
-        self._failures: dict[tuple[NodeTally, str], Operation] = {}
+        self._failures: list[Operation] = []
         self._failures_by_resource: defaultdict[ResourceTally, list[Operation]] = defaultdict(list)
         for rsc, node, entry in tallies.failures:
-            if node.online and (node, entry.key) not in self._failures:
-                self._failures[node, entry.key] = operation = self._operation(node, entry)
-                self._failures_by_resource[rsc].append(operation)
+            self._failures.append(self._operation(node, entry))
+            self._failures_by_resource[rsc].append(self._failures[-1])
         self._resources: list[Resource] = []
         for rsc in tallies.resources:
             self._resources.append(self._build_resource(rsc))
@@ -93,7 +93,7 @@ class Assembly:
             tickets={ticket.id: ticket for ticket in self._read_tickets()},
             templates=inventory.templates,
             tags=inventory.tags,
-            failures=list(self._failures.values()),
+            failures=self._failures,
             bans=[
                 Ban(resources[slot.index], nodes[node.index] if node else None, why)
                 for slot, node, why in dict.fromkeys(tallies.bans)
@@ -117,9 +117,7 @@ class Assembly:
                 for rsc, (source, target, task) in tallies.begun_migrations.items()
             },
             unseen=[
-                UnseenResource(
-                    *self._pair(rsc, node), nodes[node.index].histories[history.name], is_served, was_managed
-                )
+                UnseenResource(*self._pair(rsc, node), self._operations[history], is_served, was_managed)
                 for rsc, node, history, is_served, was_managed in tallies.unseen
             ],
             data_free_ids=tallies.data_free_ids,
@@ -131,7 +129,10 @@ class Assembly:
         return self._resources[rsc.slot.index], self._nodes[node.index]
 
     def _operation(self, node: NodeTally, entry: Entry) -> Operation:
-        return next(op for op in self._nodes[node.index].histories[entry.history_id] if op.xml is entry.xml)
+        history = node.history_by_name[entry.history_id]
+        if entry not in history.entries:  # The node has several histories of that name.
+            history = next(other for other in node.histories if entry in other.entries)
+        return self._operations[history][history.entries.index(entry)]
 
     def _list_nodes(self, nodes: Iterable[NodeTally]) -> list[Node]:
         return [self._nodes[node.index] for node in dict.fromkeys(nodes)] if nodes else []
@@ -172,12 +173,12 @@ class Assembly:
             histories=histories,
             sought_ids=tally.sought_ids,
             dismissed_ids=[
-                name for name in tally.sought_ids if tally.histories[name].xml.get(SOUGHT_ATTRIBUTE) == DISMISSED
+                name for name in tally.sought_ids if tally.history_by_name[name].xml.get(SOUGHT_ATTRIBUTE) == DISMISSED
             ],
         )
         failed, expired = self._failed_entries, self._tallies.expired_entries
-        for name, history in tally.histories.items():
-            histories[name] = [
+        for history in tally.histories:
+            histories[history.name] = self._operations[history] = [
                 Operation(*astuple(entry), node, entry in failed, entry in expired) for entry in history.entries
             ]
         return node
@@ -204,7 +205,7 @@ class Assembly:
             discovery=self._allowed.discovery.get(slot, {}),
             running_on=list_nodes(running_on),
             known_on={node.index: nodes[node.index] for node in known_on},
-            operations=[op for node, history in tally.histories for op in nodes[node.index].histories[history.name]],
+            operations=[op for _, history in tally.histories for op in self._operations[history]],
             failures=self._failures_by_resource.get(tally, ()),
             role=tally.role,
             role_limit=role_limit,

@@ -11,7 +11,7 @@ from quorate.model.sentences import say
 
 from ..cluster import MultipleActive, OnFail, QuorumPolicy, Requires, Role
 from .migrations import find_last_target
-from .nodes import demand_fencing, is_guest_being_probed, is_guest_migrating
+from .nodes import demand_fencing, is_fenceable, is_guest_being_probed, is_guest_migrating
 from .tallies import NodeTally, Record, ResourceTally, Tallies
 from .verdicts import Verdict
 
@@ -28,7 +28,7 @@ def apply_verdict(tallies: Tallies, rsc: ResourceTally, node: NodeTally, verdict
     is_active, response = verdict.role > Role.STOPPED, verdict.response
     if is_active and (not node.online or node.pending) and rsc.settings.managed and not node.maintenance:
         _handle_absence(tallies, rsc, node, has_failed=bool(response))
-    if node.unclean:  # The fencing is the response.
+    if node.unclean and not (response is OnFail.BLOCK and not is_fenceable(tallies, node)):  # Fencing is the response.
         response = OnFail.IGNORE
     if response:
         _respond(tallies, rsc, node, response, is_active)
@@ -44,9 +44,10 @@ def add_copy(tallies: Tallies, rsc: ResourceTally, node: NodeTally) -> None:
     """Count the primitive as active on the node."""
     if node in rsc.running_on:
         return
+    rsc.role = max(rsc.role, Role.STARTED)
     rsc.running_on.append(node)
     node.running.append(rsc)
-    if node.maintenance and node.online:
+    if node.maintenance:
         rsc.override(managed=False, maintenance=True)
     if not rsc.settings.unique:
         clone = rsc.slot.top

@@ -55,6 +55,7 @@ _RESULT_BY_RC = {
     codes.OCF_NOT_INSTALLED: Result.HARD,
     codes.OCF_NOT_CONFIGURED: Result.FATAL,
 }
+_STATELESS_TASKS = ("notify", "meta-data", "reload", "reload-agent")
 ANSWERED_STATUSES = (codes.OP_STATUS_COMPLETE, codes.OP_STATUS_ERROR)  # The exit code is the agent's own.
 
 
@@ -89,16 +90,16 @@ def read_entries(history: etree._Element, name: str) -> list[Entry]:
 
 
 def classify(entry: Entry, is_managed: bool) -> Result:
-    if entry.task in ("notify", "meta-data"):
+    if entry.task in _STATELESS_TASKS and not is_in_flight(entry):
         return Result.VOID
     if is_masked_probe(entry):
         return Result.UNUSABLE
     if entry.status not in ANSWERED_STATUSES:
         return _RESULT_BY_STATUS.get(entry.status, Result.VOID)
     rc = effective_rc(entry.rc)
-    if rc == entry.target_rc or (rc == codes.OCF_NOT_RUNNING and not is_managed):
-        return Result.SUCCESS
-    if rc in STATE_RCS and (entry.is_probe or entry.target_rc < 0):
+    is_open_question = entry.is_probe or (entry.task == "monitor" and entry.target_rc < 0)
+    is_tolerated = rc == codes.OCF_NOT_RUNNING and not is_managed
+    if rc in STATE_RCS and (rc == max(entry.target_rc, codes.OCF_OK) or is_open_question or is_tolerated):
         return Result.SUCCESS
     return Result.SOFT if entry.interval_ms and rc == codes.OCF_UNIMPLEMENTED else _RESULT_BY_RC.get(rc, Result.SOFT)
 

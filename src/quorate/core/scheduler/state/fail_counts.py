@@ -12,7 +12,7 @@ from quorate.model.values import add_scores, parse_integer, parse_score
 
 from ..cluster import Entry, FailCount, OnFail
 from ..cluster.digests import DigestMatch, compare_digests, needs_container_host_address
-from ..cluster.queries import operation_settings, strip_instance_number
+from ..cluster.queries import is_masked_probe, operation_settings, strip_instance_number
 from ..configuration.options import ms_to_seconds
 from .entries import STATE_RCS, Result, classify, is_last_failure
 from .tallies import NodeTally, Record, ResourceTally, Tallies
@@ -66,7 +66,9 @@ def drop_expired(tallies: Tallies, rsc: ResourceTally, node: NodeTally, entries:
     expiries = {
         entry: entry.last_change + timeout
         for entry in entries
-        if entry.last_change is not None and not (entry.interval_ms and _awaits_fencing(tallies, rsc))
+        if entry.last_change is not None
+        and not entry.is_pending
+        and not (entry.interval_ms and _awaits_fencing(tallies, rsc))
     }
     unexpected = [entry for entry in expiries if entry.rc != entry.target_rc]
     for entry in unexpected:
@@ -81,7 +83,9 @@ def drop_expired(tallies: Tallies, rsc: ResourceTally, node: NodeTally, entries:
     expired = [entry for entry in unexpected if entry in old and _can_expire(entry, node)]
     tallies.expired_entries.update(expired)
     tallies.expired_monitors += [Record(rsc, node, entry) for entry in expired if entry.interval_ms]
-    return [entry for entry in entries if entry not in expired]
+    # What came before a probe that found the resource unusable is no better than that probe.
+    first = max((entries.index(entry) for entry in expired if is_masked_probe(entry)), default=0)
+    return [entry for entry in entries[first:] if entry not in expired]
 
 
 def retry_failed_starts(tallies: Tallies) -> None:
@@ -120,7 +124,7 @@ def is_failure_outdated(rsc: ResourceTally, node: NodeTally, entry: Entry) -> bo
 def _can_expire(entry: Entry, node: NodeTally) -> bool:
     """A probe's finding never expires, and a monitor's failure does only where the monitor can be started again."""
     rc = effective_rc(entry.rc)
-    if entry.is_pending or rc == entry.target_rc:
+    if rc == entry.target_rc:
         return False
     return node.is_healthy if entry.interval_ms else not (entry.is_probe and rc in STATE_RCS)
 

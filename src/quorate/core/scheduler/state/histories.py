@@ -80,7 +80,7 @@ def _note_pending(tallies: Tallies, record: Record, earlier: Sequence[tuple[Entr
     rsc.start_pending |= entry.task == "start"
     if entry.is_probe:
         rsc.is_being_probed |= node.online
-    elif rsc.pending is None:
+    else:
         rsc.pending = node, entry
     if (target := find_target(tallies, entry)) is not None:
         tallies.departures.append((record, target))

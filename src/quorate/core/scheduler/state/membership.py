@@ -73,6 +73,7 @@ def judge_membership(cluster: ClusterSettings, state: Mapping[str, str], attribu
 def find_join_deadline(cluster: ClusterSettings, state: Mapping[str, str]) -> int | None:
     """Return when `node-pending-timeout` ends for a member whose controller has yet to appear."""
     timeout, since = ms_to_seconds(cluster.options.node_pending_timeout_ms), _read_since(state.get("in_ccm"))
+    since = cluster.now if since == 1 else since  # A truth value does not say since when.
     return since + timeout if timeout and since and not _has_controller(state) else None
 
 

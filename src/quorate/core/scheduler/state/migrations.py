@@ -13,7 +13,7 @@ from quorate.model.cib.holdings import ARRIVING_FROM_ATTRIBUTE
 from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_OK, OP_STATUS_COMPLETE
 
 from ..cluster import Entry, QuorumPolicy
-from .entries import Result
+from .entries import Result, is_in_flight
 from .tallies import History, NodeTally, ResourceTally, Tallies
 
 
@@ -47,7 +47,7 @@ _PROGRESS = (
     ("outdated answered", "", Progress.PAST),
     ("outdated settled", "", Progress.PAST),
     ("arrived", "", Progress.ARRIVED),
-    ("configured", "known", Progress.HERE),
+    ("online", "known", Progress.HERE),
     ("online reachable", "settled refused", Progress.HALFWAY),
     ("online", "settled", Progress.BOTH),
     ("outdated", "", Progress.HERE),
@@ -62,9 +62,9 @@ def read_migration(tallies: Tallies, node: NodeTally, history: History, entry: E
     if not entry.xml.get(far_end) or tallies.node_by_name.get(entry.xml.get(own_end, "")) is not node:
         return Migration(Progress.PAST, None)
     peer = tallies.node_by_name.get(entry.xml.get(far_end, ""))
-    far_history = None if peer is None else peer.histories.get(history.name)
+    far_history = None if peer is None else peer.history_by_name.get(history.name)
     far_entries: Sequence[Entry] = () if far_history is None else far_history.entries
-    is_known = any(not other.is_pending or not other.is_probe for other in far_entries)
+    is_known = any(not other.is_pending for other in far_entries)
     if far_history is not None and is_departure and far_history.xml.get(ARRIVING_FROM_ATTRIBUTE) == node.name:
         far_entries = ()  # All that is older than the migration.
     answers = [
@@ -73,22 +73,23 @@ def read_migration(tallies: Tallies, node: NodeTally, history: History, entry: E
         if other.task in MIGRATION_TASKS and other.task != entry.task and other.xml.get(own_end) == node.name
     ]
     answer = answers[-1] if answers else None
-    if answer is None:
+    if answer is None or (is_departure and result >= Result.SOFT):
         later = [other for other in far_entries if (other.last_change or 0) > (entry.last_change or 0) > 0]
     else:
         later = _list_later(far_entries, answer)
+    has_arrived = answer is not None and (answer.rc, answer.status) == (OCF_OK, OP_STATUS_COMPLETE)
     facts = {
         "failed": result >= Result.SOFT,
         "departure": is_departure,
         "reachable": node.online,
         "outdated": any(
-            other.task in _MOVING_TASKS and not other.is_pending for other in _list_later(history.entries, entry)
+            other.task in _MOVING_TASKS and not (has_arrived and other.task == "stop" and is_in_flight(other))
+            for other in _list_later(history.entries, entry)
         ),
-        "configured": peer is not None,
         "online": peer is not None and peer.online,
         "known": is_known,
         "answered": answer is not None,
-        "arrived": answer is not None and (answer.rc, answer.status) == (OCF_OK, OP_STATUS_COMPLETE),
+        "arrived": has_arrived,
         "refused": answer is not None and not answer.is_pending,
         "settled": any(
             other.task in _MOVING_TASKS or (other.task, other.rc) == ("monitor", OCF_NOT_RUNNING) for other in later
@@ -104,7 +105,7 @@ def has_departure_record(tallies: Tallies, arrival: Entry) -> bool:
     source = tallies.node_by_name.get(arrival.xml.get("migrate_source", ""))
     if source is None or not (source.online or source.settings.is_remote_or_guest or tallies.cluster.fencing_enabled):
         return False
-    history = source.histories.get(arrival.history_id)
+    history = source.history_by_name.get(arrival.history_id)
     return history is not None and any(entry.task == "migrate_to" for entry in history.entries)
 
 

@@ -119,7 +119,7 @@ def demand_fencing(node: NodeTally, reason: LocalizedText) -> None:
         if container.settings.managed and not container.failed:
             node.remote_requires_reset = True
             container.fail()
-    elif connection is not None and connection.slot.removed and "container" in connection.settings.xml.attrib:
+    elif connection is not None and connection.slot.removed and "container" in connection.settings.meta:
         connection.fail()
     else:
         node.unclean, node.fence_reason = True, node.fence_reason or reason

@@ -50,7 +50,7 @@ class Survey:
             node.turn = turn
             if node.settings.is_remote_or_guest:
                 nodes.read_remote_node(tallies, node, state)
-            for history in node.histories.values():
+            for history in node.histories:
                 self._sort_history(node, history)
         for node, history in self._lock_starts:
             self._read_lock_start(node, history)
@@ -98,7 +98,8 @@ class Survey:
         node.marks = marks
         for element in state.iter("lrm_resource"):
             if name := element.get("id"):
-                node.histories[name] = History(name, element, read_entries(element, name))
+                node.histories.append(History(name, element, read_entries(element, name)))
+        node.history_by_name = {history.name: history for history in node.histories}
         if node.settings.is_remote_or_guest:
             node.remote_was_fenced = bool(parse_integer(marks.get("node_fenced", "")))
         else:
@@ -135,14 +136,18 @@ class Survey:
         tallies, rsc = self._tallies, self._owners.assign(node, history)
         rsc.histories.append((node, history))
         verdict = judge_history(tallies, rsc, node, history)
+        if node.is_holding and not node.online and not verdict.role and not _is_refreshed(history) and history.entries:
+            verdict = replace(verdict, role=lowest_role(rsc))
         # An anonymous instance takes on the number in a history's name only to be able to stop that copy.
-        rsc.history_id = rsc.slot.id if ":" in history.name and verdict.role <= Role.STOPPED else history.name
+        if history.name != rsc.slot.id:
+            rsc.history_id = rsc.slot.id if ":" in history.name and verdict.role <= Role.STOPPED else history.name
         options = tallies.cluster.options
         if options.shutdown_lock and (locked_at := parse_integer(history.xml.get(LOCK_ATTRIBUTE, ""))):
-            if 0 < ms_to_seconds(options.shutdown_lock_limit_ms) < tallies.cluster.now - locked_at:
+            if 0 < (limit := ms_to_seconds(options.shutdown_lock_limit_ms)) < tallies.cluster.now - locked_at:
                 tallies.expired_locks.append((rsc, node))
             else:
                 rsc.lock = node, locked_at
+                tallies.reader.request_recheck(locked_at + limit + 1 if limit else None)
         return rsc, verdict
 
     def _read_lock_start(self, node: NodeTally, history: History) -> None:

@@ -35,7 +35,8 @@ class NodeTally(msgspec.Struct, eq=False):
     name: str
     connection: ResourceTally | None = None
     marks: Mapping[str, str] = {}  # The XML attributes of its `node_state`.
-    histories: dict[str, History] = {}
+    histories: list[History] = []
+    history_by_name: dict[str, History] = {}
     fail_counts: Mapping[str, FailCount] = {}  # By the name in the attribute.
     running: list[ResourceTally] = []
     sought_ids: list[str] = []

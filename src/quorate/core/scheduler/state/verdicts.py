@@ -75,10 +75,10 @@ class _Row(NamedTuple):
 STOP_FAILED = BanKind("__stop_fail__")
 _HARD_ERROR = BanKind("hard-error", covers_clone=True)
 _FATAL_ERROR = BanKind("fatal-error", covers_clone=True, covers_all_nodes=True)
-_STAYS_STOPPED = BanKind("on-fail=stop", covers_all_nodes=True)
 
+_ALL = frozenset(OnFail)
 # The responses that a recovery settles. The others last until the failure is cleaned up.
-_RECOVERY = frozenset(OnFail) - {OnFail.BAN, OnFail.STOP, OnFail.STANDBY, OnFail.FENCE}
+_RECOVERY = _ALL - {OnFail.BAN, OnFail.STOP, OnFail.STANDBY, OnFail.FENCE}
 NOTHING, ACTIVE = Effect(), Effect(is_active=True)
 _JUST_ACTIVE = Effect(Role.UNKNOWN, is_active=True)
 STOPPED, STARTED, _PROMOTED = (Effect(role, settles=_RECOVERY) for role in (Role.STOPPED, Role.STARTED, Role.PROMOTED))
@@ -88,15 +88,15 @@ _UNUSABLE = Effect(Role.STOPPED, bans=(BanKind("masked-probe-failure", covers_cl
 
 _OTHER_TASK = _Row(ACTIVE, None, NOTHING, ACTIVE)
 _TASKS = {
-    "start": _Row(STARTED, None, _JUST_ACTIVE, Effect(is_active=True, settles=_RECOVERY)),
+    "start": _Row(STARTED, None, ACTIVE, Effect(is_active=True, settles=_ALL)),
     "stop": _Row(STOPPED, None, NOTHING, _JUST_ACTIVE),
-    "promote": _Row(_PROMOTED, Role.PROMOTED, _FOUND_PROMOTED, _PROMOTED),
+    "promote": _Row(_PROMOTED, Role.PROMOTED, _FOUND_PROMOTED, Effect(Role.PROMOTED, settles=_ALL)),
     "demote": _Row(_DEMOTED, Role.UNPROMOTED, NOTHING, _FOUND_PROMOTED),
     "migrate_to": _Row(NOTHING, Role.STARTED, NOTHING, NOTHING),  # `migrations` adds what the other end shows.
     "migrate_from": _Row(STARTED, Role.STARTED, NOTHING, NOTHING),
     "monitor": _Row(ACTIVE, None, NOTHING, NOTHING),
 }
-_FINDINGS = {codes.OCF_NOT_RUNNING: STOPPED, codes.OCF_PROMOTED: _FOUND_PROMOTED}
+_FINDINGS = {codes.OCF_NOT_RUNNING: Effect(Role.STOPPED, settles=_ALL), codes.OCF_PROMOTED: _FOUND_PROMOTED}
 
 
 def fold(effects: Iterable[tuple[Entry, Effect]], rsc: ResourceSettings, lowest_role: Role) -> Verdict:
@@ -143,8 +143,11 @@ def find_failure_effect(entry: Entry, result: Result, circumstances: Circumstanc
     settings = operation_settings(rsc, circumstances.node, task, entry.interval_ms)
     response, limit = settings.on_fail, settings.role_after_failure
     is_agent_missing = entry.status == codes.OP_STATUS_NOT_INSTALLED
-    if response is OnFail.IGNORE or (response is OnFail.RESTART_CONTAINER and task == "stop" and not is_agent_missing):
-        return replace(_find_success(task, entry.target_rc), response=response, is_listed=True, is_ignored=True)
+    if not is_agent_missing and (not response or (response is OnFail.RESTART_CONTAINER and task == "stop")):
+        effect = (
+            NOTHING if entry.is_probe else _find_success(task, entry.target_rc if task == "monitor" else codes.OCF_OK)
+        )
+        return replace(effect, response=response, is_listed=True, is_ignored=True)
     bans: tuple[BanKind, ...] = (STOP_FAILED,) if task == "stop" else ()
     if result is not Result.SOFT:
         bans += (_FATAL_ERROR if result is Result.FATAL and not circumstances.is_free_of_data else _HARD_ERROR,)
@@ -159,20 +162,19 @@ def find_failure_effect(entry: Entry, result: Result, circumstances: Circumstanc
             return replace(STOPPED, bans=bans, is_listed=True)
         if is_hopeless or (was_never_started and response > OnFail.BLOCK):
             response = OnFail.BLOCK
-    elif was_never_started:
+    elif was_never_started and entry.is_probe:
         response = OnFail.BLOCK
-    if limit is Role.STOPPED:
-        bans += (_STAYS_STOPPED,)
     role = _TASKS.get(task, _OTHER_TASK).failed
     if task == "demote" and response is OnFail.BLOCK:
         role, limit = Role.PROMOTED, Role.STOPPED
     elif role is None and effective_rc(entry.rc) in (codes.OCF_PROMOTED, codes.OCF_FAILED_PROMOTED):
         role = Role.PROMOTED
-    response = max(response, OnFail.BAN) if is_agent_missing else response
+    response = response or OnFail.BAN  # A missing agent cannot be ignored.
     return Effect(
         role, True, response=response, role_limit=None if limit is Role.STARTED else limit, bans=bans, is_listed=True
     )
 
 
 def _find_success(task: str, rc: int) -> Effect:
-    return _FINDINGS.get(rc) or _TASKS.get(task, _OTHER_TASK).succeeded
+    finding = _FINDINGS.get(rc) if task == "monitor" or rc == codes.OCF_NOT_RUNNING else None
+    return finding or _TASKS.get(task, _OTHER_TASK).succeeded
