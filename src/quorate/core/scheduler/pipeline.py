@@ -102,7 +102,9 @@ class _Passes:
             cluster, constraints = self._read(replace(assumptions, survivors={**assumptions.survivors, **survivors}))
             placement = place(cluster, constraints, restrictions)
         placement, gaps = withdraw_unsupported(constraints.orders, placement)
-        return Draft(cluster, constraints, restrictions, placement, make_plan(cluster, constraints, placement), gaps)
+        return Draft(
+            cluster, constraints, restrictions, placement, make_plan(cluster, constraints, placement, gaps), gaps
+        )
 
     def _read(self, assumptions: Assumptions) -> tuple[Cluster, Constraints]:
         for cluster, constraints in self._readings:

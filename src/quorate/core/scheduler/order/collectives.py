@@ -64,7 +64,8 @@ def list_member_edges(steps: StepIndex, routes: Routes, pairs: Sequence[tuple[Re
         yield from link(stops, later_stops, FORCES)
         stops_beneath[later] = stops or stops_beneath.get(earlier, ())
         if not routes[earlier].sources:
-            yield from link(later_stops, [*starts, *stops_beneath[later]], PRECEDES)
+            yield from link(later_stops, starts, PRECEDES, BLOCKS)
+            yield from link(later_stops, stops_beneath[later], PRECEDES)
         if earlier.top.promotable:
             yield from link(proofs_of(steps, earlier, "promote"), steps.of(later, "promote"), PRECEDES, ENABLES, FORCES)
             yield from link(steps.of(later, "demote"), steps.of(earlier, "demote"), PRECEDES)

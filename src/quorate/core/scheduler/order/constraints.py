@@ -6,10 +6,11 @@ from collections.abc import Iterator, Sequence
 
 from quorate.model.sentences import say
 
-from ..cluster import CLONE, PRIMITIVE, Message, Node, Resource
+from ..cluster import BUNDLE, CLONE, PRIMITIVE, Message, Node, Resource
 from ..cluster.queries import role_bearing_resource
 from ..constraints.orders import Order, OrderKind
 from ..placement import Placement
+from ..policy import Policy
 from ..steps.routes import Routes
 from ..steps.terms import PHASE_ENDS, Step, StepIndex
 from .edges import ENABLES, FORCES, PRECEDES, SUPPORTS, Addition, Edge, link, require_when_needed
@@ -17,8 +18,10 @@ from .interleaving import is_order_interleaved, pair_instances
 from .phases import ROLE_CHANGES, confirmations_of, milestone, proofs_of, sole_node, work_of
 
 
-def expand_orders(orders: Sequence[Order], placement: Placement, routes: Routes, steps: StepIndex) -> Addition:
-    expansion = _Expansion(placement, routes, steps)
+def expand_orders(
+    policy: Policy, orders: Sequence[Order], placement: Placement, routes: Routes, steps: StepIndex
+) -> Addition:
+    expansion = _Expansion(policy, placement, routes, steps)
     edges: list[Edge] = []
     messages = []
     for order in orders:
@@ -39,8 +42,8 @@ def _precedes_own_container(steps: StepIndex, order: Order) -> bool:
 class _Expansion:
     """Expands orders, and lets all dependents of a clone share the conditions that describe it."""
 
-    def __init__(self, placement: Placement, routes: Routes, steps: StepIndex) -> None:
-        self._placement, self._routes, self._steps = placement, routes, steps
+    def __init__(self, policy: Policy, placement: Placement, routes: Routes, steps: StepIndex) -> None:
+        self._policy, self._placement, self._routes, self._steps = policy, placement, routes, steps
         self._renewals: dict[tuple[Resource, str], dict[Node | None, Step]] = {}
 
     def expand(self, order: Order) -> Iterator[Edge]:
@@ -69,9 +72,10 @@ class _Expansion:
     def _sequence(self, order: Order, first: Resource, then: Resource) -> list[Edge]:
         if order.kind is OrderKind.OPTIONAL and order.first_task == "stop" and self._is_migrating(first):
             return []
-        return link(
-            confirmations_of(self._steps, first, order.first_task), self._steps.of(then, order.then_task), PRECEDES
-        )
+        firsts = confirmations_of(self._steps, first, order.first_task)
+        if first.kind is BUNDLE and first.notify and not self._policy.notifying_bundle:
+            firsts = self._steps.of(first, order.first_task)
+        return link(firsts, self._steps.of(then, order.then_task), PRECEDES)
 
     def _bind(self, order: Order, first: Resource, then: Resource) -> Iterator[Edge]:
         """Yield what a mandatory order says beyond the sequence."""

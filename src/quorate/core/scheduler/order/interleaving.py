@@ -23,6 +23,7 @@ class Gap(NamedTuple):
     clone: Resource
     provider: Resource
     node: Node
+    instance: Resource
 
 
 def is_order_interleaved(order: Order) -> bool:
@@ -49,7 +50,7 @@ def withdraw_unsupported(orders: Sequence[Order], placement: Placement) -> tuple
     orders = [order for order in orders if order.is_dependency and is_order_interleaved(order)]
     gaps: list[Gap] = []
     while lonely := {
-        instance: Gap(order.then, order.first, node)
+        instance: Gap(order.then, order.first, node, instance)
         for order in orders
         for partner, instance, node in pair_instances(placement, order)
         if partner is None

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from quorate.model.sentences import say
 
 from ..cluster import PRIMITIVE, Cluster, Message
+from ..cluster.queries import primitives_below
 from ..constraints import Constraints
 from ..cycles import find_cycles
 from ..placement import Placement
@@ -22,7 +25,7 @@ from .constraints import expand_orders
 from .edges import Addition, Edge
 from .healing import mark_healing_steps
 from .in_flight import adopt_in_flight, list_lasting
-from .interleaving import narrow_order
+from .interleaving import Gap, narrow_order
 from .migrations import add_migration_waits, find_cold_moves
 from .monitors import add_monitors
 from .nodes import add_node_steps, finish_node_steps
@@ -34,9 +37,11 @@ from .solver import extend, solve
 from .surplus import add_surplus_stops
 
 
-def make_plan(cluster: Cluster, constraints: Constraints, placement: Placement) -> Plan:
+def make_plan(cluster: Cluster, constraints: Constraints, placement: Placement, gaps: Sequence[Gap]) -> Plan:
     planner = _Planner(cluster, constraints, placement)
-    routes, plan = planner.settle(find_routes(cluster, placement, planner.changes.restarts))
+    routes: Routes = find_routes(cluster, placement, planner.changes.restarts)
+    lost = {part: routes[part]._replace(lost_node=gap.node) for gap in gaps for part in primitives_below(gap.instance)}
+    routes, plan = planner.settle({**routes, **lost})
     if lasting := list_lasting(cluster, routes, plan):
         routes, plan = planner.settle({**routes, **{each.rsc: rewind(routes[each.rsc], each) for each in lasting}})
     return planner.complete(routes, plan)
@@ -91,7 +96,7 @@ class _Planner:
         edges += list_member_edges(steps, routes, list_group_pairs(cluster, self.orders))
         edges += list_colocation_edges(constraints, steps)
         edges += list_absence_edges(cluster, constraints, self.orders, steps)
-        orders = expand_orders(self.orders, placement, routes, steps)
+        orders = expand_orders(cluster.policy, self.orders, placement, routes, steps)
         nodes = add_node_steps(cluster, constraints, placement, self.outlook, self.changes, steps)
         return solve([*steps, *nodes.steps], [*edges, *orders.edges, *nodes.edges], [*orders.messages, *nodes.messages])
 

@@ -39,6 +39,7 @@ def list_primitive_edges(policy: Policy, route: Route, steps: Sequence[Step]) ->
     for one, other in combinations(steps, 2):
         if other.node is not None:
             for kind in table.get((one.task, other.task), ()):
-                yield Edge(one, kind, other)
+                if kind is not FORCES or one.node is other.node:  # To clean up elsewhere restarts nothing.
+                    yield Edge(one, kind, other)
             for kind in table.get((other.task, one.task), ()):
                 yield Edge(other, kind, one)

@@ -37,7 +37,7 @@ def _ban_unsupported(draft: Draft) -> set[tuple[str, str]]:
     gaps = [gap for gap in draft.gaps if gap.clone.kind is CLONE and cluster.policy.stuck_instance]
     if not any(
         clone.promotable or _has_spare_node(cluster, clone) or as_primary(draft.constraints, clone)
-        for clone, _, _ in gaps
+        for clone in {gap.clone for gap in gaps}
     ):
         return set()
     bans = {(gap.clone.id, gap.node.name) for gap in gaps}

@@ -32,7 +32,7 @@ def list_lifecycle_steps(given: Circumstances, rsc: Resource, route: Route) -> I
     yield from _list_stops(given, rsc, route)
     source, target = route.migration_source, route.target
     if target is None:
-        yield Step("start", rsc, is_latent=True, obstacle=NO_NODE)
+        yield Step("start", rsc, route.lost_node, is_latent=route.lost_node is None, obstacle=NO_NODE)
         return
     if source is not None:
         ends = (

@@ -20,6 +20,7 @@ class Route(NamedTuple):
     is_interrupted: bool = False  # Its own state or placement takes it through the stopped role.
     migration_source: Node | None = None  # Set if it moves by a live migration.
     spared_node: Node | None = None  # With `stop_unexpected`, the copy there only counts as restarted.
+    lost_node: Node | None = None  # It was placed there, but lacks its interleaved provider.
     awaited_task: str | None = None  # This start or promotion is in flight, and counts as not done.
 
 
@@ -69,7 +70,11 @@ def _find_route(cluster: Cluster, rsc: Resource, assignment: Assignment, is_chan
     if source is target:
         is_restarted = rsc.stop_on_failure or is_stopping or not is_single or (is_changed and rsc.role > Role.STARTED)
         return route._replace(is_interrupted=True) if is_restarted else route
-    can_migrate = rsc.migratable and is_single and not (rsc.failed or rsc.start_pending or is_changed)
+    can_migrate = (
+        rsc.migratable
+        and is_single
+        and not (rsc.failed or rsc.start_pending or is_changed or rsc.dangling_migration_nodes)
+    )
     are_ends_clean = all(node is not None and not node.unclean for node in (source, target))
     return route._replace(is_interrupted=True, migration_source=source if can_migrate and are_ends_clean else None)
 
