@@ -18,9 +18,9 @@ def format_dot(plan: Plan, *, with_all_steps: bool = False) -> str:
         )
         lines.append(f'{label} [ style={style} color="{colour}" fontcolor="{"orange" if step.is_pseudo else "black"}"]')
     styles = {
-        (first, then): "dashed"
-        for first, kind, then in (plan.edges if with_all_steps else ())
-        if kind is PRECEDES and first in labels and then in labels
+        (edge.first, edge.then): "dashed"
+        for edge in (plan.edges if with_all_steps else ())
+        if edge.kind is PRECEDES and edge.first in labels and edge.then in labels
     }
     styles |= {(first, then): "bold" for then, firsts in plan.inputs.items() for first in firsts}
     lines += [f"{labels[first]} -> {labels[then]} [ style = {style}]" for (first, then), style in styles.items()]

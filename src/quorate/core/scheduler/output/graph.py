@@ -9,8 +9,8 @@ from quorate.model.values import INFINITY
 
 from ..cluster import GROUP, PRIMITIVE, Cluster, Resource
 from ..order.plan import Plan
-from ..order.remotes import router_node
 from ..placement import Placement
+from ..steps.connections import router_node
 from ..steps.terms import Step
 from .attributes import AttributeWriter
 
@@ -25,7 +25,7 @@ def build_graph(cluster: Cluster, placement: Placement, plan: Plan, recheck_at: 
     writer = AttributeWriter(cluster, placement, plan)
     synapses = []
     for step, action_id in action_ids.items():
-        action = _build_action(cluster, placement, plan, step, action_id, writer.attributes_of(step))
+        action = _build_action(placement, plan, step, action_id, writer.attributes_of(step))
         inputs = tuple(sorted(set(map(action_ids.__getitem__, plan.inputs[step]))))
         synapses.append(Synapse(id=action_id - 1, actions=(action,), inputs=inputs, priority=action.priority))
     options = cluster.options
@@ -56,9 +56,7 @@ def _list_resources(resources: Sequence[Resource]) -> Iterator[Resource]:
             yield from _list_resources(rsc.children)
 
 
-def _build_action(
-    cluster: Cluster, placement: Placement, plan: Plan, step: Step, action_id: int, attributes: dict[str, str]
-) -> Action:
+def _build_action(placement: Placement, plan: Plan, step: Step, action_id: int, attributes: dict[str, str]) -> Action:
     rsc, task = step.resource, step.task
     kind = (
         ActionKind.PSEUDO if step.is_pseudo else ActionKind.CLUSTER if task in _CLUSTER_TASKS else ActionKind.RESOURCE
@@ -76,7 +74,7 @@ def _build_action(
             downed_nodes=(node.id,) if node and step.meta.get("stonith_action") != "on" else (),
             reason=(step.reason or "") if task == "stonith" else "",
         )
-    router = router_node(cluster, placement, step) if node and node.is_remote_or_guest else None
+    router = router_node(placement, step) if node and node.is_remote_or_guest else None
     short_id = _short_id(rsc)
     return Action(
         id=action_id,
