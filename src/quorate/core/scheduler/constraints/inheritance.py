@@ -35,7 +35,10 @@ def as_primary(constraints: Constraints, rsc: Resource) -> Sequence[Colocation]:
     if parent is None or (parent.kind is GROUP and rsc is not parent.children[-1]):
         return own
     inherited = as_primary(constraints, parent)
-    return sorted([*inherited, *own], key=dependent_rank) if own and inherited else own or inherited
+    if parent.kind is GROUP and is_colocated(parent):
+        ties = (tie for member in parent.children[:-1] for tie in constraints.by_primary.get(member, ()))
+        own = [*(tie for tie in ties if tie.dependent.parent is not parent), *own]
+    return sorted([*inherited, *own], key=dependent_rank) if own else inherited
 
 
 def primary_rank(colocation: Colocation) -> tuple[int, int, bool, str]:

@@ -32,7 +32,7 @@ def place(cluster: Cluster, constraints: Constraints, restrictions: Restrictions
         capacity={
             node: {name: parse_integer(text) or 0 for name, text in node.utilization.items()} for node in cluster.nodes
         },
-        sequence=[],
+        sequence=[], rankings={},
     )
     placer = Placer(decisions)
     resources = list(cluster.resources)

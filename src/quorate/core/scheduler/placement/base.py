@@ -125,7 +125,7 @@ def _list_state_bans(cluster: Cluster, constraints: Constraints) -> Iterator[_Ba
     for rsc, need in list_ticket_losses(constraints, "stop", "fence"):
         yield _Ban(rsc, cluster.nodes, Cause.TICKET, need.id)
     for rsc in cluster.all_resources:
-        if rsc.removed and rsc.managed and not rsc.children:
+        if rsc.removed and rsc.managed and rsc.instance_number < 0:
             yield _Ban(rsc, cluster.nodes, Cause.REMOVED)
         if rsc.lock_node is not None:
             yield _Ban(rsc, [node for node in cluster.nodes if node is not rsc.lock_node], Cause.SHUTDOWN_LOCK)

@@ -8,6 +8,7 @@ from typing import NamedTuple, TypeVar
 import msgspec
 
 from ..cluster import PRIMITIVE, Cluster, Node, Resource, Role
+from ..cluster.queries import instances_of
 from ..constraints import Colocation, Constraints
 from .scores import Scores, ScoreTable
 from .values import Restrictions
@@ -50,6 +51,7 @@ class Decisions(msgspec.Struct, eq=False):
     loads: dict[Node, int]  # The number of primitives assigned to each node.
     capacity: dict[Node, Mapping[str, int]]
     sequence: list[Resource]  # The primitives in the order of their choices.
+    rankings: dict[Resource, Sequence[Resource]]  # The instances of each placed clone, best first.
 
     def node_of(self, rsc: Resource) -> Node | None:
         """Return the node of a primitive, or the one node that the placed members of a group share."""
@@ -60,9 +62,13 @@ class Decisions(msgspec.Struct, eq=False):
 
     def role_of(self, rsc: Resource) -> Role:
         if rsc.kind is not PRIMITIVE:
-            return max(set(map(self.role_of, rsc.children)) - {Role.STOPPED}, default=Role.STOPPED)
+            roles = (self.role_of(member) if self.node_of(member) else member.role_limit for member in rsc.children)
+            return max(roles, default=Role.STOPPED)
         choice = self.choices[rsc]
         return rsc.role_limit if choice is None else choice.role
+
+    def instances_of(self, collective: Resource) -> Sequence[Resource]:
+        return self.rankings.get(collective) or instances_of(collective)
 
     def is_decided(self, rsc: Resource) -> bool:
         return self.choices[rsc] is not None if rsc.kind is PRIMITIVE else all(map(self.is_decided, rsc.children))
@@ -85,8 +91,7 @@ class Decisions(msgspec.Struct, eq=False):
 
     def branch(self) -> Decisions:
         """Return a record that continues this one without changing it. The cost does not grow with the resources."""
-        scores, choices = _Overlay(self.scores), _Overlay(self.choices)
-        return Decisions(self.problem, scores, choices, self.available, dict(self.loads), dict(self.capacity), [])
+        return msgspec.structs.replace(self, scores=_Overlay(self.scores), choices=_Overlay(self.choices), loads=dict(self.loads), capacity=dict(self.capacity), sequence=[])
 
     def adopt(self, branch: Decisions) -> None:
         self.scores.update(branch.scores)

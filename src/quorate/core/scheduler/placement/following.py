@@ -40,7 +40,7 @@ def follow(decisions: Decisions, rsc: Resource, colocation: Colocation) -> Score
         elif colocation.score >= INFINITY:
             return {node: score if node in hosts else -INFINITY for node, score in table.items()}
         else:
-            units = instances_of(primary)
+            units = decisions.instances_of(primary)
     if has_role(decisions, rsc, colocation.dependent_role):
         for partner in list_partners(decisions, colocation, units):
             shifted = _shift(table, colocation, decisions.node_of(partner))
@@ -54,7 +54,7 @@ def find_hosts(decisions: Decisions, colocation: Colocation) -> dict[Node, list[
     primary = colocation.primary
     needs_role = primary.promotable or (primary.kind is BUNDLE and not is_pairwise(colocation))
     hosts: dict[Node, list[Resource]] = {}
-    for instance in instances_of(primary):
+    for instance in decisions.instances_of(primary):
         node = decisions.node_of(instance)
         if node is not None and (is_by_role(colocation) or not is_blocked(instance)):
             if not needs_role or has_role(decisions, instance, colocation.primary_role):
@@ -125,9 +125,10 @@ def _follow_role(
 ) -> ScoreTable:
     """Follow the instances in a role. A dependent that must run with one takes over its score."""
     if colocation.score < INFINITY:
-        for node, instances in hosts.items() if colocation.dependent_role is Role.UNKNOWN else ():
+        for node, instances in hosts.items():
             for _ in instances:
-                table = _shift(table, colocation, node)
+                if decisions.open_nodes(shifted := _shift(table, colocation, node)):
+                    table = shifted
         return table
     if colocation.dependent_role is colocation.primary_role is Role.PROMOTED:
         return table

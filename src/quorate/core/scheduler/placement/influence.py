@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from math import copysign
 from typing import NamedTuple
 
@@ -56,10 +56,12 @@ class Influence:
         *,
         may_ban: bool = True,
         is_binding: bool = False,
+        hosts: Mapping[Node, Node] | None = None,
     ) -> ScoreTable:
         """Return the table with the preferences of all that the colocation leads to.
 
-        The far end of a binding colocation counts even if that leaves no node open.
+        The far end of a binding colocation counts even if that leaves no node open. A bundle node in `hosts` gets
+        the preferences for its host.
         """
         original = table
         path: dict[Resource, None] = {}
@@ -70,11 +72,11 @@ class Influence:
                 path.popitem()
             if link.speaker in path:
                 continue
-            if weight == 1 and (total := self._add_sum(decisions, table, link, may_ban)) is not None:
+            if weight == 1 and not hosts and (total := self._add_sum(decisions, table, link, may_ban)) is not None:
                 table = total
                 continue
             weight *= link.colocation.score / INFINITY
-            total = _add_terms(table, _weigh(decisions, table, link, weight), may_ban)
+            total = _add_terms(table, _weigh(decisions, table, hosts or {}, link, weight), may_ban)
             if decisions.open_nodes(total):
                 path[link.speaker] = None
                 pending += [(onward, weight, depth + 1) for onward in self._links_from(link.speaker)[::-1]]
@@ -152,8 +154,8 @@ def _sum_tables(decisions: Decisions, rsc: Resource, branches: list[ScoreTable |
     return total if _is_summable(table) else None
 
 
-def _weigh(decisions: Decisions, nodes: Iterable[Node], link: _Link, weight: float) -> ScoreTable:
-    """Return the speaker's best score in the site of each node, times the weight. No preference is rounded away."""
+def _weigh(decisions: Decisions, nodes: Iterable[Node], hosts: Mapping[Node, Node], link: _Link, weight: float) -> ScoreTable:
+    """Return the speaker's best score in the site of each node, times the weight."""
     colocation, speaker = link
     own = decisions.scores[speaker]
     if _is_inner_member(link):
@@ -163,14 +165,16 @@ def _weigh(decisions: Decisions, nodes: Iterable[Node], link: _Link, weight: flo
     best: dict[object, int] = {}
     for node in sorted(decisions.available.intersection(table), key=table.__getitem__):
         best[site_of(node, colocation)] = table[node]
-    scores = {node: best.get(site_of(node, colocation), -INFINITY) for node in nodes}
+    scores = {node: best.get(site_of(hosts.get(node, node), colocation), -INFINITY) for node in nodes}
     if weight < 0:
         bar = -colocation.primary.stickiness if _is_cornered(decisions, colocation.dependent) else -INFINITY
         scores = {node: score if score < bar else max(score, 0) for node, score in scores.items()}
-    return {
-        node: score and int(copysign(max(1, abs(score * weight) + 0.5), score * weight))
-        for node, score in scores.items()
-    }
+    return {node: score and _round(score * weight, weight) for node, score in scores.items()}
+
+
+def _round(term: float, weight: float) -> int:
+    """Round halves away from zero. A term that would vanish becomes 1, with the sign of its weight."""
+    return int(term + copysign(0.5, term)) or int(copysign(1, weight))
 
 
 def _is_cornered(decisions: Decisions, dependent: Resource) -> bool:

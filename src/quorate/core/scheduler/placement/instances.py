@@ -22,8 +22,8 @@ def instance_rank(decisions: Decisions, instance: Resource, priority: int, pull:
     number = instance.replica.offset if instance.replica else instance.instance_number
     if node is None:
         return False, True, -priority, number
-    is_banned = decisions.scores[instance].by_node.get(node, -1) < 0
-    fitness = (0, 0, 0) if is_banned else (node not in decisions.available, _has_failed(instance), -pull)
+    is_banned = decisions.scores[instance].by_node.get(node, -1) < 0 or node not in decisions.available
+    fitness = (0, 0) if is_banned else (_has_failed(instance), -pull)
     return is_banned, False, len(instance.running_on), -priority, *fitness, number
 
 

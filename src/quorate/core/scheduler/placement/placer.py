@@ -82,6 +82,8 @@ class Placer:
         decisions = self._decisions
         priorities = self._add_promotion_scores(collective)
         instances = sorted(priorities, key=lambda instance: self._instance_rank(instance, priorities[instance]))
+        if collective.clone is not None:
+            decisions.rankings[collective] = instances
         for branch in spread(decisions, collective, instances, self._place_unit):
             decisions.adopt(branch)
         if collective.promotable:
@@ -131,8 +133,8 @@ class Placer:
 
     def _instance_rank(self, instance: Resource, priority: int) -> tuple[int, ...]:
         decisions, node, pull = self._decisions, current_node(instance), 0
-        if node and (parent := instance.parent) and (self._problem.followed[parent] or self._problem.heeded[parent]):
-            table: ScoreTable = {node: decisions.scores[parent].by_node.get(node, 0)}
+        if node is not None and (parent := instance.parent) is not None:
+            table: ScoreTable = {node: 0}
             for colocation in self._problem.followed[parent]:
                 table = self._primaries.add(decisions, table, colocation, is_binding=True)
             for colocation in self._problem.heeded[parent]:
@@ -151,6 +153,7 @@ class Placer:
         ranked = sorted(
             finals, key=lambda rsc: (-finals[rsc], -current_role(rsc), self._instance_rank(rsc, claims[rsc]))
         )
+        decisions.rankings[clone] = ranked
         promoted = select_promoted(decisions, clone, [instance for instance in ranked if finals[instance] >= 0])
         for instance in ranked:
             self.promotion_scores[instance] = finals[instance]

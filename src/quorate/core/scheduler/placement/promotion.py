@@ -80,9 +80,11 @@ def rate_nodes(decisions: Decisions, clone: Resource, claims: Mapping[Resource, 
             term = INFINITY if decisions.role_of(instance) is Role.PROMOTED else max(claim, 0)
             scores = scores.add({node: term}, Cause.PROMOTION, instance.id)
     table = scores.by_node
+    containers = {node: _find_attribute_container(clone.children[0], node) for node in table if clone.is_bundled}
+    hosts = {node: host for node, container in containers.items() if container and (host := decisions.node_of(container))}
     for colocation in problem.heeded[owner]:
         if colocation.primary_role is Role.PROMOTED:
-            table = dependents.add(decisions, table, colocation, may_ban=False)
+            table = dependents.add(decisions, table, colocation, may_ban=False, hosts=hosts)
     scores = scores.replace(table, Cause.PROMOTION)
     for need in problem.constraints.tickets.get(clone, ()):
         if need.role is Role.PROMOTED and not need.is_met:
