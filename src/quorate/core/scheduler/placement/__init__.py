@@ -32,7 +32,8 @@ def place(cluster: Cluster, constraints: Constraints, restrictions: Restrictions
         capacity={
             node: {name: parse_integer(text) or 0 for name, text in node.utilization.items()} for node in cluster.nodes
         },
-        sequence=[], rankings={},
+        sequence=[],
+        rankings={},
     )
     placer = Placer(decisions)
     resources = list(cluster.resources)
@@ -75,7 +76,7 @@ def _has_say(colocation: Colocation, primary: Resource) -> bool:
     rsc = colocation.dependent
     if rsc.is_remote_connection and rsc.replica is not None and len(rsc.running_on) == 1 and not rsc.failed:
         return False
-    return colocation.influence or not primary.running_on
+    return colocation.influence or not (primary.running_on or colocation.primary.running_on)
 
 
 def _conclude(decisions: Decisions, rsc: Resource) -> Assignment:

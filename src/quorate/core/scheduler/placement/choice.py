@@ -11,6 +11,7 @@ from .addresses import ban_less_fit_nodes
 from .base import is_frozen
 from .capacity import Demands
 from .decisions import Choice, Decisions
+from .following import lacks_counterpart
 from .ranking import find_best_node
 from .readiness import ban_unready_nodes, is_placed_by_readiness
 from .scores import Scores
@@ -24,7 +25,8 @@ def choose(decisions: Decisions, demands: Demands, rsc: Resource, favourite: Nod
         scores = scores.ban(cluster.nodes, Cause.TARGET_ROLE, rsc.role_limit_reason)
     nowhere = Choice(None, Role.STOPPED, reported := scores.by_node)
     if rsc in decisions.problem.unmanaged:
-        return Choice(current, rsc.role, reported) if current else nowhere, scores.note(Cause.UNMANAGED)
+        stays = current is not None and not lacks_counterpart(decisions, rsc)
+        return Choice(current, rsc.role, reported) if stays else nowhere, scores.note(Cause.UNMANAGED)
     if cluster.stop_all:
         return nowhere, scores.note(Cause.OPTION, "stop-all-resources")
     if cluster.options.placement_strategy != "default":

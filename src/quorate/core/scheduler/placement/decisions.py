@@ -62,8 +62,7 @@ class Decisions(msgspec.Struct, eq=False):
 
     def role_of(self, rsc: Resource) -> Role:
         if rsc.kind is not PRIMITIVE:
-            roles = (self.role_of(member) if self.node_of(member) else member.role_limit for member in rsc.children)
-            return max(roles, default=Role.STOPPED)
+            return max(map(self.role_of, rsc.children), default=Role.STOPPED)
         choice = self.choices[rsc]
         return rsc.role_limit if choice is None else choice.role
 
@@ -91,7 +90,14 @@ class Decisions(msgspec.Struct, eq=False):
 
     def branch(self) -> Decisions:
         """Return a record that continues this one without changing it. The cost does not grow with the resources."""
-        return msgspec.structs.replace(self, scores=_Overlay(self.scores), choices=_Overlay(self.choices), loads=dict(self.loads), capacity=dict(self.capacity), sequence=[])
+        return msgspec.structs.replace(
+            self,
+            scores=_Overlay(self.scores),
+            choices=_Overlay(self.choices),
+            loads=dict(self.loads),
+            capacity=dict(self.capacity),
+            sequence=[],
+        )
 
     def adopt(self, branch: Decisions) -> None:
         self.scores.update(branch.scores)

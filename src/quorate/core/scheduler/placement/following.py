@@ -8,7 +8,6 @@ from quorate.model.values import INFINITY, add_scores
 
 from ..cluster import BUNDLE, CLONE, GROUP, Node, Resource, Role
 from ..cluster.queries import (
-    instances_of,
     is_blocked,
     is_colocated,
     is_interleaved,
@@ -38,6 +37,8 @@ def follow(decisions: Decisions, rsc: Resource, colocation: Colocation) -> Score
                 return dict.fromkeys(table, -INFINITY) if colocation.score >= INFINITY else table
             units = hosts[node][:1]
         elif colocation.score >= INFINITY:
+            if not has_role(decisions, rsc, colocation.dependent_role):
+                return table
             return {node: score if node in hosts else -INFINITY for node, score in table.items()}
         else:
             units = decisions.instances_of(primary)
@@ -47,6 +48,15 @@ def follow(decisions: Decisions, rsc: Resource, colocation: Colocation) -> Score
             if colocation.mandatory or decisions.open_nodes(shifted):
                 table = shifted
     return table
+
+
+def lacks_counterpart(decisions: Decisions, rsc: Resource) -> bool:
+    """Return whether the instance needs one of another collective, which has none on any of its allowed nodes."""
+    return any(
+        decisions.scores[rsc].by_node.keys().isdisjoint(find_hosts(decisions, tie))
+        for tie in decisions.problem.followed[rsc]
+        if tie.score >= INFINITY and is_pairwise(tie) and not is_by_role(tie) and decisions.is_decided(tie.primary)
+    )
 
 
 def find_hosts(decisions: Decisions, colocation: Colocation) -> dict[Node, list[Resource]]:
@@ -86,7 +96,7 @@ def is_by_role(colocation: Colocation) -> bool:
 def is_pairwise(colocation: Colocation) -> bool:
     """Return whether each instance of the dependent has one counterpart. A ban concerns all (decision 0112)."""
     dependent, primary = colocation.dependent, colocation.primary
-    if dependent.kind < CLONE:
+    if dependent.kind < CLONE or primary.kind < CLONE:
         return False
     if primary.kind is BUNDLE:
         return True
@@ -130,7 +140,7 @@ def _follow_role(
                 if decisions.open_nodes(shifted := _shift(table, colocation, node)):
                     table = shifted
         return table
-    if colocation.dependent_role is colocation.primary_role is Role.PROMOTED:
+    if colocation.dependent_role is Role.PROMOTED:
         return table
     leads = {node: next(primitives_below(instances[-1])) for node, instances in hosts.items()}
     inherited = {

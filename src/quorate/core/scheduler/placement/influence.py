@@ -57,6 +57,7 @@ class Influence:
         may_ban: bool = True,
         is_binding: bool = False,
         hosts: Mapping[Node, Node] | None = None,
+        speaker: Resource | None = None,
     ) -> ScoreTable:
         """Return the table with the preferences of all that the colocation leads to.
 
@@ -65,7 +66,7 @@ class Influence:
         """
         original = table
         path: dict[Resource, None] = {}
-        pending = [(link, 1.0, 0) for link in self._list_links([colocation])]
+        pending = [(link, 1.0, 0) for link in ([_Link(colocation, speaker)] if speaker else self._list_links([colocation]))]
         while pending:
             link, weight, depth = pending.pop()
             while len(path) > depth:
@@ -154,7 +155,9 @@ def _sum_tables(decisions: Decisions, rsc: Resource, branches: list[ScoreTable |
     return total if _is_summable(table) else None
 
 
-def _weigh(decisions: Decisions, nodes: Iterable[Node], hosts: Mapping[Node, Node], link: _Link, weight: float) -> ScoreTable:
+def _weigh(
+    decisions: Decisions, nodes: Iterable[Node], hosts: Mapping[Node, Node], link: _Link, weight: float
+) -> ScoreTable:
     """Return the speaker's best score in the site of each node, times the weight."""
     colocation, speaker = link
     own = decisions.scores[speaker]
@@ -185,7 +188,7 @@ def _is_cornered(decisions: Decisions, dependent: Resource) -> bool:
 def _is_inner_member(link: _Link) -> bool:
     """Return whether a constraint names a member that lacks its group's locations, which only the first one has."""
     colocation, speaker = link
-    return colocation.explicit and follows_first_member(speaker)
+    return colocation.explicit and speaker in (colocation.dependent, colocation.primary) and follows_first_member(speaker)
 
 
 def _add_terms(table: ScoreTable, terms: ScoreTable, may_ban: bool) -> ScoreTable:

@@ -21,10 +21,10 @@ def instance_rank(decisions: Decisions, instance: Resource, priority: int, pull:
     node = current_node(instance)
     number = instance.replica.offset if instance.replica else instance.instance_number
     if node is None:
-        return False, True, -priority, number
-    is_banned = decisions.scores[instance].by_node.get(node, -1) < 0 or node not in decisions.available
-    fitness = (0, 0) if is_banned else (_has_failed(instance), -pull)
-    return is_banned, False, len(instance.running_on), -priority, *fitness, number
+        return False, 1, -priority, True, number
+    is_banned = decisions.scores[instance].by_node.get(node, -1) < 0
+    fitness = (0, 0, 0) if is_banned else (node not in decisions.available, _has_failed(instance), -pull)
+    return is_banned, len(instance.running_on), -priority, False, *fitness, number
 
 
 def spread(
@@ -42,6 +42,8 @@ def spread(
         usable = set() if instance.removed else {node for node in nodes if counts[node] < limit}.difference(excluded)
         branch = decisions.branch()
         unusable = [node for node in branch.scores[instance].by_node if node not in usable]
+        if vacancies <= 0:
+            unusable = list(decisions.problem.cluster.nodes)
         for part in (instance, *instance.children):
             scores = branch.scores[part]
             branch.scores[part] = scores.replace(
@@ -71,7 +73,7 @@ def spread(
         else:
             movers.append(instance)
     for instance in movers:
-        branch = try_instance(instance) if vacancies > 0 else _leave_out(decisions, instance)
+        branch = try_instance(instance)
         if (node := _lead_node(branch, instance)) is not None:
             counts[node] += 1
             vacancies -= 1
@@ -90,11 +92,3 @@ def _lead_node(decisions: Decisions, instance: Resource) -> Node | None:
 
 def _has_failed(instance: Resource) -> bool:
     return any(part.failed for part in primitives_below(instance))
-
-
-def _leave_out(decisions: Decisions, instance: Resource) -> Decisions:
-    branch = decisions.branch()
-    for part in primitives_below(instance):
-        branch.scores[part] = branch.scores[part].ban(decisions.problem.cluster.nodes, Cause.CLONE_LIMIT, "clone-max")
-        branch.record(part, NOWHERE)
-    return branch

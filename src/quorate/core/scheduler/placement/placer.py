@@ -136,7 +136,9 @@ class Placer:
         if node is not None and (parent := instance.parent) is not None:
             table: ScoreTable = {node: 0}
             for colocation in self._problem.followed[parent]:
-                table = self._primaries.add(decisions, table, colocation, is_binding=True)
+                primary = colocation.primary
+                speaker = primary.children[0] if primary.kind is GROUP and primary.children else primary
+                table = self._dependents.add(decisions, table, colocation, is_binding=True, speaker=speaker)
             for colocation in self._problem.heeded[parent]:
                 table = self._dependents.add(decisions, table, colocation, may_ban=False, is_binding=True)
             pull = table[node]

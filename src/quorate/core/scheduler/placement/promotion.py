@@ -57,6 +57,8 @@ def compute_claim(decisions: Decisions, instance: Resource, promotion_scores: Sc
     node, role = decisions.node_of(instance), decisions.role_of(instance)
     if node is None:
         return -INFINITY
+    if node in instance.running_on and all(member.managed and not member.role_limit for member in instance.children):
+        role = Role.UNKNOWN if role is Role.STOPPED else role  # A group that stays keeps its claim if a member is lost.
     by_role = {Role.PROMOTED: priority, Role.UNPROMOTED: -INFINITY, Role.STOPPED: -INFINITY}
     problem, owner = decisions.problem, instance.top_with_bundle
     locations = problem.constraints.locations.get(owner, ())
@@ -81,7 +83,9 @@ def rate_nodes(decisions: Decisions, clone: Resource, claims: Mapping[Resource, 
             scores = scores.add({node: term}, Cause.PROMOTION, instance.id)
     table = scores.by_node
     containers = {node: _find_attribute_container(clone.children[0], node) for node in table if clone.is_bundled}
-    hosts = {node: host for node, container in containers.items() if container and (host := decisions.node_of(container))}
+    hosts = {
+        node: host for node, container in containers.items() if container and (host := decisions.node_of(container))
+    }
     for colocation in problem.heeded[owner]:
         if colocation.primary_role is Role.PROMOTED:
             table = dependents.add(decisions, table, colocation, may_ban=False, hosts=hosts)
