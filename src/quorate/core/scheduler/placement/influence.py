@@ -66,7 +66,9 @@ class Influence:
         """
         original = table
         path: dict[Resource, None] = {}
-        pending = [(link, 1.0, 0) for link in ([_Link(colocation, speaker)] if speaker else self._list_links([colocation]))]
+        pending = [
+            (link, 1.0, 0) for link in ([_Link(colocation, speaker)] if speaker else self._list_links([colocation]))
+        ]
         while pending:
             link, weight, depth = pending.pop()
             while len(path) > depth:
@@ -188,7 +190,9 @@ def _is_cornered(decisions: Decisions, dependent: Resource) -> bool:
 def _is_inner_member(link: _Link) -> bool:
     """Return whether a constraint names a member that lacks its group's locations, which only the first one has."""
     colocation, speaker = link
-    return colocation.explicit and speaker in (colocation.dependent, colocation.primary) and follows_first_member(speaker)
+    return (
+        colocation.explicit and speaker in (colocation.dependent, colocation.primary) and follows_first_member(speaker)
+    )
 
 
 def _add_terms(table: ScoreTable, terms: ScoreTable, may_ban: bool) -> ScoreTable:

@@ -9,7 +9,7 @@ from quorate.model.values import INFINITY
 
 from ..cluster import Cause, Node, Resource
 from ..cluster.queries import current_node, primitives_below
-from .decisions import NOWHERE, Decisions
+from .decisions import Decisions
 from .following import instances_per_node
 
 # Places an instance in a branch of the decisions, and prefers the given node.
