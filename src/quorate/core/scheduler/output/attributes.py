@@ -10,7 +10,6 @@ from quorate.model.cib.digests import META_PREFIX
 from quorate.model.cib.overlap import HARMLESS_META
 from quorate.model.cib.start_requirements import RELAXED_REQUIREMENTS, START_REQUIRES_META
 from quorate.model.cib.status_marks import SHUTDOWN_LOCK_META
-from quorate.model.graph import FEATURE_SET
 
 from ..cluster import PRIMITIVE, Cluster, Node, Resource
 from ..cluster.digests import needs_container_host_address
@@ -37,7 +36,7 @@ class AttributeWriter:
 
     def attributes_of(self, step: Step) -> dict[str, str]:
         rsc, node = step.resource, step.node
-        attributes = {"crm_feature_set": FEATURE_SET} if rsc is None else self._operation_part(step, rsc).copy()
+        attributes = {} if rsc is None else self._operation_part(step, rsc).copy()
         if node is not None and (not step.is_pseudo or step.task == "stonith"):
             attributes |= self._node_parts[node]
             if rsc is not None and node.is_guest:
@@ -58,7 +57,7 @@ class AttributeWriter:
             return part
         if rsc not in self._resource_parts:
             self._resource_parts[rsc] = self._as_variables(_resource_meta(self._cluster, rsc))
-        part = self._operation_parts[key] = {"crm_feature_set": FEATURE_SET}
+        part = self._operation_parts[key] = {}
         if rsc.kind is PRIMITIVE:
             settings = operation_settings(rsc, step.node, task, step.interval_ms)
             part |= parameters(rsc, step.node)
