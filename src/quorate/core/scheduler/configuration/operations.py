@@ -62,7 +62,8 @@ class AgentReader:
         settings = self._operations.get((task, interval_ms))
         if settings is None:
             settings = self._read_operation(rsc, node, task, interval_ms)
-            if not (rsc.is_fencing_device and self.has_rules):  # Its timeout may depend on the node.
+            # A device's timeout may depend on the node, and a connection's response on whether it is still managed.
+            if not (rsc.is_fencing_device and self.has_rules) and not rsc.is_remote_connection:
                 self._operations[task, interval_ms] = settings
         return settings
 

@@ -159,7 +159,7 @@ class Assembly:
             shutdown=tally.shutdown,
             shutdown_time=parse_integer(settings.attributes.get("shutdown", "")) or 0,
             expected_up=marks.get("expected") == "member" and not tally.shutdown and not settings.is_remote_or_guest,
-            standby=tally.standby or tally.name == self._drained_name,
+            standby=tally.standby or tally.standby_onfail or tally.name == self._drained_name,
             standby_onfail=tally.standby_onfail,
             is_drained_for_update=tally.name == self._drained_name,
             maintenance=tally.maintenance,

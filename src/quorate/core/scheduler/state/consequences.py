@@ -5,17 +5,47 @@ Source: docs/dev/scheduler/state.md, "Responses" and "Absent nodes".
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from quorate.model.cib.holdings import RETURN_AWAITED_ATTRIBUTE
 from quorate.model.return_codes import OP_STATUS_NOT_CONNECTED
 from quorate.model.sentences import say
 
 from ..cluster import MultipleActive, OnFail, QuorumPolicy, Requires, Role
 from .migrations import find_last_target
-from .nodes import demand_fencing, is_fenceable, is_guest_being_probed, is_guest_migrating
+from .nodes import demand_fencing, is_guest_being_probed, is_guest_migrating
 from .tallies import NodeTally, Record, ResourceTally, Tallies
 from .verdicts import Verdict
 
 _MIGRATING_GUEST_RECHECK_S = 2
+
+
+class _Demands(NamedTuple):
+    """What a response asks for."""
+
+    keeps_running: bool = False  # The failure alone is no reason to stop the resource.
+    stops: bool = False  # It is stopped on the node, even if nothing else changes.
+    demotes: bool = False
+    bans: bool = False
+    blocks: bool = False
+    stays_stopped: bool = False
+    restarts_container: bool = False
+    resets_remote: bool = False
+    drains_node: bool = False
+    fences_node: bool = False
+
+
+_DEMANDS = {
+    OnFail.DEMOTE: _Demands(keeps_running=True, demotes=True),
+    OnFail.RESTART: _Demands(stops=True),
+    OnFail.RESTART_CONTAINER: _Demands(restarts_container=True),
+    OnFail.RESET_REMOTE: _Demands(stops=True, resets_remote=True),
+    OnFail.BAN: _Demands(bans=True),
+    OnFail.BLOCK: _Demands(keeps_running=True, blocks=True),
+    OnFail.STOP: _Demands(stays_stopped=True),
+    OnFail.STANDBY: _Demands(drains_node=True),
+    OnFail.FENCE: _Demands(fences_node=True),
+}
 
 
 def apply_verdict(tallies: Tallies, rsc: ResourceTally, node: NodeTally, verdict: Verdict) -> None:
@@ -25,28 +55,25 @@ def apply_verdict(tallies: Tallies, rsc: ResourceTally, node: NodeTally, verdict
         rsc.limit = verdict.role_limit, "failure" if verdict.role_limit else None
     if verdict.role:
         rsc.known_on.append(node)
-    is_active, response = verdict.role > Role.STOPPED, verdict.response
+    is_active, has_failed = verdict.role > Role.STOPPED, bool(verdict.response)
     if is_active and (not node.online or node.pending) and rsc.settings.managed and not node.maintenance:
-        _handle_absence(tallies, rsc, node, has_failed=bool(response))
-    if node.unclean and not (response is OnFail.BLOCK and not is_fenceable(tallies, node)):  # Fencing is the response.
-        response = OnFail.IGNORE
-    if response:
-        _respond(tallies, rsc, node, response, is_active)
+        _handle_absence(tallies, rsc, node, has_failed=has_failed)
+    if has_failed and not node.unclean:  # Otherwise the fencing is the response.
+        _meet_demands(tallies, rsc, node, _DEMANDS[verdict.response], is_active)
     if is_active:
-        rsc.role = max(rsc.role, verdict.role)
-        add_copy(tallies, rsc, node)
-        if rsc.settings.priority and not response:
-            for beneficiary in (node, *(node.container.running_on if node.container else ())):
-                beneficiary.priority += rsc.settings.priority + (verdict.role is Role.PROMOTED)
+        add_copy(tallies, rsc, node, verdict.role, has_failed=has_failed)
 
 
-def add_copy(tallies: Tallies, rsc: ResourceTally, node: NodeTally) -> None:
+def add_copy(tallies: Tallies, rsc: ResourceTally, node: NodeTally, role: Role, *, has_failed: bool) -> None:
     """Count the primitive as active on the node."""
+    rsc.role = max(rsc.role, role)
     if node in rsc.running_on:
         return
-    rsc.role = max(rsc.role, Role.STARTED)
     rsc.running_on.append(node)
     node.running.append(rsc)
+    if rsc.settings.priority and not has_failed:
+        for beneficiary in (node, *(node.container.running_on if node.container else ())):
+            beneficiary.priority += rsc.settings.priority + (role is Role.PROMOTED)
     if node.maintenance:
         rsc.override(managed=False, maintenance=True)
     if not rsc.settings.unique:
@@ -74,7 +101,9 @@ def apply_multiple_active(tallies: Tallies, rsc: ResourceTally) -> None:
 
 
 def _note_failures(tallies: Tallies, rsc: ResourceTally, node: NodeTally, verdict: Verdict) -> None:
-    tallies.failures += [Record(rsc, node, entry) for entry in verdict.failures]
+    tallies.failures += [Record(rsc, node, entry) for entry in verdict.failures if entry not in tallies.expired_entries]
+    if verdict.blocks:
+        rsc.block()
     rsc.failure_ignored |= verdict.has_ignored_failure
     for ban in verdict.bans:
         tallies.bans.append(
@@ -108,7 +137,7 @@ def _handle_absence(tallies: Tallies, rsc: ResourceTally, node: NodeTally, *, ha
         if RETURN_AWAITED_ATTRIBUTE in node.marks:
             if not _must_stop_at_target(tallies, rsc, node):
                 rsc.block()
-        elif node.is_holding and not cluster.fencing_enabled and not rsc.settings.is_fencing_device:
+        elif node.is_holding and not cluster.fencing_enabled:
             rsc.block()
             tallies.reader.warn("held", say("warnings.held", resource=name, node=node.name), name)
 
@@ -128,37 +157,27 @@ def _is_in_unmanaged_guest(tallies: Tallies, node: NodeTally) -> bool:
     return any(not host.unclean for host in container.running_on)
 
 
-def _respond(tallies: Tallies, rsc: ResourceTally, node: NodeTally, response: OnFail, is_active: bool) -> None:
-    if response in (OnFail.FENCE, OnFail.RESTART_CONTAINER) and _is_in_unmanaged_guest(tallies, node):
-        response = OnFail.BLOCK
-    if is_active or response in (OnFail.RESTART_CONTAINER, OnFail.RESET_REMOTE):
+def _meet_demands(tallies: Tallies, rsc: ResourceTally, node: NodeTally, demands: _Demands, is_active: bool) -> None:
+    if (demands.fences_node or demands.restarts_container) and _is_in_unmanaged_guest(tallies, node):
+        demands = _Demands(blocks=True)
+    if is_active or demands.restarts_container or demands.resets_remote:
         rsc.failed = True
-        rsc.stop_on_failure |= response not in (OnFail.DEMOTE, OnFail.BLOCK)
-    if is_active and response in (OnFail.RESTART, OnFail.RESET_REMOTE):
-        rsc.must_stop_on += (node,)
-    match response:
-        case OnFail.DEMOTE:
-            rsc.must_demote_on += (node,)
-        case OnFail.RESTART_CONTAINER if rsc.container is not None:
-            tallies.failed_containers.append((rsc.container, node))
-        case OnFail.RESET_REMOTE:
-            remote = tallies.node_by_name.get(rsc.slot.id)
-            if (
-                remote is not None
-                and tallies.cluster.fencing_enabled
-                and not remote.remote_was_fenced
-                and not remote.container
-            ):
-                demand_fencing(remote, say("reasons.remote-lost"))
-            if rsc.settings.remote_reconnect_ms:
-                rsc.limit = Role.STOPPED, "remote reset"
-        case OnFail.BAN:
-            tallies.bans.append((rsc.slot, node, "__action_migration_auto__"))
-        case OnFail.BLOCK:
-            rsc.block()
-        case OnFail.STOP:
-            rsc.limit = Role.STOPPED, "on-fail=stop"
-        case OnFail.STANDBY:
-            node.standby = node.standby_onfail = True
-        case OnFail.FENCE:
-            demand_fencing(node, say("reasons.resource-failed", resource=rsc.slot.id))
+        rsc.stop_on_failure |= not demands.keeps_running
+    rsc.must_stop_on += (node,) if demands.stops and is_active else ()
+    rsc.must_demote_on += (node,) if demands.demotes else ()
+    node.standby_onfail |= demands.drains_node
+    if demands.blocks:
+        rsc.block()
+    if demands.bans:
+        tallies.bans.append((rsc.slot, node, "__action_migration_auto__"))
+    if demands.stays_stopped or (demands.resets_remote and rsc.settings.remote_reconnect_ms):
+        rsc.limit = Role.STOPPED, "on-fail=stop" if demands.stays_stopped else "remote reset"
+    if demands.restarts_container and rsc.container is not None:
+        tallies.failed_containers.append((rsc.container, node))
+    if demands.fences_node:
+        demand_fencing(node, say("reasons.resource-failed", resource=rsc.slot.id))
+    remote = (
+        tallies.node_by_name.get(rsc.slot.id) if demands.resets_remote and tallies.cluster.fencing_enabled else None
+    )
+    if remote is not None and not remote.remote_was_fenced and remote.container is None:
+        demand_fencing(remote, say("reasons.remote-lost"))

@@ -35,6 +35,7 @@ class Result(enum.IntEnum):
 
 
 STATE_RCS = (codes.OCF_OK, codes.OCF_NOT_RUNNING, codes.OCF_PROMOTED)  # With these, an agent reports a healthy state.
+_NO_RC = str(codes.OCF_UNKNOWN)
 DEGRADED_RCS = (codes.OCF_DEGRADED, codes.OCF_DEGRADED_PROMOTED)
 _RESULT_BY_STATUS = {
     codes.OP_STATUS_PENDING: Result.PENDING,
@@ -55,7 +56,7 @@ _RESULT_BY_RC = {
     codes.OCF_NOT_INSTALLED: Result.HARD,
     codes.OCF_NOT_CONFIGURED: Result.FATAL,
 }
-_STATELESS_TASKS = ("notify", "meta-data", "reload", "reload-agent")
+_STATEFUL_TASKS = frozenset({"start", "stop", "promote", "demote", "monitor", "asyncmon", "migrate_to", "migrate_from"})
 ANSWERED_STATUSES = (codes.OP_STATUS_COMPLETE, codes.OP_STATUS_ERROR)  # The exit code is the agent's own.
 
 
@@ -74,7 +75,7 @@ def read_entries(history: etree._Element, name: str) -> list[Entry]:
                 task,
                 _parse_number(get("interval", "")),
                 _parse_number(get("call-id", "")),
-                _parse_number(get("rc-code", "")),
+                _parse_number(get("rc-code", _NO_RC)),
                 _parse_number(get("op-status", "")),
                 -1 if target_rc is None else target_rc,
                 _parse_number(time) if time else None,
@@ -89,17 +90,16 @@ def read_entries(history: etree._Element, name: str) -> list[Entry]:
     return entries
 
 
-def classify(entry: Entry, is_managed: bool) -> Result:
-    if entry.task in _STATELESS_TASKS and not is_in_flight(entry):
+def classify(entry: Entry, is_managed: bool = True, is_bundled: bool = False) -> Result:
+    if entry.task not in _STATEFUL_TASKS and not is_in_flight(entry):
         return Result.VOID
-    if is_masked_probe(entry):
+    if is_masked_probe(entry) and not is_bundled:
         return Result.UNUSABLE
     if entry.status not in ANSWERED_STATUSES:
         return _RESULT_BY_STATUS.get(entry.status, Result.VOID)
     rc = effective_rc(entry.rc)
-    is_open_question = entry.is_probe or (entry.task == "monitor" and entry.target_rc < 0)
     is_tolerated = rc == codes.OCF_NOT_RUNNING and not is_managed
-    if rc in STATE_RCS and (rc == max(entry.target_rc, codes.OCF_OK) or is_open_question or is_tolerated):
+    if rc in STATE_RCS and (rc == max(entry.target_rc, codes.OCF_OK) or entry.is_probe or is_tolerated):
         return Result.SUCCESS
     return Result.SOFT if entry.interval_ms and rc == codes.OCF_UNIMPLEMENTED else _RESULT_BY_RC.get(rc, Result.SOFT)
 

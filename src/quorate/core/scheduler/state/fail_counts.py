@@ -14,7 +14,7 @@ from ..cluster import Entry, FailCount, OnFail
 from ..cluster.digests import DigestMatch, compare_digests, needs_container_host_address
 from ..cluster.queries import is_masked_probe, operation_settings, strip_instance_number
 from ..configuration.options import ms_to_seconds
-from .entries import STATE_RCS, Result, classify, is_last_failure
+from .entries import DEGRADED_RCS, STATE_RCS, Result, classify, is_last_failure
 from .tallies import NodeTally, Record, ResourceTally, Tallies
 
 START_RETRY_DELAY_MS = 30_000
@@ -66,22 +66,24 @@ def drop_expired(tallies: Tallies, rsc: ResourceTally, node: NodeTally, entries:
     expiries = {
         entry: entry.last_change + timeout
         for entry in entries
-        if entry.last_change is not None
-        and not entry.is_pending
-        and not (entry.interval_ms and _awaits_fencing(tallies, rsc))
+        if entry.last_change is not None and not entry.is_pending
     }
     unexpected = [entry for entry in expiries if entry.rc != entry.target_rc]
     for entry in unexpected:
         tallies.reader.request_recheck(expiries[entry])
     if total.count and not total.is_expired:
         return entries
-    old = [entry for entry, time in expiries.items() if time <= now]
+    old = [
+        entry
+        for entry, time in expiries.items()
+        if time <= now and not (entry.interval_ms and _awaits_fencing(tallies, rsc))
+    ]
     if old and total.count:
         tallies.cleanups[rsc, node] = "it expired"
     elif rsc.settings.remote_reconnect_ms and any(map(is_last_failure, old)):
         tallies.cleanups[rsc, node] = "reconnect interval is set"
     expired = [entry for entry in unexpected if entry in old and _can_expire(entry, node)]
-    tallies.expired_entries.update(expired)
+    tallies.expired_entries.update(expired, (entry for entry in old if entry.rc in DEGRADED_RCS))
     tallies.expired_monitors += [Record(rsc, node, entry) for entry in expired if entry.interval_ms]
     # What came before a probe that found the resource unusable is no better than that probe.
     first = max((entries.index(entry) for entry in expired if is_masked_probe(entry)), default=0)
@@ -114,7 +116,7 @@ def _is_retried(tallies: Tallies, rsc: ResourceTally) -> bool:
 
 def is_failure_outdated(rsc: ResourceTally, node: NodeTally, entry: Entry) -> bool:
     """Return whether a start or monitor has failed with parameters that have been changed since."""
-    if entry.task not in ("start", "monitor") or not is_last_failure(entry) or rsc.slot.removed and rsc.slot.number < 0:
+    if entry.task not in ("start", "monitor") or not is_last_failure(entry):
         return False
     if needs_container_host_address(rsc.settings):  # Its parameters depend on the placement.
         return False
@@ -160,7 +162,7 @@ def _awaits_recovery(tallies: Tallies, rsc: ResourceTally, node: NodeTally, entr
     active_intervals = {entry.interval_ms for entry in entries if not is_last_failure(entry)}
     return any(
         interval_ms in active_intervals
-        and classify(entry, True) >= Result.SOFT
+        and classify(entry) >= Result.SOFT
         and operation_settings(settings, node.settings, entry.task, interval_ms).on_fail is not OnFail.IGNORE
         for interval_ms, entry in latest.items()
     )

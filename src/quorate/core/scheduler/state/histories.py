@@ -24,7 +24,7 @@ def judge_history(tallies: Tallies, rsc: ResourceTally, node: NodeTally, history
     entries = drop_expired(tallies, rsc, node, history.entries) if rsc.settings.failure_timeout_ms else history.entries
     effects: list[tuple[Entry, Effect]] = []
     for entry in entries:
-        result = classify(entry, rsc.settings.managed)
+        result = classify(entry, rsc.settings.managed, rsc.slot.number >= 0 and rsc.slot.top.parent is not None)
         if result is Result.PENDING and _has_failed_already(entry, entries):
             continue
         if result >= Result.SOFT:
@@ -68,7 +68,7 @@ def _has_failed_already(pending: Entry, entries: Sequence[Entry]) -> bool:
         and any(
             other.key == pending.key
             and (other.last_change or 0) >= pending.last_change
-            and classify(other, True) >= Result.SOFT
+            and classify(other) >= Result.SOFT
             for other in entries[: entries.index(pending)]
         )
     )
@@ -80,7 +80,7 @@ def _note_pending(tallies: Tallies, record: Record, earlier: Sequence[tuple[Entr
     rsc.start_pending |= entry.task == "start"
     if entry.is_probe:
         rsc.is_being_probed |= node.online
-    else:
+    elif rsc.pending is None or rsc.pending[0] is node:
         rsc.pending = node, entry
     if (target := find_target(tallies, entry)) is not None:
         tallies.departures.append((record, target))
@@ -107,7 +107,7 @@ def _note_migration(tallies: Tallies, record: Record, history: History, result: 
         rsc.fail()
         rsc.override(migratable=False)
     elif peer is not None and progress in (Progress.HALFWAY, Progress.BOTH):
-        add_copy(tallies, rsc, peer)
+        add_copy(tallies, rsc, peer, Role.STARTED, has_failed=result is Result.SUCCESS and progress is Progress.BOTH)
         if progress is Progress.HALFWAY:
             rsc.half_migration = node, peer
     if peer is not None and entry.task == "migrate_to" and progress not in (Progress.PAST, Progress.ARRIVED):

@@ -73,11 +73,11 @@ def read_migration(tallies: Tallies, node: NodeTally, history: History, entry: E
         if other.task in MIGRATION_TASKS and other.task != entry.task and other.xml.get(own_end) == node.name
     ]
     answer = answers[-1] if answers else None
-    if answer is None or (is_departure and result >= Result.SOFT):
+    has_arrived = answer is not None and (answer.rc, answer.status) == (OCF_OK, OP_STATUS_COMPLETE)
+    if answer is None or (result >= Result.SOFT and not has_arrived):
         later = [other for other in far_entries if (other.last_change or 0) > (entry.last_change or 0) > 0]
     else:
         later = _list_later(far_entries, answer)
-    has_arrived = answer is not None and (answer.rc, answer.status) == (OCF_OK, OP_STATUS_COMPLETE)
     facts = {
         "failed": result >= Result.SOFT,
         "departure": is_departure,
@@ -92,7 +92,7 @@ def read_migration(tallies: Tallies, node: NodeTally, history: History, entry: E
         "arrived": has_arrived,
         "refused": answer is not None and not answer.is_pending,
         "settled": any(
-            other.task in _MOVING_TASKS or (other.task, other.rc) == ("monitor", OCF_NOT_RUNNING) for other in later
+            other.task in _MOVING_TASKS or (other.is_probe and other.rc == OCF_NOT_RUNNING) for other in later
         ),
     }
     signs = {sign for sign, is_present in facts.items() if is_present}

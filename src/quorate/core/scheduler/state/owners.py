@@ -50,7 +50,8 @@ class Owners:
         )
         for candidate in () if self._is_written_off(sample, clone, node) else candidates:
             rsc = tallies.resources[(candidate.children or [candidate])[position].index]
-            is_reserved = tallies.resources[candidate.index].blocked or (
+            parts = (tallies.resources[part.index] for part in candidate.children or [candidate])
+            is_reserved = any(part.blocked for part in parts) or (
                 rsc.pending is not None and rsc.pending[0] is not node
             )
             if not rsc.running_on and (candidate is instance or not is_reserved):

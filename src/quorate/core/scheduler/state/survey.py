@@ -113,9 +113,9 @@ class Survey:
             return
         if _is_refreshed(history):
             node.sought_ids.append(history.name)
-            if not node.online and not any(FIRST_PROBE_ATTRIBUTE in entry.xml.attrib for entry in entries):
+            if not node.online and not node.is_holding and _may_hide_copy(history):
                 self._refreshed.append((node, history))
-            if entries or slot is None:
+            if entries or slot is None or (node.is_holding and not node.online):
                 self._read(node, history)
         elif not entries:
             if has_lock and slot is not None:
@@ -136,7 +136,7 @@ class Survey:
         tallies, rsc = self._tallies, self._owners.assign(node, history)
         rsc.histories.append((node, history))
         verdict = judge_history(tallies, rsc, node, history)
-        if node.is_holding and not node.online and not verdict.role and not _is_refreshed(history) and history.entries:
+        if node.is_holding and not node.online and not verdict.role and _may_hide_copy(history):
             verdict = replace(verdict, role=lowest_role(rsc))
         # An anonymous instance takes on the number in a history's name only to be able to stop that copy.
         if history.name != rsc.slot.id:
@@ -191,11 +191,11 @@ class Survey:
     def _assume_active(self, node: NodeTally, history: History) -> None:
         """Count a refreshed resource as active on an offline node, which cannot be probed."""
         tallies = self._tallies
-        if not node.is_holding and (not node.unclean or node.container is not None):
+        if not node.unclean or node.container is not None:
             return
         rsc = self._owners.assign(node, history)
         provides_node = rsc.settings.is_remote_connection or any(guest.container is rsc for guest in tallies.nodes)
-        if node.is_holding or not (rsc.running_on or provides_node):
+        if not (rsc.running_on or provides_node):
             rsc.history_id = history.name
             apply_verdict(tallies, rsc, node, Verdict(lowest_role(rsc)))
 
@@ -204,6 +204,12 @@ def _is_refreshed(history: History) -> bool:
     if not history.entries:
         return is_awaiting_probe(history.xml)
     return history.entries[0].is_pending and all(entry.is_probe and is_in_flight(entry) for entry in history.entries)
+
+
+def _may_hide_copy(history: History) -> bool:
+    """Return whether the resource may run on the node, given that its history there shows no role."""
+    is_first_probe = any(FIRST_PROBE_ATTRIBUTE in entry.xml.attrib for entry in history.entries)
+    return not is_first_probe and (bool(history.entries) or is_awaiting_probe(history.xml))
 
 
 def _is_written_off(slot: Slot, node: NodeTally) -> bool:

@@ -17,7 +17,7 @@ from quorate.model import return_codes as codes
 from quorate.model.cib.holdings import NEVER_STARTED_ATTRIBUTE
 from quorate.model.cib.status import effective_rc
 
-from ..cluster import Entry, NodeSettings, OnFail, ResourceSettings, Role
+from ..cluster import Entry, NodeSettings, OnFail, OperationSettings, ResourceSettings, Role
 from ..cluster.queries import operation_settings
 from .entries import ANSWERED_STATUSES, DEGRADED_RCS, Result, classify, is_in_flight
 
@@ -39,6 +39,7 @@ class Effect(msgspec.Struct, frozen=True):
     bans: tuple[BanKind, ...] = ()
     is_listed: bool = False  # The entry is shown among the failures.
     is_ignored: bool = False  # It is a failure that counts as a success.
+    blocks: bool = False  # The resource is blocked, whatever the response is.
 
 
 class Verdict(msgspec.Struct, frozen=True):
@@ -50,6 +51,7 @@ class Verdict(msgspec.Struct, frozen=True):
     bans: tuple[BanKind, ...] = ()
     failures: tuple[Entry, ...] = ()
     has_ignored_failure: bool = False
+    blocks: bool = False
 
 
 class Circumstances(NamedTuple):
@@ -72,9 +74,10 @@ class _Row(NamedTuple):
     in_flight: Effect  # quorate has requested it.
 
 
-STOP_FAILED = BanKind("__stop_fail__")
+_STOP_FAILED = BanKind("__stop_fail__")
 _HARD_ERROR = BanKind("hard-error", covers_clone=True)
 _FATAL_ERROR = BanKind("fatal-error", covers_clone=True, covers_all_nodes=True)
+_STAYS_STOPPED = BanKind("on-fail=stop", covers_clone=True, covers_all_nodes=True)
 
 _ALL = frozenset(OnFail)
 # The responses that a recovery settles. The others last until the failure is cleaned up.
@@ -84,11 +87,14 @@ _JUST_ACTIVE = Effect(Role.UNKNOWN, is_active=True)
 STOPPED, STARTED, _PROMOTED = (Effect(role, settles=_RECOVERY) for role in (Role.STOPPED, Role.STARTED, Role.PROMOTED))
 _DEMOTED = Effect(Role.UNPROMOTED, settles=frozenset({OnFail.DEMOTE}))
 _FOUND_PROMOTED = Effect(Role.PROMOTED)
-_UNUSABLE = Effect(Role.STOPPED, bans=(BanKind("masked-probe-failure", covers_clone=True),), is_listed=True)
+_FOUND_STOPPED = Effect(Role.STOPPED, settles=_ALL)
+_UNUSABLE = Effect(
+    Role.STOPPED, settles=_ALL, bans=(BanKind("masked-probe-failure", covers_clone=True),), is_listed=True
+)
 
 _OTHER_TASK = _Row(ACTIVE, None, NOTHING, ACTIVE)
 _TASKS = {
-    "start": _Row(STARTED, None, ACTIVE, Effect(is_active=True, settles=_ALL)),
+    "start": _Row(STARTED, None, _JUST_ACTIVE, Effect(is_active=True, settles=_ALL)),
     "stop": _Row(STOPPED, None, NOTHING, _JUST_ACTIVE),
     "promote": _Row(_PROMOTED, Role.PROMOTED, _FOUND_PROMOTED, Effect(Role.PROMOTED, settles=_ALL)),
     "demote": _Row(_DEMOTED, Role.UNPROMOTED, NOTHING, _FOUND_PROMOTED),
@@ -96,7 +102,7 @@ _TASKS = {
     "migrate_from": _Row(STARTED, Role.STARTED, NOTHING, NOTHING),
     "monitor": _Row(ACTIVE, None, NOTHING, NOTHING),
 }
-_FINDINGS = {codes.OCF_NOT_RUNNING: Effect(Role.STOPPED, settles=_ALL), codes.OCF_PROMOTED: _FOUND_PROMOTED}
+_FINDINGS = {codes.OCF_NOT_RUNNING: _FOUND_STOPPED, codes.OCF_PROMOTED: _FOUND_PROMOTED}
 
 
 def fold(effects: Iterable[tuple[Entry, Effect]], rsc: ResourceSettings, lowest_role: Role) -> Verdict:
@@ -110,9 +116,9 @@ def fold(effects: Iterable[tuple[Entry, Effect]], rsc: ResourceSettings, lowest_
         )
         if effect.is_active and role <= Role.STOPPED:
             role = lowest_role
-        has_recovered = entry.key == failed_key and entry.task == "monitor" and classify(entry, True) is Result.SUCCESS
+        has_recovered = entry.key == failed_key and entry.task == "monitor" and classify(entry) is Result.SUCCESS
         must_wait = response is OnFail.RESET_REMOTE and rsc.remote_reconnect_ms > 0
-        if response in (_RECOVERY if has_recovered else effect.settles) and not must_wait:
+        if response in (_RECOVERY | effect.settles if has_recovered else effect.settles) and not must_wait:
             response, limit = OnFail.IGNORE, Role.UNKNOWN
         if effect.response and not effect.is_ignored:
             failed_key = entry.key
@@ -123,6 +129,7 @@ def fold(effects: Iterable[tuple[Entry, Effect]], rsc: ResourceSettings, lowest_
             verdict.bans + effect.bans,
             (*verdict.failures, entry) if effect.is_listed else verdict.failures,
             verdict.has_ignored_failure or effect.is_ignored,
+            verdict.blocks or effect.blocks,
         )
     return verdict
 
@@ -139,42 +146,52 @@ def find_effect(entry: Entry, result: Result) -> Effect:
 
 
 def find_failure_effect(entry: Entry, result: Result, circumstances: Circumstances) -> Effect:
-    rsc, task = circumstances.rsc, entry.task
-    settings = operation_settings(rsc, circumstances.node, task, entry.interval_ms)
-    response, limit = settings.on_fail, settings.role_after_failure
-    is_agent_missing = entry.status == codes.OP_STATUS_NOT_INSTALLED
-    if not is_agent_missing and (not response or (response is OnFail.RESTART_CONTAINER and task == "stop")):
-        effect = (
-            NOTHING if entry.is_probe else _find_success(task, entry.target_rc if task == "monitor" else codes.OCF_OK)
-        )
-        return replace(effect, response=response, is_listed=True, is_ignored=True)
-    bans: tuple[BanKind, ...] = (STOP_FAILED,) if task == "stop" else ()
-    if result is not Result.SOFT:
-        bans += (_FATAL_ERROR if result is Result.FATAL and not circumstances.is_free_of_data else _HARD_ERROR,)
-    was_never_started = entry.xml.get(NEVER_STARTED_ATTRIBUTE) == "true"
-    if task == "stop":
-        cannot_run = circumstances.is_removed or is_agent_missing or entry.rc == codes.OCF_NOT_INSTALLED
-        is_hopeless = result is Result.HARD and entry.status in ANSWERED_STATUSES and not circumstances.is_fenceable
-        is_dispensable = rsc.skips_fencing and not settings.has_explicit_on_fail
-        if (was_never_started and cannot_run) or (
-            is_dispensable and (response is OnFail.BLOCK or circumstances.is_being_retried)
-        ):
-            return replace(STOPPED, bans=bans, is_listed=True)
-        if is_hopeless or (was_never_started and response > OnFail.BLOCK):
-            response = OnFail.BLOCK
-    elif was_never_started and entry.is_probe:
-        response = OnFail.BLOCK
+    settings = operation_settings(circumstances.rsc, circumstances.node, entry.task, entry.interval_ms)
+    task, response, limit = entry.task, _choose_response(entry, settings.on_fail), settings.role_after_failure
+    is_stop, is_everywhere = task == "stop", result is Result.FATAL and not circumstances.is_free_of_data
+    ban_conditions = {
+        _STOP_FAILED: is_stop,
+        _HARD_ERROR: result >= Result.HARD and not is_everywhere,
+        _FATAL_ERROR: is_everywhere,
+        _STAYS_STOPPED: limit is Role.STOPPED,
+    }
+    bans = tuple(ban for ban, applies in ban_conditions.items() if applies)
+    blocks = is_stop and result is Result.HARD and entry.status in ANSWERED_STATUSES and not circumstances.is_fenceable
     role = _TASKS.get(task, _OTHER_TASK).failed
+    if role is None and effective_rc(entry.rc) in (codes.OCF_PROMOTED, codes.OCF_FAILED_PROMOTED):
+        role = Role.PROMOTED
+    if is_stop and _counts_as_stopped(entry, settings, circumstances):
+        return replace(STOPPED, bans=bans, is_listed=True, blocks=blocks and not circumstances.rsc.skips_fencing)
+    if not response or (is_stop and response is OnFail.RESTART_CONTAINER):
+        effect = _find_success(task, codes.OCF_PROMOTED if role is Role.PROMOTED else entry.target_rc)
+        effect = NOTHING if effect is _FOUND_STOPPED else effect  # A failure is no proof of absence.
+        return replace(effect, response=response, is_listed=True, is_ignored=True, blocks=blocks)
     if task == "demote" and response is OnFail.BLOCK:
         role, limit = Role.PROMOTED, Role.STOPPED
-    elif role is None and effective_rc(entry.rc) in (codes.OCF_PROMOTED, codes.OCF_FAILED_PROMOTED):
-        role = Role.PROMOTED
-    response = response or OnFail.BAN  # A missing agent cannot be ignored.
-    return Effect(
-        role, True, response=response, role_limit=None if limit is Role.STARTED else limit, bans=bans, is_listed=True
-    )
+    role_limit = None if limit is Role.STARTED else limit
+    return Effect(role, True, response=response, role_limit=role_limit, bans=bans, is_listed=True, blocks=blocks)
+
+
+def _choose_response(entry: Entry, on_fail: OnFail) -> OnFail:
+    """Return `on-fail`, but never fence for what the cluster has not started, and never ignore a missing agent."""
+    if _was_never_started(entry) and (entry.is_probe or (entry.task == "stop" and on_fail > OnFail.BLOCK)):
+        return OnFail.BLOCK
+    return OnFail.BAN if not on_fail and entry.status == codes.OP_STATUS_NOT_INSTALLED else on_fail
+
+
+def _counts_as_stopped(stop: Entry, settings: OperationSettings, circumstances: Circumstances) -> bool:
+    """Return whether a failed stop leaves nothing that could run, or nothing that could do harm."""
+    is_missing = stop.status == codes.OP_STATUS_NOT_INSTALLED or stop.rc == codes.OCF_NOT_INSTALLED
+    if _was_never_started(stop) and (is_missing or circumstances.is_removed):
+        return True
+    is_stuck = _choose_response(stop, settings.on_fail) is OnFail.BLOCK or circumstances.is_being_retried
+    return is_stuck and circumstances.rsc.skips_fencing and not settings.has_explicit_on_fail
+
+
+def _was_never_started(entry: Entry) -> bool:
+    return entry.xml.get(NEVER_STARTED_ATTRIBUTE) == "true"
 
 
 def _find_success(task: str, rc: int) -> Effect:
-    finding = _FINDINGS.get(rc) if task == "monitor" or rc == codes.OCF_NOT_RUNNING else None
+    finding = _FINDINGS.get(rc) if task in ("monitor", "asyncmon") or rc == codes.OCF_NOT_RUNNING else None
     return finding or _TASKS.get(task, _OTHER_TASK).succeeded
