@@ -25,7 +25,7 @@ def list_absence_edges(
     absent = {
         rsc
         for node in cluster.nodes
-        if node.is_awaited and node.unclean
+        if node.is_holding and node.unclean
         for rsc in node.running_resources
         if rsc.blocked
     }

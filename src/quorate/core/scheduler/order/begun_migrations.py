@@ -15,6 +15,7 @@ from ..steps.terms import Step
 from .edges import PRECEDES, Addition, Edge, link
 from .phases import ends_of, lineage_of
 from .plan import Plan
+from .providers import Reliance
 
 
 def are_migrations_continued(cluster: Cluster, plan: Plan) -> bool:
@@ -22,13 +23,14 @@ def are_migrations_continued(cluster: Cluster, plan: Plan) -> bool:
     return all(plan.taken(begun.rsc, "migrate_from", begun.target) for begun in cluster.begun_migrations.values())
 
 
-def add_remaining_steps(cluster: Cluster, plan: Plan) -> Addition:
+def add_remaining_steps(cluster: Cluster, reliances: Sequence[Reliance], plan: Plan) -> Addition:
     """Add the remaining steps of each migration, and order them before all that depends on its guest."""
     if not cluster.assumptions.counts_guests_as_arrived:
         return Addition()
     successors: dict[Step, list[Step]] = {}
+    loose = {pair[:2] for pair in reliances if not pair.is_mandatory} - {pair[:2] for pair in reliances if pair.is_mandatory}
     for edge in plan.edges:
-        if edge.kind is PRECEDES:
+        if edge.kind is PRECEDES and (plan.is_taken(edge.first) or (edge.first.resource, edge.then.resource) not in loose):
             successors.setdefault(edge.first, []).append(edge.then)
     steps, edges = [], []
     for migration in cluster.begun_migrations.values():

@@ -42,7 +42,7 @@ def _list_feasible_waits(plan: Plan, edges: Sequence[Edge], departures: Mapping[
     for edge in (*edges, *waits):
         inputs.setdefault(edge.then, []).append(edge.first)
     entangled = {step for cycle in find_cycles(inputs) for step in cycle}
-    for departure, vacancy in departures.items():
+    for departure, vacancy in reversed(list(departures.items())):
         if departure in entangled and departure in list_reachable(inputs, [vacancy]):
             inputs[departure].remove(vacancy)
     return [wait for wait in waits if wait.first in inputs[wait.then]]

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from itertools import combinations, pairwise, takewhile
 
-from ..cluster import BUNDLE, CLONE, GROUP, Resource
+from ..cluster import BUNDLE, CLONE, GROUP, Cluster, Resource
 from ..cluster.queries import is_ordered, replicas_of
+from ..policy import Policy
 from ..steps.routes import Routes
 from ..steps.terms import PHASE_ENDS, Step, StepIndex, confirmation_task
 from .edges import BLOCKS, ENABLES, FORCES, PRECEDES, SUPPORTS, Edge, link
@@ -15,19 +16,19 @@ from .phases import ASCENTS, confirmations_of, ends_of, members_of, milestone, p
 _ADDRESS_AGENT = "ocf:quorate:address"
 
 
-def list_milestones(rsc: Resource) -> Iterator[Step]:
+def list_milestones(policy: Policy, rsc: Resource) -> Iterator[Step]:
     for task in _list_phases(rsc):
-        supporters_min = int(task in ASCENTS and rsc.kind is not GROUP)
+        supporters_min = int(_depends_on_members(policy, task) and rsc.kind is not GROUP)
         yield milestone(rsc, task)
         yield milestone(rsc, PHASE_ENDS[task], supporters_min)
         if rsc.kind is CLONE and rsc.notify:
             yield milestone(rsc, confirmation_task(task))
 
 
-def list_collective_edges(steps: StepIndex, rsc: Resource) -> Iterator[Edge]:
+def list_collective_edges(policy: Policy, steps: StepIndex, rsc: Resource) -> Iterator[Edge]:
     phases = _list_phases(rsc)
     for task in phases:
-        yield from _enclose_members(steps, rsc, task)
+        yield from _enclose_members(policy, steps, rsc, task)
     if rsc.kind is not BUNDLE or "promote" in phases:
         for earlier, later in combinations(phases, 2):
             yield from link(ends_of(steps, rsc, earlier), steps.of(rsc, later), PRECEDES)
@@ -53,7 +54,7 @@ def list_member_pairs(group: Resource, named: Collection[Resource]) -> list[tupl
     ]
 
 
-def list_member_edges(steps: StepIndex, routes: Routes, pairs: Sequence[tuple[Resource, Resource]]) -> Iterator[Edge]:
+def list_member_edges(cluster: Cluster, steps: StepIndex, routes: Routes, pairs: Sequence[tuple[Resource, Resource]]) -> Iterator[Edge]:
     """Yield the edges between the members of ordered groups."""
     stops_beneath: dict[Resource, Sequence[Step]] = {}  # For an inactive member: the stops of the nearest active one.
     for earlier, later in pairs:
@@ -61,7 +62,9 @@ def list_member_edges(steps: StepIndex, routes: Routes, pairs: Sequence[tuple[Re
         renewal = () if routes[earlier].migration_source else (FORCES,)
         yield from link(starts, work_of(steps, later, "start"), PRECEDES, ENABLES, *renewal)
         yield from link(later_stops, stops, PRECEDES, ENABLES if routes[later].blocked else BLOCKS)
-        yield from link(stops, later_stops, FORCES)
+        is_returning = cluster.assumptions.counts_guests_as_arrived and earlier.id in cluster.begun_migrations
+        if renewal or not (is_returning and later.migratable):
+            yield from link(stops, later_stops, FORCES)
         stops_beneath[later] = stops or stops_beneath.get(earlier, ())
         if not routes[earlier].sources:
             yield from link(later_stops, starts, PRECEDES, BLOCKS)
@@ -76,21 +79,25 @@ def _list_phases(rsc: Resource) -> Sequence[str]:
     return tuple(PHASE_ENDS) if clone is not None and clone.promotable else ("stop", "start")
 
 
-def _enclose_members(steps: StepIndex, rsc: Resource, task: str) -> Iterator[Edge]:
+def _depends_on_members(policy: Policy, task: str) -> bool:
+    """Return whether the end of this phase is impossible without the members' steps."""
+    return task in ASCENTS or not policy.partial_stop
+
+
+def _enclose_members(policy: Policy, steps: StepIndex, rsc: Resource, task: str) -> Iterator[Edge]:
     """Put the members' steps of one phase between its two milestones."""
     (begin,), (end,) = steps.of(rsc, task), ends_of(steps, rsc, task)
     yield from link([begin], [end], PRECEDES, ENABLES)
     yield Edge(end, FORCES, begin)
     yield from link([end], steps.of(rsc, confirmation_task(task)), PRECEDES, ENABLES, FORCES)
     members = members_of(rsc, task)
-    for member in members if task in ASCENTS else ():
-        yield from link([begin], steps.of(member, task), ENABLES)
+    for member in members if _depends_on_members(policy, task) else ():
         if rsc.kind is GROUP:
             yield from link(proofs_of(steps, member, task), [end], ENABLES)
         else:
             yield from link(ends_of(steps, member, task), [end], SUPPORTS)
     for member in members:
-        yield from link([begin], steps.of(member, task), PRECEDES)
+        yield from link([begin], steps.of(member, task), PRECEDES, *([ENABLES] if task in ASCENTS else []))
         yield from link(ends_of(steps, member, task), [end], PRECEDES, FORCES)
     if rsc.bundle is not None and (clone := rsc.bundle.child) is not None:
         yield from link([begin], steps.of(clone, task), PRECEDES)

@@ -6,8 +6,8 @@ from collections.abc import Iterator, Sequence
 
 from quorate.model.sentences import say
 
-from ..cluster import BUNDLE, CLONE, PRIMITIVE, Message, Node, Resource
-from ..cluster.queries import role_bearing_resource
+from ..cluster import BUNDLE, CLONE, PRIMITIVE, Message, Node, Resource, Role
+from ..cluster.queries import current_role, role_bearing_resource
 from ..constraints.orders import Order, OrderKind
 from ..placement import Placement
 from ..policy import Policy
@@ -75,7 +75,8 @@ class _Expansion:
         firsts = confirmations_of(self._steps, first, order.first_task)
         if first.kind is BUNDLE and first.notify and not self._policy.notifying_bundle:
             firsts = self._steps.of(first, order.first_task)
-        return link(firsts, self._steps.of(then, order.then_task), PRECEDES)
+        is_demoted = order.then_task == "demote" and self._policy.partial_stop and current_role(then) < Role.PROMOTED
+        return link(firsts, self._steps.of(then, "stop" if is_demoted else order.then_task), PRECEDES)
 
     def _bind(self, order: Order, first: Resource, then: Resource) -> Iterator[Edge]:
         """Yield what a mandatory order says beyond the sequence."""
@@ -87,9 +88,8 @@ class _Expansion:
             for step in work_of(steps, then, order.then_task):
                 yield from require_when_needed(proofs, step)
             return
-        if order.is_dependency or (
-            task == "stop" and first.kind is then.kind is PRIMITIVE and self._routes[first].blocked
-        ):
+        is_stuck = task == "stop" and first.kind is PRIMITIVE and self._routes[first].blocked
+        if order.is_dependency or (is_stuck and (then.kind is PRIMITIVE or not self._policy.partial_stop)):
             yield from link(proofs_of(steps, first, task), steps.of(then, order.then_task), ENABLES)
         if not order.is_inverse and not self._is_migrating(first):
             yield from self._renew(first, task, then, work_of(steps, then, order.then_task))

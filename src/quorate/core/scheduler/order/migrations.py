@@ -60,6 +60,8 @@ def add_migration_waits(policy: Policy, routes: Routes, reliances: Sequence[Reli
             if departure and first.task not in _DESCENT_TASKS and (guest, first.resource) not in exempt:
                 other_arrival = plan.steps.find(first.resource, "migrate_from") if first.task == "start" else None
                 edges.append(Edge(other_arrival or first, PRECEDES, departure))
+            elif arrival and first.task == "stonith":
+                edges.append(Edge(first, PRECEDES, arrival))
     return Addition(edges=edges)
 
 

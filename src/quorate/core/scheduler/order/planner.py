@@ -74,7 +74,7 @@ class _Planner:
         cluster, constraints, placement = self.cluster, self.constraints, self.placement
         plan = extend(plan, add_migration_waits(cluster.policy, routes, self.reliances, plan))
         plan = extend(plan, add_monitors(cluster, placement, self.changes, plan))
-        plan = extend(plan, add_remaining_steps(cluster, plan))
+        plan = extend(plan, add_remaining_steps(cluster, self.reliances, plan))
         plan = extend(plan, add_capacity_waits(cluster, plan))
         plan = extend(plan, add_surplus_stops(cluster, self.reliances, plan))
         plan = adopt_in_flight(cluster, routes, plan)
@@ -87,13 +87,13 @@ class _Planner:
         cluster, constraints, placement = self.cluster, self.constraints, self.placement
         collectives = [rsc for rsc in cluster.all_resources if rsc.kind is not PRIMITIVE]
         work = (step for rsc, route in routes.items() for step in list_lifecycle_steps(self.circumstances, rsc, route))
-        steps = StepIndex((*work, *(step for rsc in collectives for step in list_milestones(rsc))))
+        steps = StepIndex((*work, *(step for rsc in collectives for step in list_milestones(cluster.policy, rsc))))
         edges: list[Edge] = []
         for rsc, route in routes.items():
             edges += list_primitive_edges(cluster.policy, route, steps.of(rsc))
         for rsc in collectives:
-            edges += list_collective_edges(steps, rsc)
-        edges += list_member_edges(steps, routes, list_group_pairs(cluster, self.orders))
+            edges += list_collective_edges(cluster.policy, steps, rsc)
+        edges += list_member_edges(cluster, steps, routes, list_group_pairs(cluster, self.orders))
         edges += list_colocation_edges(constraints, steps)
         edges += list_absence_edges(cluster, constraints, self.orders, steps)
         orders = expand_orders(cluster.policy, self.orders, placement, routes, steps)

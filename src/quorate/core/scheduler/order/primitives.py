@@ -8,7 +8,7 @@ from itertools import combinations
 from ..policy import Policy
 from ..steps.routes import Route
 from ..steps.terms import Step
-from .edges import BLOCKS, ENABLES, FALLS_BACK_TO, FORCES, PRECEDES, Edge, EdgeKind
+from .edges import BLOCKS, ENABLES, FALLS_BACK_TO, FORCES, PRECEDES, Edge, EdgeKind, require_when_needed
 
 # By the tasks of two steps: the edges from the first to the second.
 _EDGES: dict[tuple[str, str], tuple[EdgeKind, ...]] = {
@@ -37,9 +37,13 @@ def list_primitive_edges(policy: Policy, route: Route, steps: Sequence[Step]) ->
         else _EDGES_WITHOUT_NEW_PROMOTION
     )
     for one, other in combinations(steps, 2):
-        if other.node is not None:
+        if other.node is None:
+            continue
+        if other.is_latent and other.task == "start" and one.task == "stop" and one.node is not other.node:
+            # A stop that cleans up elsewhere matters only if the primitive restarts anyway.
+            yield from (Edge(one, PRECEDES, other), *require_when_needed([one], other))
+        else:
             for kind in table.get((one.task, other.task), ()):
-                if kind is not FORCES or one.node is other.node:  # To clean up elsewhere restarts nothing.
-                    yield Edge(one, kind, other)
-            for kind in table.get((other.task, one.task), ()):
-                yield Edge(other, kind, one)
+                yield Edge(one, kind, other)
+        for kind in table.get((other.task, one.task), ()):
+            yield Edge(other, kind, one)

@@ -82,8 +82,7 @@ def _list_demotions(given: Circumstances, rsc: Resource, route: Route) -> Iterat
 def _list_stops(given: Circumstances, rsc: Resource, route: Route) -> Iterator[Step]:
     demanded = given.demands.get((rsc, "stop"), ())
     for node in dict.fromkeys((*route.sources, *demanded)) if demanded else route.sources:
-        is_spared = node is route.spared_node or (node is route.target and route.migration_source is not None)
-        if not is_spared or node in demanded:
+        if node is not route.spared_node or node in demanded:
             yield _descent(given, rsc, route, "stop", node, route.is_interrupted or node in demanded)
 
 

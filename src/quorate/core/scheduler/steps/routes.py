@@ -70,19 +70,20 @@ def _find_route(cluster: Cluster, rsc: Resource, assignment: Assignment, is_chan
     if source is target:
         is_restarted = rsc.stop_on_failure or is_stopping or not is_single or (is_changed and rsc.role > Role.STARTED)
         return route._replace(is_interrupted=True) if is_restarted else route
-    can_migrate = (
-        rsc.migratable
-        and is_single
-        and not (rsc.failed or rsc.start_pending or is_changed or rsc.dangling_migration_nodes)
-    )
-    are_ends_clean = all(node is not None and not node.unclean for node in (source, target))
-    return route._replace(is_interrupted=True, migration_source=source if can_migrate and are_ends_clean else None)
+    if is_single and not is_changed and source is not None and target is not None and _can_migrate(rsc, source, target):
+        return route._replace(sources=(source,), is_interrupted=True, migration_source=source)
+    return route._replace(is_interrupted=True)
+
+
+def _can_migrate(rsc: Resource, source: Node, target: Node) -> bool:
+    is_settled = not (rsc.failed or rsc.start_pending or rsc.must_stop_on or rsc.dangling_migration_nodes)
+    return rsc.migratable and is_settled and not source.unclean and not target.unclean
 
 
 def _hold_route(rsc: Resource, route: Route) -> Route:
     """Return the route of a primitive that gets no action. It has a target only if its dependents may rely on it."""
     source = current_node(rsc)
-    if rsc.serves_while_blocked or (rsc.blocked and source is not None and source.is_awaited):
+    if rsc.serves_while_blocked or (rsc.blocked and source is not None and source.is_holding):
         return route._replace(target=source, target_role=rsc.role)
     return route._replace(target=None) if route.blocked else route
 
