@@ -14,7 +14,7 @@ from ..placement import Placement
 from ..steps.definitions import find_changes
 from ..steps.fencing import assess_nodes
 from ..steps.lifecycle import Circumstances, find_demands, list_lifecycle_steps
-from ..steps.routes import Routes, find_routes, rewind
+from ..steps.routes import Routes, call_off, find_routes, rewind
 from ..steps.terms import StepIndex
 from .absent_providers import list_absence_edges
 from .begun_migrations import add_remaining_steps
@@ -65,7 +65,7 @@ class _Planner:
         """Solve until all remaining migrations can take place."""
         plan = self._solve(routes)
         while guests := find_cold_moves(self.cluster.policy, routes, self.reliances, plan):
-            routes = {**routes, **{guest: routes[guest]._replace(migration_source=None) for guest in guests}}
+            routes = {**routes, **{guest: call_off(self.cluster, guest, routes[guest]) for guest in guests}}
             plan = self._solve(routes)
         return routes, plan
 

@@ -44,6 +44,12 @@ def rewind(route: Route, pending: PendingOperation) -> Route:
     return route._replace(sources=(), role=Role.STOPPED, awaited_task="start")
 
 
+def call_off(cluster: Cluster, rsc: Resource, route: Route) -> Route:
+    """Return the route with a stop and a start in place of its live migration."""
+    may_have_arrived = cluster.policy.possible_arrival and not rsc.is_remote_connection
+    return route._replace(migration_source=None, sources=rsc.running_on if may_have_arrived else route.sources)
+
+
 def _find_route(cluster: Cluster, rsc: Resource, assignment: Assignment, is_changed: bool, is_stopping: bool) -> Route:
     sources, target = rsc.running_on, assignment.node if assignment.role > Role.STOPPED else None
     route = Route(sources, rsc.role, target, assignment.role, assignment.managed, assignment.blocked)
