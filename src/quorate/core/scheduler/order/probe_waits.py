@@ -85,7 +85,7 @@ def _list_rivals(constraints: Constraints) -> Iterator[tuple[Resource, Resource,
 def _releases_node(stop: Step, then: Step) -> bool:
     """Return whether a step waits for a stop because it needs the capacity or closes the connection of its node."""
     if then.resource is None:
-        return then.task == "load_stopped"
+        return then.task.startswith("load_stopped")
     return stop.node is not None and then.resource is stop.node.remote_resource
 
 

@@ -12,7 +12,7 @@ from ..cluster import Cluster, Message, Node, Resource
 from ..cluster.queries import can_fence
 from ..constraints import Constraints
 from ..placement import Placement
-from .connections import ConnectionState, connection_state, container_of, is_reachable, is_wanted
+from .connections import container_of, is_reachable, is_wanted
 from .probes import find_unknown, is_refreshed
 from .terms import Step
 from .unfencing import device_digests
@@ -102,14 +102,14 @@ def _find_remote_danger(
 ) -> LocalizedText | None:
     """Return why a remote node that the status shows as clean must be fenced."""
     connection = node.remote_resource
-    if connection is None or not connection.managed or is_reachable(cluster, placement, node) and not node.online:
+    if connection is None or not connection.managed or is_wanted(placement, connection):
         return None
-    is_lost = connection_state(placement, node, connection) is ConnectionState.LOST
-    if not node.online:
-        return say("reasons.connection-lost") if is_lost or (unknown and cluster.fencing_enabled) else None
-    if is_lost and unknown:
-        return say("reasons.remote-unknown")
-    return say("reasons.remote-active") if is_lost and node.running_resources else None
+    is_broken = connection.failed or any(host.unclean for host in connection.running_on)
+    if node.online:
+        code = "reasons.remote-active" if node.running_resources else "reasons.remote-unknown"
+        return say(code) if is_broken and (node.running_resources or unknown) else None
+    is_suspect = (is_broken and not node.remote_was_fenced) or (unknown and cluster.fencing_enabled)
+    return say("reasons.connection-lost") if is_suspect else None
 
 
 def _find_obstacle(cluster: Cluster, node: Node, can_be_reached: bool) -> str | None:
