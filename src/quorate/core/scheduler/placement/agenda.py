@@ -36,13 +36,19 @@ class Choose(NamedTuple):
     rsc: Resource
 
 
+class Rank(NamedTuple):
+    """The instances of the clone or bundle are put in the order in which they get their nodes."""
+
+    rsc: Resource
+
+
 class Distribute(NamedTuple):
     """The instances of the clone, or the replicas of the bundle, get their nodes and roles."""
 
     rsc: Resource
 
 
-Entry = Follow | Heed | AwaitClones | Choose | Distribute
+Entry = Follow | Heed | AwaitClones | Choose | Rank | Distribute
 
 
 def build_agenda(problem: Problem, resources: Iterable[Resource]) -> list[Entry]:
@@ -81,12 +87,16 @@ def _expand(problem: Problem, rsc: Resource) -> Iterator[Entry | Resource]:
             if isinstance(entry, Follow):
                 yield from _list_prerequisites(entry.colocation)
             yield entry
+    elif rsc.kind is BUNDLE:
+        yield Rank(rsc)
+        for colocation in sorted(problem.followed[rsc], key=lambda colocation: not colocation.mandatory):
+            yield from _list_prerequisites(colocation)
+        yield Distribute(rsc)
     else:
         for colocation in problem.followed[rsc]:
             yield from _list_prerequisites(colocation)
-        if rsc.kind is not BUNDLE:
-            yield from (Heed(rsc, colocation) for colocation in problem.heeded[rsc])
-        yield Distribute(rsc)
+        yield from (Heed(rsc, colocation) for colocation in problem.heeded[rsc])
+        yield from (Rank(rsc), Distribute(rsc))
 
 
 def _list_prerequisites(colocation: Colocation) -> list[Resource]:

@@ -51,7 +51,7 @@ class Decisions(msgspec.Struct, eq=False):
     loads: dict[Node, int]  # The number of primitives assigned to each node.
     capacity: dict[Node, Mapping[str, int]]
     sequence: list[Resource]  # The primitives in the order of their choices.
-    rankings: dict[Resource, Sequence[Resource]]  # The instances of each placed clone, best first.
+    rankings: dict[Resource, Sequence[Resource]]  # The instances of each clone or bundle, best first.
 
     def node_of(self, rsc: Resource) -> Node | None:
         """Return the node of a primitive, or the one node that the placed members of a group share."""
@@ -67,7 +67,7 @@ class Decisions(msgspec.Struct, eq=False):
         return rsc.role_limit if choice is None else choice.role
 
     def instances_of(self, collective: Resource) -> Sequence[Resource]:
-        return self.rankings.get(collective) or instances_of(collective)
+        return instances_of(collective) if collective.bundle else self.rankings[collective]
 
     def is_decided(self, rsc: Resource) -> bool:
         return self.choices[rsc] is not None if rsc.kind is PRIMITIVE else all(map(self.is_decided, rsc.children))

@@ -26,27 +26,21 @@ def follow(decisions: Decisions, rsc: Resource, colocation: Colocation) -> Score
     table, primary = decisions.scores[rsc].by_node, colocation.primary
     if not decisions.is_decided(primary):
         return table
-    units: Sequence[Resource] = [primary]
-    if primary.kind >= CLONE:
+    if is_by_role(colocation) or (primary.kind >= CLONE and colocation.score >= INFINITY and not is_pairwise(colocation)):
+        result = _follow_hosts(decisions, table, colocation)
+        # An instance that cannot be promoted may still run.
+        is_strict = colocation.mandatory and colocation.dependent_role is not Role.PROMOTED
+        return result if is_strict or decisions.open_nodes(result) else table
+    units = decisions.instances_of(primary) if primary.kind >= CLONE else [primary]
+    if is_pairwise(colocation):
         hosts = find_hosts(decisions, colocation)
-        if is_by_role(colocation):
-            return _follow_role(decisions, table, colocation, hosts)
-        if is_pairwise(colocation):
-            node = find_best_node(decisions, table, [node for node in hosts if node in table])
-            if node is None:
-                return dict.fromkeys(table, -INFINITY) if colocation.score >= INFINITY else table
-            units = hosts[node][:1]
-        elif colocation.score >= INFINITY:
-            if not has_role(decisions, rsc, colocation.dependent_role):
-                return table
-            return {node: score if node in hosts else -INFINITY for node, score in table.items()}
-        else:
-            units = decisions.instances_of(primary)
+        if (node := find_best_node(decisions, table, [node for node in hosts if node in table])) is None:
+            return dict.fromkeys(decisions.problem.cluster.nodes, -INFINITY) if colocation.score >= INFINITY else table
+        units = hosts[node][:1]
     if has_role(decisions, rsc, colocation.dependent_role):
         for partner in list_partners(decisions, colocation, units):
-            shifted = _shift(table, colocation, decisions.node_of(partner))
-            if colocation.mandatory or decisions.open_nodes(shifted):
-                table = shifted
+            result = _shift(table, colocation, decisions.node_of(partner))
+            table = result if colocation.mandatory or decisions.open_nodes(result) else table
     return table
 
 
@@ -62,12 +56,13 @@ def lacks_counterpart(decisions: Decisions, rsc: Resource) -> bool:
 def find_hosts(decisions: Decisions, colocation: Colocation) -> dict[Node, list[Resource]]:
     """Return by node the instances of a clone or bundle on which the dependent can rely."""
     primary = colocation.primary
-    needs_role = primary.promotable or (primary.kind is BUNDLE and not is_pairwise(colocation))
+    needs_promotion = primary.kind is BUNDLE and colocation.primary_role is Role.PROMOTED and not is_pairwise(colocation)
+    role = colocation.primary_role if primary.promotable or needs_promotion else Role.UNKNOWN
     hosts: dict[Node, list[Resource]] = {}
     for instance in decisions.instances_of(primary):
         node = decisions.node_of(instance)
         if node is not None and (is_by_role(colocation) or not is_blocked(instance)):
-            if not needs_role or has_role(decisions, instance, colocation.primary_role):
+            if has_role(decisions, instance, role):
                 hosts.setdefault(node, []).append(instance)
     return hosts
 
@@ -130,21 +125,19 @@ def _shift(table: ScoreTable, colocation: Colocation, host: Node | None) -> Scor
     return {**table, **{node: add_scores(table[node], score) for node in site}}
 
 
-def _follow_role(
-    decisions: Decisions, table: ScoreTable, colocation: Colocation, hosts: dict[Node, list[Resource]]
-) -> ScoreTable:
-    """Follow the instances in a role. A dependent that must run with one takes over its score."""
-    if colocation.score < INFINITY:
-        for node, instances in hosts.items():
-            for _ in instances:
-                if decisions.open_nodes(shifted := _shift(table, colocation, node)):
-                    table = shifted
+def _follow_hosts(decisions: Decisions, table: ScoreTable, colocation: Colocation) -> ScoreTable:
+    """Return the scores after the colocation with all hosts at once. A mandatory one by role passes their scores on."""
+    is_confined = colocation.score >= INFINITY
+    if is_confined and is_by_role(colocation) and colocation.dependent_role is colocation.primary_role is Role.PROMOTED:
         return table
-    if colocation.dependent_role is Role.PROMOTED:
-        return table
-    leads = {node: next(primitives_below(instances[-1])) for node, instances in hosts.items()}
-    inherited = {
-        site_of(node, colocation): 0 if lead in decisions.problem.unmanaged else decisions.scores[lead].by_node[node]
-        for node, lead in leads.items()
-    }
-    return {node: add_scores(own, inherited.get(site_of(node, colocation), -INFINITY)) for node, own in table.items()}
+    terms: dict[object, int] = {}
+    for node, instances in find_hosts(decisions, colocation).items():
+        site = site_of(node, colocation)
+        if not is_confined:
+            terms[site] = terms.get(site, 0) + colocation.score * len(instances)
+        elif is_by_role(colocation) and (lead := next(primitives_below(instances[-1]))) not in decisions.problem.unmanaged:
+            terms[site] = decisions.scores[lead].by_node[node]
+        else:
+            terms[site] = 0
+    default = -INFINITY if is_confined else 0
+    return {node: add_scores(score, terms.get(site_of(node, colocation), default)) for node, score in table.items()}

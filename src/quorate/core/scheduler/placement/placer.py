@@ -9,7 +9,7 @@ from quorate.model.values import INFINITY
 from ..cluster import GROUP, BundleReplica, Cause, Node, Resource, Role
 from ..cluster.queries import current_node, current_role, instances_of, primitives_below
 from ..constraints import Colocation
-from .agenda import AwaitClones, Choose, Distribute, Entry, Follow, Heed, list_entries
+from .agenda import AwaitClones, Choose, Distribute, Entry, Follow, Heed, Rank, list_entries
 from .capacity import Demands
 from .choice import choose
 from .decisions import NOWHERE, Decisions
@@ -63,6 +63,9 @@ class Placer:
                     scores = scores.replace(table, Cause.COLOCATION, colocation)
                 case AwaitClones():
                     scores = ban_unstarted_nodes(decisions, rsc, scores)
+                case Rank():
+                    ranks = self._rank_instances(self._add_promotion_scores(rsc))
+                    decisions.rankings[rsc] = sorted(ranks, key=ranks.__getitem__)
                 case Distribute():
                     self._distribute(rsc)
                     continue
@@ -80,14 +83,10 @@ class Placer:
 
     def _distribute(self, collective: Resource) -> None:
         decisions = self._decisions
-        priorities = self._add_promotion_scores(collective)
-        instances = sorted(priorities, key=lambda instance: self._instance_rank(instance, priorities[instance]))
-        if collective.clone is not None:
-            decisions.rankings[collective] = instances
-        for branch in spread(decisions, collective, instances, self._place_unit):
+        for branch in spread(decisions, collective, decisions.rankings[collective], self._place_unit):
             decisions.adopt(branch)
         if collective.promotable:
-            self._promote(collective, priorities)
+            self._promote(collective)
         if (bundle := collective.bundle) is not None:
             for replica in bundle.replicas:
                 self._fill_replica(replica)
@@ -98,7 +97,7 @@ class Placer:
                 self._rescore(
                     decisions, clone, Scores({replica.node: 0 for replica in bundle.replicas if replica.node})
                 )
-                self._promote(clone, self._add_promotion_scores(clone))
+                self._promote(clone)
 
     def _fill_replica(self, replica: BundleReplica) -> None:
         """Place the address, the connection and the primitive of a replica whose container has its node."""
@@ -131,6 +130,9 @@ class Placer:
             priorities[instance] = max([instance.priority, *terms.values()])
         return priorities
 
+    def _rank_instances(self, priorities: Mapping[Resource, int]) -> dict[Resource, tuple[int, ...]]:
+        return {instance: self._instance_rank(instance, priority) for instance, priority in priorities.items()}
+
     def _instance_rank(self, instance: Resource, priority: int) -> tuple[int, ...]:
         decisions, node, pull = self._decisions, current_node(instance), 0
         if node is not None and (parent := instance.parent) is not None:
@@ -144,16 +146,17 @@ class Placer:
             pull = table[node]
         return instance_rank(decisions, instance, priority, pull)
 
-    def _promote(self, clone: Resource, priorities: Mapping[Resource, int]) -> None:
+    def _promote(self, clone: Resource) -> None:
         decisions = self._decisions
         claims = {
-            instance: compute_claim(decisions, instance, table, priorities[instance])
+            instance: compute_claim(decisions, instance, table)
             for instance, table in read_promotion_scores(decisions, clone).items()
         }
+        ranks = self._rank_instances(claims)
         self._rescore(decisions, clone, rate_nodes(decisions, clone, claims, self._dependents))
         finals = {instance: final_promotion_score(decisions, instance, claim) for instance, claim in claims.items()}
         ranked = sorted(
-            finals, key=lambda rsc: (-finals[rsc], -current_role(rsc), self._instance_rank(rsc, claims[rsc]))
+            finals, key=lambda rsc: (-finals[rsc], -current_role(rsc), ranks[rsc])
         )
         decisions.rankings[clone] = ranked
         promoted = select_promoted(decisions, clone, [instance for instance in ranked if finals[instance] >= 0])

@@ -52,22 +52,21 @@ def read_promotion_scores(decisions: Decisions, clone: Resource) -> dict[Resourc
     return tables
 
 
-def compute_claim(decisions: Decisions, instance: Resource, promotion_scores: ScoreTable, priority: int) -> int:
+def compute_claim(decisions: Decisions, instance: Resource, promotion_scores: ScoreTable) -> int:
     """Return how strongly the instance itself asks for promotion on its node."""
     node, role = decisions.node_of(instance), decisions.role_of(instance)
     if node is None:
         return -INFINITY
     if node in instance.running_on and all(member.managed and not member.role_limit for member in instance.children):
         role = Role.UNKNOWN if role is Role.STOPPED else role  # A group that stays keeps its claim if a member is lost.
-    by_role = {Role.PROMOTED: priority, Role.UNPROMOTED: -INFINITY, Role.STOPPED: -INFINITY}
+    by_role = {Role.PROMOTED: 0, Role.UNPROMOTED: -INFINITY, Role.STOPPED: -INFINITY}
     problem, owner = decisions.problem, instance.top_with_bundle
     locations = problem.constraints.locations.get(owner, ())
     terms = [location.scores.get(node, 0) for location in locations if location.role is Role.PROMOTED]
-    host = decisions.node_of(instance.replica.container) if instance.replica else node
+    host = (decisions.node_of(instance.replica.container) or node) if instance.replica else node
     for colocation in problem.followed[owner]:
         if (
-            host is not None
-            and colocation.dependent_role >= Role.UNPROMOTED
+            colocation.dependent_role >= Role.UNPROMOTED
             and decisions.is_decided(colocation.primary)
         ):
             terms += _list_colocation_terms(decisions, colocation, host)
