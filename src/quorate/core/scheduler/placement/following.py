@@ -26,7 +26,9 @@ def follow(decisions: Decisions, rsc: Resource, colocation: Colocation) -> Score
     table, primary = decisions.scores[rsc].by_node, colocation.primary
     if not decisions.is_decided(primary):
         return table
-    if is_by_role(colocation) or (primary.kind >= CLONE and colocation.score >= INFINITY and not is_pairwise(colocation)):
+    if is_by_role(colocation) or (
+        primary.kind >= CLONE and colocation.score >= INFINITY and not is_pairwise(colocation)
+    ):
         result = _follow_hosts(decisions, table, colocation)
         # An instance that cannot be promoted may still run.
         is_strict = colocation.mandatory and colocation.dependent_role is not Role.PROMOTED
@@ -56,7 +58,9 @@ def lacks_counterpart(decisions: Decisions, rsc: Resource) -> bool:
 def find_hosts(decisions: Decisions, colocation: Colocation) -> dict[Node, list[Resource]]:
     """Return by node the instances of a clone or bundle on which the dependent can rely."""
     primary = colocation.primary
-    needs_promotion = primary.kind is BUNDLE and colocation.primary_role is Role.PROMOTED and not is_pairwise(colocation)
+    needs_promotion = (
+        primary.kind is BUNDLE and colocation.primary_role is Role.PROMOTED and not is_pairwise(colocation)
+    )
     role = colocation.primary_role if primary.promotable or needs_promotion else Role.UNKNOWN
     hosts: dict[Node, list[Resource]] = {}
     for instance in decisions.instances_of(primary):
@@ -135,7 +139,10 @@ def _follow_hosts(decisions: Decisions, table: ScoreTable, colocation: Colocatio
         site = site_of(node, colocation)
         if not is_confined:
             terms[site] = terms.get(site, 0) + colocation.score * len(instances)
-        elif is_by_role(colocation) and (lead := next(primitives_below(instances[-1]))) not in decisions.problem.unmanaged:
+        elif (
+            is_by_role(colocation)
+            and (lead := next(primitives_below(instances[-1]))) not in decisions.problem.unmanaged
+        ):
             terms[site] = decisions.scores[lead].by_node[node]
         else:
             terms[site] = 0

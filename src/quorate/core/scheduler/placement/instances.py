@@ -39,7 +39,11 @@ def spread(
     counts: Counter[Node] = Counter()
 
     def try_instance(instance: Resource, excluded: Sequence[Node] = (), home: Node | None = None) -> Decisions:
-        usable = set() if instance.removed or vacancies <= 0 else {node for node in nodes if counts[node] < limit}.difference(excluded)
+        usable = (
+            set()
+            if instance.removed or vacancies <= 0
+            else {node for node in nodes if counts[node] < limit}.difference(excluded)
+        )
         branch = decisions.branch()
         unusable = [node for node in branch.scores[instance].by_node if node not in usable]
         for part in (instance, *instance.children):

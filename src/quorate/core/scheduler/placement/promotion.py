@@ -65,10 +65,7 @@ def compute_claim(decisions: Decisions, instance: Resource, promotion_scores: Sc
     terms = [location.scores.get(node, 0) for location in locations if location.role is Role.PROMOTED]
     host = (decisions.node_of(instance.replica.container) or node) if instance.replica else node
     for colocation in problem.followed[owner]:
-        if (
-            colocation.dependent_role >= Role.UNPROMOTED
-            and decisions.is_decided(colocation.primary)
-        ):
+        if colocation.dependent_role >= Role.UNPROMOTED and decisions.is_decided(colocation.primary):
             terms += _list_colocation_terms(decisions, colocation, host)
     return reduce(add_scores, terms, by_role.get(role, promotion_scores.get(node, -1)))
 
