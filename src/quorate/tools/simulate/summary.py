@@ -34,17 +34,16 @@ class _Row(NamedTuple):
 
 _ROWS = (
     _Row({"stop", "ends"}, "Stop", "stop", has_reason=True),
-    _Row({"inactive", "promote"}, "Promote", "promote"),
-    _Row({"inactive", "start"}, "Start", "start"),
+    _Row({"begins", "promote"}, "Promote", "promote"),
+    _Row({"begins", "start"}, "Start", "start"),
     _Row({"migrate_from"}, "Migrate", "migrate_from"),
     _Row({"stop", "start", "failed"}, "Recover", "stop"),
-    _Row({"start", "moves"}, "Move", "stop"),
-    _Row({"start"}, "Restart", "start", has_reason=True),
+    _Row({"stop", "start", "moves"}, "Move", "stop"),
+    _Row({"stop", "start"}, "Restart", "start", has_reason=True),
     _Row({"reload-agent"}, "Reload", "reload-agent"),
     _Row({"demote", "promote"}, "Re-promote", "promote"),
     _Row({"demote"}, "Demote", "demote"),
     _Row({"promote"}, "Promote", "promote"),
-    _Row({"stop"}, "Stop", "stop", has_reason=True),
 )
 
 
@@ -104,7 +103,8 @@ def _describe(schedule: Schedule, rsc: Resource) -> Iterator[SummaryLine]:
     role = role_before(plan, rsc)
     node = current_node(rsc) if role > Role.STOPPED else None
     facts = _collect_facts(plan, rsc, steps, node, wanted.node)
-    row = next(row for row in _ROWS if row.facts <= facts)
+    if (row := next((row for row in _ROWS if row.facts <= facts), None)) is None:
+        return
     subjects = [step for step in steps if step.task == row.task] or steps
     if row.verb == "Stop":
         lines = [(step, _format_state(role, step.node)) for step in subjects]
@@ -120,7 +120,7 @@ def _collect_facts(
     plan: Plan, rsc: Resource, steps: Sequence[Step], node: Node | None, target: Node | None
 ) -> set[str]:
     conditions = {
-        "inactive": node is None,
+        "begins": node is None and target is not None,
         "ends": target is None or any(start in plan.impossible for start in plan.steps.of(rsc, "start")),
         "moves": target is not node,
         "failed": rsc.failed and rsc.stop_on_failure,

@@ -15,6 +15,7 @@ from ..cluster import Cluster, ConfiguredOperation, Message, Node, Resource, Rol
 from ..cluster.queries import fail_count
 from ..placement import Placement
 from ..steps.definitions import PARAMETER_REMEDIES, Change, Changes, Remedy, current_run
+from ..steps.fencing import Outlook
 from ..steps.terms import Step
 from .edges import PRECEDES, Addition, Edge
 from .plan import Plan
@@ -36,7 +37,7 @@ class _Insertion(NamedTuple):
     precedes: Sequence[Step] = ()
 
 
-def add_monitors(cluster: Cluster, placement: Placement, changes: Changes, plan: Plan) -> Addition:
+def add_monitors(cluster: Cluster, placement: Placement, outlook: Outlook, changes: Changes, plan: Plan) -> Addition:
     """Return the steps that start and cancel recurring operations, reload agents, and delete outdated histories."""
     insertions: list[_Insertion] = []
     messages: list[Message] = []
@@ -56,6 +57,8 @@ def add_monitors(cluster: Cluster, placement: Placement, changes: Changes, plan:
         if recurring and assignment.node is not None:
             roles[assignment.node] = assignment.role
         for node, role in roles.items():
+            if node.maintenance or outlook.obstacle("monitor", node):
+                continue
             reloads = [step for step, _, _ in remedies if step.task == "reload-agent" and step.node is node]
             insertions += _adjust_monitors(plan, rsc, node, role, recurring, own_changes, reloads)
     edges = [Edge(first, PRECEDES, step) for step, follows, _ in insertions for first in follows]
@@ -91,18 +94,19 @@ def _adjust_monitors(
     reloads: Sequence[Step],
 ) -> Iterator[_Insertion]:
     """Yield the steps that give the resource the recurring operations of the role that it will have on the node."""
-    if node.maintenance or node.unclean or not (node.online or node.is_remote_or_guest):
-        return
-    active = {(op.task, op.interval_ms) for op in current_run(rsc, node) if op.status != OP_STATUS_CANCELLED}
-    outdated = {(op.task, op.interval_ms) for remedy, _, op in changes if remedy is Remedy.RENEW and op.node is node}
+    run = [op for op in current_run(rsc, node) if op.status != OP_STATUS_CANCELLED]
+    active = {(op.task, op.interval_ms) for op in run}
+    renewed = [change.op for change in changes if change.remedy is Remedy.RENEW]
+    outdated = {(op.task, op.interval_ms) for op in run if op.is_pending or op in renewed}
     route = _list_steps_to_role(plan, rsc, node, role)
     connecting = plan.steps.of(node.remote_resource, "start") if node.remote_resource else ()
     is_reached = not any(step in plan.impossible for step in route) and (
         node.online or any(map(plan.is_taken, connecting))
     )
-    is_new_run = reloads or any(
-        step.task in ("start", "stop") and step in plan.needed for step in (*route, *connecting)
-    )
+    restarts = [step for step in route if step.task in ("start", "stop")] + [
+        step for step in connecting if not step.is_pseudo
+    ]
+    is_new_run = reloads or any(step in plan.needed for step in restarts)
     for op in recurring:
         task, interval_ms = key = op.name or "", op.interval_ms
         if op.role is role or (op.role is Role.UNKNOWN and role in (Role.STARTED, Role.UNPROMOTED)):

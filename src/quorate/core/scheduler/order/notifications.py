@@ -87,7 +87,7 @@ def role_before(plan: Plan, rsc: Resource) -> Role:
     for task, role in (("start", Role.STOPPED), ("promote", Role.UNPROMOTED)):
         if any(step in plan.adopted for step in plan.steps.of(rsc, task)):
             return role
-    return rsc.role
+    return Role.UNPROMOTED if rsc.role is Role.STARTED and rsc.top.promotable else rsc.role
 
 
 def _find_audiences(

@@ -73,7 +73,7 @@ class _Planner:
         """Add the steps and waits that make nothing else needed or impossible."""
         cluster, constraints, placement = self.cluster, self.constraints, self.placement
         plan = extend(plan, add_migration_waits(cluster.policy, routes, self.reliances, plan))
-        plan = extend(plan, add_monitors(cluster, placement, self.changes, plan))
+        plan = extend(plan, add_monitors(cluster, placement, self.outlook, self.changes, plan))
         plan = extend(plan, add_remaining_steps(cluster, self.reliances, plan))
         plan = extend(plan, add_capacity_waits(cluster, plan))
         plan = extend(plan, add_surplus_stops(cluster, self.reliances, plan))

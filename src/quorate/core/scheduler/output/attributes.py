@@ -63,6 +63,8 @@ class AttributeWriter:
             part |= parameters(rsc, step.node)
             part |= settings.parameters
             part |= self._as_variables(settings.meta)
+            if "external-ip" in rsc.meta:
+                part["pcmk_external_ip"] = rsc.meta["external-ip"]
             if needs_container_host_address(rsc) and (host := container_host(self._placement, rsc)):
                 part["addr"] = host.name
             if task in _ACTIVATING_TASKS and (requirement := _relaxed_requirement(self._cluster, rsc)):

@@ -7,7 +7,8 @@ from collections.abc import Iterator, Sequence
 from quorate.model.graph import Action, ActionKind, Graph, Synapse
 from quorate.model.values import INFINITY
 
-from ..cluster import GROUP, PRIMITIVE, Cluster, Resource
+from ..cluster import GROUP, PRIMITIVE, Cluster, Node, Resource
+from ..cluster.queries import guest_connection_in
 from ..order.plan import Plan
 from ..placement import Placement
 from ..steps.connections import router_node
@@ -62,6 +63,7 @@ def _build_action(placement: Placement, plan: Plan, step: Step, action_id: int, 
         ActionKind.PSEUDO if step.is_pseudo else ActionKind.CLUSTER if task in _CLUSTER_TASKS else ActionKind.RESOURCE
     )
     node = None if step.is_pseudo and task != "stonith" else step.node
+    router = router_node(placement, step) if node and node.is_remote_or_guest and not step.is_pseudo else None
     if rsc is None:
         return Action(
             id=action_id,
@@ -70,11 +72,11 @@ def _build_action(placement: Placement, plan: Plan, step: Step, action_id: int, 
             key=step.key,
             node=node.name if node else None,
             node_uuid=node.id if node else None,
+            router_node=router.name if router else None,
             attributes=attributes,
-            downed_nodes=(node.id,) if node and step.meta.get("stonith_action") != "on" else (),
+            downed_nodes=_list_downed_nodes(step, node) if node else (),
             reason=(step.reason or "") if task == "stonith" else "",
         )
-    router = router_node(placement, step) if node and node.is_remote_or_guest else None
     short_id = _short_id(rsc)
     return Action(
         id=action_id,
@@ -93,6 +95,14 @@ def _build_action(placement: Placement, plan: Plan, step: Step, action_id: int, 
         priority=INFINITY if _outlasts_abort(step, rsc) else 0,
         in_flight_key=plan.adopted.get(step, ""),
     )
+
+
+def _list_downed_nodes(step: Step, node: Node) -> tuple[str, ...]:
+    """Return the IDs of the nodes that a shutdown or fencing takes down. A fenced node takes its guests along."""
+    if step.meta.get("stonith_action") == "on":
+        return ()
+    connections = map(guest_connection_in, node.running_resources if step.task == "stonith" else ())
+    return (node.id, *(connection.id for connection in connections if connection))
 
 
 def _short_id(rsc: Resource) -> str:

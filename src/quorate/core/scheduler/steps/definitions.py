@@ -42,11 +42,11 @@ class Changes(msgspec.Struct, frozen=True):
 
 def find_changes(cluster: Cluster, placement: Placement) -> Changes:
     """Return how the histories of all primitives differ from the configuration."""
-    by_resource = {
-        rsc: changes
-        for rsc in placement.assignments
-        if rsc.operations and not rsc.removed and (changes := list(_list_changes(cluster, placement, rsc)))
-    }
+    by_resource: dict[Resource, list[Change]] = {}
+    for primitive in placement.assignments:
+        for rsc, change in _list_changes(cluster, placement, primitive) if primitive.operations else ():
+            if not rsc.removed:
+                by_resource.setdefault(rsc, []).append(change)
     for rsc, op in cluster.expired_monitors:
         by_resource.setdefault(rsc, []).append(Change(Remedy.RENEW, op.node, op))
     restarts = {
@@ -59,11 +59,11 @@ def find_changes(cluster: Cluster, placement: Placement) -> Changes:
 
 
 def current_run(rsc: Resource, node: Node) -> list[Operation]:
-    """Return the resource's history on the node from its last start or successful stop on."""
+    """Return the resource's history on the node from its last change of role on."""
     run: list[Operation] = []
     for op in rsc.operations:
         if op.node is node:
-            if op.task in ("start", "migrate_from") or (op.task == "stop" and op.rc == 0):
+            if op.task in ("start", "migrate_from", "promote", "demote") or (op.task == "stop" and op.rc == 0):
                 run.clear()
             run.append(op)
     return run
@@ -75,16 +75,18 @@ def container_host(placement: Placement, rsc: Resource) -> Node | None:
     return None if container is None else next(iter(placement.nodes_of(container)), current_node(container))
 
 
-def _list_changes(cluster: Cluster, placement: Placement, rsc: Resource) -> Iterator[Change]:
+def _list_changes(cluster: Cluster, placement: Placement, rsc: Resource) -> Iterator[tuple[Resource, Change]]:
     arrival = cluster.assumed_arrival(rsc)
     for node, last_op in {op.node: op for op in rsc.operations}.items():
         if _is_compared(node) and _has_other_agent(rsc, last_op) and not rsc.failed:
-            yield Change(Remedy.DELETE, node, last_op)
+            # An inactive history of an anonymous clone belongs to the instance whose number it has.
+            owner = rsc if node in rsc.running_on else cluster.resource_by_id.get(last_op.history_id, rsc)
+            yield owner, Change(Remedy.DELETE, node, last_op)
     for node in filter(_is_compared, rsc.running_on):
         for op in current_run(rsc, arrival.source if arrival else node):
             remedy = _choose_remedy(cluster, placement, rsc, node, op)
             if remedy is not None and (arrival is None or remedy is Remedy.RESTART):
-                yield Change(remedy, node, op)
+                yield rsc, Change(remedy, node, op)
 
 
 def _is_compared(node: Node) -> bool:
