@@ -6,8 +6,10 @@ from collections.abc import Iterator
 
 from ..cluster import PRIMITIVE, Cleanup, Cluster, Node, Resource
 from ..cluster.queries import fail_count
-from ..steps.connections import is_healthy
+from ..placement import Placement
+from ..steps.connections import is_healthy, is_leaving
 from ..steps.fencing import Outlook
+from ..steps.lifecycle import UNMANAGED
 from ..steps.probes import is_refreshed
 from ..steps.terms import Step, StepIndex
 from .edges import FORCES, PRECEDES, Addition, Edge, link
@@ -18,7 +20,7 @@ def add_clearings(cluster: Cluster, outlook: Outlook, steps: StepIndex) -> Addit
     reasons = {(rsc, node): reason for rsc, node, reason in (*_list_removed_failures(cluster), *cluster.cleanups)}
     clearings, edges = [], []
     for (rsc, node), reason in reasons.items():
-        obstacle = outlook.obstacles.get(node)
+        obstacle = outlook.obstacles.get(node) if rsc.managed else UNMANAGED
         clearing = Step("clear_failcount", rsc, node, obstacle=obstacle, reason=reason, meta={"op_no_wait": "true"})
         clearings.append(clearing)
         if rsc.removed:
@@ -31,7 +33,7 @@ def add_clearings(cluster: Cluster, outlook: Outlook, steps: StepIndex) -> Addit
     return Addition(clearings, edges)
 
 
-def add_deletions(cluster: Cluster, steps: StepIndex) -> Addition:
+def add_deletions(cluster: Cluster, placement: Placement, steps: StepIndex) -> Addition:
     """Return the steps that delete histories."""
     deletions, edges = [Step("lrm_delete", rsc, node) for rsc, node in cluster.expired_locks], []
     is_tidy = cluster.options.remove_after_stop
@@ -40,7 +42,7 @@ def add_deletions(cluster: Cluster, steps: StepIndex) -> Addition:
             continue
         stops = steps.of(rsc, "stop")
         for node in filter(is_healthy, cluster.ordered_nodes):
-            is_obsolete = _is_history_obsolete(rsc, node)
+            is_obsolete = _is_history_obsolete(rsc, node) and not is_leaving(placement, node)
             if is_obsolete or (is_tidy and node in rsc.running_on):
                 deletions.append(deletion := Step("delete", rsc, node, is_latent=not is_obsolete))
                 edges += link(stops, [deletion], PRECEDES, FORCES) + link([deletion], steps.of(rsc, "start"), PRECEDES)
@@ -62,4 +64,4 @@ def _list_removed_failures(cluster: Cluster) -> Iterator[Cleanup]:
 def _is_history_obsolete(rsc: Resource, node: Node) -> bool:
     is_own = rsc.parent is None or rsc.unique  # The instances of an anonymous clone share their history.
     has_history = bool(node.histories.get(rsc.history_id)) and not is_refreshed(rsc, node)
-    return rsc.removed and is_own and has_history and not (node.standby or node.shutdown or node.maintenance)
+    return rsc.removed and is_own and has_history and not (node.standby or node.maintenance)

@@ -12,7 +12,7 @@ from ..cluster import Cluster, Message, Node, Requires, Resource, Role
 from ..cluster.queries import fail_count_name, strip_instance_number
 from ..placement import Placement
 from ..placement.doubts import has_unstoppable_resource_in_doubt
-from ..steps.connections import container_of, is_healthy, is_wanted
+from ..steps.connections import container_of, is_healthy, is_leaving
 from ..steps.definitions import Changes
 from ..steps.fencing import Outlook
 from ..steps.terms import Step, StepIndex
@@ -34,12 +34,16 @@ def add_fencings(cluster: Cluster, placement: Placement, outlook: Outlook, steps
             if not (_restores_role(rsc, step.task, node) and fail_count_name(rsc) in stopped):
                 edges += link(_list_awaited_fencings(placement, outlook, rsc, step.task), [step], PRECEDES)
         elif outlook.is_implied(step.task, node) and _is_held_until_fenced(rsc, node):
-            followers = [*steps.of(rsc.top, "stop"), *([] if rsc.is_bundled else [step])]
+            followers = [] if rsc.is_bundled else [step]
+            if step.task == "stop":
+                followers += [stop for stop in steps.of(rsc.top, "stop") if stop.node in (None, node)]
             edges += link([outlook.fenced[node]], followers, PRECEDES)
     return Addition(list(outlook.fenced.values()), edges)
 
 
-def add_unfencings(cluster: Cluster, outlook: Outlook, changes: Changes, steps: Iterable[Step]) -> Addition:
+def add_unfencings(
+    cluster: Cluster, placement: Placement, outlook: Outlook, changes: Changes, steps: Iterable[Step]
+) -> Addition:
     """Return the unfencings. `steps` includes the probes."""
     if not cluster.enable_unfencing:
         return Addition()
@@ -49,7 +53,7 @@ def add_unfencings(cluster: Cluster, outlook: Outlook, changes: Changes, steps: 
             affected.setdefault((step.node, step.task), []).append(step)
     unfencings, edges = [], []
     for node in cluster.ordered_nodes:
-        if node not in outlook.reachable or node in outlook.unclean or node.shutdown:
+        if node not in outlook.reachable or node in outlook.unclean or is_leaving(placement, node):
             continue
         probes, starts, stops = (affected.get((node, task), []) for task in ("monitor", "start", "stop"))
         if unfencing := create_unfencing(cluster, node, probes + starts, changes):
@@ -79,7 +83,7 @@ def add_shutdowns(cluster: Cluster, placement: Placement, outlook: Outlook, step
 
 def warn_of_blocked_shutdowns(cluster: Cluster, placement: Placement, plan: Plan) -> Iterator[Message]:
     for node in cluster.nodes:
-        if node.shutdown or (node.remote_resource is not None and not is_wanted(placement, node.remote_resource)):
+        if is_leaving(placement, node):
             for stop in _list_stops_for_shutdown(placement, plan.steps, node):
                 if stop.resource is not None and stop in plan.needed and stop in plan.impossible:
                     text = say("warnings.shutdown-blocked", node=node.name, resource=stop.resource.id)

@@ -30,9 +30,9 @@ def add_node_steps(
     probes = add_probes(cluster, placement, outlook, steps)
     additions = (
         add_fencings(cluster, placement, outlook, steps),
-        add_unfencings(cluster, outlook, changes, (*steps, *probes.steps)),
+        add_unfencings(cluster, placement, outlook, changes, (*steps, *probes.steps)),
         add_clearings(cluster, outlook, steps),
-        add_deletions(cluster, steps),
+        add_deletions(cluster, placement, steps),
         add_maintenance_notice(cluster),
         probes,
         add_shutdowns(cluster, placement, outlook, steps),

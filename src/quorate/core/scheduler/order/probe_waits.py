@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from itertools import pairwise
+from itertools import combinations, pairwise
 
 from quorate.model.values import INFINITY
 
@@ -61,11 +61,12 @@ def _list_stop_followers(
     for rsc in cluster.all_resources:
         if rsc.kind in (GROUP, CLONE):
             yield from ((member, rsc, "stopped") for member in rsc.children)
-            is_sequential = rsc.clone.ordered if rsc.clone is not None else is_ordered(rsc)
-            for earlier, later in pairwise(rsc.children) if is_sequential else ():
-                yield later, earlier, "stop"
-                if rsc.kind is GROUP and later.running_on and not earlier.running_on:
-                    yield later, earlier, "start"
+        if rsc.clone is not None and rsc.clone.ordered:
+            yield from ((later, earlier, "stop") for earlier, later in combinations(rsc.children, 2))
+        for earlier, later in pairwise(rsc.children) if rsc.kind is GROUP and is_ordered(rsc) else ():
+            yield later, earlier, "stop"
+            if later.running_on and not earlier.running_on:
+                yield later, earlier, "start"
         for replica in rsc.bundle.replicas if rsc.bundle is not None else ():
             yield replica.container, rsc, "stopped"
             if replica.ip is not None:

@@ -10,7 +10,6 @@ from ..placement import Placement
 from ..steps.connections import DOWNWARD_TASKS, is_healthy, uses_next_session
 from ..steps.terms import Step, StepIndex
 from .edges import ENABLES, FORCES, PRECEDES, Edge, link
-from .phases import work_of
 
 _UNORDERED_TASKS = frozenset({"notify", "lrm_delete"})
 
@@ -44,8 +43,12 @@ def order_remote_steps(
             continue
         starts = _awaited_starts(cluster, steps, connection)
         needs_repair = cluster.policy.usable_connection and step.task == "migrate_from" and connection.failed
-        if step.is_pseudo and step.task in DOWNWARD_TASKS and node.is_guest:
-            continue  # The container's stop does its work.
+        if (
+            step.is_pseudo
+            and step.task in DOWNWARD_TASKS
+            and (node.is_guest or (connection.remote_reconnect_ms and node.remote_was_fenced))
+        ):
+            continue  # Fencing does its work.
         if needs_repair or uses_next_session(placement, connection, step.task):
             yield from link(starts, [step], PRECEDES, ENABLES)
         elif step.task not in ("cancel", "demote") or (step.task == "demote" and node.is_guest):
@@ -60,4 +63,4 @@ def order_remote_steps(
 def _awaited_starts(cluster: Cluster, steps: StepIndex, rsc: Resource) -> Sequence[Step]:
     """Return the start of a connection or container, unless it is up and the cluster leaves it alone."""
     is_left_up = not rsc.managed and not rsc.failed and not rsc.start_pending and any(map(is_healthy, rsc.running_on))
-    return () if is_left_up and cluster.policy.usable_connection else work_of(steps, rsc, "start")
+    return () if is_left_up and cluster.policy.usable_connection else steps.of(rsc, "start")

@@ -28,6 +28,10 @@ def is_reachable(cluster: Cluster, placement: Placement, node: Node) -> bool:
     return node.online or (is_wanted(placement, node.remote_resource) and not is_fenced_remote(cluster, node))
 
 
+def is_leaving(placement: Placement, node: Node) -> bool:
+    return node.shutdown or (node.remote_resource is not None and not is_wanted(placement, node.remote_resource))
+
+
 def uses_next_session(placement: Placement, connection: Resource, task: str) -> bool:
     """Return whether a task goes over the connection as the plan leaves it, and not as it is now."""
     is_open = any(map(is_healthy, connection.running_on)) and connection.partial_migration_target is None
@@ -35,8 +39,8 @@ def uses_next_session(placement: Placement, connection: Resource, task: str) -> 
 
 
 def router_node(placement: Placement, step: Step) -> Node | None:
-    """Return the cluster node that passes a resource's step on to a remote or guest node."""
-    connection = step.node.remote_resource if step.node is not None and step.resource is not None else None
+    """Return the cluster node that passes a step on to a remote or guest node."""
+    connection = step.node.remote_resource if step.node is not None else None
     if connection is None:
         return None
     is_next = uses_next_session(placement, connection, step.meta.get("notify_operation", step.task))

@@ -63,8 +63,9 @@ def _find_changed_device(changes: Changes, node: Node) -> str | None:
 
 def _find_outdated_digest(cluster: Cluster, node: Node) -> str | None:
     attributes = node.attributes
-    is_tracked = "#digests-all" in attributes and "#digests-tracked" in attributes
-    if not node.is_remote and (not is_tracked or node.maintenance or node.is_guest):
+    # An earlier release did not keep the digests of cluster nodes up to date.
+    is_tracked = "#digests-all" in attributes and (node.is_remote or "#digests-tracked" in attributes)
+    if not is_tracked or node.maintenance or node.is_guest:
         return None
     recorded_whole, recorded_public = (attributes.get(f"#digests-{kind}", "").split(",") for kind in ("all", "secure"))
     for device, whole, public in _list_digests(cluster, node):
