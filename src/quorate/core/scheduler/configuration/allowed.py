@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from quorate.model.values import INFINITY
 
 from ..cluster import Discovery
-from .resources import Inventory, Slot
+from .resources import Inventory, ReplicaSlots, Slot
 
 _BUNDLE_NODE_SCORE = 500  # A bundled instance has this score on its own node, as in Pacemaker.
 
@@ -26,6 +26,7 @@ class AllowedNodes:
         for slot in () if cluster.symmetric else inventory.container_ids:
             if slot.settings.is_remote_connection and not slot.removed:  # It may run wherever its container does.
                 self._scores[slot] = {node.index: 0 for node in self._nodes}
+        self._ban_from_listed_guests(inventory, [replica for _, replica in replicas])
         for info, (_, _, _, connection, child, guest, _) in replicas:
             if connection is None or child is None or guest is None:
                 continue
@@ -39,6 +40,15 @@ class AllowedNodes:
             if cluster.policy.bundle_daemon and not info.has_quorate_daemon:
                 self._scores[connection] = {node.index: -INFINITY for node in self._nodes}
                 self.discovery[connection] = {node.index: Discovery.NEVER for node in self._nodes}
+
+    def _ban_from_listed_guests(self, inventory: Inventory, replicas: list[ReplicaSlots]) -> None:
+        """Ban the resources before a replica from its node, if `nodes` lists that. Later ones merely lack a score."""
+        listed = {element.get("uname") for element in inventory.cluster.cib.iterfind("configuration/nodes/node")}
+        for _, container, _, _, _, guest, _ in replicas if inventory.cluster.symmetric else ():
+            if guest is not None and guest.name in listed:
+                for slot in inventory.slots[: container.index + 1]:
+                    self._scores[slot] = {**self.scores(slot), guest.index: -INFINITY}
+                    self.discovery[slot] = {**self.discovery.get(slot, {}), guest.index: Discovery.NEVER}
 
     def scores(self, slot: Slot) -> Mapping[int, int]:
         return self._scores.get(slot, self._default)

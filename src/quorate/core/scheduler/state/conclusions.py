@@ -5,7 +5,10 @@ Source: docs/dev/scheduler/state.md, "Conclusions".
 
 from __future__ import annotations
 
+from quorate.model.values import parse_integer
+
 from ..cluster import BUNDLE, UNSUPPORTED_REASON, Role
+from ..configuration.options import ms_to_seconds
 from .consequences import apply_multiple_active
 from .tallies import Tallies
 
@@ -27,6 +30,23 @@ def draw_conclusions(tallies: Tallies) -> None:
     _stop_possible_arrivals(tallies)
     if tallies.cluster.policy.bundle_daemon:
         _disable_unsupported_bundles(tallies)
+
+
+def update_shutdown_locks(tallies: Tallies) -> None:
+    """Lock each ordinary service to its node if that shuts down. The lock of one that runs anyway has ended."""
+    options, now = tallies.cluster.options, tallies.cluster.now
+    for rsc in tallies.resources if options.shutdown_lock else ():
+        settings, top = rsc.settings, rsc.slot.top
+        if top.parent or top.settings.clone or settings.is_fencing_device or settings.is_remote_connection:
+            rsc.lock = None
+        elif rsc.lock and rsc.running_on:
+            tallies.expired_locks.append((rsc, rsc.lock[0]))
+            rsc.lock = None
+        elif [node.shutdown and not node.unclean for node in rsc.running_on] == [True]:
+            node = rsc.running_on[0]
+            rsc.lock = node, parse_integer(node.settings.attributes.get("shutdown", "")) or now
+            if limit := ms_to_seconds(options.shutdown_lock_limit_ms):
+                tallies.reader.request_recheck(rsc.lock[1] + limit + 1)
 
 
 def _stop_possible_arrivals(tallies: Tallies) -> None:

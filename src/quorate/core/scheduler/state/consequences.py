@@ -56,7 +56,7 @@ def apply_verdict(tallies: Tallies, rsc: ResourceTally, node: NodeTally, verdict
     if verdict.role:
         rsc.known_on.append(node)
     is_active, has_failed = verdict.role > Role.STOPPED, bool(verdict.response)
-    if is_active and (not node.online or node.pending) and rsc.settings.managed and not node.maintenance:
+    if is_active and (not node.online or node.pending) and rsc.settings.managed:
         _handle_absence(tallies, rsc, node, has_failed=has_failed)
     if has_failed and not node.unclean:  # Otherwise the fencing is the response.
         _meet_demands(tallies, rsc, node, _DEMANDS[verdict.response], is_active)
@@ -115,31 +115,27 @@ def _note_failures(tallies: Tallies, rsc: ResourceTally, node: NodeTally, verdic
 
 
 def _handle_absence(tallies: Tallies, rsc: ResourceTally, node: NodeTally, *, has_failed: bool) -> None:
-    """Wait for an offline or joining node on which a managed resource is active, or have it fenced."""
+    """Wait for an offline or joining node on which a managed resource is active, or else have it fenced."""
     cluster, name = tallies.cluster, rsc.slot.id
-    if node.online:
-        if cluster.policy.joining_node and not node.unclean:
-            rsc.block(is_serving=not has_failed)
-    elif is_guest_being_probed(tallies, node):
+    is_awaited = RETURN_AWAITED_ATTRIBUTE in node.marks and not _must_stop_at_target(tallies, rsc, node)
+    is_held = node.is_holding and not cluster.fencing_enabled and not is_awaited
+    if node.online and cluster.policy.joining_node:
+        rsc.block(is_serving=not has_failed)
+    elif node.online or node.maintenance:
+        return
+    elif is_guest_being_probed(tallies, node) or is_awaited or is_held or _is_in_unmanaged_guest(tallies, node):
         rsc.block()
+        if is_held:
+            tallies.reader.warn("held", say("warnings.held", resource=name, node=node.name), name)
     elif is_guest_migrating(tallies, node):
         rsc.block(is_serving=not has_failed)
         tallies.reader.request_recheck(cluster.now + _MIGRATING_GUEST_RECHECK_S)
-    elif _is_in_unmanaged_guest(tallies, node):
-        rsc.block()
     elif node.container is not None:
         rsc.fail()
         demand_fencing(node, say("reasons.active", resource=name))
-    else:
-        if cluster.fencing_enabled and not node.unclean:
-            node.lacks_status_entry = may_reconnect = node.connection is not None and not node.connection.failed
-            demand_fencing(node, say("reasons.active-revocable" if may_reconnect else "reasons.active", resource=name))
-        if RETURN_AWAITED_ATTRIBUTE in node.marks:
-            if not _must_stop_at_target(tallies, rsc, node):
-                rsc.block()
-        elif node.is_holding and not cluster.fencing_enabled:
-            rsc.block()
-            tallies.reader.warn("held", say("warnings.held", resource=name, node=node.name), name)
+    elif cluster.fencing_enabled and not node.unclean:
+        node.lacks_status_entry = may_reconnect = node.connection is not None and not node.connection.failed
+        demand_fencing(node, say("reasons.active-revocable" if may_reconnect else "reasons.active", resource=name))
 
 
 def _must_stop_at_target(tallies: Tallies, rsc: ResourceTally, source: NodeTally) -> bool:

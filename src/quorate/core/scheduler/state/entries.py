@@ -63,7 +63,7 @@ ANSWERED_STATUSES = (codes.OP_STATUS_COMPLETE, codes.OP_STATUS_ERROR)  # The exi
 def read_entries(history: etree._Element, name: str) -> list[Entry]:
     """Return the entries of an `lrm_resource`, oldest first."""
     entries = []
-    for element in history:
+    for element in reversed(history):  # Of two entries for one call, the copy of the failure comes first.
         get = element.get
         if (task := get("operation")) is None:
             continue
@@ -107,6 +107,14 @@ def classify(entry: Entry, is_managed: bool = True, is_bundled: bool = False) ->
 def is_in_flight(entry: Entry) -> bool:
     """Return whether quorate has requested this one-time operation, which is therefore certain to get a result."""
     return entry.is_pending and not entry.interval_ms and entry.xml.get("crm-debug-origin") == PENDING_ORIGIN
+
+
+def is_later(entry: Entry, other: Entry) -> bool:
+    """Compare entries of different nodes, by their time. Within one second, the transitions of one DC decide."""
+    if entry.last_change and other.last_change and entry.last_change != other.last_change:
+        return entry.last_change > other.last_change
+    (dc, number), (other_dc, other_number) = _read_transition(entry), _read_transition(other)
+    return number > other_number if dc == other_dc and number != other_number else entry.is_pending
 
 
 def is_last_failure(entry: Entry) -> bool:

@@ -58,10 +58,6 @@ def drop_expired(tallies: Tallies, rsc: ResourceTally, node: NodeTally, entries:
     if total.count and _has_blocking_failure(rsc, entries):
         rsc.override(failure_timeout_ms=0)
         return entries
-    if _awaits_recovery(tallies, rsc, node, entries):
-        if total.is_expired:
-            node.fail_counts = {**node.fail_counts, count_name(rsc): FailCount(total.count, now)}
-        return entries
     timeout = ms_to_seconds(rsc.settings.failure_timeout_ms)
     expiries = {
         entry: entry.last_change + timeout
@@ -71,6 +67,10 @@ def drop_expired(tallies: Tallies, rsc: ResourceTally, node: NodeTally, entries:
     unexpected = [entry for entry in expiries if entry.rc != entry.target_rc]
     for entry in unexpected:
         tallies.reader.request_recheck(expiries[entry])
+    if _awaits_recovery(tallies, rsc, node, entries):
+        if total.is_expired:
+            node.fail_counts = {**node.fail_counts, count_name(rsc): FailCount(total.count, now)}
+        return entries
     if total.count and not total.is_expired:
         return entries
     old = [
@@ -160,6 +160,7 @@ def _awaits_recovery(tallies: Tallies, rsc: ResourceTally, node: NodeTally, entr
         elif not entry.is_pending:
             latest[entry.interval_ms] = entry
     active_intervals = {entry.interval_ms for entry in entries if not is_last_failure(entry)}
+    active_intervals &= {entry.interval_ms for entry in entries if is_last_failure(entry)}
     return any(
         interval_ms in active_intervals
         and classify(entry) >= Result.SOFT

@@ -52,11 +52,10 @@ def lowest_role(rsc: ResourceTally) -> Role:
 def _describe(tallies: Tallies, rsc: ResourceTally, node: NodeTally) -> Circumstances:
     is_free = rsc.settings.definition.id in tallies.data_free_ids
     has_failed_start = f"fail-count-{count_name(rsc)}#start_0" in node.settings.attributes
-    is_retried = (
-        is_free and has_failed_start and not node.settings.is_remote_or_guest and has_default_recovery(rsc.settings)
-    )
+    can_heal = is_free and has_default_recovery(rsc.settings)
+    is_retried = can_heal and has_failed_start and not node.settings.is_remote_or_guest
     return Circumstances(
-        rsc.settings, node.settings, rsc.slot.removed, is_fenceable(tallies, node), is_free, is_retried
+        rsc.settings, node.settings, rsc.slot.removed, is_fenceable(tallies, node), is_free, can_heal, is_retried
     )
 
 

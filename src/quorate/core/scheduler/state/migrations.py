@@ -13,7 +13,7 @@ from quorate.model.cib.holdings import ARRIVING_FROM_ATTRIBUTE
 from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_OK, OP_STATUS_COMPLETE
 
 from ..cluster import Entry, QuorumPolicy
-from .entries import Result, is_in_flight
+from .entries import Result, is_in_flight, is_later
 from .tallies import History, NodeTally, ResourceTally, Tallies
 
 
@@ -75,7 +75,7 @@ def read_migration(tallies: Tallies, node: NodeTally, history: History, entry: E
     answer = answers[-1] if answers else None
     has_arrived = answer is not None and (answer.rc, answer.status) == (OCF_OK, OP_STATUS_COMPLETE)
     if answer is None or (result >= Result.SOFT and not has_arrived):
-        later = [other for other in far_entries if (other.last_change or 0) > (entry.last_change or 0) > 0]
+        later = [other for other in far_entries if is_later(other, entry)]
     else:
         later = _list_later(far_entries, answer)
     facts = {
@@ -83,7 +83,8 @@ def read_migration(tallies: Tallies, node: NodeTally, history: History, entry: E
         "departure": is_departure,
         "reachable": node.online,
         "outdated": any(
-            other.task in _MOVING_TASKS and not (has_arrived and other.task == "stop" and is_in_flight(other))
+            other.task in _MOVING_TASKS
+            and not (has_arrived and result is Result.SUCCESS and other.task == "stop" and is_in_flight(other))
             for other in _list_later(history.entries, entry)
         ),
         "online": peer is not None and peer.online,
@@ -98,6 +99,17 @@ def read_migration(tallies: Tallies, node: NodeTally, history: History, entry: E
     signs = {sign for sign, is_present in facts.items() if is_present}
     rows = (row for row in _PROGRESS if signs.issuperset(row[0].split()) and signs.isdisjoint(row[1].split()))
     return Migration(next(rows)[2], peer)
+
+
+def awaits_remote_peer(tallies: Tallies, history: History) -> bool:
+    """Return whether the history has a migration with a remote or guest node whose state is not known yet."""
+    ends = (
+        tallies.node_by_name.get(entry.xml.get(end, ""))
+        for entry in history.entries
+        if entry.task in MIGRATION_TASKS
+        for end in ("migrate_source", "migrate_target")
+    )
+    return any(node is not None and node.connection is not None and not node.turn for node in ends)
 
 
 def has_departure_record(tallies: Tallies, arrival: Entry) -> bool:

@@ -25,11 +25,10 @@ class Owners:
     def find_primitive(self, name: str) -> Slot | None:
         """Return the primitive with this name, or else the first instance of the anonymous one."""
         slot = self._inventory.by_id.get(name)
-        if slot is None:
-            slot = self._inventory.by_id.get(f"{strip_instance_number(name)}:0")
-            if slot is None or slot.settings.unique:
-                return None
-        return slot if slot.settings.kind is PRIMITIVE else self._removed.get(name)
+        if slot is None or slot.removed:
+            first = self._inventory.by_id.get(f"{strip_instance_number(name)}:0")
+            slot = slot if first is None or first.settings.unique else first
+        return slot if slot is None or slot.settings.kind is PRIMITIVE else self._removed.get(name)
 
     def assign(self, node: NodeTally, history: History) -> ResourceTally:
         """Return the owner of a history. If the configuration has none, add a removed resource."""
@@ -51,8 +50,8 @@ class Owners:
         for candidate in () if self._is_written_off(sample, clone, node) else candidates:
             rsc = tallies.resources[(candidate.children or [candidate])[position].index]
             parts = (tallies.resources[part.index] for part in candidate.children or [candidate])
-            is_reserved = any(part.blocked for part in parts) or (
-                rsc.pending is not None and rsc.pending[0] is not node
+            is_reserved = tallies.resources[candidate.index].blocked or any(
+                part.pending is not None and part.pending[0] is not node for part in parts
             )
             if not rsc.running_on and (candidate is instance or not is_reserved):
                 return rsc.slot

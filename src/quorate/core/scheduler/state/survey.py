@@ -27,6 +27,7 @@ from . import nodes
 from .consequences import apply_verdict
 from .entries import is_in_flight, read_entries
 from .histories import judge_history, lowest_role
+from .migrations import awaits_remote_peer
 from .owners import Owners
 from .tallies import History, NodeTally, Record, ResourceTally, Tallies
 from .verdicts import Verdict
@@ -36,10 +37,13 @@ if TYPE_CHECKING:
 
 
 class Survey:
-    """Adds all histories to the tallies. Three kinds wait until the ordinary ones have shown what runs elsewhere."""
+    """Adds all histories to the tallies. Some kinds wait until the ordinary ones have shown what runs elsewhere."""
 
     def __init__(self, tallies: Tallies) -> None:
         self._tallies, self._owners = tallies, Owners(tallies)
+        self._providers = {part.slot for node in tallies.nodes for part in (node.connection, node.container) if part}
+        self._unseen_providers: list[tuple[Slot, NodeTally, History]] = []
+        self._migrations: list[tuple[NodeTally, History]] = []
         self._lock_starts: list[tuple[NodeTally, History]] = []
         self._unseen: list[tuple[Slot, NodeTally, History]] = []
         self._refreshed: list[tuple[NodeTally, History]] = []
@@ -54,7 +58,8 @@ class Survey:
                 self._sort_history(node, history)
         for node, history in self._lock_starts:
             self._read_lock_start(node, history)
-        self._read_unseen()
+        self._read_postponed()
+        self._read_unseen(self._unseen)
         for node, history in self._refreshed:
             self._assume_active(node, history)
         for node in tallies.nodes:
@@ -70,7 +75,7 @@ class Survey:
             text = say("warnings.state-unknown", node=name) if state.get("id") else say("warnings.state-without-id")
             tallies.reader.warn("node-state", text)
         count = -1
-        while count != len(waiting):
+        while count != len(waiting) or self._read_postponed():
             count = len(waiting)
             for state, node in list(waiting.items()):
                 node = waiting[state] = node or self._load(state)  # A removed connection brings its node along.
@@ -121,19 +126,20 @@ class Survey:
             if has_lock and slot is not None:
                 self._read(node, history)
         elif slot is not None and not slot.removed and all(never_seen_mark(entry.xml) for entry in entries):
-            self._unseen.append((slot, node, history))
+            (self._unseen_providers if slot in self._providers else self._unseen).append((slot, node, history))
         elif slot is not None and _is_unfinished_lock_start(slot, history):
             self._lock_starts.append((node, history))
+        elif self._providers and awaits_remote_peer(self._tallies, history):
+            self._migrations.append((node, history))
         else:
             self._read(node, history)
 
-    def _read(self, node: NodeTally, history: History) -> ResourceTally:
-        rsc, verdict = self._judge(node, history)
-        apply_verdict(self._tallies, rsc, node, verdict)
-        return rsc
+    def _read(self, node: NodeTally, history: History) -> None:
+        rsc = self._owners.assign(node, history)
+        apply_verdict(self._tallies, rsc, node, self._judge(rsc, node, history))
 
-    def _judge(self, node: NodeTally, history: History) -> tuple[ResourceTally, Verdict]:
-        tallies, rsc = self._tallies, self._owners.assign(node, history)
+    def _judge(self, rsc: ResourceTally, node: NodeTally, history: History) -> Verdict:
+        tallies = self._tallies
         rsc.histories.append((node, history))
         verdict = judge_history(tallies, rsc, node, history)
         if node.is_holding and not node.online and not verdict.role and _may_hide_copy(history):
@@ -148,7 +154,7 @@ class Survey:
             else:
                 rsc.lock = node, locked_at
                 tallies.reader.request_recheck(locked_at + limit + 1 if limit else None)
-        return rsc, verdict
+        return verdict
 
     def _read_lock_start(self, node: NodeTally, history: History) -> None:
         """Count a lock's start as a mere wait if a healthy node holds the lock, which is granted to one node only."""
@@ -156,25 +162,36 @@ class Survey:
         is_stopping = any(
             other is rsc and host in rsc.running_on and entry.task == "stop" for other, host, entry in tallies.in_flight
         )
-        is_steady = rsc.settings.managed and not (rsc.failed or rsc.start_pending or is_stopping)
+        is_steady = (
+            rsc.slot.number < 0 and rsc.settings.managed and not (rsc.failed or rsc.start_pending or is_stopping)
+        )
         is_held, pending = is_steady and [host.is_healthy for host in rsc.running_on] == [True], rsc.pending
-        _, verdict = self._judge(node, history)
+        verdict = self._judge(rsc, node, history)
         if is_held and node.is_healthy and not node.maintenance and verdict.response in (OnFail.IGNORE, OnFail.RESTART):
             rsc.start_pending, rsc.pending = False, pending
             rsc.surplus_nodes += (node,) if verdict.role > Role.STOPPED else ()
             verdict = replace(verdict, role=Role.STOPPED, response=OnFail.IGNORE)
         apply_verdict(tallies, rsc, node, verdict)
 
-    def _read_unseen(self) -> None:
+    def _read_postponed(self) -> bool:
+        """Read the histories that have waited, and that may bring further nodes online. Return whether there were any."""
+        migrations, unseen = self._migrations, self._unseen_providers
+        self._migrations, self._unseen_providers = [], []
+        for node, history in migrations:
+            self._read(node, history)
+        self._read_unseen(unseen)
+        return bool(migrations or unseen)
+
+    def _read_unseen(self, unseen: list[tuple[Slot, NodeTally, History]]) -> None:
         """Read the histories in which the agent has only failed since the boot (decision 0260)."""
-        tallies = self._tallies
-        for slot, node, history in self._unseen:
+        tallies, first = self._tallies, len(self._tallies.unseen)
+        for slot, node, history in unseen:
             rsc = tallies.resources[slot.index]
             peers = (peer for peer in tallies.below(rsc.error_scope) if peer.slot.settings is slot.settings)
             is_served = any(host is not node for peer in peers for host in peer.running_on)
             is_served |= any(never_seen_mark(entry.xml) == RUNNING_ELSEWHERE for entry in history.entries)
             tallies.unseen.append((rsc, node, history, is_served, rsc.settings.managed))
-        for rsc, node, history, is_served, was_managed in tallies.unseen:
+        for rsc, node, history, is_served, was_managed in tallies.unseen[first:]:
             if not is_served:
                 self._read(node, history)
                 continue
@@ -194,7 +211,7 @@ class Survey:
         if not node.unclean or node.container is not None:
             return
         rsc = self._owners.assign(node, history)
-        provides_node = rsc.settings.is_remote_connection or any(guest.container is rsc for guest in tallies.nodes)
+        provides_node = rsc.settings.is_remote_connection or rsc.slot in self._providers
         if not (rsc.running_on or provides_node):
             rsc.history_id = history.name
             apply_verdict(tallies, rsc, node, Verdict(lowest_role(rsc)))
@@ -224,7 +241,7 @@ def _is_written_off(slot: Slot, node: NodeTally) -> bool:
 
 def _is_unfinished_lock_start(slot: Slot, history: History) -> bool:
     """Return whether a lock's last start is pending or has failed, and no completed stop has followed."""
-    if slot.settings.agent_type != "lock" or slot.settings.agent != LOCK_AGENT or slot.number >= 0:
+    if slot.settings.agent_type != "lock" or slot.settings.agent != LOCK_AGENT:
         return False
     changes = [
         entry for entry in history.entries if entry.task == "start" or (entry.task == "stop" and not entry.is_pending)

@@ -171,7 +171,7 @@ class Tallies:
             self.nodes.append(node)
             self.node_by_id.setdefault(settings.id, node)
             node.connection = self.find(node.name) if settings.is_remote_or_guest else None
-            if node.container is not None:
+            if node.container is not None and node.index < inventory.configured_node_count:
                 node.settings = msgspec.structs.replace(
                     settings, attributes={**settings.attributes, "#kind": "container"}
                 )

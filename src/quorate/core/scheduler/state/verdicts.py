@@ -62,6 +62,7 @@ class Circumstances(NamedTuple):
     is_removed: bool
     is_fenceable: bool
     is_free_of_data: bool
+    can_heal: bool
     is_being_retried: bool  # A start has failed, and the node tries it again by itself.
 
 
@@ -125,7 +126,7 @@ def fold(effects: Iterable[tuple[Entry, Effect]], rsc: ResourceSettings, lowest_
         verdict = Verdict(
             role,
             max(response, effect.response),
-            limit if effect.role_limit is None else max(effect.role_limit, limit or Role.UNKNOWN),
+            limit if effect.role_limit is None else min(effect.role_limit, limit or Role.PROMOTED),
             verdict.bans + effect.bans,
             (*verdict.failures, entry) if effect.is_listed else verdict.failures,
             verdict.has_ignored_failure or effect.is_ignored,
@@ -156,12 +157,18 @@ def find_failure_effect(entry: Entry, result: Result, circumstances: Circumstanc
         _STAYS_STOPPED: limit is Role.STOPPED,
     }
     bans = tuple(ban for ban, applies in ban_conditions.items() if applies)
-    blocks = is_stop and result is Result.HARD and entry.status in ANSWERED_STATUSES and not circumstances.is_fenceable
+    blocks = (
+        is_stop
+        and result is Result.HARD
+        and entry.status in ANSWERED_STATUSES
+        and not (circumstances.is_fenceable or circumstances.can_heal)
+    )
     role = _TASKS.get(task, _OTHER_TASK).failed
     if role is None and effective_rc(entry.rc) in (codes.OCF_PROMOTED, codes.OCF_FAILED_PROMOTED):
         role = Role.PROMOTED
     if is_stop and _counts_as_stopped(entry, settings, circumstances):
-        return replace(STOPPED, bans=bans, is_listed=True, blocks=blocks and not circumstances.rsc.skips_fencing)
+        bans = (_STOP_FAILED._replace(covers_clone=True), *(ban for ban in bans if ban is _HARD_ERROR))
+        return replace(STOPPED, bans=bans, is_listed=True, blocks=blocks)
     if not response or (is_stop and response is OnFail.RESTART_CONTAINER):
         effect = _find_success(task, codes.OCF_PROMOTED if role is Role.PROMOTED else entry.target_rc)
         effect = NOTHING if effect is _FOUND_STOPPED else effect  # A failure is no proof of absence.
@@ -184,7 +191,7 @@ def _counts_as_stopped(stop: Entry, settings: OperationSettings, circumstances: 
     is_missing = stop.status == codes.OP_STATUS_NOT_INSTALLED or stop.rc == codes.OCF_NOT_INSTALLED
     if _was_never_started(stop) and (is_missing or circumstances.is_removed):
         return True
-    is_stuck = _choose_response(stop, settings.on_fail) is OnFail.BLOCK or circumstances.is_being_retried
+    is_stuck = settings.on_fail is OnFail.BLOCK or circumstances.is_being_retried
     return is_stuck and circumstances.rsc.skips_fencing and not settings.has_explicit_on_fail
 
 
