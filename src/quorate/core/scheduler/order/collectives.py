@@ -54,20 +54,23 @@ def list_member_pairs(group: Resource, named: Collection[Resource]) -> list[tupl
     ]
 
 
-def list_member_edges(cluster: Cluster, steps: StepIndex, routes: Routes, pairs: Sequence[tuple[Resource, Resource]]) -> Iterator[Edge]:
+def list_member_edges(
+    cluster: Cluster, steps: StepIndex, routes: Routes, pairs: Sequence[tuple[Resource, Resource]]
+) -> Iterator[Edge]:
     """Yield the edges between the members of ordered groups."""
     stops_beneath: dict[Resource, Sequence[Step]] = {}  # For an inactive member: the stops of the nearest active one.
     for earlier, later in pairs:
         starts, stops, later_stops = steps.of(earlier, "start"), steps.of(earlier, "stop"), steps.of(later, "stop")
         renewal = () if routes[earlier].migration_source else (FORCES,)
         yield from link(starts, work_of(steps, later, "start"), PRECEDES, ENABLES, *renewal)
-        yield from link(later_stops, stops, PRECEDES, ENABLES if routes[later].blocked else BLOCKS)
+        hold = ENABLES if routes[later].blocked else BLOCKS
+        yield from link(later_stops, stops, PRECEDES, hold)
         is_returning = cluster.assumptions.counts_guests_as_arrived and earlier.id in cluster.begun_migrations
         if renewal or not (is_returning and later.migratable):
             yield from link(stops, later_stops, FORCES)
         stops_beneath[later] = stops or stops_beneath.get(earlier, ())
         if not routes[earlier].sources:
-            yield from link(later_stops, starts, PRECEDES, BLOCKS)
+            yield from link(later_stops, starts, PRECEDES, hold)
             yield from link(later_stops, stops_beneath[later], PRECEDES)
         if earlier.top.promotable:
             yield from link(proofs_of(steps, earlier, "promote"), steps.of(later, "promote"), PRECEDES, ENABLES, FORCES)
@@ -87,17 +90,18 @@ def _depends_on_members(policy: Policy, task: str) -> bool:
 def _enclose_members(policy: Policy, steps: StepIndex, rsc: Resource, task: str) -> Iterator[Edge]:
     """Put the members' steps of one phase between its two milestones."""
     (begin,), (end,) = steps.of(rsc, task), ends_of(steps, rsc, task)
-    yield from link([begin], [end], PRECEDES, ENABLES)
+    opening = (PRECEDES, ENABLES) if task in ASCENTS else (PRECEDES,)
+    yield from link([begin], [end], *opening)
     yield Edge(end, FORCES, begin)
     yield from link([end], steps.of(rsc, confirmation_task(task)), PRECEDES, ENABLES, FORCES)
     members = members_of(rsc, task)
     for member in members if _depends_on_members(policy, task) else ():
-        if rsc.kind is GROUP:
-            yield from link(proofs_of(steps, member, task), [end], ENABLES)
-        else:
+        if rsc.kind is not GROUP:
             yield from link(ends_of(steps, member, task), [end], SUPPORTS)
+        elif task != "demote":
+            yield from link(proofs_of(steps, member, task), [end], ENABLES)
     for member in members:
-        yield from link([begin], steps.of(member, task), PRECEDES, *([ENABLES] if task in ASCENTS else []))
+        yield from link([begin], steps.of(member, task), *opening)
         yield from link(ends_of(steps, member, task), [end], PRECEDES, FORCES)
     if rsc.bundle is not None and (clone := rsc.bundle.child) is not None:
         yield from link([begin], steps.of(clone, task), PRECEDES)

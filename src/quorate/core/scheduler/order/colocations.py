@@ -29,7 +29,7 @@ def list_colocation_edges(constraints: Constraints, steps: StepIndex) -> Iterato
                 step for part in primitives_below(colocation.dependent) for step in work_of(steps, part, task)
             )
     for (primary, task), thens in followers.items():
-        if supporters := [step for step in work_of(steps, primary, task) if step.obstacle is None]:
+        if supporters := work_of(steps, primary, task):
             presence = milestone(primary, task, supporters_min=1)
             yield from link(supporters, [presence], SUPPORTS)
             yield from link([presence], thens, ENABLES)

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from functools import cache, partial
 
 from quorate.model.sentences import say
 
-from ..cluster import BUNDLE, CLONE, PRIMITIVE, Message, Node, Resource, Role
-from ..cluster.queries import current_role, role_bearing_resource
+from ..cluster import BUNDLE, CLONE, PRIMITIVE, Message, Node, Resource
+from ..cluster.queries import role_bearing_resource
 from ..constraints.orders import Order, OrderKind
 from ..placement import Placement
 from ..policy import Policy
@@ -15,7 +16,7 @@ from ..steps.routes import Routes
 from ..steps.terms import PHASE_ENDS, Step, StepIndex
 from .edges import ENABLES, FORCES, PRECEDES, SUPPORTS, Addition, Edge, link, require_when_needed
 from .interleaving import is_order_interleaved, pair_instances
-from .phases import ROLE_CHANGES, confirmations_of, milestone, proofs_of, sole_node, work_of
+from .phases import ROLE_CHANGES, confirmations_of, ends_of, milestone, proofs_of, sole_node, work_of
 
 
 def expand_orders(
@@ -23,14 +24,25 @@ def expand_orders(
 ) -> Addition:
     expansion = _Expansion(policy, placement, routes, steps)
     edges: list[Edge] = []
-    messages = []
+    quotas, messages = [], []
     for order in orders:
         if _precedes_own_container(steps, order):
             text = say("warnings.guest-ordering", resource=order.first.id, guest=order.then.id)
             messages.append(Message("guest-ordering", text, order.then.id))
+        elif order.firsts_min:
+            quotas.append(milestone(None, "one-or-more", order.firsts_min, name=f"one-or-more:{order.id}"))
+            edges += _list_quota_edges(steps, order, quotas[-1])
         else:
             edges += expansion.expand(order)
-    return Addition(edges=edges, messages=messages)
+    return Addition(quotas, edges, messages)
+
+
+def _list_quota_edges(steps: StepIndex, order: Order, quota: Step) -> Iterator[Edge]:
+    """Put a milestone between the two sides that needs enough of the firsts."""
+    for first in order.firsts:
+        yield from link(confirmations_of(steps, first, order.first_task), [quota], PRECEDES, FORCES, SUPPORTS)
+    kinds = (PRECEDES, ENABLES) if order.is_mandatory else (PRECEDES,)
+    yield from link([quota], steps.of(order.then, order.then_task), *kinds)
 
 
 def _precedes_own_container(steps: StepIndex, order: Order) -> bool:
@@ -44,18 +56,13 @@ class _Expansion:
 
     def __init__(self, policy: Policy, placement: Placement, routes: Routes, steps: StepIndex) -> None:
         self._policy, self._placement, self._routes, self._steps = policy, placement, routes, steps
+        self._work_of = cache(partial(work_of, steps))
         self._renewals: dict[tuple[Resource, str], dict[Node | None, Step]] = {}
 
     def expand(self, order: Order) -> Iterator[Edge]:
         steps = self._steps
-        for first in order.firsts:
-            yield from self._sequence(order, first, order.then)
-        if order.firsts_min:
-            quota = milestone(None, "one-or-more", order.firsts_min, name=f"one-or-more:{order.id}")
-            for first in order.firsts:
-                yield from link(proofs_of(steps, first, order.first_task)[:1], [quota], SUPPORTS)
-            yield from link([quota], steps.of(order.then, order.then_task), ENABLES)
-        elif is_order_interleaved(order):
+        yield from self._sequence(order, order.first, order.then)
+        if is_order_interleaved(order):
             if order.is_dependency:
                 yield from link(
                     proofs_of(steps, order.first, order.first_task), steps.of(order.then, order.then_task), ENABLES
@@ -69,14 +76,16 @@ class _Expansion:
         elif order.first is not order.then or order.first_task != order.then_task:
             yield from self._bind(order, order.first, order.then)
 
-    def _sequence(self, order: Order, first: Resource, then: Resource) -> list[Edge]:
+    def _sequence(self, order: Order, first: Resource, then: Resource) -> Iterator[Edge]:
         if order.kind is OrderKind.OPTIONAL and order.first_task == "stop" and self._is_migrating(first):
-            return []
-        firsts = confirmations_of(self._steps, first, order.first_task)
+            return
+        steps, task = self._steps, order.then_task
+        firsts = confirmations_of(steps, first, order.first_task)
         if first.kind is BUNDLE and first.notify and not self._policy.notifying_bundle:
-            firsts = self._steps.of(first, order.first_task)
-        is_demoted = order.then_task == "demote" and self._policy.partial_stop and current_role(then) < Role.PROMOTED
-        return link(firsts, self._steps.of(then, "stop" if is_demoted else order.then_task), PRECEDES)
+            firsts = steps.of(first, order.first_task)
+        yield from link(firsts, steps.of(then, task), PRECEDES)
+        if self._policy.partial_stop and then.kind >= CLONE and task not in ASCENTS and not self._work_of(then, task):
+            yield from link(firsts, ends_of(steps, then, task), FORCES)  # An empty phase passes the sequence on.
 
     def _bind(self, order: Order, first: Resource, then: Resource) -> Iterator[Edge]:
         """Yield what a mandatory order says beyond the sequence."""
@@ -85,14 +94,14 @@ class _Expansion:
         steps, task = self._steps, order.first_task
         if not order.is_symmetric:
             proofs = proofs_of(steps, first, task)
-            for step in work_of(steps, then, order.then_task):
+            for step in self._work_of(then, order.then_task):
                 yield from require_when_needed(proofs, step)
             return
         is_stuck = task == "stop" and first.kind is PRIMITIVE and self._routes[first].blocked
         if order.is_dependency or (is_stuck and (then.kind is PRIMITIVE or not self._policy.partial_stop)):
             yield from link(proofs_of(steps, first, task), steps.of(then, order.then_task), ENABLES)
         if not order.is_inverse and not self._is_migrating(first):
-            yield from self._renew(first, task, then, work_of(steps, then, order.then_task))
+            yield from self._renew(first, task, then, self._work_of(then, order.then_task))
 
     def _renew(self, first: Resource, task: str, then: Resource, thens: Sequence[Step]) -> Iterator[Edge]:
         """Let the steps be repeated with the phase of `first`. Of a clone, an uncloned dependent sees only its node."""
@@ -103,7 +112,7 @@ class _Expansion:
         node = sole_node(self._placement.nodes_of(then)) if then.kind < CLONE and first.kind is CLONE else None
         if node not in renewals:
             renewals[node] = milestone(first, PHASE_ENDS.get(task, task))
-            causes = (step for step in work_of(self._steps, first, task) if node is None or step.node is node)
+            causes = (step for step in self._work_of(first, task) if node is None or step.node is node)
             yield from link(causes, [renewals[node]], FORCES)
         yield from link([renewals[node]], thens, FORCES)
 

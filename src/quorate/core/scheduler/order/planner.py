@@ -98,7 +98,11 @@ class _Planner:
         edges += list_absence_edges(cluster, constraints, self.orders, steps)
         orders = expand_orders(cluster.policy, self.orders, placement, routes, steps)
         nodes = add_node_steps(cluster, constraints, placement, self.outlook, self.changes, steps)
-        return solve([*steps, *nodes.steps], [*edges, *orders.edges, *nodes.edges], [*orders.messages, *nodes.messages])
+        return solve(
+            [*steps, *orders.steps, *nodes.steps],
+            [*edges, *orders.edges, *nodes.edges],
+            [*orders.messages, *nodes.messages],
+        )
 
 
 def _report_cycles(plan: Plan) -> Addition:

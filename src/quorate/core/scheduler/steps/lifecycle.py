@@ -101,7 +101,7 @@ def _descent(given: Circumstances, rsc: Resource, route: Route, task: str, node:
 def _ascent(given: Circumstances, rsc: Resource, route: Route, task: str, node: Node, is_needed: bool) -> Step:
     """Return a start or a promotion. That of an unmanaged primitive only stands for the role that it has."""
     is_executed = route.managed or route.awaited_task == task
-    is_serving = route.blocked and not is_executed
+    is_serving = (route.blocked or node.is_holding) and not is_executed
     if task == "start":
         is_implied = route.migration_source is not None or (node is route.spared_node and node not in rsc.must_stop_on)
     else:
@@ -133,7 +133,9 @@ def _find_veto(given: Circumstances, rsc: Resource, route: Route, task: str) -> 
         is_unconfirmed = rsc.failed and any(op.is_probe and op.node in rsc.running_on for op in rsc.failures)
         is_frozen = _is_new_role(rsc, route, task) or (is_unconfirmed and cluster.policy.frozen_partition)
         return "quorum freeze" if is_frozen else None
-    return None if cluster.quorum_policy is QuorumPolicy.DEMOTE and route.role > Role.STARTED else "no quorum"
+    return (
+        None if cluster.quorum_policy is QuorumPolicy.DEMOTE and rsc.top.promotable and route.sources else "no quorum"
+    )
 
 
 def _is_new_role(rsc: Resource, route: Route, task: str) -> bool:

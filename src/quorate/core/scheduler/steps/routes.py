@@ -74,9 +74,11 @@ def _find_route(cluster: Cluster, rsc: Resource, assignment: Assignment, is_chan
         if not is_single and rsc.multiple_active is MultipleActive.STOP_UNEXPECTED and target in sources:
             route = route._replace(spared_node=target)
     if source is target:
-        is_restarted = rsc.stop_on_failure or is_stopping or not is_single or (is_changed and rsc.role > Role.STARTED)
+        is_role_outdated = rsc.role > Role.STARTED and (is_changed or not rsc.top.promotable)
+        is_restarted = rsc.stop_on_failure or is_stopping or is_role_outdated or not is_single
         return route._replace(is_interrupted=True) if is_restarted else route
-    if is_single and not is_changed and source is not None and target is not None and _can_migrate(rsc, source, target):
+    is_stale = is_changed and cluster.assumed_arrival(rsc) is not None
+    if is_single and not is_stale and source is not None and target is not None and _can_migrate(rsc, source, target):
         return route._replace(sources=(source,), is_interrupted=True, migration_source=source)
     return route._replace(is_interrupted=True)
 
@@ -89,7 +91,7 @@ def _can_migrate(rsc: Resource, source: Node, target: Node) -> bool:
 def _hold_route(rsc: Resource, route: Route) -> Route:
     """Return the route of a primitive that gets no action. It has a target only if its dependents may rely on it."""
     source = current_node(rsc)
-    if rsc.serves_while_blocked or (rsc.blocked and source is not None and source.is_holding):
+    if rsc.serves_while_blocked or (source is not None and source.is_holding):
         return route._replace(target=source, target_role=rsc.role)
     return route._replace(target=None) if route.blocked else route
 
