@@ -64,4 +64,4 @@ def _list_removed_failures(cluster: Cluster) -> Iterator[Cleanup]:
 def _is_history_obsolete(rsc: Resource, node: Node) -> bool:
     is_own = rsc.parent is None or rsc.unique  # The instances of an anonymous clone share their history.
     has_history = bool(node.histories.get(rsc.history_id)) and not is_refreshed(rsc, node)
-    return rsc.removed and is_own and has_history and not (node.standby or node.maintenance)
+    return rsc.removed and is_own and has_history and (node.maintenance or not node.standby)

@@ -10,17 +10,20 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
+from quorate.model.values import INFINITY
+
 from ..cluster import CLONE, GROUP, PRIMITIVE, Cluster, Node, Resource
 from ..cluster.queries import instances_of, is_interleaved, is_ordered, primitives_below
 from ..constraints import Constraints
 from ..placement import Placement
-from ..steps.connections import container_of
+from ..steps.connections import container_of, is_wanted
 from ..steps.probes import is_refreshed
 from ..steps.terms import Step
 from .plan import Plan
 from .remotes import list_contents
 
 _UNDOING_TASK = {"start": "stop", "promote": "demote"}
+_REFRESH_KINDS = ("here", "anywhere")
 
 
 class _Effect(NamedTuple):
@@ -123,7 +126,7 @@ class _Rules:
             stops = [
                 s for part in primitives_below(rsc) for task in ("demote", "stop") for s in taken(part, task, node)
             ]
-        elif rsc.kind is PRIMITIVE and self._is_planned(effect):
+        elif rsc.kind is PRIMITIVE:
             stops = taken(rsc, _UNDOING_TASK[kind])
             if self._policy.promotion_awaits_probe:
                 stops += taken(rsc, "demote")
@@ -131,14 +134,8 @@ class _Rules:
             return []
         return [stop for stop in stops if not stop.is_pseudo]
 
-    def _is_planned(self, effect: _Effect) -> bool:
-        rsc, kind, _ = effect
-        if rsc.kind is not PRIMITIVE or kind not in _UNDOING_TASK:
-            return True
-        return any(step.node is not None for step in self._plan.steps.of(rsc, kind))
-
     def _list_dependents(self, effect: _Effect) -> list[_Effect]:
-        dependents = self._dependents.get((effect.rsc, effect.kind), ()) if self._is_planned(effect) else ()
+        dependents = self._dependents.get((effect.rsc, effect.kind), ())
         return [_Effect(rsc, kind, effect.origin) for rsc, kind in dependents]
 
 
@@ -147,7 +144,8 @@ _Consequence = tuple[tuple[Resource, str], tuple[Resource, str]]  # A resource a
 
 def _list_restarts(cluster: Cluster, constraints: Constraints, placement: Placement) -> Iterator[_Consequence]:
     for order in constraints.orders:
-        if order.is_dependency and not order.firsts_min and order.then_task in _UNDOING_TASK:
+        stops_anyway = order.then.kind is PRIMITIVE and not is_wanted(placement, order.then)
+        if order.is_dependency and not order.firsts_min and order.then_task in _UNDOING_TASK and not stops_anyway:
             yield (order.first, order.first_task), (order.then, order.then_task)
     for rsc in cluster.all_resources:
         pairs = [(rsc, inner) for inner in list_contents(rsc)]
@@ -159,10 +157,18 @@ def _list_restarts(cluster: Cluster, constraints: Constraints, placement: Placem
 
 
 def _list_reliances(constraints: Constraints) -> Iterator[_Consequence]:
-    for kind in ("here", "anywhere"):
-        for colocation in constraints.colocations:
-            if colocation.score > 0:
-                yield (colocation.primary.top, kind), (colocation.dependent.top, "here")
-        for order in constraints.orders:
-            for first in order.firsts if order.then_task in _UNDOING_TASK else ():
-                yield (first.top, kind), (order.then.top, "here" if first.top.kind is CLONE else "anywhere")
+    sequences = [
+        (first, order.then)
+        for order in constraints.orders
+        if order.then_task in _UNDOING_TASK
+        for first in order.firsts
+    ]
+    for colocation in constraints.colocations:
+        primary, dependent = colocation.primary, colocation.dependent
+        if colocation.score > 0:
+            yield from (((primary.top, kind), (dependent.top, "here")) for kind in _REFRESH_KINDS)
+        elif colocation.score <= -INFINITY:  # Each rival starts only after the other has stopped.
+            sequences += (primary, dependent), (dependent, primary)
+    for first, then in sequences:
+        reach = "here" if first.top.kind is CLONE else "anywhere"
+        yield from (((first.top, kind), (then.top, reach)) for kind in _REFRESH_KINDS)

@@ -13,7 +13,6 @@ from ..constraints import Constraints
 from ..cycles import list_reachable
 from ..placement import Placement
 from ..steps.fencing import Outlook
-from ..steps.probes import is_refreshed
 from ..steps.terms import Step
 from .edges import PRECEDES, Edge
 from .needless_stops import find_suspect_stops
@@ -41,10 +40,10 @@ def order_after_probes(
         if edge.first.task == "stop" and _releases_node(edge.first, edge.then) and plan.is_taken(edge.then):
             pairs += [(probe, edge.then) for probe in by_resource.get(edge.first.resource, ())]
     for step in plan.inputs:
-        if step.task in ("reload", "reload-agent"):
+        if step.task in ("reload", "reload-agent", "migrate_to"):
             pairs += [(probe, step) for probe in by_resource.get(step.resource, ())]
     if cluster.policy.refresh_awaits_probe:
-        pairs += _pair_refreshed_members(constraints, plan, probes)
+        pairs += _pair_members(constraints, plan, probes)
     yield from _link_without_cycles(plan.inputs, pairs)
 
 
@@ -95,14 +94,11 @@ def _list_beginnings(plan: Plan, rsc: Resource, task: str) -> list[Step]:
     return plan.taken(rsc, task) + (plan.taken(rsc, "migrate_to") if task in ("start", "stop") else [])
 
 
-def _pair_refreshed_members(
-    constraints: Constraints, plan: Plan, probes: Sequence[Step]
-) -> Iterator[tuple[Step, Step]]:
-    """Yield the probe of each refreshed member with what is ordered after the stop of its collective."""
+def _pair_members(constraints: Constraints, plan: Plan, probes: Sequence[Step]) -> Iterator[tuple[Step, Step]]:
+    """Yield the probe of each member with what is ordered after the stop of its collective."""
     by_collective: dict[Resource, list[Step]] = {}
     for probe in probes:
-        rsc, node = probe.resource, probe.node
-        if rsc and node and rsc.parent and is_refreshed(rsc, node) and not plan.inputs[probe]:
+        if (rsc := probe.resource) and rsc.parent and not plan.inputs[probe]:
             by_collective.setdefault(rsc.top_with_bundle, []).append(probe)
     for order in constraints.orders:
         for probe in by_collective.get(order.first, ()) if order.first_task == "stop" else ():
