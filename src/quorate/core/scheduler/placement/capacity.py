@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from quorate.model.values import INFINITY
 
 from ..cluster import CLONE, GROUP, Cause, Cluster, Node, Resource, Role
-from ..cluster.queries import is_colocated, list_departures, primitives_below
+from ..cluster.queries import instances_of, is_colocated, list_departures, primitives_below
 from ..constraints import Colocation, Constraints
 from ..constraints.inheritance import as_dependent, as_primary
 from ..constraints.reach import list_reachable
@@ -69,7 +69,8 @@ class Demands:
                 if other is not rsc.enclosing_clone
             ]
             parts = dict.fromkeys(part for unit in units if unit.kind <= GROUP for part in primitives_below(unit))
-            consumers = [part for part in parts if part.utilization]
+            containers = [other for bundle in resources if bundle.bundle for other in instances_of(bundle)[:1]]
+            consumers = [part for part in (*parts, *containers) if part.utilization]
             peers = list_reachable([rsc], self._list_peers) if rsc.top_with_bundle.kind < CLONE else [rsc]
             self._consumers |= dict.fromkeys(peers, consumers)
         return self._consumers[rsc]

@@ -25,8 +25,7 @@ def choose(decisions: Decisions, demands: Demands, rsc: Resource, favourite: Nod
         scores = scores.ban(cluster.nodes, Cause.TARGET_ROLE, rsc.role_limit_reason)
     nowhere = Choice(None, Role.STOPPED, reported := scores.by_node)
     if rsc in decisions.problem.unmanaged:
-        stays = current is not None and not lacks_counterpart(decisions, rsc)
-        return Choice(current, rsc.role, reported) if stays else nowhere, scores.note(Cause.UNMANAGED)
+        return Choice(current, rsc.role, reported) if current else nowhere, scores.note(Cause.UNMANAGED)
     if cluster.stop_all:
         return nowhere, scores.note(Cause.OPTION, "stop-all-resources")
     if cluster.options.placement_strategy != "default":

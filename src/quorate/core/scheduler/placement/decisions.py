@@ -60,6 +60,10 @@ class Decisions(msgspec.Struct, eq=False):
         nodes = {self.node_of(member) for member in rsc.children} - {None}
         return nodes.pop() if len(nodes) == 1 else None
 
+    def host_of(self, instance: Resource) -> Node | None:
+        """Return the node of an instance, or that of its container in a bundle."""
+        return self.node_of(instance.replica.container if instance.replica else instance)
+
     def role_of(self, rsc: Resource) -> Role:
         if rsc.kind is not PRIMITIVE:
             return max(map(self.role_of, rsc.children), default=Role.STOPPED)
@@ -77,13 +81,15 @@ class Decisions(msgspec.Struct, eq=False):
         return [node for node, score in table.items() if score >= 0 and node in available]
 
     def record(self, rsc: Resource, choice: Choice) -> None:
+        """Record the choice for a primitive, which replaces any earlier one."""
+        node, earlier = choice.node, self.choices[rsc]
         self.choices[rsc] = choice
-        self.sequence.append(rsc)
-        if (node := choice.node) is not None:
-            self.loads[node] += 1
-            if rsc.utilization:
-                amounts = self.capacity[node].items()
-                self.capacity[node] = {name: amount - rsc.utilization.get(name, 0) for name, amount in amounts}
+        if earlier is None:
+            self.sequence.append(rsc)
+        elif earlier.node is not None:
+            self._load(earlier.node, rsc, -1)
+        if node is not None:
+            self._load(node, rsc, 1)
         if rsc.is_remote_connection and (remote := self.problem.cluster.node_by_name.get(rsc.id)) is not None:
             is_usable = node is not None and choice.role is not Role.STOPPED and self._is_usable_if_connected(remote)
             self.available = self.available | {remote} if is_usable else self.available - {remote}
@@ -104,6 +110,12 @@ class Decisions(msgspec.Struct, eq=False):
         self.choices.update(branch.choices)
         self.sequence += branch.sequence
         self.available, self.loads, self.capacity = branch.available, branch.loads, branch.capacity
+
+    def _load(self, node: Node, rsc: Resource, count: int) -> None:
+        self.loads[node] += count
+        if rsc.utilization:
+            amounts = self.capacity[node].items()
+            self.capacity[node] = {name: amount - count * rsc.utilization.get(name, 0) for name, amount in amounts}
 
     def _is_usable_if_connected(self, node: Node) -> bool:
         if node.is_remote and node.remote_was_fenced and not node.online and self.problem.cluster.policy.fenced_remote:

@@ -46,11 +46,11 @@ def follow(decisions: Decisions, rsc: Resource, colocation: Colocation) -> Score
     return table
 
 
-def lacks_counterpart(decisions: Decisions, rsc: Resource) -> bool:
-    """Return whether the instance needs one of another collective, which has none on any of its allowed nodes."""
+def lacks_counterpart(decisions: Decisions, instance: Resource) -> bool:
+    """Return whether the placed instance needs one of another collective, which has none on its host."""
     return any(
-        decisions.scores[rsc].by_node.keys().isdisjoint(find_hosts(decisions, tie))
-        for tie in decisions.problem.followed[rsc]
+        decisions.host_of(instance) not in find_hosts(decisions, tie)
+        for tie in decisions.problem.followed[instance.top_with_bundle]
         if tie.score >= INFINITY and is_pairwise(tie) and not is_by_role(tie) and decisions.is_decided(tie.primary)
     )
 

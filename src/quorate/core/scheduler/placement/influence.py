@@ -191,7 +191,7 @@ def _is_inner_member(link: _Link) -> bool:
     """Return whether a constraint names a member that lacks its group's locations, which only the first one has."""
     colocation, speaker = link
     return (
-        colocation.explicit and speaker in (colocation.dependent, colocation.primary) and follows_first_member(speaker)
+        colocation.explicit and speaker is colocation.dependent and follows_first_member(speaker)
     )
 
 

@@ -13,7 +13,7 @@ from .agenda import AwaitClones, Choose, Distribute, Entry, Follow, Heed, Rank, 
 from .capacity import Demands
 from .choice import choose
 from .decisions import NOWHERE, Decisions
-from .following import follow
+from .following import follow, lacks_counterpart
 from .influence import Influence, find_dependent_speaker, find_primary_speaker
 from .instances import instance_rank, spread
 from .promotion import compute_claim, final_promotion_score, rate_nodes, read_promotion_scores, select_promoted
@@ -148,6 +148,9 @@ class Placer:
 
     def _promote(self, clone: Resource) -> None:
         decisions = self._decisions
+        for instance in clone.children:
+            for part in primitives_below(instance) if lacks_counterpart(decisions, instance) else ():
+                decisions.record(part, (decisions.choices[part] or NOWHERE)._replace(node=None, role=Role.STOPPED))
         claims = {
             instance: compute_claim(decisions, instance, table)
             for instance, table in read_promotion_scores(decisions, clone).items()

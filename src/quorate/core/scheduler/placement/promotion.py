@@ -57,13 +57,15 @@ def compute_claim(decisions: Decisions, instance: Resource, promotion_scores: Sc
     node, role = decisions.node_of(instance), decisions.role_of(instance)
     if node is None:
         return -INFINITY
+    if role is Role.PROMOTED:  # It is unmanaged.
+        return INFINITY
     if node in instance.running_on and all(member.managed and not member.role_limit for member in instance.children):
         role = Role.UNKNOWN if role is Role.STOPPED else role  # A group that stays keeps its claim if a member is lost.
-    by_role = {Role.PROMOTED: 0, Role.UNPROMOTED: -INFINITY, Role.STOPPED: -INFINITY}
+    by_role = {Role.UNPROMOTED: -INFINITY, Role.STOPPED: -INFINITY}
     problem, owner = decisions.problem, instance.top_with_bundle
     locations = problem.constraints.locations.get(owner, ())
     terms = [location.scores.get(node, 0) for location in locations if location.role is Role.PROMOTED]
-    host = (decisions.node_of(instance.replica.container) or node) if instance.replica else node
+    host = decisions.host_of(instance) or node
     for colocation in problem.followed[owner]:
         if colocation.dependent_role >= Role.UNPROMOTED and decisions.is_decided(colocation.primary):
             terms += _list_colocation_terms(decisions, colocation, host)
@@ -75,8 +77,7 @@ def rate_nodes(decisions: Decisions, clone: Resource, claims: Mapping[Resource, 
     problem, scores, owner = decisions.problem, decisions.scores[clone], clone.top_with_bundle
     for instance, claim in claims.items():
         if (node := decisions.node_of(instance)) is not None:
-            term = INFINITY if decisions.role_of(instance) is Role.PROMOTED else max(claim, 0)
-            scores = scores.add({node: term}, Cause.PROMOTION, instance.id)
+            scores = scores.add({node: max(claim, 0)}, Cause.PROMOTION, instance.id)
     table = scores.by_node
     containers = {node: _find_attribute_container(clone.children[0], node) for node in table if clone.is_bundled}
     hosts = {
