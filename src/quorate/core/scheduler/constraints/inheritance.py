@@ -22,7 +22,11 @@ def as_dependent(constraints: Constraints, rsc: Resource) -> Sequence[Colocation
         ties = (tie for member in parent.children[1:] for tie in constraints.by_dependent.get(member, ()))
         own = [*own, *(tie for tie in ties if tie.primary.parent is not parent)]
     elif parent.kind is GROUP and rsc is not parent.children[0]:
-        if not inherited or parent.parent or all(member.managed for member in parent.children[: parent.children.index(rsc)]):
+        if (
+            not inherited
+            or parent.parent
+            or all(member.managed for member in parent.children[: parent.children.index(rsc)])
+        ):
             return own
         inherited = [colocation for colocation in inherited if colocation.score >= INFINITY]
     return sorted([*inherited, *own], key=primary_rank) if own else inherited

@@ -11,7 +11,6 @@ from .addresses import ban_less_fit_nodes
 from .base import is_frozen
 from .capacity import Demands
 from .decisions import Choice, Decisions
-from .following import lacks_counterpart
 from .ranking import find_best_node
 from .readiness import ban_unready_nodes, is_placed_by_readiness
 from .scores import Scores

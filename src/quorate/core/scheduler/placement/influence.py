@@ -190,9 +190,7 @@ def _is_cornered(decisions: Decisions, dependent: Resource) -> bool:
 def _is_inner_member(link: _Link) -> bool:
     """Return whether a constraint names a member that lacks its group's locations, which only the first one has."""
     colocation, speaker = link
-    return (
-        colocation.explicit and speaker is colocation.dependent and follows_first_member(speaker)
-    )
+    return colocation.explicit and speaker is colocation.dependent and follows_first_member(speaker)
 
 
 def _add_terms(table: ScoreTable, terms: ScoreTable, may_ban: bool) -> ScoreTable:

@@ -69,7 +69,13 @@ def spread(
     for instance in instances:
         home = current_node(instance)
         may_stay = home in decisions.available and decisions.scores[instance].by_node.get(home, -1) >= 0
-        if home and may_stay and counts[home] < share and not (instance.failed or instance.removed) and (branch := try_staying(instance, home)):
+        if (
+            home
+            and may_stay
+            and counts[home] < share
+            and not instance.failed
+            and (branch := try_staying(instance, home))
+        ):
             counts[home] += 1
             vacancies -= 1
             yield branch
