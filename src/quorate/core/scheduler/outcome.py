@@ -12,12 +12,17 @@ from typing import TYPE_CHECKING
 from quorate.model.values import is_true
 
 from . import unpack
-from .cluster import Node, Resource, ResourceVariant, Role
+from .cluster import Cause, Node, Reason, Resource, ResourceVariant, Role
 
 if TYPE_CHECKING:
     from lxml import etree
 
     from .pipeline import Schedule
+
+
+# These keep a resource where it is or keep it stopped, or follow from the kind of the resource.
+_GENERAL_CAUSES = (Cause.TARGET_ROLE, Cause.TICKET, Cause.REMOVED, Cause.UNMANAGED, Cause.QUORUM, Cause.OPTION)
+_GENERAL_FAILURE_BANS = ("multiple-active", "on-fail=stop", "remote reset")
 
 
 def primitives(rsc: Resource) -> Iterator[Resource]:
@@ -40,6 +45,13 @@ def self_and_ancestors(rsc: Resource | None) -> Iterator[Resource]:
         rsc = rsc.parent
 
 
+def is_about_node(reason: Reason) -> bool:
+    """Return whether a reason says something about its node. Reports give the others once, for the resource."""
+    if reason.cause is Cause.FAILURE:
+        return reason.subject not in _GENERAL_FAILURE_BANS
+    return reason.cause not in _GENERAL_CAUSES
+
+
 def will_run(result: Schedule, rsc: Resource) -> bool:
     """Return whether a primitive is assigned to a node and can run there.
 
@@ -58,6 +70,19 @@ def will_run(result: Schedule, rsc: Resource) -> bool:
 def final_node(result: Schedule, rsc: Resource) -> Node | None:
     """Return the node on which a primitive runs after the transition."""
     return result.placement.node_of(rsc) if will_run(result, rsc) else None
+
+
+def will_connect(result: Schedule, node: Node) -> bool:
+    """Return whether a remote or guest node that is offline gets its connection, with no fencing before that."""
+    connection = node.remote_resource
+    if connection is None or node.online or node.fence_reason is not None:
+        return False
+    return result.placement.node_of(connection) is not None
+
+
+def list_unclean_nodes(result: Schedule) -> list[Node]:
+    """Return the nodes that must be fenced. For a remote node that was never seen, a connection is enough."""
+    return [node for node in result.cluster.nodes if node.unclean and not will_connect(result, node)]
 
 
 def departed_node_running(rsc: Resource) -> Node | None:

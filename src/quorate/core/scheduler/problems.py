@@ -1,6 +1,6 @@
 """Lists for the log which nodes a failure excludes, and which wanted resources a plan leaves without a node.
 
-It reads only the reasons that every run records. `quorate explain` gives the full account, at the cost of further runs.
+It reads only the result of one run. `quorate explain` gives the full account, at the cost of further runs.
 """
 
 from __future__ import annotations
@@ -10,8 +10,9 @@ from quorate.model.values import INFINITY
 
 from .cluster import Cause, Cluster, Node, Reason, Resource, ResourceVariant, Role
 from .cluster.healing import can_heal
+from .cluster.queries import hard_error_scope
 from .constraints import Colocation
-from .outcome import primitives, self_and_ancestors, will_run
+from .outcome import is_about_node, primitives, self_and_ancestors, will_run
 from .pipeline import Schedule
 from .waits import find_awaited_service, find_unmet_orders
 
@@ -27,22 +28,29 @@ _FAILURE_TEXTS = {
 
 def find_placement_problems(result: Schedule) -> list[PlacementProblem]:
     """Return the problems of a finished scheduler run, at most `_PROBLEMS_MAX`."""
-    problems = {
-        (rsc.history_id, reason.node): PlacementProblem(
-            resource=rsc.history_id,
-            node=result.cluster.nodes[reason.node].name,
-            why=f"{_format_ban(reason)}. {_format_remedy(result.cluster, rsc, result.cluster.nodes[reason.node])}",
-        )
-        for rsc in result.cluster.all_resources
-        for reason in result.placement.reasons_of(rsc)
-        if reason.cause is Cause.FAIL_COUNT or (reason.cause is Cause.FAILURE and reason.subject == "hard-error")
-    }
-    if not result.cluster.stop_all and not all(node.shutdown for node in result.cluster.nodes if node.online):
-        for top in result.cluster.resources:
+    cluster = result.cluster
+    problems = {}
+    for rsc, reason in _list_failure_bans(result):
+        node = cluster.nodes[reason.node]
+        why = f"{_format_ban(reason)}. {_format_remedy(cluster, rsc, node)}"
+        problems[rsc.history_id, node.index] = PlacementProblem(resource=rsc.history_id, node=node.name, why=why)
+    if not cluster.stop_all and not all(node.shutdown for node in cluster.nodes if node.online):
+        for top in cluster.resources:
             if len(problems) < _PROBLEMS_MAX and (member := _find_unplaced(result, top)) is not None:
                 why = _explain_unplaced(result, member)
                 problems[member.history_id, -1] = PlacementProblem(resource=member.history_id, why=why)
     return list(problems.values())[:_PROBLEMS_MAX]
+
+
+def _list_failure_bans(result: Schedule) -> Iterator[tuple[Resource, Reason]]:
+    """Yield the bans by a fail count or a hard error. That of an anonymous clone is not repeated for its instances."""
+    suspects = (
+        rsc for rsc in result.cluster.all_resources if rsc.failures or rsc.fail_counts or rsc.contained_resources
+    )
+    for rsc in dict.fromkeys(map(hard_error_scope, suspects)):
+        for reason in result.placement.reasons_of(rsc):
+            if reason.cause is Cause.FAIL_COUNT or (reason.cause is Cause.FAILURE and reason.subject == "hard-error"):
+                yield rsc, reason
 
 
 def _format_remedy(cluster: Cluster, rsc: Resource, node: Node) -> str:
@@ -130,7 +138,9 @@ def _find_cluster_obstacle(result: Schedule, rsc: Resource) -> str:
 
 def _find_missing_prerequisite(result: Schedule, rsc: Resource) -> Resource | None:
     """Return a resource that is ordered before this one and has no node."""
-    firsts = (first for order, first in find_unmet_orders(result, rsc) if order.then_task == "start")
+    firsts = (
+        first for order, first in find_unmet_orders(result, rsc) if order.then_task == "start" and not order.firsts_min
+    )
     return next((first for first in firsts if not result.placement.nodes_of(first)), None)
 
 
@@ -145,8 +155,9 @@ def _explain_node(result: Schedule, node: Node, reasons: list[Reason]) -> str:
         if applies:
             return state
     for reason in reasons:
-        if reason.node == node.index and reason.score <= -INFINITY:
-            return _format_ban(reason)
+        if reason.node == node.index and reason.score <= -INFINITY and is_about_node(reason):
+            if reason.cause not in (Cause.COLOCATION, Cause.CLONE_LIMIT):
+                return _format_ban(reason)
     for reason in reasons:
         if isinstance(colocation := reason.subject, Colocation) and colocation.mandatory:
             is_there = any(result.placement.node_of(member) is node for member in primitives(colocation.primary))
@@ -169,5 +180,7 @@ def _format_ban(reason: Reason) -> str:
             return f"banned by {reason.subject}"
         case Cause.ADDRESS:
             return "the address cannot be served"
+        case Cause.UTILIZATION:
+            return "excluded by utilization"
         case _:
             return f"excluded ({reason.cause.name.lower().replace('_', ' ')})"

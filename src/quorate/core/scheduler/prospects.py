@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from functools import reduce
 from typing import TYPE_CHECKING
 
 import msgspec
 
-from quorate.model.values import INFINITY
+from quorate.model.values import INFINITY, add_scores
 
-from .cluster import Assumptions, Cluster, Node, Reason, Resource
+from .cluster import Assumptions, Cause, Cluster, Node, Reason, Resource
+from .cluster.queries import primitives_below
 from .constraints import Constraints, read_constraints
 from .constraints.tickets import list_ticket_fencings, list_ticket_losses
-from .placement import Restrictions
+from .placement import Restrictions, promotion
 from .placement.base import base_scores
-from .placement.promotion import promotion_score_on as promotion_score_on
 from .placement.scores import Scores
 from .placement.scores import is_node_available as is_node_available
 from .state import unpack
@@ -50,7 +51,22 @@ class Prospects(msgspec.Struct, frozen=True, eq=False):
 def assess(cib: etree._Element, now: int) -> Prospects:
     cluster = apply_ticket_losses(unpack(cib, now))
     constraints = read_constraints(cluster)
-    return Prospects(cluster, constraints, base_scores(cluster, constraints, Restrictions()))
+    scores = base_scores(cluster, constraints, Restrictions())
+    return Prospects(cluster, constraints, {rsc: _drop_address_bans(own) for rsc, own in scores.items()})
+
+
+def _drop_address_bans(scores: Scores) -> Scores:
+    """Undo these bans, which come last. The status reports the trouble of an address in its own words."""
+    while scores.cause is Cause.ADDRESS and scores.previous is not None:
+        scores = scores.previous
+    return scores
+
+
+def promotion_score_on(cluster: Cluster, instance: Resource, node: Node) -> int | None:
+    """Return the sum of the promotion scores that the instance's agents have set, or None if there are none."""
+    values = (promotion.promotion_score_on(cluster, part, node) for part in primitives_below(instance))
+    scores = [score for score in values if score is not None]
+    return reduce(add_scores, scores) if scores else None
 
 
 def apply_ticket_losses(cluster: Cluster) -> Cluster:

@@ -12,7 +12,7 @@ import msgspec
 
 from quorate.core.scheduler import Cluster
 from quorate.core.scheduler.cluster import Role
-from quorate.core.scheduler.outcome import primitives
+from quorate.core.scheduler.outcome import list_unclean_nodes, primitives
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.diagnosis.prediction import (
     CibChanges,
@@ -85,16 +85,15 @@ def predict_outage(state: LiveState, new_cib: Cib, timer: OutageTimer | None) ->
         unplaceable=tuple(impact.primitive for impact in ending if impact.primitive not in stops),
         starts=tuple(impact.primitive for impact in (*timed.services, *timed.pending) if impact.fate is Fate.STARTS),
         interrupted_after_maintenance=_deferred_services(state, new_cib, prediction),
-        unknowns=(*map(in_words, prediction.unknowns), *_unfenced_node_reasons(transitions[-1].cluster)),
+        unknowns=(*map(in_words, prediction.unknowns), *_unfenced_node_reasons(transitions[-1])),
         timing_notes=tuple(in_words(note) for note in timed.unknowns if note not in prediction.unknowns),
     )
 
 
-def _unfenced_node_reasons(final_cluster: Cluster) -> Iterator[str]:
+def _unfenced_node_reasons(last_transition: Schedule) -> Iterator[str]:
     """Yield a reason for each node that stays unclean, because the scheduler holds back actions until it is fenced."""
-    for node in final_cluster.nodes:
-        if node.unclean:
-            yield f"actions may wait until {node.name} is fenced"
+    for node in list_unclean_nodes(last_transition):
+        yield f"actions may wait until {node.name} is fenced"
 
 
 def _format_actions(transition: Schedule) -> Iterator[str]:

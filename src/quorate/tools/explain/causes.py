@@ -15,9 +15,8 @@ from quorate.core.scheduler.cluster import ROLE_TEXT, Cause, Cluster, Node, Reas
 from quorate.core.scheduler.cluster.queries import fail_count, fail_count_name
 from quorate.core.scheduler.conditions import format_retry
 from quorate.core.scheduler.constraints import Colocation
-from quorate.core.scheduler.outcome import primitives, self_and_ancestors, will_run
+from quorate.core.scheduler.outcome import is_about_node, primitives, self_and_ancestors, will_connect, will_run
 from quorate.core.scheduler.pipeline import Schedule
-from quorate.core.scheduler.prospects import is_node_available
 from quorate.model.addresses.reports import AddressTrouble
 from quorate.model.sentences import say
 from quorate.model.values import INFINITY
@@ -49,7 +48,7 @@ def explain_placement(plan: Schedule, rsc: Resource, visited_indexes: frozenset[
     is_stopped = assigned_node is None or plan.placement.role_of(rsc) <= Role.STOPPED
     placement = Explanation(
         resource=rsc.id,
-        role=ROLE_TEXT[rsc.role],
+        role=ROLE_TEXT[Role.UNPROMOTED if rsc.role is Role.STARTED and rsc.top.promotable else rsc.role],
         running_on=[node.name for node in cluster.present_nodes(rsc)],
         next_role=ROLE_TEXT[plan.placement.role_of(rsc)],
         has_failed=rsc.failed and bool(rsc.running_on),
@@ -190,7 +189,7 @@ def _recorded_reasons(plan: Schedule, rsc: Resource) -> list[Reason]:
     """Return the reasons behind the resource's own scores. For a colocation, the reason holds the actual change of the
     score, not the constraint's configured score.
     """
-    reasons = plan.placement.reasons_of(rsc)
+    reasons = [reason for reason in plan.placement.reasons_of(rsc) if is_about_node(reason)]
     for ancestor in self_and_ancestors(rsc.parent):  # Its other bans are among the reasons of its members.
         reasons += [
             reason
@@ -209,7 +208,7 @@ def _rate_node(
         if reason.node == node.index:
             node_causes += _to_causes(plan, rsc, reason)
     node_causes = list(dict.fromkeys(node_causes))
-    state_causes = list(_node_state_causes(node))
+    state_causes = list(_node_state_causes(plan, node))
     if node is assigned_node:
         return NodeRating(node=node.name, verdict="chosen", score=score, causes=node_causes)
     if state_causes:
@@ -257,6 +256,8 @@ def _to_causes(plan: Schedule, rsc: Resource, reason: Reason) -> Iterator[Explai
         yield ExplainedCause(kind=kind, subject=subject.id, resource=subject.id, node=node, score=score)
     elif isinstance(subject, AddressTrouble) and node is not None:
         yield explanation.address_cause(rsc, node, subject)
+    elif reason.cause is Cause.CLONE_LIMIT:
+        yield ExplainedCause(kind=kind, subject=str(subject), resource=str(subject), node=node, score=score)
     elif reason.cause is Cause.STICKINESS:
         yield ExplainedCause(kind=kind, subject="resource-stickiness", resource=rsc.id, node=node, score=score)
     elif reason.cause is Cause.FAIL_COUNT:
@@ -305,17 +306,17 @@ def _to_causes(plan: Schedule, rsc: Resource, reason: Reason) -> Iterator[Explai
             score=score,
             detail=explanation.format_capacity_shortage(plan, rsc, plan.cluster.nodes[reason.node]),
         )
-    elif reason.cause not in (Cause.BEST, Cause.NO_NODE):
+    else:
         yield ExplainedCause(kind=kind, subject=None if subject is None else str(subject), node=node, score=score)
 
 
-def _node_state_causes(node: Node) -> Iterator[ExplainedCause]:
+def _node_state_causes(plan: Schedule, node: Node) -> Iterator[ExplainedCause]:
     """Yield the reasons why a node cannot run any resource now."""
-    if is_node_available(node):
-        return
-    if node.unclean:
+    is_connecting = will_connect(plan, node)
+    is_disconnecting = node.remote_resource is not None and plan.placement.node_of(node.remote_resource) is None
+    if node.unclean and not is_connecting:
         yield fencing_cause(cause_kind(Cause.NODE_UNCLEAN), node.name, node.fence_reason)
-    if not node.online:
+    if not node.online and not is_connecting:
         yield ExplainedCause(kind=cause_kind(Cause.NODE_OFFLINE), node=node.name)
     if node.standby:
         yield ExplainedCause(
@@ -325,5 +326,5 @@ def _node_state_causes(node: Node) -> Iterator[ExplainedCause]:
         )
     if node.maintenance:
         yield ExplainedCause(kind=cause_kind(Cause.MAINTENANCE), subject="maintenance", node=node.name)
-    if node.shutdown:
+    if node.shutdown or is_disconnecting:
         yield ExplainedCause(kind=cause_kind(Cause.NODE_SHUTDOWN), subject="shutdown", node=node.name)
