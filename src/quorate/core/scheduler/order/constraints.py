@@ -16,7 +16,7 @@ from ..steps.routes import Routes
 from ..steps.terms import PHASE_ENDS, Step, StepIndex
 from .edges import ENABLES, FORCES, PRECEDES, SUPPORTS, Addition, Edge, link, require_when_needed
 from .interleaving import is_order_interleaved, pair_instances
-from .phases import ROLE_CHANGES, confirmations_of, ends_of, milestone, proofs_of, sole_node, work_of
+from .phases import ASCENTS, ROLE_CHANGES, confirmations_of, ends_of, milestone, proofs_of, sole_node, work_of
 
 
 def expand_orders(
