@@ -55,7 +55,6 @@ from quorate.model.cib.detour import build_detour_constraint
 from quorate.model.cib.remotes import remote_names
 from quorate.model.entries import ActionResult, HistoryCleared
 from quorate.model.fencing import devices
-from quorate.model.graph import ActionKind
 from quorate.model.messages import protocol
 from quorate.model.rules import evaluate_rule
 from quorate.model.storage import dlm
@@ -587,18 +586,12 @@ def remote_not_called() -> list[Any]:
 @mutant("a container whose daemon does not answer counts as stopped without being stopped", "bundle-container-hangs")
 def container_not_stopped() -> list[Any]:
     """Turn the stop of a failed container into a pseudo-action, so that it never runs."""
-    original = graph._GraphBuilder.to_graph_action
 
-    def to_graph_action(self: Any, action: Any) -> Any:
-        graph_action = original(self, action)
-        is_failed_container_stop = (
-            graph_action.operation == "stop" and graph_action.resource_type == "podman" and action.rsc.failed
-        )
-        return (
-            msgspec.structs.replace(graph_action, kind=ActionKind.PSEUDO) if is_failed_container_stop else graph_action
-        )
+    def skip_stop(step: Any) -> Any:
+        is_skipped = step.task == "stop" and step.resource.agent_type == "podman" and step.resource.failed
+        return msgspec.structs.replace(step, is_pseudo=True) if is_skipped else step
 
-    return [mock.patch.object(graph._GraphBuilder, "to_graph_action", to_graph_action)]
+    return [scheduler_mutants.alter_result(planner, "list_lifecycle_steps", lambda steps: [*map(skip_stop, steps)])]
 
 
 @mutant("the DLM is told that a node is off because the node is a member again", "dlm-killed dlm-engine-killed")

@@ -7,7 +7,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.scheduler import resources_refused_without_protection, schedule
-from quorate.core.scheduler.constraints.defence import TWO_NODE_DEFENCE_OPTION
+from quorate.model.options.cluster import TWO_NODE_DEFENCE_OPTION
 from quorate.tools.explain import causes, trials
 from quorate.tools.explain.text import format_cause
 from quorate.tools.shell.agents import AgentRegistry
