@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ..cluster import PRIMITIVE, Cleanup, Cluster, Node, Resource
+from ..cluster import Cleanup, Cluster, Node, Resource
 from ..cluster.queries import fail_count
 from ..placement import Placement
 from ..steps.connections import is_healthy, is_leaving
@@ -15,12 +15,12 @@ from ..steps.terms import Step, StepIndex
 from .edges import FORCES, PRECEDES, Addition, Edge, link
 
 
-def add_clearings(cluster: Cluster, outlook: Outlook, steps: StepIndex) -> Addition:
+def add_clearings(cluster: Cluster, placement: Placement, outlook: Outlook, steps: StepIndex) -> Addition:
     """Return the steps that clear fail counts."""
     reasons = {(rsc, node): reason for rsc, node, reason in (*_list_removed_failures(cluster), *cluster.cleanups)}
     clearings, edges = [], []
     for (rsc, node), reason in reasons.items():
-        obstacle = outlook.obstacles.get(node) if rsc.managed else UNMANAGED
+        obstacle = outlook.obstacles.get(node) if placement.assignments[rsc].managed else UNMANAGED
         clearing = Step("clear_failcount", rsc, node, obstacle=obstacle, reason=reason, meta={"op_no_wait": "true"})
         clearings.append(clearing)
         if rsc.removed:
@@ -37,8 +37,8 @@ def add_deletions(cluster: Cluster, placement: Placement, steps: StepIndex) -> A
     """Return the steps that delete histories."""
     deletions, edges = [Step("lrm_delete", rsc, node) for rsc, node in cluster.expired_locks], []
     is_tidy = cluster.options.remove_after_stop
-    for rsc in cluster.all_resources:
-        if not (rsc.removed or is_tidy) or rsc.kind is not PRIMITIVE or rsc.failed or not rsc.managed:
+    for rsc, assignment in placement.assignments.items():
+        if not (rsc.removed or is_tidy) or rsc.failed or not assignment.managed:
             continue
         stops = steps.of(rsc, "stop")
         for node in filter(is_healthy, cluster.ordered_nodes):

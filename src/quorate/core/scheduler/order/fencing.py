@@ -25,7 +25,9 @@ def add_fencings(cluster: Cluster, placement: Placement, outlook: Outlook, steps
     if not outlook.fenced:
         return Addition()
     edges = list(_order_targets(cluster, outlook, steps))
-    stopped = _find_stopped_on_all(outlook.unclean) if cluster.policy.restart_before_fencing else set()
+    stopped = (
+        _find_stopped_on_all({*outlook.unclean, *outlook.fenced}) if cluster.policy.restart_before_fencing else set()
+    )
     for step in steps:
         rsc, node = step.resource, step.node
         if rsc is None or node is None:
@@ -35,7 +37,7 @@ def add_fencings(cluster: Cluster, placement: Placement, outlook: Outlook, steps
                 edges += link(_list_awaited_fencings(placement, outlook, rsc, step.task), [step], PRECEDES)
         elif outlook.is_implied(step.task, node) and _is_held_until_fenced(rsc, node):
             followers = [] if rsc.is_bundled else [step]
-            if step.task == "stop":
+            if step.task == "stop" and not step.is_latent:
                 followers += [stop for stop in steps.of(rsc.top, "stop") if stop.node in (None, node)]
             edges += link([outlook.fenced[node]], followers, PRECEDES)
     return Addition(list(outlook.fenced.values()), edges)

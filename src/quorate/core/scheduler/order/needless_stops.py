@@ -99,7 +99,7 @@ class _Rules:
         rsc, node = probe.resource, probe.node
         assert rsc is not None and node is not None
         clone = rsc.enclosing_clone
-        origin = self._placement.node_of(rsc) or node
+        origin = self._placement.node_of(rsc)
         for task in ("start", "promote") if self._policy.promotion_awaits_probe else ("start",):
             own = _Effect(clone or rsc, task, origin)
             if clone is rsc.parent:
@@ -112,11 +112,13 @@ class _Rules:
     def list_next_effects(self, effect: _Effect) -> Iterator[_Effect]:
         yield from self._list_dependents(effect)
         rsc, kind, origin = effect
-        if kind in _UNDOING_TASK and rsc.kind is not PRIMITIVE:
-            is_local = rsc.kind is not GROUP and is_interleaved(rsc)
-            for member in instances_of(rsc):
-                if not is_local or origin in self._placement.nodes_of(member):
-                    yield _Effect(member, kind, origin)
+        members = instances_of(rsc) if kind in _UNDOING_TASK else ()
+        if members and rsc.kind is not GROUP:
+            members = [member for member in members if not _stops_anyway(self._placement, member)]
+            if is_interleaved(rsc):
+                node = origin or min(self._placement.nodes_of(rsc), key=lambda node: node.name, default=None)
+                members = [member for member in members if node in self._placement.nodes_of(member)]
+        yield from (_Effect(member, kind, origin) for member in members)
 
     def list_stops(self, effect: _Effect) -> list[Step]:
         rsc, kind, origin = effect
@@ -142,9 +144,13 @@ class _Rules:
 _Consequence = tuple[tuple[Resource, str], tuple[Resource, str]]  # A resource and kind of effect, and what follows.
 
 
+def _stops_anyway(placement: Placement, rsc: Resource) -> bool:
+    return rsc.kind is PRIMITIVE and not is_wanted(placement, rsc)
+
+
 def _list_restarts(cluster: Cluster, constraints: Constraints, placement: Placement) -> Iterator[_Consequence]:
     for order in constraints.orders:
-        stops_anyway = order.then.kind is PRIMITIVE and not is_wanted(placement, order.then)
+        stops_anyway = _stops_anyway(placement, order.then)
         if order.is_dependency and not order.firsts_min and order.then_task in _UNDOING_TASK and not stops_anyway:
             yield (order.first, order.first_task), (order.then, order.then_task)
     for rsc in cluster.all_resources:

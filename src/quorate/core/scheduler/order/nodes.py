@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
+
 from ..cluster import Cluster
 from ..constraints import Constraints
+from ..cycles import list_reachable
 from ..placement import Placement
 from ..steps.definitions import Changes
 from ..steps.fencing import Outlook, warn_of_unfenced
-from ..steps.terms import StepIndex
+from ..steps.terms import Step, StepIndex
 from ..steps.unseen import resolve_unseen
 from .cleanups import add_clearings, add_deletions, add_maintenance_notice
-from .edges import PRECEDES, Addition
+from .edges import PRECEDES, Addition, Edge
 from .fencing import add_fencings, add_shutdowns, add_unfencings, warn_of_blocked_shutdowns
 from .plan import Plan
-from .probe_waits import order_after_probes
+from .probe_waits import list_probe_waits
 from .probes import add_probes
 from .remotes import order_contents, order_remote_steps
 
@@ -31,7 +34,7 @@ def add_node_steps(
     additions = (
         add_fencings(cluster, placement, outlook, steps),
         add_unfencings(cluster, placement, outlook, changes, (*steps, *probes.steps)),
-        add_clearings(cluster, outlook, steps),
+        add_clearings(cluster, placement, outlook, steps),
         add_deletions(cluster, placement, steps),
         add_maintenance_notice(cluster),
         probes,
@@ -49,9 +52,24 @@ def finish_node_steps(
 ) -> Addition:
     """Return the waits and warnings that depend on the solved plan, and the steps that stand apart from it."""
     late_steps = (step for step in plan.inputs if step.interval_ms or step.task in ("reload", "reload-agent", "delete"))
-    edges = [edge for edge in order_remote_steps(cluster, placement, plan.steps, late_steps) if edge.kind is PRECEDES]
-    edges += order_after_probes(cluster, constraints, placement, outlook, plan)
+    remote_edges = order_remote_steps(cluster, placement, plan.steps, late_steps)
+    pairs = [(edge.first, edge.then) for edge in remote_edges if edge.kind is PRECEDES and plan.is_taken(edge.first)]
+    edges = list(_link_without_cycles(plan, pairs + list_probe_waits(cluster, constraints, placement, outlook, plan)))
     messages = [*warn_of_unfenced(cluster, placement, outlook), *warn_of_blocked_shutdowns(cluster, placement, plan)]
     unseen_steps, recheck_at = resolve_unseen(cluster)
     new_steps = [step for step in unseen_steps if not plan.taken(step.resource, step.task, step.node)]
     return Addition(new_steps, edges, messages, recheck_at)
+
+
+def _link_without_cycles(plan: Plan, pairs: Iterable[tuple[Step, Step]]) -> Iterator[Edge]:
+    """Let the second step of each pair wait for the first, unless the first has to wait for the second."""
+    batches: dict[tuple[Step, ...], list[tuple[Step, Step]]] = {}  # The probes on one node share their inputs.
+    for first, then in pairs:
+        batches.setdefault(tuple(plan.inputs[first]), []).append((first, then))
+    inputs = {step: list(firsts) for step, firsts in plan.inputs.items() if firsts} if any(batches) else {}
+    for prerequisites, batch in batches.items():
+        earlier = set(list_reachable(inputs, prerequisites))
+        for first, then in batch:
+            if then not in earlier:
+                inputs.setdefault(then, []).append(first)
+                yield Edge(first, PRECEDES, then)

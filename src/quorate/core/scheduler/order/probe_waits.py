@@ -2,30 +2,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from itertools import combinations, pairwise
+from collections.abc import Iterator, Sequence
+from itertools import combinations, pairwise, product
 
 from quorate.model.values import INFINITY
 
 from ..cluster import CLONE, GROUP, Cluster, Resource, Role
 from ..cluster.queries import is_ordered
 from ..constraints import Constraints
-from ..cycles import list_reachable
 from ..placement import Placement
 from ..steps.fencing import Outlook
+from ..steps.probes import is_refreshed
 from ..steps.terms import Step
-from .edges import PRECEDES, Edge
 from .needless_stops import find_suspect_stops
 from .plan import Plan
 from .probes import list_stand_ins
 
 
-def order_after_probes(
+def list_probe_waits(
     cluster: Cluster, constraints: Constraints, placement: Placement, outlook: Outlook, plan: Plan
-) -> Iterator[Edge]:
+) -> list[tuple[Step, Step]]:
+    """Return pairs of a probe and a step that should wait for it."""
     probes = [step for step in plan.inputs if step.task == "monitor" and not step.interval_ms]
     if not probes:
-        return
+        return []
     by_resource: dict[Resource | None, list[Step]] = {}
     for probe in probes:
         by_resource.setdefault(probe.resource, []).append(probe)
@@ -38,13 +38,14 @@ def order_after_probes(
             pairs += [(probe, then) for probe in by_resource[rsc] if then.node in (None, probe.node)]
     for edge in plan.edges:
         if edge.first.task == "stop" and _releases_node(edge.first, edge.then) and plan.is_taken(edge.then):
-            pairs += [(probe, edge.then) for probe in by_resource.get(edge.first.resource, ())]
+            thens = [edge.then, *plan.taken(edge.then.resource, "migrate_to")]
+            pairs += product(by_resource.get(edge.first.resource, ()), thens)
     for step in plan.inputs:
         if step.task in ("reload", "reload-agent", "migrate_to"):
             pairs += [(probe, step) for probe in by_resource.get(step.resource, ())]
     if cluster.policy.refresh_awaits_probe:
         pairs += _pair_members(constraints, plan, probes)
-    yield from _link_without_cycles(plan.inputs, pairs)
+    return pairs
 
 
 def _list_stop_followers(
@@ -98,22 +99,9 @@ def _pair_members(constraints: Constraints, plan: Plan, probes: Sequence[Step]) 
     """Yield the probe of each member with what is ordered after the stop of its collective."""
     by_collective: dict[Resource, list[Step]] = {}
     for probe in probes:
-        if (rsc := probe.resource) and rsc.parent and not plan.inputs[probe]:
+        rsc, node = probe.resource, probe.node
+        if rsc and node and not plan.inputs[probe] and (rsc.top_with_bundle.kind >= CLONE or is_refreshed(rsc, node)):
             by_collective.setdefault(rsc.top_with_bundle, []).append(probe)
     for order in constraints.orders:
         for probe in by_collective.get(order.first, ()) if order.first_task == "stop" else ():
             yield from ((probe, then) for then in plan.taken(order.then, order.then_task))
-
-
-def _link_without_cycles(inputs: Mapping[Step, Sequence[Step]], pairs: Iterable[tuple[Step, Step]]) -> Iterator[Edge]:
-    """Yield an edge from each probe to its partner, unless the probe has to wait for that partner."""
-    batches: dict[tuple[Step, ...], list[tuple[Step, Step]]] = {}
-    for probe, then in pairs:
-        batches.setdefault(tuple(inputs[probe]), []).append((probe, then))
-    waits = {step: list(firsts) for step, firsts in inputs.items() if firsts}
-    for prerequisites, batch in batches.items():
-        earlier = set(list_reachable(waits, prerequisites))
-        for probe, then in batch:
-            if then not in earlier:
-                waits.setdefault(then, []).append(probe)
-                yield Edge(probe, PRECEDES, then)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from ..cluster import Cluster, Resource
-from ..cluster.queries import guest_connection_in
+from ..cluster.queries import guest_connection_in, is_blocked
 from ..placement import Placement
 from ..steps.connections import DOWNWARD_TASKS, is_healthy, uses_next_session
 from ..steps.terms import Step, StepIndex
@@ -41,23 +41,33 @@ def order_remote_steps(
         rsc, node = step.resource, step.node
         if rsc is None or node is None or (connection := node.remote_resource) is None or step.task in _UNORDERED_TASKS:
             continue
-        starts = _awaited_starts(cluster, steps, connection)
-        needs_repair = cluster.policy.usable_connection and step.task == "migrate_from" and connection.failed
-        if (
-            step.is_pseudo
-            and step.task in DOWNWARD_TASKS
-            and (node.is_guest or (connection.remote_reconnect_ms and node.remote_was_fenced))
-        ):
-            continue  # Fencing does its work.
-        if needs_repair or uses_next_session(placement, connection, step.task):
-            yield from link(starts, [step], PRECEDES, ENABLES)
-        elif step.task not in ("cancel", "demote") or (step.task == "demote" and node.is_guest):
-            yield from link([step], steps.of(connection, "stop"), PRECEDES)
+        yield from _order_in_session(cluster, placement, steps, node, connection, step)
         if step.task == "start":
-            yield from link(starts, [stop for stop in steps.of(rsc, "stop") if stop.node is not node], PRECEDES)
+            departures = [stop for stop in steps.of(rsc, "stop") if stop.node is not node]
+            yield from link(steps.of(connection, "start"), departures, PRECEDES)
         if step.task in ("start", "promote") and connection.container is not None:
             for start in _awaited_starts(cluster, steps, connection.container):
                 yield from link([start], [step], PRECEDES, ENABLES, *([] if start.is_pseudo else [FORCES]))
+
+
+def _order_in_session(
+    cluster: Cluster, placement: Placement, steps: StepIndex, node: Node, connection: Resource, step: Step
+) -> list[Edge]:
+    """Return the edges that keep a step within the session that it uses."""
+    starts, stops = _awaited_starts(cluster, steps, connection), steps.of(connection, "stop")
+    if step.is_pseudo and step.task in DOWNWARD_TASKS:  # A fencing does its work.
+        if node.is_guest or (connection.remote_reconnect_ms and node.remote_was_fenced):
+            return []
+    if step.task == "cancel":
+        return [] if node.is_guest else link(starts, [step], PRECEDES)
+    is_opening = connection.start_pending and not stops
+    needs_repair = cluster.policy.usable_connection and step.task == "migrate_from" and connection.failed
+    if is_opening or needs_repair or uses_next_session(placement, connection, step.task):
+        return link(starts, [step], PRECEDES, ENABLES)
+    if step.task == "demote" and not node.is_guest:
+        return []
+    is_stuck = step.task == "stop" and step.resource is not None and is_blocked(step.resource)
+    return link([step], stops, PRECEDES, *([ENABLES] if is_stuck else []))
 
 
 def _awaited_starts(cluster: Cluster, steps: StepIndex, rsc: Resource) -> Sequence[Step]:

@@ -34,7 +34,9 @@ def is_leaving(placement: Placement, node: Node) -> bool:
 
 def uses_next_session(placement: Placement, connection: Resource, task: str) -> bool:
     """Return whether a task goes over the connection as the plan leaves it, and not as it is now."""
-    is_open = any(map(is_healthy, connection.running_on)) and connection.partial_migration_target is None
+    hosts = connection.running_on if connection.partial_migration_target is None else ()
+    # The next session of a guest may find it restarted, so even a doomed host has to serve.
+    is_open = any(is_healthy(host) or connection.container is not None for host in hosts)
     return is_wanted(placement, connection) and not (is_open and task in DOWNWARD_TASKS)
 
 
