@@ -30,7 +30,7 @@ _Pair = tuple[_End, _End, int]  # the dependent, the primary and the score
 
 def read_colocations(reader: ConstraintReader, element: etree._Element) -> list[Colocation]:
     """Return the pairs that an `rsc_colocation` element stands for."""
-    if not (score := reader.read_score(element, element.get("score"))):
+    if (score := reader.read_score(element, element.get("score"))) is None:
         return []
     if resource_sets := reader.read_sets(element):
         pairs, attribute = _pair_sets(reader, element, resource_sets, score), None
@@ -48,6 +48,7 @@ def read_colocations(reader: ConstraintReader, element: etree._Element) -> list[
             is_true(element.get("influence"), dependent.rsc.critical),
         )
         for dependent, primary, pair_score in pairs
+        if pair_score
     ]
 
 

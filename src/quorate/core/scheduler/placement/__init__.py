@@ -39,9 +39,9 @@ def place(cluster: Cluster, constraints: Constraints, restrictions: Restrictions
     resources = list(cluster.resources)
     if cluster.options.placement_strategy != "default":
         resources.sort(key=placer.resource_rank)
-    resources.sort(key=lambda rsc: not rsc.is_remote_connection)
-    placer.apply(decisions, build_agenda(problem, resources))
+    placer.apply(decisions, build_agenda(problem, sorted(resources, key=lambda rsc: not rsc.is_remote_connection)))
     return Placement(
+        resources=resources,
         assignments={rsc: _conclude(decisions, rsc) for rsc in decisions.sequence},
         collective_scores={rsc: scores for rsc, scores in decisions.scores.items() if rsc.kind is not PRIMITIVE},
         promotion_scores=placer.promotion_scores,

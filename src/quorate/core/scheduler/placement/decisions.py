@@ -120,7 +120,13 @@ class Decisions(msgspec.Struct, eq=False):
     def _is_usable_if_connected(self, node: Node) -> bool:
         if node.is_remote and node.remote_was_fenced and not node.online and self.problem.cluster.policy.fenced_remote:
             return False
-        return not (node.shutdown or node.standby or node.maintenance or (node.unclean and not node.lacks_status_entry))
+        return not (
+            node.is_awaited
+            or node.shutdown
+            or node.standby
+            or node.maintenance
+            or (node.unclean and not node.lacks_status_entry)
+        )
 
 
 class _Overlay(dict[Resource, _ValueT]):

@@ -17,7 +17,7 @@ from ..cluster import CLONE, Cause, Cluster, Node, Resource, Role
 from ..cluster.healing import is_free_of_data, is_running_on, marks_on
 from ..cluster.queries import current_node, primitives_below
 from ..constraints import Colocation, Constraints
-from ..constraints.inheritance import as_dependent
+from ..constraints.inheritance import as_dependent, as_primary
 from ..constraints.reach import list_reachable
 from ..constraints.values import NODE_NAME_ATTRIBUTE
 from .decisions import Decisions
@@ -94,7 +94,7 @@ def running_followers(decisions: Decisions, rsc: Resource) -> list[Resource]:
     """Return the resource and the running ones that must move with it."""
 
     def list_followers(leader: Resource) -> list[Resource]:
-        dependents = [tie.dependent for tie in decisions.problem.heeded[leader] if _is_binding(tie)]
+        dependents = [tie.dependent for tie in as_primary(decisions.problem.constraints, leader) if _is_binding(tie)]
         return [other for other in (*dependents, *leader.children) if other.running_on and other.top.clone is None]
 
     return list_reachable([rsc], list_followers)

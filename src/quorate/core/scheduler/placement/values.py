@@ -24,7 +24,7 @@ class Restrictions(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Assignment(msgspec.Struct, frozen=True, eq=False):
-    """The wanted state of one primitive. An unmanaged one is assigned to where it runs, unless it has failed."""
+    """The wanted state of one primitive. An unmanaged one is assigned to where it runs."""
 
     node: Node | None
     role: Role  # It is STOPPED if there is no node.
@@ -37,6 +37,7 @@ class Assignment(msgspec.Struct, frozen=True, eq=False):
 class Placement(msgspec.Struct, frozen=True, eq=False, kw_only=True):
     """Where each primitive should run, and in which role."""
 
+    resources: Sequence[Resource]  # The top-level resources, by their claim to capacity.
     assignments: Mapping[Resource, Assignment]  # Every primitive has one. They are in the order of the decisions.
     collective_scores: Mapping[Resource, Scores]  # The scores of groups, clones and bundles.
     promotion_scores: Mapping[Resource, int]  # By instance of a promotable clone, in the order of their rank.

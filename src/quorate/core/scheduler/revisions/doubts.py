@@ -19,22 +19,25 @@ Holds also delay a switchover while a node joins (decision 0951).
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from msgspec.structs import replace
 
 from quorate.model.sentences import LocalizedText, say
 
 from ..cluster import Cluster, OnFail, QuorumPolicy, Resource, Role, UnseenResource
-from ..cluster.queries import active_nodes_of, can_fence, has_instance_limit, operation_settings, primitives_below
+from ..cluster.queries import (
+    active_nodes_of,
+    can_fence,
+    hard_error_scope,
+    has_instance_limit,
+    operation_settings,
+    primitives_below,
+)
 from ..constraints import Constraints
 from ..placement import Restrictions
 from ..placement.base import base_scores
 from ..placement.doubts import list_doubts
 from ..placement.scores import is_node_available
-
-if TYPE_CHECKING:
-    from ..pipeline import Draft
+from . import Draft
 
 REPROBES_BEFORE_FENCING = 2  # The number of repeated probes before the node may be fenced.
 # After this many repeated probes, a node is fenced even if that costs quorum. The time since `REPROBES_BEFORE_FENCING`
@@ -111,11 +114,16 @@ def _could_recover_elsewhere(
 ) -> bool:
     """Return whether a wanted service is stuck on its only node, although another node could run it."""
     rsc = unseen.rsc
-    if unseen.is_active_elsewhere or not _is_persistent(unseen) or rsc.target_role is Role.STOPPED or cluster.stop_all:
+    if (
+        list(rsc.running_on) != [unseen.node]
+        or not _is_persistent(unseen)
+        or rsc.target_role is Role.STOPPED
+        or cluster.stop_all
+    ):
         return False
     scores = base_scores(cluster, constraints, restrictions)[rsc]
     return any(
-        node is not unseen.node and node.index in rsc.top.known_on and is_node_available(node, score)
+        node is not unseen.node and node.index in hard_error_scope(rsc).known_on and is_node_available(node, score)
         for node, score in scores.by_node.items()
     )
 

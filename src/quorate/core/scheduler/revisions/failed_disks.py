@@ -8,7 +8,6 @@ bear on that, so the plans with and without the check are compared.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -19,9 +18,7 @@ from ..cluster.queries import parameters
 from ..constraints import Constraints
 from ..constraints.locations import tolerates_bad_health
 from ..placement import Placement, Restrictions
-
-if TYPE_CHECKING:
-    from ..pipeline import Draft
+from . import Draft
 
 
 def avoid_failed_disks(plan: Callable[[Restrictions], Draft], restrictions: Restrictions) -> Draft:

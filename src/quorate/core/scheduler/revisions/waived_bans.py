@@ -6,7 +6,6 @@ Constraints, capacities and promotion scores all bear on that, so the plans with
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -15,9 +14,7 @@ from quorate.model.cib.crash_loops import list_waivable_bans
 from ..cluster.healing import can_heal
 from ..cluster.queries import fail_count_name
 from ..placement import Restrictions
-
-if TYPE_CHECKING:
-    from ..pipeline import Draft
+from . import Draft
 
 
 def waive_last_bans(plan: Callable[[Restrictions], Draft], restrictions: Restrictions) -> Draft:
