@@ -207,10 +207,10 @@ def entries_since_stop(history: Sequence[Operation]) -> Sequence[Operation]:
 
 
 def can_fence(cluster: Cluster, node: Node) -> bool:
-    """Return whether the node can be fenced. A guest node can if the nodes of its container can."""
+    """Return whether the node can be fenced. A guest node can if its container can be stopped or fenced."""
     container = node.remote_resource.container if node.remote_resource is not None else None
     hosts = [node] if container is None else container.running_on
-    return all(cluster.may_fence(host, host.online) for host in hosts)
+    return all((host.online and host is not node) or cluster.may_fence(host, host.online) for host in hosts)
 
 
 def is_fenced_remote(cluster: Cluster, node: Node) -> bool:

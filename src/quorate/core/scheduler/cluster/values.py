@@ -72,7 +72,9 @@ class Node(NodeSettings, frozen=True, eq=False):
     priority: int = 0  # The sum of the priorities of the resources running here.
 
     running_resources: Sequence[Resource] = ()  # The primitives that are active here.
-    histories: Mapping[str, Sequence[Operation]] = {}  # By the ID of the `lrm_resource`, oldest entry first.
+    # By the ID of the `lrm_resource`, oldest entry first. On a healthy node, one that has only a probe with the result
+    # "not running" may be left out, here and in `Resource.operations`.
+    histories: Mapping[str, Sequence[Operation]] = {}
     sought_ids: Sequence[str] = ()  # The histories that were cleared, and await a probe.
     dismissed_ids: Sequence[str] = ()  # Those of them whose failed probe or stop an administrator has cleaned up.
 

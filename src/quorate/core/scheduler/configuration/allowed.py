@@ -46,7 +46,7 @@ class AllowedNodes:
         listed = {element.get("uname") for element in inventory.cluster.cib.iterfind("configuration/nodes/node")}
         for _, container, _, _, _, guest, _ in replicas if inventory.cluster.symmetric else ():
             if guest is not None and guest.name in listed:
-                for slot in inventory.slots[: container.index + 1]:
+                for slot in (slot for slot in inventory.slots[: container.index + 1] if slot is not container.parent):
                     self._scores[slot] = {**self.scores(slot), guest.index: -INFINITY}
                     self.discovery[slot] = {**self.discovery.get(slot, {}), guest.index: Discovery.NEVER}
 

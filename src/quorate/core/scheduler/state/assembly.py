@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
+from itertools import chain
 
 from msgspec.structs import astuple, force_setattr, replace
 
@@ -37,9 +38,10 @@ from ..cluster import (
 from ..configuration.allowed import AllowedNodes
 from ..configuration.options import sum_health
 from ..configuration.resources import ReplicaSlots, Slot
+from .entries import History
 from .fail_counts import count_failures, count_name
 from .membership import LOST_REASON
-from .tallies import History, NodeTally, ResourceTally, Tallies
+from .tallies import NodeTally, ResourceTally, Tallies
 
 _PENDING_TEXTS = {
     "start": "Starting",
@@ -129,10 +131,9 @@ class Assembly:
         return self._resources[rsc.slot.index], self._nodes[node.index]
 
     def _operation(self, node: NodeTally, entry: Entry) -> Operation:
-        history = node.history_by_name[entry.history_id]
-        if entry not in history.entries:  # The node has several histories of that name.
-            history = next(other for other in node.histories if entry in other.entries)
-        return self._operations[history][history.entries.index(entry)]
+        named = self._nodes[node.index].histories[entry.history_id]
+        others = (op for history in node.histories for op in self._operations[history])  # A name may occur twice.
+        return next(op for op in chain(named, others) if op.xml is entry.xml)
 
     def _list_nodes(self, nodes: Iterable[NodeTally]) -> list[Node]:
         return [self._nodes[node.index] for node in dict.fromkeys(nodes)] if nodes else []
@@ -173,11 +174,13 @@ class Assembly:
             histories=histories,
             sought_ids=tally.sought_ids,
             dismissed_ids=[
-                name for name in tally.sought_ids if tally.history_by_name[name].xml.get(SOUGHT_ATTRIBUTE) == DISMISSED
+                name for name in tally.sought_ids if tally.elements[name].get(SOUGHT_ATTRIBUTE) == DISMISSED
             ],
         )
         failed, expired = self._failed_entries, self._tallies.expired_entries
-        for history in tally.histories:
+        judged = {history.name for history in tally.histories}
+        skipped = () if tally.is_healthy and tally.turn else (name for name in tally.elements if name not in judged)
+        for history in (*tally.histories, *filter(None, map(tally.find_history, skipped))):
             histories[history.name] = self._operations[history] = [
                 Operation(*astuple(entry), node, entry in failed, entry in expired) for entry in history.entries
             ]

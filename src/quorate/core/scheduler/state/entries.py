@@ -7,15 +7,16 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Sequence
-from functools import lru_cache
 from typing import TYPE_CHECKING
+
+import msgspec
 
 from quorate.model import return_codes as codes
 from quorate.model.cib.status import effective_rc, expected_rc_of
 from quorate.model.cib.status_marks import PENDING_ORIGIN
 from quorate.model.values import parse_integer
 
-from ..cluster import Entry
+from ..cluster import Entry, ResourceSettings
 from ..cluster.queries import is_masked_probe
 
 if TYPE_CHECKING:
@@ -35,6 +36,8 @@ class Result(enum.IntEnum):
 
 
 STATE_RCS = (codes.OCF_OK, codes.OCF_NOT_RUNNING, codes.OCF_PROMOTED)  # With these, an agent reports a healthy state.
+_SIMULATED_TRANSITION = -1
+_DIGITS_MAX = 10  # A longer number may need to be limited.
 _NO_RC = str(codes.OCF_UNKNOWN)
 DEGRADED_RCS = (codes.OCF_DEGRADED, codes.OCF_DEGRADED_PROMOTED)
 _RESULT_BY_STATUS = {
@@ -60,8 +63,15 @@ _STATEFUL_TASKS = frozenset({"start", "stop", "promote", "demote", "monitor", "a
 ANSWERED_STATUSES = (codes.OP_STATUS_COMPLETE, codes.OP_STATUS_ERROR)  # The exit code is the agent's own.
 
 
-def read_entries(history: etree._Element, name: str) -> list[Entry]:
-    """Return the entries of an `lrm_resource`, oldest first."""
+class History(msgspec.Struct, frozen=True, eq=False):
+    """An `lrm_resource` with its entries, oldest first."""
+
+    name: str
+    xml: etree._Element
+    entries: Sequence[Entry]
+
+
+def read_history(history: etree._Element, name: str) -> History:
     entries = []
     for element in reversed(history):  # Of two entries for one call, the copy of the failure comes first.
         get = element.get
@@ -86,8 +96,23 @@ def read_entries(history: etree._Element, name: str) -> list[Entry]:
     if len(entries) > 1:
         entries.sort(key=lambda entry: (entry.call_id, entry.last_change or 0))
         if entries[0].call_id < 0:
-            return _place_uncalled(entries)
-    return entries
+            entries = _place_uncalled(entries)
+    return History(name, history, entries)
+
+
+def shows_only_absence(history: etree._Element, rsc: ResourceSettings) -> bool:
+    """Return whether all that has happened is that the configured agent's probe found the resource stopped."""
+    if len(history) != 1:
+        return False
+    get, get_agent = history[0].get, history.get  # With bytes, lxml need not encode the names.
+    return (
+        get(b"rc-code") == "7"
+        and get(b"operation") == "monitor"
+        and get(b"interval") == get(b"op-status") == "0"
+        and get_agent(b"type") == rsc.agent_type
+        and get_agent(b"provider") == rsc.agent_provider
+        and get_agent(b"class") == rsc.agent_class
+    )
 
 
 def classify(entry: Entry, is_managed: bool = True, is_bundled: bool = False) -> Result:
@@ -114,7 +139,9 @@ def is_later(entry: Entry, other: Entry) -> bool:
     if entry.last_change and other.last_change and entry.last_change != other.last_change:
         return entry.last_change > other.last_change
     (dc, number), (other_dc, other_number) = _read_transition(entry), _read_transition(other)
-    return number > other_number if dc == other_dc and number != other_number else entry.is_pending
+    if dc == other_dc and (number != other_number or number == _SIMULATED_TRANSITION):
+        return number >= other_number
+    return entry.is_pending
 
 
 def is_last_failure(entry: Entry) -> bool:
@@ -122,9 +149,8 @@ def is_last_failure(entry: Entry) -> bool:
     return entry.id.endswith("_last_failure_0")
 
 
-@lru_cache(maxsize=4096)
 def _parse_number(text: str) -> int:
-    return parse_integer(text) or 0
+    return int(text) if len(text) <= _DIGITS_MAX and text.isdecimal() else parse_integer(text) or 0
 
 
 def _place_uncalled(entries: Sequence[Entry]) -> list[Entry]:

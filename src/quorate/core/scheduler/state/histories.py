@@ -10,11 +10,11 @@ from collections.abc import Sequence
 from ..cluster import Entry, Role
 from ..cluster.healing import has_default_recovery
 from .consequences import add_copy
-from .entries import Result, classify, is_in_flight, is_last_failure
+from .entries import History, Result, classify, is_in_flight, is_last_failure
 from .fail_counts import count_name, drop_expired, is_failure_outdated
 from .migrations import MIGRATION_TASKS, Progress, find_target, has_departure_record, read_migration
 from .nodes import is_fenceable
-from .tallies import History, NodeTally, Record, ResourceTally, Tallies
+from .tallies import NodeTally, Record, ResourceTally, Tallies
 from .verdicts import ACTIVE, NOTHING, Circumstances, Effect, Verdict, find_effect, find_failure_effect, fold
 
 _DEPARTURE_EFFECTS = {Progress.PAST: NOTHING, Progress.ARRIVED: Effect(Role.STOPPED)}

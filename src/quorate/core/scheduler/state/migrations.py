@@ -13,8 +13,8 @@ from quorate.model.cib.holdings import ARRIVING_FROM_ATTRIBUTE
 from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_OK, OP_STATUS_COMPLETE
 
 from ..cluster import Entry, QuorumPolicy
-from .entries import Result, is_in_flight, is_later
-from .tallies import History, NodeTally, ResourceTally, Tallies
+from .entries import History, Result, is_in_flight, is_later
+from .tallies import NodeTally, ResourceTally, Tallies
 
 
 class Progress(enum.Enum):
@@ -62,7 +62,7 @@ def read_migration(tallies: Tallies, node: NodeTally, history: History, entry: E
     if not entry.xml.get(far_end) or tallies.node_by_name.get(entry.xml.get(own_end, "")) is not node:
         return Migration(Progress.PAST, None)
     peer = tallies.node_by_name.get(entry.xml.get(far_end, ""))
-    far_history = None if peer is None else peer.history_by_name.get(history.name)
+    far_history = None if peer is None else peer.find_history(history.name)
     far_entries: Sequence[Entry] = () if far_history is None else far_history.entries
     is_known = any(not other.is_pending for other in far_entries)
     if far_history is not None and is_departure and far_history.xml.get(ARRIVING_FROM_ATTRIBUTE) == node.name:
@@ -117,7 +117,7 @@ def has_departure_record(tallies: Tallies, arrival: Entry) -> bool:
     source = tallies.node_by_name.get(arrival.xml.get("migrate_source", ""))
     if source is None or not (source.online or source.settings.is_remote_or_guest or tallies.cluster.fencing_enabled):
         return False
-    history = source.history_by_name.get(arrival.history_id)
+    history = source.find_history(arrival.history_id)
     return history is not None and any(entry.task == "migrate_to" for entry in history.entries)
 
 

@@ -130,7 +130,9 @@ def demand_fencing(node: NodeTally, reason: LocalizedText) -> None:
 
 def is_fenceable(tallies: Tallies, node: NodeTally) -> bool:
     hosts = [node] if node.container is None else node.container.running_on
-    return all(tallies.cluster.may_fence(host.settings, host.online) for host in hosts)
+    return all(
+        (host.online and host is not node) or tallies.cluster.may_fence(host.settings, host.online) for host in hosts
+    )
 
 
 def _read_attributes(tallies: Tallies, node: NodeTally, state: etree._Element) -> None:

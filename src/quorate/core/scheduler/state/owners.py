@@ -5,10 +5,13 @@ Source: docs/dev/scheduler/state.md, "Owners".
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from ..cluster import PRIMITIVE, Requires
 from ..cluster.queries import strip_instance_number
 from ..configuration.resources import Slot
-from .tallies import History, NodeTally, ResourceTally, Tallies
+from .entries import History
+from .tallies import NodeTally, ResourceTally, Tallies
 
 
 class Owners:
@@ -68,6 +71,8 @@ class Owners:
     def _add_removed(self, history: History) -> Slot:
         tallies = self._tallies
         slot = self._removed[history.name] = self._inventory.add_removed(history.xml)
+        if slot.settings.is_fencing_device:  # It can fence until it has been stopped.
+            tallies.cluster = replace(tallies.cluster, have_fencing_device=True)
         is_new_node = slot.id not in tallies.node_by_name
         settings = self._inventory.nodes.ensure_remote(slot.id) if slot.settings.is_remote_connection else None
         tallies.follow_inventory()

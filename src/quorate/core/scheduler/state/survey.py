@@ -19,17 +19,17 @@ from quorate.model.return_codes import OCF_OK
 from quorate.model.sentences import say
 from quorate.model.values import parse_integer
 
-from ..cluster import LOCK_AGENT, OnFail, Role
+from ..cluster import LOCK_AGENT, PRIMITIVE, OnFail, Role
 from ..cluster.queries import operation_settings
 from ..configuration.options import ms_to_seconds
 from ..configuration.resources import Slot
 from . import nodes
 from .consequences import apply_verdict
-from .entries import is_in_flight, read_entries
+from .entries import History, is_in_flight, read_history, shows_only_absence
 from .histories import judge_history, lowest_role
 from .migrations import awaits_remote_peer
 from .owners import Owners
-from .tallies import History, NodeTally, Record, ResourceTally, Tallies
+from .tallies import NO_LIMIT, NodeTally, Record, ResourceTally, Tallies
 from .verdicts import Verdict
 
 if TYPE_CHECKING:
@@ -43,6 +43,9 @@ class Survey:
         self._tallies, self._owners = tallies, Owners(tallies)
         self._providers = {part.slot for node in tallies.nodes for part in (node.connection, node.container) if part}
         self._unseen_providers: list[tuple[Slot, NodeTally, History]] = []
+        self._elements: dict[NodeTally, list[tuple[str, etree._Element]]] = {}
+        self._plain = {rsc.slot.id: rsc for rsc in tallies.resources if _is_plain(rsc.slot)}
+        self._unseen_removed: list[tuple[NodeTally, History]] = []
         self._migrations: list[tuple[NodeTally, History]] = []
         self._lock_starts: list[tuple[NodeTally, History]] = []
         self._unseen: list[tuple[Slot, NodeTally, History]] = []
@@ -54,12 +57,13 @@ class Survey:
             node.turn = turn
             if node.settings.is_remote_or_guest:
                 nodes.read_remote_node(tallies, node, state)
-            for history in node.histories:
-                self._sort_history(node, history)
+            self._read_node(node)
         for node, history in self._lock_starts:
             self._read_lock_start(node, history)
         self._read_postponed()
         self._read_unseen(self._unseen)
+        for node, history in self._unseen_removed:
+            self._read(node, history)
         for node, history in self._refreshed:
             self._assume_active(node, history)
         for node in tallies.nodes:
@@ -101,15 +105,27 @@ class Survey:
         if node is None or not marks.get("id"):
             return None
         node.marks = marks
-        for element in state.iter("lrm_resource"):
-            if name := element.get("id"):
-                node.histories.append(History(name, element, read_entries(element, name)))
-        node.history_by_name = {history.name: history for history in node.histories}
+        self._elements[node] = [
+            (name, element) for element in state.iter("lrm_resource") if (name := element.get(b"id"))
+        ]
+        node.elements = dict(self._elements[node])
         if node.settings.is_remote_or_guest:
             node.remote_was_fenced = bool(parse_integer(marks.get("node_fenced", "")))
         else:
             nodes.read_cluster_node(tallies, node, state)
         return node
+
+    def _read_node(self, node: NodeTally) -> None:
+        """Most histories only say that a resource has never run on the node. Those get their verdict without parsing."""
+        plain = self._plain if node.online and not self._tallies.cluster.options.shutdown_lock else {}
+        for name, element in self._elements[node]:
+            rsc = plain.get(name)
+            if rsc is not None and name not in node.fail_counts and shows_only_absence(element, rsc.settings):
+                rsc.known_on.append(node)
+                rsc.limit = NO_LIMIT
+            else:
+                node.histories.append(history := read_history(element, name))
+                self._sort_history(node, history)
 
     def _sort_history(self, node: NodeTally, history: History) -> None:
         entries, slot = history.entries, self._owners.find_primitive(history.name)
@@ -125,8 +141,11 @@ class Survey:
         elif not entries:
             if has_lock and slot is not None:
                 self._read(node, history)
-        elif slot is not None and not slot.removed and all(never_seen_mark(entry.xml) for entry in entries):
-            (self._unseen_providers if slot in self._providers else self._unseen).append((slot, node, history))
+        elif all(never_seen_mark(entry.xml) for entry in entries):
+            if slot is None or slot.removed:
+                self._unseen_removed.append((node, history))
+            else:
+                (self._unseen_providers if slot in self._providers else self._unseen).append((slot, node, history))
         elif slot is not None and _is_unfinished_lock_start(slot, history):
             self._lock_starts.append((node, history))
         elif self._providers and awaits_remote_peer(self._tallies, history):
@@ -215,6 +234,10 @@ class Survey:
         if not (rsc.running_on or provides_node):
             rsc.history_id = history.name
             apply_verdict(tallies, rsc, node, Verdict(lowest_role(rsc)))
+
+
+def _is_plain(slot: Slot) -> bool:
+    return slot.settings.kind is PRIMITIVE and slot.number < 0
 
 
 def _is_refreshed(history: History) -> bool:

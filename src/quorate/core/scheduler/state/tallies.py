@@ -5,7 +5,7 @@ A field without a comment means what the field of the same name means in `Node` 
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
@@ -16,17 +16,12 @@ from quorate.model.sentences import LocalizedText
 from ..cluster import CLONE, Entry, FailCount, NodeSettings, ResourceSettings, Role
 from ..configuration.resources import Inventory, Slot
 from ..configuration.ties import find_data_free_ids
+from .entries import History, read_history
 
 if TYPE_CHECKING:
     from lxml import etree
 
-
-class History(msgspec.Struct, frozen=True, eq=False):
-    """An `lrm_resource` with its entries, oldest first."""
-
-    name: str
-    xml: etree._Element
-    entries: Sequence[Entry]
+NO_LIMIT = (Role.UNKNOWN, None)
 
 
 class NodeTally(msgspec.Struct, eq=False):
@@ -35,8 +30,8 @@ class NodeTally(msgspec.Struct, eq=False):
     name: str
     connection: ResourceTally | None = None
     marks: Mapping[str, str] = {}  # The XML attributes of its `node_state`.
-    histories: list[History] = []
-    history_by_name: dict[str, History] = {}
+    elements: dict[str, etree._Element] = {}  # Its `lrm_resource` elements by ID.
+    histories: list[History] = []  # Those that have been parsed and judged.
     fail_counts: Mapping[str, FailCount] = {}  # By the name in the attribute.
     running: list[ResourceTally] = []
     sought_ids: list[str] = []
@@ -57,6 +52,9 @@ class NodeTally(msgspec.Struct, eq=False):
     remote_requires_reset: bool = False
     priority: int = 0
 
+    def find_history(self, name: str) -> History | None:
+        return read_history(self.elements[name], name) if name in self.elements else None
+
     @property
     def is_healthy(self) -> bool:
         return self.online and not self.unclean
@@ -76,7 +74,7 @@ class ResourceTally(msgspec.Struct, eq=False):
     histories: list[tuple[NodeTally, History]] = []
     container: ResourceTally | None = None
     role: Role = Role.STOPPED
-    limit: tuple[Role, str | None] = (Role.UNKNOWN, None)  # The next role that the status dictates, and why.
+    limit: tuple[Role, str | None] = NO_LIMIT  # The next role that the status dictates, and why.
     failed: bool = False
     stop_on_failure: bool = False
     failure_ignored: bool = False
