@@ -6,7 +6,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.scheduler import resources_refused_without_protection, schedule
+from quorate.core.scheduler import schedule
+from quorate.core.scheduler.outcome import resources_refused_without_protection
 from quorate.model.options.cluster import TWO_NODE_DEFENCE_OPTION
 from quorate.tools.explain import causes, trials
 from quorate.tools.explain.text import format_cause

@@ -30,6 +30,7 @@ WEB = primitive("web")
 HARMLESS_WEB = primitive("web", meta("web", overlap="harmless"))
 VM = primitive("vm", meta("vm", allow_migrate="true"))
 DATABASE = clone("dbs", primitive("db"), promotable="true")
+TRACKED = {"#digests-tracked": 1}
 UNSEEN = {"never_seen": "here", "never_begun": "true"}
 
 
@@ -200,13 +201,13 @@ def test_a_member_keeps_a_harmless_service_until_it_is_fenced():
 
 @pytest.mark.parametrize(
     "tracked, peer, is_unfenced",
-    [("1", ONLINE, True), ("", ONLINE, False), ("1", LOST, False)],
+    [(TRACKED, ONLINE, True), ({}, ONLINE, False), (TRACKED, LOST, False)],
     ids=["changed", "digests of an old release", "after a race"],
 )
 def test_a_node_with_outdated_digests_is_unfenced_again(tracked, peer, is_unfenced):
     disk = primitive("disk", meta("disk", provides="unfencing"), "stonith:fence_scsi")
     root = build(disk + WEB, states={2: peer}, **FENCING)
-    add_attributes(root, "n1", {"#node-unfenced": 5, "#digests-all": "disk:fence_scsi:0,", "#digests-tracked": tracked})
+    add_attributes(root, "n1", {"#node-unfenced": 5, "#digests-all": "disk:fence_scsi:0,", **tracked})
     assert ("on n1" in Calls(root)) == is_unfenced
 
 
