@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
+from quorate.model.sentences import LocalizedText
 from quorate.model.values import is_true
 
 from . import unpack
@@ -20,9 +21,9 @@ if TYPE_CHECKING:
     from .pipeline import Schedule
 
 
-# These keep a resource where it is or keep it stopped, or follow from the kind of the resource.
-_GENERAL_CAUSES = (Cause.TARGET_ROLE, Cause.TICKET, Cause.REMOVED, Cause.UNMANAGED, Cause.QUORUM, Cause.OPTION)
-_GENERAL_FAILURE_BANS = ("multiple-active", "on-fail=stop", "remote reset")
+# These keep a resource stopped, or follow from the kind of the resource.
+_GENERAL_CAUSES = (Cause.TARGET_ROLE, Cause.TICKET, Cause.REMOVED, Cause.OPTION)
+_GENERAL_FAILURE_BANS = ("multiple-active", "on-fail=stop")
 
 
 def primitives(rsc: Resource) -> Iterator[Resource]:
@@ -75,14 +76,29 @@ def final_node(result: Schedule, rsc: Resource) -> Node | None:
 def will_connect(result: Schedule, node: Node) -> bool:
     """Return whether a remote or guest node that is offline gets its connection, with no fencing before that."""
     connection = node.remote_resource
-    if connection is None or node.online or node.fence_reason is not None:
+    if connection is None or connection.failed or node.online or node.fence_reason is not None:
         return False
     return result.placement.node_of(connection) is not None
 
 
-def list_unclean_nodes(result: Schedule) -> list[Node]:
-    """Return the nodes that must be fenced. For a remote node that was never seen, a connection is enough."""
-    return [node for node in result.cluster.nodes if node.unclean and not will_connect(result, node)]
+def find_unclean_nodes(result: Schedule) -> dict[Node, LocalizedText | None]:
+    """Return the nodes that must be fenced, each with the reason.
+
+    They include a remote node whose connection finds no host, but not one that was never seen and now gets connected.
+    """
+    fencings = (step for step in result.plan.steps.of(None, "stonith") if step.meta.get("stonith_action") != "on")
+    reasons = {step.node: step.reason for step in fencings if not step.is_pseudo}
+    return {
+        node: node.fence_reason or reasons.get(node)
+        for node in result.cluster.nodes
+        if node in reasons or (node.unclean and not will_connect(result, node))
+    }
+
+
+def present_role(rsc: Resource) -> Role:
+    """Return the role that a primitive has reached. For the scheduler, a promotion in flight counts as done."""
+    is_unpromoted = rsc.role is Role.STARTED or (rsc.role is Role.PROMOTED and rsc.pending_action == "promote")
+    return Role.UNPROMOTED if is_unpromoted and rsc.top.promotable else rsc.role
 
 
 def departed_node_running(rsc: Resource) -> Node | None:

@@ -5,14 +5,16 @@ It reads only the result of one run. `quorate explain` gives the full account, a
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from quorate.model.graph import PlacementProblem
 from quorate.model.values import INFINITY
 
 from .cluster import Cause, Cluster, Node, Reason, Resource, ResourceVariant, Role
 from .cluster.healing import can_heal
 from .cluster.queries import hard_error_scope
-from .constraints import Colocation
-from .outcome import is_about_node, primitives, self_and_ancestors, will_run
+from .constraints.inheritance import as_dependent
+from .outcome import find_unclean_nodes, is_about_node, primitives, self_and_ancestors, will_run
 from .pipeline import Schedule
 from .waits import find_awaited_service, find_unmet_orders
 
@@ -44,10 +46,8 @@ def find_placement_problems(result: Schedule) -> list[PlacementProblem]:
 
 def _list_failure_bans(result: Schedule) -> Iterator[tuple[Resource, Reason]]:
     """Yield the bans by a fail count or a hard error. That of an anonymous clone is not repeated for its instances."""
-    suspects = (
-        rsc for rsc in result.cluster.all_resources if rsc.failures or rsc.fail_counts or rsc.contained_resources
-    )
-    for rsc in dict.fromkeys(map(hard_error_scope, suspects)):
+    suspects = (rsc for rsc in result.cluster.all_resources if rsc.fail_counts or rsc.contained_resources)
+    for rsc in dict.fromkeys([*map(hard_error_scope, suspects), *(ban.rsc for ban in result.cluster.bans)]):
         for reason in result.placement.reasons_of(rsc):
             if reason.cause is Cause.FAIL_COUNT or (reason.cause is Cause.FAILURE and reason.subject == "hard-error"):
                 yield rsc, reason
@@ -121,7 +121,7 @@ def _explain_unplaced(result: Schedule, rsc: Resource) -> str:
         ]
     nodes_by_text: dict[str, list[str]] = {}
     for node in result.cluster.nodes[:_NODES_MAX]:
-        nodes_by_text.setdefault(_explain_node(result, node, reasons), []).append(node.name)
+        nodes_by_text.setdefault(_explain_node(result, rsc, node, reasons), []).append(node.name)
     text = "; ".join(f"{', '.join(names)}: {text}" for text, names in nodes_by_text.items())
     return f"{text} (see `quorate explain {rsc.history_id}`)"
 
@@ -138,15 +138,17 @@ def _find_cluster_obstacle(result: Schedule, rsc: Resource) -> str:
 
 def _find_missing_prerequisite(result: Schedule, rsc: Resource) -> Resource | None:
     """Return a resource that is ordered before this one and has no node."""
+    if rsc.container is not None and not result.placement.nodes_of(rsc.container):
+        return rsc.container
     firsts = (
         first for order, first in find_unmet_orders(result, rsc) if order.then_task == "start" and not order.firsts_min
     )
     return next((first for first in firsts if not result.placement.nodes_of(first)), None)
 
 
-def _explain_node(result: Schedule, node: Node, reasons: list[Reason]) -> str:
+def _explain_node(result: Schedule, rsc: Resource, node: Node, reasons: list[Reason]) -> str:
     for applies, state in (
-        (node.unclean, "must be fenced"),
+        (node in find_unclean_nodes(result), "must be fenced"),
         (not node.online, "offline"),
         (node.shutdown, "shutting down"),
         (node.standby, "in standby"),
@@ -156,15 +158,14 @@ def _explain_node(result: Schedule, node: Node, reasons: list[Reason]) -> str:
             return state
     for reason in reasons:
         if reason.node == node.index and reason.score <= -INFINITY and is_about_node(reason):
-            if reason.cause not in (Cause.COLOCATION, Cause.CLONE_LIMIT):
+            if reason.cause not in (Cause.COLOCATION, Cause.CLONE_LIMIT, Cause.PROMOTION):
                 return _format_ban(reason)
-    for reason in reasons:
-        if isinstance(colocation := reason.subject, Colocation) and colocation.mandatory:
-            is_there = any(result.placement.node_of(member) is node for member in primitives(colocation.primary))
-            if is_there != (colocation.score > 0):
-                return f"it must {'not ' * is_there}run with {colocation.primary.history_id}"
-        elif reason.cause is Cause.TARGET_ROLE and reason.subject == "on-fail=stop":
-            return "it has failed, and has on-fail=stop"
+    if rsc.role_limit_reason == "on-fail=stop":
+        return "it has failed, and has on-fail=stop"
+    for colocation in as_dependent(result.constraints, rsc):
+        is_there = node in result.placement.nodes_of(colocation.primary)
+        if colocation.mandatory and is_there != (colocation.score > 0):
+            return f"it must {'not ' * is_there}run with {colocation.primary.history_id}"
     return "excluded by its constraints" + (
         " or by utilization" if result.cluster.options.placement_strategy != "default" else ""
     )

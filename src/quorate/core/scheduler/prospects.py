@@ -7,10 +7,11 @@ from functools import reduce
 from typing import TYPE_CHECKING
 
 import msgspec
+from msgspec.structs import replace
 
 from quorate.model.values import INFINITY, add_scores
 
-from .cluster import Assumptions, Cause, Cluster, Node, Reason, Resource
+from .cluster import Cause, Cluster, Node, Reason, Resource
 from .cluster.queries import primitives_below
 from .constraints import Constraints, read_constraints
 from .constraints.tickets import list_ticket_fencings, list_ticket_losses
@@ -76,4 +77,6 @@ def apply_ticket_losses(cluster: Cluster) -> Cluster:
     constraints = read_constraints(cluster)
     fenced = list_ticket_fencings(constraints)
     frozen = frozenset(rsc.id for rsc, _ in list_ticket_losses(constraints, "freeze"))
-    return unpack(cluster.cib, cluster.now, Assumptions(fenced=fenced, blocked=frozen)) if fenced or frozen else cluster
+    given = cluster.assumptions
+    assumptions = replace(given, fenced={**given.fenced, **fenced}, blocked=given.blocked | frozen)
+    return cluster if assumptions == given else unpack(cluster.cib, cluster.now, assumptions)

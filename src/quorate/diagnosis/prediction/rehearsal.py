@@ -140,11 +140,16 @@ class Rehearsal:
 
     def _complete_shutdowns(self) -> bool:
         """Let the leaving nodes go on which nothing is left to stop. Return whether that can change anything."""
+        assignments = self.transitions[-1].placement.assignments
         gone_nodes = [
             node
             for node in self.final_cluster.nodes
             if node.name in self.leaving_nodes - self.down_nodes
-            and not any(rsc.managed or rsc.blocked for rsc in node.running_resources if not rsc.is_fencing_device)
+            and not any(
+                assignments[rsc].managed or assignments[rsc].blocked
+                for rsc in node.running_resources
+                if not rsc.is_fencing_device
+            )
         ]
         self.down_nodes.update(node.name for node in gone_nodes)
         for node in gone_nodes:

@@ -12,7 +12,7 @@ import msgspec
 
 from quorate.core.scheduler import Cluster
 from quorate.core.scheduler.cluster import Role
-from quorate.core.scheduler.outcome import list_unclean_nodes, primitives
+from quorate.core.scheduler.outcome import find_unclean_nodes, primitives
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.diagnosis.prediction import (
     CibChanges,
@@ -92,7 +92,7 @@ def predict_outage(state: LiveState, new_cib: Cib, timer: OutageTimer | None) ->
 
 def _unfenced_node_reasons(last_transition: Schedule) -> Iterator[str]:
     """Yield a reason for each node that stays unclean, because the scheduler holds back actions until it is fenced."""
-    for node in list_unclean_nodes(last_transition):
+    for node in find_unclean_nodes(last_transition):
         yield f"actions may wait until {node.name} is fenced"
 
 

@@ -15,7 +15,15 @@ from quorate.core.scheduler.cluster import ROLE_TEXT, Cause, Cluster, Node, Reas
 from quorate.core.scheduler.cluster.queries import fail_count, fail_count_name
 from quorate.core.scheduler.conditions import format_retry
 from quorate.core.scheduler.constraints import Colocation
-from quorate.core.scheduler.outcome import is_about_node, primitives, self_and_ancestors, will_connect, will_run
+from quorate.core.scheduler.outcome import (
+    find_unclean_nodes,
+    is_about_node,
+    present_role,
+    primitives,
+    self_and_ancestors,
+    will_connect,
+    will_run,
+)
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.model.addresses.reports import AddressTrouble
 from quorate.model.sentences import say
@@ -48,7 +56,7 @@ def explain_placement(plan: Schedule, rsc: Resource, visited_indexes: frozenset[
     is_stopped = assigned_node is None or plan.placement.role_of(rsc) <= Role.STOPPED
     placement = Explanation(
         resource=rsc.id,
-        role=ROLE_TEXT[Role.UNPROMOTED if rsc.role is Role.STARTED and rsc.top.promotable else rsc.role],
+        role=ROLE_TEXT[present_role(rsc)],
         running_on=[node.name for node in cluster.present_nodes(rsc)],
         next_role=ROLE_TEXT[plan.placement.role_of(rsc)],
         has_failed=rsc.failed and bool(rsc.running_on),
@@ -196,6 +204,8 @@ def _recorded_reasons(plan: Schedule, rsc: Resource) -> list[Reason]:
             for reason in plan.placement.reasons_of(ancestor)
             if reason.cause is Cause.COLOCATION and reason.score <= -INFINITY
         ]
+    if plan.placement.assignments[rsc].blocked or stopped.why_unmanaged(plan.cluster, rsc) is None:
+        reasons = [reason for reason in reasons if reason.cause is not Cause.UNMANAGED]
     return reasons
 
 
@@ -258,6 +268,8 @@ def _to_causes(plan: Schedule, rsc: Resource, reason: Reason) -> Iterator[Explai
         yield explanation.address_cause(rsc, node, subject)
     elif reason.cause is Cause.CLONE_LIMIT:
         yield ExplainedCause(kind=kind, subject=str(subject), resource=str(subject), node=node, score=score)
+    elif reason.cause is Cause.QUORUM:
+        yield ExplainedCause(kind=cause_kind(Cause.OPTION), subject="no-quorum-policy", node=node, score=score)
     elif reason.cause is Cause.STICKINESS:
         yield ExplainedCause(kind=kind, subject="resource-stickiness", resource=rsc.id, node=node, score=score)
     elif reason.cause is Cause.FAIL_COUNT:
@@ -312,11 +324,10 @@ def _to_causes(plan: Schedule, rsc: Resource, reason: Reason) -> Iterator[Explai
 
 def _node_state_causes(plan: Schedule, node: Node) -> Iterator[ExplainedCause]:
     """Yield the reasons why a node cannot run any resource now."""
-    is_connecting = will_connect(plan, node)
     is_disconnecting = node.remote_resource is not None and plan.placement.node_of(node.remote_resource) is None
-    if node.unclean and not is_connecting:
-        yield fencing_cause(cause_kind(Cause.NODE_UNCLEAN), node.name, node.fence_reason)
-    if not node.online and not is_connecting:
+    if node in (fence_reasons := find_unclean_nodes(plan)):
+        yield fencing_cause(cause_kind(Cause.NODE_UNCLEAN), node.name, fence_reasons[node])
+    if not node.online and not will_connect(plan, node):
         yield ExplainedCause(kind=cause_kind(Cause.NODE_OFFLINE), node=node.name)
     if node.standby:
         yield ExplainedCause(

@@ -14,8 +14,9 @@ from lxml import etree
 
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.cluster import Resource, Role
-from quorate.core.scheduler.outcome import primitives
+from quorate.core.scheduler.outcome import present_role, primitives
 from quorate.core.scheduler.pipeline import Schedule
+from quorate.core.scheduler.prospects import apply_ticket_losses
 from quorate.diagnosis.doctor import (
     OverallState,
     VerdictPoint,
@@ -105,10 +106,9 @@ def overview_lines(plan: Schedule) -> Iterator[OverviewLine]:
     """Yield a line for each configured resource, and for each removed one that still runs. Problems come first."""
     cluster = plan.cluster
     failed_ids = failed_resource_ids(cluster)
+    states = {rsc.id: state_of(rsc, failed_ids) for rsc in apply_ticket_losses(cluster).resources}
     lines = [
-        _overview_line(plan, rsc, state_of(rsc, failed_ids))
-        for rsc in cluster.resources
-        if not rsc.removed or rsc.running_on
+        _overview_line(plan, rsc, states[rsc.id]) for rsc in cluster.resources if not rsc.removed or rsc.running_on
     ]
     unreachable = unreachable_resources(cluster)
     lines = [
@@ -124,7 +124,7 @@ def overview_lines(plan: Schedule) -> Iterator[OverviewLine]:
 
 def _overview_line(plan: Schedule, rsc: Resource, state: OverallState) -> OverviewLine:
     parts = list(primitives(rsc))
-    promoted_nodes = {node.name for part in parts if part.role is Role.PROMOTED for node in part.running_on}
+    promoted_nodes = {node.name for part in parts if present_role(part) is Role.PROMOTED for node in part.running_on}
     names = dict.fromkeys(node.name for part in parts for node in plan.cluster.present_nodes(part))
     nodes = tuple(f"{name} (promoted)" if name in promoted_nodes else name for name in names)
     failed_on = dict.fromkeys(

@@ -12,7 +12,12 @@ from quorate.core.scheduler import waits
 from quorate.core.scheduler.cluster import Cause, Cluster, Requires, Resource, ResourceVariant, Role
 from quorate.core.scheduler.cluster.queries import is_unsupported_connection
 from quorate.core.scheduler.constraints import TicketConstraint
-from quorate.core.scheduler.outcome import departed_node_running, format_departed_node_advice, self_and_ancestors
+from quorate.core.scheduler.outcome import (
+    departed_node_running,
+    find_unclean_nodes,
+    format_departed_node_advice,
+    self_and_ancestors,
+)
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.model.addresses.reports import AddressTrouble
 from quorate.model.options.cluster import REFUSED, TWO_NODE_DEFENCE_OPTION
@@ -178,7 +183,7 @@ def start_prerequisites(plan: Schedule, rsc: Resource) -> Iterator[ExplainedCaus
         if isinstance(awaited, Resource):
             yield ExplainedCause(kind="connection", resource=awaited.id)
         else:
-            yield fencing_cause(cause_kind(Cause.FENCING), awaited.name, awaited.fence_reason)
+            yield fencing_cause(cause_kind(Cause.FENCING), awaited.name, find_unclean_nodes(plan).get(awaited))
 
 
 def why_not_promoted(plan: Schedule, clone: Resource) -> Iterator[ExplainedCause]:

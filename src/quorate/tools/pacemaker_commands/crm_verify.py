@@ -8,7 +8,7 @@ from contextlib import closing
 from lxml import etree
 
 from quorate.core.scheduler import schedule
-from quorate.core.scheduler.outcome import list_unclean_nodes
+from quorate.core.scheduler.outcome import find_unclean_nodes
 from quorate.diagnosis.doctor import format_dangerous_settings
 from quorate.model.cib import Cib, CibError, validate
 from quorate.model.cib.acl import unsupported_xpaths
@@ -151,7 +151,7 @@ def verify_cib(data: bytes, now: float) -> tuple[list[str], list[str], list[str]
         notices += format_dangerous_settings(cib, int(now))
         # without a status section, the nodes' state is unknown
         if etree.fromstring(data).find("status") is not None:
-            warnings += [f"Node {node.name} is unclean" for node in list_unclean_nodes(decisions)]
+            warnings += [f"Node {node.name} is unclean" for node in find_unclean_nodes(decisions)]
         warnings += [
             f"Resource {rsc.id} is active but no longer configured"
             for rsc in cluster.resources
