@@ -36,7 +36,6 @@ _ROWS = (
     _Row({"stop", "ends"}, "Stop", "stop", has_reason=True),
     _Row({"begins", "promote"}, "Promote", "promote"),
     _Row({"begins", "start"}, "Start", "start"),
-    _Row({"migrate_from"}, "Migrate", "migrate_from"),
     _Row({"stop", "start", "failed"}, "Recover", "stop"),
     _Row({"stop", "start", "moves"}, "Move", "stop"),
     _Row({"stop", "start"}, "Restart", "start", has_reason=True),
@@ -100,6 +99,13 @@ def _describe(schedule: Schedule, rsc: Resource) -> Iterator[SummaryLine]:
     steps = [step for step in plan.steps.of(rsc) if step.task in _STATE_TASKS and step in plan.needed and step.node]
     if not steps or not wanted.managed:
         return
+    # A begun migration comes first. Its steps were added last.
+    arrivals = [step for step in reversed(steps) if step.task == "migrate_from"]
+    for step in arrivals:
+        details = f"{step.meta['migrate_source']} -> {step.meta['migrate_target']}"
+        yield SummaryLine("Migrate", rsc.id, details, _format_reason(plan, step, False))
+    if arrivals:
+        return
     role = role_before(plan, rsc)
     node = current_node(rsc) if role > Role.STOPPED else None
     facts = _collect_facts(plan, rsc, steps, node, wanted.node)
@@ -107,7 +113,7 @@ def _describe(schedule: Schedule, rsc: Resource) -> Iterator[SummaryLine]:
         return
     subjects = [step for step in steps if step.task == row.task] or steps
     if row.verb == "Stop":
-        lines = [(step, _format_state(role, step.node)) for step in subjects]
+        lines = [(step, _format_state(role, step.node)) for step in subjects if step.node in rsc.running_on]
     elif row.verb == "Start":
         lines = [(subjects[0], _format_state(Role.STARTED, wanted.node))]
     else:
@@ -137,7 +143,8 @@ def _format_change(role: Role, node: Node | None, next_role: Role, target: Node 
     is_move = node is not None and node is not target
     source_name, target_name = node.name if node else "", target.name if target else ""
     if role is next_role or max(role, next_role) <= Role.STARTED:
-        return _format_state(role, node) + (f" -> {target_name}" if is_move else "")
+        role_suffix = f" {ROLE_TEXT[role]}" if role > Role.STARTED else ""
+        return f"{source_name} -> {target_name}{role_suffix}" if is_move else _format_state(role, node)
     return f"{ROLE_TEXT[role]}{f' {source_name}' if is_move else ''} -> {ROLE_TEXT[next_role]} {target_name}"
 
 

@@ -56,6 +56,9 @@ def add_monitors(cluster: Cluster, placement: Placement, outlook: Outlook, chang
         roles = dict.fromkeys(cluster.nodes, Role.STOPPED) if _watches_stopped(rsc, recurring) else {}
         if recurring and assignment.node is not None:
             roles[assignment.node] = assignment.role
+        for node in rsc.running_on:
+            if node.remote_resource and node is not assignment.node:
+                insertions += _renew_behind_connection(plan, rsc, node)
         for node, role in roles.items():
             if node.maintenance or outlook.obstacle("monitor", node):
                 continue
@@ -94,7 +97,7 @@ def _adjust_monitors(
     reloads: Sequence[Step],
 ) -> Iterator[_Insertion]:
     """Yield the steps that give the resource the recurring operations of the role that it will have on the node."""
-    run = [op for op in current_run(rsc, node) if op.status != OP_STATUS_CANCELLED]
+    run = [op for op in current_run(rsc, node) if op.status != OP_STATUS_CANCELLED and not op.expired]
     active = {(op.task, op.interval_ms) for op in run}
     renewed = [change.op for change in changes if change.remedy is Remedy.RENEW]
     outdated = {(op.task, op.interval_ms) for op in run if op.is_pending or op in renewed}
@@ -109,13 +112,21 @@ def _adjust_monitors(
     is_new_run = reloads or any(step in plan.needed for step in restarts)
     for op in recurring:
         task, interval_ms = key = op.name or "", op.interval_ms
+        lasts = key in active and key not in outdated and not is_new_run
         if op.role is role or (op.role is Role.UNKNOWN and role in (Role.STARTED, Role.UNPROMOTED)):
-            if is_reached and (is_new_run or key not in active or key in outdated):
+            if is_reached and not lasts:
                 monitor = Step(task, rsc, node, interval_ms, meta=_META_BY_ROLE.get(role, {}))
                 yield _Insertion(monitor, [*route, *reloads])
-        elif key in active and role is not Role.STOPPED and node.online:  # A stop ends all monitors by itself.
+        elif (key in active if op.role is Role.STOPPED else lasts) and role is not Role.STOPPED and node.online:  # A stop ends all monitors by itself.
             leaving = "start" if op.role is Role.STOPPED else "demote" if rsc.role is Role.PROMOTED else "promote"
             yield _Insertion(_cancellation(rsc, node, task, interval_ms), precedes=plan.steps.of(rsc, leaving))
+
+
+def _renew_behind_connection(plan: Plan, rsc: Resource, node: Node) -> Iterator[_Insertion]:
+    if any(not start.is_pseudo for start in plan.taken(node.remote_resource, "start")):
+        for task, interval_ms in dict.fromkeys((op.task, op.interval_ms) for op in current_run(rsc, node)):
+            if interval_ms:
+                yield _Insertion(Step(task, rsc, node, interval_ms))
 
 
 def _list_steps_to_role(plan: Plan, rsc: Resource, node: Node, role: Role) -> list[Step]:
@@ -145,7 +156,7 @@ def _list_remedies(plan: Plan, rsc: Resource, changes: Sequence[Change], is_mana
         elif remedy is Remedy.RELOAD and is_managed and not (rsc.failed or stops or plan.taken(rsc, "demote")):
             insertions.append(_Insertion(Step("reload-agent", rsc, node)))
         if (
-            remedy in PARAMETER_REMEDIES
+            (remedy in PARAMETER_REMEDIES or (remedy is Remedy.CANCEL and not rsc.maintenance))
             and fail_count(rsc, node, with_contained=False).count
             and not plan.taken(rsc, "clear_failcount", node)
         ):

@@ -6,8 +6,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
-from ..cluster import CLONE, Cluster, Node, Resource, Role
+from ..cluster import CLONE, Cluster, Discovery, Node, Resource, Role
 from ..cluster.queries import current_node, primitives_below
+from ..constraints import Constraints
 from ..placement import Placement
 from ..steps.terms import PHASE_ENDS, Step, confirmation_task
 from .edges import PRECEDES, Addition, Edge, link
@@ -29,10 +30,10 @@ class _Instance(NamedTuple):
     node: Node | None
 
 
-def add_notifications(cluster: Cluster, placement: Placement, plan: Plan) -> Addition:
+def add_notifications(cluster: Cluster, constraints: Constraints, placement: Placement, plan: Plan) -> Addition:
     """Return the notifications of all clones, and the variables of the steps that they announce."""
     additions = [
-        _notify_clone(cluster, placement, plan, clone)
+        _notify_clone(cluster, constraints, placement, plan, clone)
         for clone in cluster.all_resources
         if clone.notify and clone.kind is CLONE and any(plan.taken(clone, phase) for phase in PHASE_ENDS)
     ]
@@ -43,15 +44,16 @@ def add_notifications(cluster: Cluster, placement: Placement, plan: Plan) -> Add
     )
 
 
-def _notify_clone(cluster: Cluster, placement: Placement, plan: Plan, clone: Resource) -> Addition:
+def _notify_clone(cluster: Cluster, constraints: Constraints, placement: Placement, plan: Plan, clone: Resource) -> Addition:
     members = list(primitives_below(clone))
     announced = {phase: _list_announced_steps(cluster, plan, members, phase) for phase in PHASE_ENDS}
     roles = {rsc: role_before(plan, rsc) for rsc in members}
-    variables = _instance_variables(roles, announced) | _node_variables(cluster, placement, clone)
+    variables = _instance_variables(roles, announced) | _node_variables(cluster, constraints, placement, clone)
     audiences = _find_audiences(placement, plan, roles)
     steps: list[Step] = []
     edges: list[Edge] = []
     confirmations: list[Step] = []
+    early: list[Step] = []
     for phase, end_task in PHASE_ENDS.items():
         before, after = audiences[phase] if announced[phase] else ((), ())
         if {step in plan.adopted for step in announced[phase] if plan.is_taken(step)} == {True}:
@@ -62,16 +64,21 @@ def _notify_clone(cluster: Cluster, placement: Placement, plan: Plan, clone: Res
             steps += [opening, *calls, closing]
             edges += _chain(confirmations, [opening], calls, [closing], beginning)
         if end := plan.taken(clone, end_task):
-            is_fencing = phase == "stop" and any(step.is_pseudo and plan.is_taken(step) for step in announced[phase])
-            opening, *calls = _build_round(
-                clone, after, "post", phase, "stonith" if is_fencing else end_task, variables
-            )
+            opening, *calls = _build_round(clone, after, "post", phase, end_task, variables)
+            if phase == "stop" and (implied := [step for step in announced[phase] if step.is_pseudo]):
+                fencing_variables = variables | _instance_variables(roles, {"stop": implied})
+                opening, *calls = _build_round(clone, after, "post", phase, "stonith", fencing_variables)
+                late = [each for each in audiences[phase][0] if each not in after and all(stop.is_latent for stop in plan.steps.of(each.rsc, "stop"))]
+                _, *early_calls = _build_round(clone, late, "post", phase, "stonith", fencing_variables)
+                steps += early_calls
+                edges += link((fencing for stop in implied for fencing in plan.taken(None, "stonith", stop.node)), early_calls, PRECEDES)
+                early += early_calls
             confirmation = plan.taken(clone, confirmation_task(phase))
             steps += [opening, *calls]
             edges += _chain(end, [opening], calls, confirmation)
-            confirmations += confirmation
+            confirmations += confirmation if announced[phase] else []
     monitors = [step for rsc in members for step in plan.steps.of(rsc) if step.interval_ms and step.task != "cancel"]
-    edges += link(confirmations, monitors, PRECEDES)
+    edges += link(confirmations + early, monitors, PRECEDES)
     return Addition(steps, edges, marks={step: variables for phase in announced for step in announced[phase]})
 
 
@@ -151,8 +158,11 @@ def _instance_variables(roles: Mapping[Resource, Role], announced: Mapping[str, 
     return variables
 
 
-def _node_variables(cluster: Cluster, placement: Placement, clone: Resource) -> dict[str, str]:
-    nodes, allowed = cluster.ordered_nodes, placement.scores_of(clone)
+def _node_variables(cluster: Cluster, constraints: Constraints, placement: Placement, clone: Resource) -> dict[str, str]:
+    nodes = cluster.ordered_nodes
+    allowed = {*placement.scores_of(clone), *(cluster.nodes[index] for index in clone.base_scores)}
+    if exclusive := [rule for rule in constraints.locations.get(clone, ()) if rule.discovery is Discovery.EXCLUSIVE]:
+        allowed = {node for node in allowed if node.unclean or not node.online or any(node in rule.scores for rule in exclusive)}
     variables = {
         "notify_all_uname": _format_list(node.name for node in nodes),
         "notify_available_uname": _format_list(node.name for node in nodes if node in allowed),

@@ -86,7 +86,7 @@ def _lineage(rsc: Resource) -> list[Resource]:
 
 
 def _list_assignment_scores(cluster: Cluster, placement: Placement, rsc: Resource) -> Iterator[AssignmentScore]:
-    scores, function = placement.scores_of(rsc), f"pcmk__{rsc.kind.name.lower()}_assign"
+    scores, function = placement.reported_scores_of(rsc), f"pcmk__{rsc.kind.name.lower()}_assign"
     for node in cluster.ordered_nodes:
         if node in scores:
             yield AssignmentScore(function, rsc.id, node.name, format_score(scores[node]))

@@ -47,8 +47,6 @@ def find_changes(cluster: Cluster, placement: Placement) -> Changes:
         for rsc, change in _list_changes(cluster, placement, primitive) if primitive.operations else ():
             if not rsc.removed:
                 by_resource.setdefault(rsc, []).append(change)
-    for rsc, op in cluster.expired_monitors:
-        by_resource.setdefault(rsc, []).append(Change(Remedy.RENEW, op.node, op))
     restarts = {
         rsc: "resource definition change"
         for rsc, changes in by_resource.items()
@@ -111,7 +109,7 @@ def _choose_remedy(cluster: Cluster, placement: Placement, rsc: Resource, node: 
             return Remedy.CANCEL if cluster.options.stop_orphan_actions else None
     elif op.task not in _DIGESTED_TASKS:
         return None
-    match = compare_digests(rsc, node, op, container_host(placement, rsc), op.task if op.interval_ms else "start")
+    match = compare_digests(rsc, node, op, container_host(placement, rsc))
     if match is DigestMatch.ANY_PARAMETER_CHANGED:
         if op.interval_ms:
             return Remedy.RENEW
