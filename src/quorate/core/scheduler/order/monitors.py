@@ -117,7 +117,9 @@ def _adjust_monitors(
             if is_reached and not lasts:
                 monitor = Step(task, rsc, node, interval_ms, meta=_META_BY_ROLE.get(role, {}))
                 yield _Insertion(monitor, [*route, *reloads])
-        elif (key in active if op.role is Role.STOPPED else lasts) and role is not Role.STOPPED and node.online:  # A stop ends all monitors by itself.
+        elif (
+            (key in active if op.role is Role.STOPPED else lasts) and role is not Role.STOPPED and node.online
+        ):  # A stop ends all monitors by itself.
             leaving = "start" if op.role is Role.STOPPED else "demote" if rsc.role is Role.PROMOTED else "promote"
             yield _Insertion(_cancellation(rsc, node, task, interval_ms), precedes=plan.steps.of(rsc, leaving))
 

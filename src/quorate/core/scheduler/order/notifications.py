@@ -44,7 +44,9 @@ def add_notifications(cluster: Cluster, constraints: Constraints, placement: Pla
     )
 
 
-def _notify_clone(cluster: Cluster, constraints: Constraints, placement: Placement, plan: Plan, clone: Resource) -> Addition:
+def _notify_clone(
+    cluster: Cluster, constraints: Constraints, placement: Placement, plan: Plan, clone: Resource
+) -> Addition:
     members = list(primitives_below(clone))
     announced = {phase: _list_announced_steps(cluster, plan, members, phase) for phase in PHASE_ENDS}
     roles = {rsc: role_before(plan, rsc) for rsc in members}
@@ -68,10 +70,18 @@ def _notify_clone(cluster: Cluster, constraints: Constraints, placement: Placeme
             if phase == "stop" and (implied := [step for step in announced[phase] if step.is_pseudo]):
                 fencing_variables = variables | _instance_variables(roles, {"stop": implied})
                 opening, *calls = _build_round(clone, after, "post", phase, "stonith", fencing_variables)
-                late = [each for each in audiences[phase][0] if each not in after and all(stop.is_latent for stop in plan.steps.of(each.rsc, "stop"))]
+                late = [
+                    each
+                    for each in audiences[phase][0]
+                    if each not in after and all(stop.is_latent for stop in plan.steps.of(each.rsc, "stop"))
+                ]
                 _, *early_calls = _build_round(clone, late, "post", phase, "stonith", fencing_variables)
                 steps += early_calls
-                edges += link((fencing for stop in implied for fencing in plan.taken(None, "stonith", stop.node)), early_calls, PRECEDES)
+                edges += link(
+                    (fencing for stop in implied for fencing in plan.taken(None, "stonith", stop.node)),
+                    early_calls,
+                    PRECEDES,
+                )
                 early += early_calls
             confirmation = plan.taken(clone, confirmation_task(phase))
             steps += [opening, *calls]
@@ -158,11 +168,17 @@ def _instance_variables(roles: Mapping[Resource, Role], announced: Mapping[str, 
     return variables
 
 
-def _node_variables(cluster: Cluster, constraints: Constraints, placement: Placement, clone: Resource) -> dict[str, str]:
+def _node_variables(
+    cluster: Cluster, constraints: Constraints, placement: Placement, clone: Resource
+) -> dict[str, str]:
     nodes = cluster.ordered_nodes
     allowed = {*placement.scores_of(clone), *(cluster.nodes[index] for index in clone.base_scores)}
     if exclusive := [rule for rule in constraints.locations.get(clone, ()) if rule.discovery is Discovery.EXCLUSIVE]:
-        allowed = {node for node in allowed if node.unclean or not node.online or any(node in rule.scores for rule in exclusive)}
+        allowed = {
+            node
+            for node in allowed
+            if node.unclean or not node.online or any(node in rule.scores for rule in exclusive)
+        }
     variables = {
         "notify_all_uname": _format_list(node.name for node in nodes),
         "notify_available_uname": _format_list(node.name for node in nodes if node in allowed),
