@@ -12,7 +12,7 @@ from quorate.model.values import add_scores, parse_integer, parse_score
 
 from ..cluster import Entry, FailCount, OnFail
 from ..cluster.digests import DigestMatch, compare_digests, needs_container_host_address
-from ..cluster.queries import is_masked_probe, operation_settings, strip_instance_number
+from ..cluster.queries import find_configured_operation, is_masked_probe, operation_settings, strip_instance_number
 from ..configuration.options import ms_to_seconds
 from .entries import DEGRADED_RCS, STATE_RCS, Result, classify, is_last_failure
 from .tallies import NodeTally, Record, ResourceTally, Tallies
@@ -115,9 +115,11 @@ def _is_retried(tallies: Tallies, rsc: ResourceTally) -> bool:
 
 
 def is_failure_outdated(rsc: ResourceTally, node: NodeTally, entry: Entry) -> bool:
-    """Return whether a start or monitor has failed with parameters that have been changed since."""
+    """Return whether a start or monitor has failed with a definition that has been changed or removed since."""
     if entry.task not in ("start", "monitor") or not is_last_failure(entry):
         return False
+    if entry.interval_ms and find_configured_operation(rsc.settings, entry.task, entry.interval_ms) is None:
+        return True
     if needs_container_host_address(rsc.settings):  # Its parameters depend on the placement.
         return False
     return compare_digests(rsc.settings, node.settings, entry) not in (DigestMatch.MATCH, DigestMatch.UNKNOWN)
