@@ -47,7 +47,11 @@ def simulate(args: list[str]) -> str:
 
 def reduce_summary(text: str) -> list[str]:
     """Remove reasons and pseudo-actions. The executed actions are sorted, because pseudo-actions affect their sequence."""
-    lines = [REASON.sub("", line) for line in load_judge("judge").text_lines(text) if "* Pseudo action:" not in line]
+    lines = [
+        REASON.sub("", line).replace(" (blocked)", "  blocked")
+        for line in load_judge("judge").text_lines(text)
+        if "* Pseudo action:" not in line
+    ]
     start = lines.index("Executing Cluster Transition:") + 1
     executed = list(takewhile(lambda line: line.startswith("  * "), lines[start:]))
     return lines[:start] + sorted(executed) + lines[start + len(executed) :]
