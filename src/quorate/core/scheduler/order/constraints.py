@@ -83,9 +83,9 @@ class _Expansion:
         firsts = confirmations_of(steps, first, order.first_task)
         if first.kind is BUNDLE and first.notify and not self._policy.notifying_bundle:
             firsts = steps.of(first, order.first_task)
+        if self._policy.partial_stop and task == "demote" and not self._work_of(then, task):
+            task = "stop"  # The dependent has outlived the promotion, and must not outlive the instances too.
         yield from link(firsts, steps.of(then, task), PRECEDES)
-        if self._policy.partial_stop and then.kind >= CLONE and task not in ASCENTS and not self._work_of(then, task):
-            yield from link(firsts, ends_of(steps, then, task), FORCES)  # An empty phase passes the sequence on.
 
     def _bind(self, order: Order, first: Resource, then: Resource) -> Iterator[Edge]:
         """Yield what a mandatory order says beyond the sequence."""

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping
 from msgspec.structs import replace
 
 from ..cluster import UNDOING_TASKS, Cluster, PendingOperation, Role
+from ..steps.lifecycle import is_abandoned_for_quorum
 from ..steps.routes import Route, Routes
 from ..steps.terms import Step
 from .edges import PRECEDES, Addition, Edge, link
@@ -69,9 +70,12 @@ def _order_after_adopted(plan: Plan, adopted: Mapping[Step, str]) -> Iterator[Ed
 
 
 def _order_after_doomed_sources(cluster: Cluster, plan: Plan) -> Iterator[Edge]:
-    """Stop a guest on its target only once the node that is sending it has been fenced."""
+    """Stop a guest on its target only once the source can no longer send it."""
     for pending in cluster.pending_operations:
         rsc, source, target = pending.rsc, pending.node, pending.migration_target
-        if target is not None and source.unclean and not target.unclean:
-            if source.online or target not in (*rsc.must_stop_on, *rsc.running_on):
-                yield from link(plan.taken(None, "stonith", source), plan.taken(rsc, "stop", target), PRECEDES)
+        if target is None or target.unclean or (not source.online and target in (*rsc.must_stop_on, *rsc.running_on)):
+            continue
+        stops = plan.taken(rsc, "stop", target)
+        yield from link(plan.taken(None, "stonith", source), stops, PRECEDES)
+        if is_abandoned_for_quorum(cluster, rsc):
+            yield from link(plan.taken(rsc, "stop", source), stops, PRECEDES)

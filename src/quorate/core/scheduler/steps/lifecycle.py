@@ -66,9 +66,16 @@ def find_demands(cluster: Cluster, outlook: Outlook) -> dict[tuple[Resource, str
         target = pending.migration_target
         if pending.op.task == "demote" and pending.node in pending.rsc.running_on:
             demands.setdefault((pending.rsc, "demote"), []).append(pending.node)
-        elif target is not None and pending.node in outlook.unclean and target.online and target not in outlook.unclean:
-            demands.setdefault((pending.rsc, "stop"), []).append(target)  # The guest may arrive before the fencing.
+        elif target is not None and target.online and target not in outlook.unclean:
+            if pending.node in outlook.unclean or is_abandoned_for_quorum(cluster, pending.rsc):
+                demands.setdefault((pending.rsc, "stop"), []).append(target)  # The guest may still arrive.
     return demands
+
+
+def is_abandoned_for_quorum(cluster: Cluster, guest: Resource) -> bool:
+    """Return whether a migrating guest is stopped at both ends, because the partition has no quorum."""
+    is_stopped = lacks_quorum(cluster, guest) and cluster.quorum_policy is not QuorumPolicy.FREEZE
+    return is_stopped and cluster.policy.possible_arrival and not guest.is_remote_connection
 
 
 def _list_demotions(given: Circumstances, rsc: Resource, route: Route) -> Iterator[Step]:
