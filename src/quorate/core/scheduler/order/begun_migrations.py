@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
 
 from ..cluster import BegunMigration, Cluster, Requires
-from ..steps.lifecycle import migration_step
+from ..steps.lifecycle import migration_meta
 from ..steps.terms import Step
 from .edges import PRECEDES, Addition, Edge, link
 from .phases import ends_of, lineage_of
@@ -28,17 +28,22 @@ def add_remaining_steps(cluster: Cluster, reliances: Sequence[Reliance], plan: P
     if not cluster.assumptions.counts_guests_as_arrived:
         return Addition()
     successors: dict[Step, list[Step]] = {}
-    loose = {pair[:2] for pair in reliances if not pair.is_mandatory} - {pair[:2] for pair in reliances if pair.is_mandatory}
+    loose = {pair[:2] for pair in reliances if not pair.is_mandatory} - {
+        pair[:2] for pair in reliances if pair.is_mandatory
+    }
     for edge in plan.edges:
-        if edge.kind is PRECEDES and (plan.is_taken(edge.first) or (edge.first.resource, edge.then.resource) not in loose):
+        if edge.kind is PRECEDES and (
+            plan.is_taken(edge.first) or (edge.first.resource, edge.then.resource) not in loose
+        ):
             successors.setdefault(edge.first, []).append(edge.then)
     steps, edges = [], []
     for migration in cluster.begun_migrations.values():
         rsc, source, target = migration.rsc, migration.source, migration.target
         final_stops = [] if plan.taken(rsc, "migrate_to", target) else plan.taken(rsc, "stop", target)
         # A guest that has to stop gets no `migrate_from`. The cause may be a lost ticket or lock, which forbids that.
-        tasks = [task for task, _ in migration.remaining_steps[:-1] if task == "migrate_to" or not final_stops]
-        transfer, cleanup = [migration_step(rsc, task, source, target) for task in tasks], Step("stop", rsc, source)
+        tasks = {task: node for task, node in migration.remaining_steps[:-1] if task == "migrate_to" or not final_stops}
+        transfer = [Step(task, rsc, node, meta=migration_meta(source, target)) for task, node in tasks.items()]
+        cleanup = Step("stop", rsc, source)
         steps += *transfer, cleanup
         edges += [Edge(first, PRECEDES, then) for first, then in pairwise((*transfer, *final_stops, cleanup))]
         if "migrate_from" in tasks:

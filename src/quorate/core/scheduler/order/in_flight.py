@@ -73,7 +73,7 @@ def _order_after_doomed_sources(cluster: Cluster, plan: Plan) -> Iterator[Edge]:
     """Stop a guest on its target only once the source can no longer send it."""
     for pending in cluster.pending_operations:
         rsc, source, target = pending.rsc, pending.node, pending.migration_target
-        if target is None or target.unclean or (not source.online and target in (*rsc.must_stop_on, *rsc.running_on)):
+        if target is None or target.unclean or not (source.online or source.shutdown):
             continue
         stops = plan.taken(rsc, "stop", target)
         yield from link(plan.taken(None, "stonith", source), stops, PRECEDES)

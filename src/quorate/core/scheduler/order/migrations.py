@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from functools import cache, partial
+from typing import NamedTuple
 
-from ..cluster import CLONE, Resource
+from ..cluster import CLONE, Node, Requires, Resource
 from ..cluster.queries import is_descendant_of, primitives_below
-from ..cycles import list_reachable
+from ..cycles import find_cycles, list_reachable
 from ..policy import Policy
 from ..steps.routes import Routes
 from ..steps.terms import Step, confirmation_task
-from .edges import PRECEDES, Addition, Edge
+from .edges import PRECEDES, Addition, link
 from .phases import work_of
 from .plan import Plan
 from .providers import Reliance
@@ -18,51 +20,70 @@ from .providers import Reliance
 _DESCENT_TASKS = {"stop", "stopped", "demote", "demoted", confirmation_task("stop"), confirmation_task("demote")}
 
 
-def find_cold_moves(policy: Policy, routes: Routes, reliances: Sequence[Reliance], plan: Plan) -> list[Resource]:
-    """Return the guests that have to stop and start instead of migrating."""
-    guests = {rsc: route for rsc, route in routes.items() if route.migration_source is not None}
-    cold = [
-        rsc for rsc in guests if any(step in plan.impossible for step in plan.steps.of(rsc) if step.task != "monitor")
-    ]
+class _Shift(NamedTuple):
+    """A clone both starts and stops instances. It would start before a migration, and stop after it: a cycle."""
+
+    start_nodes: set[Node | None]
+    stop_nodes: set[Node | None]
+
+
+def find_cold_moves(
+    policy: Policy, guests: Routes, reliances: Sequence[Reliance], routes: Routes, plan: Plan
+) -> list[Resource]:
+    """Return the migrating guests that have to stop and start instead."""
+    cold = [rsc for rsc in guests for step in plan.steps.of(rsc) if step in plan.impossible and step.task != "monitor"]
+    is_interrupted, find_shift = (
+        cache(partial(_is_interrupted, routes, plan)),
+        cache(partial(_find_shift, policy, plan)),
+    )
     followers: dict[Resource, list[Resource]] = {}
-    for dependent, provider, is_mandatory in reliances if guests else ():
+    for dependent, provider, is_mandatory in reliances:
         for guest in primitives_below(dependent) if is_mandatory else ():
             if guest not in guests:
                 continue
             if guest is dependent and provider in guests:
                 followers.setdefault(provider, []).append(guest)
-            elif guest is dependent and _is_interrupted(routes, plan, provider):
+            elif guest is dependent and is_interrupted(provider):
                 cold.append(guest)
-            elif policy.migration_deadlock and _is_shifting(plan, provider):
-                starts, stops = (
-                    {step.node for step in _list_taken(plan, provider, task)} for task in ("start", "stop")
-                )
-                if guests[guest].target in starts or stops.issuperset(provider.running_on):
+            elif shift := find_shift(provider):
+                if guests[guest].target in shift.start_nodes or shift.stop_nodes.issuperset(provider.running_on):
                     cold.append(guest)
+    if policy.migration_deadlock and not cold:
+        entangled = {step for cycle in find_cycles(plan.inputs) for step in cycle}
+        cold = [guest for guest in guests if plan.steps.find(guest, "migrate_from") in entangled]
     return list_reachable(followers, cold)
 
 
-def add_migration_waits(policy: Policy, routes: Routes, reliances: Sequence[Reliance], plan: Plan) -> Addition:
+def add_migration_waits(policy: Policy, guests: Routes, reliances: Sequence[Reliance], plan: Plan) -> Addition:
     """Let each migration begin only after what its stop and its start wait for."""
-    guests = dict.fromkeys(rsc for rsc, route in routes.items() if route.migration_source is not None)
-    exempt = {
-        (dependent, provider)
-        for dependent, provider, is_mandatory in reliances
-        if dependent in guests and is_mandatory and policy.migration_deadlock and _is_shifting(plan, provider)
-    }
+    pairs = [
+        (dependent, provider) for dependent, provider, is_mandatory in reliances if is_mandatory and dependent in guests
+    ]
+    find_shift = cache(partial(_find_shift, policy, plan))
+    exempt = {(guest, provider) for guest, provider in pairs if find_shift(provider)}
     edges = []
-    for guest in guests:
-        departure, arrival = (plan.steps.find(guest, task) for task in ("migrate_to", "migrate_from"))
+    for guest, route in guests.items():
+        departures = plan.steps.of(guest, "migrate_to")
+        beginnings = departures or plan.steps.of(guest, "migrate_from")
         for first in _list_outside_inputs(plan, guest, "stop"):
-            if first.task in _DESCENT_TASKS and first.resource not in guests and (then := departure or arrival):
-                edges.append(Edge(first, PRECEDES, then))
+            if first.task in _DESCENT_TASKS and first.resource not in guests:
+                edges += link([first], beginnings, PRECEDES)
         for first in _list_outside_inputs(plan, guest, "start"):
-            if departure and first.task not in _DESCENT_TASKS and (guest, first.resource) not in exempt:
-                other_arrival = plan.steps.find(first.resource, "migrate_from") if first.task == "start" else None
-                edges.append(Edge(other_arrival or first, PRECEDES, departure))
-            elif arrival and first.task == "stonith":
-                edges.append(Edge(first, PRECEDES, arrival))
+            if first.task == "stonith":
+                edges += link([first], beginnings if guest.requires >= Requires.FENCING else (), PRECEDES)
+            elif first.task == "start" and first.resource in guests:
+                edges += link(plan.steps.of(first.resource, "migrate_from"), departures, PRECEDES)
+            elif not (
+                first.task in _DESCENT_TASKS or (guest, first.resource) in exempt or _connects(first, route.target)
+            ):
+                edges += link([first], departures, PRECEDES)
     return Addition(edges=edges)
+
+
+def _connects(step: Step, target: Node | None) -> bool:
+    """Return whether the step belongs to the healthy connection to the target, which only the arrival needs."""
+    rsc = step.resource
+    return rsc is not None and target is not None and rsc is target.remote_resource and not rsc.failed
 
 
 def _list_outside_inputs(plan: Plan, guest: Resource, task: str) -> Iterator[Step]:
@@ -80,10 +101,11 @@ def _is_interrupted(routes: Routes, plan: Plan, provider: Resource) -> bool:
     return any(step in plan.needed for step in plan.steps.of(provider, "stop"))
 
 
-def _is_shifting(plan: Plan, provider: Resource) -> bool:
-    """Return whether this is a clone that both stops and starts instances."""
-    return provider.kind is CLONE and all(_list_taken(plan, provider, task) for task in ("start", "stop"))
-
-
-def _list_taken(plan: Plan, rsc: Resource, task: str) -> list[Step]:
-    return [step for step in work_of(plan.steps, rsc, task) if step in plan.inputs and step in plan.needed]
+def _find_shift(policy: Policy, plan: Plan, provider: Resource) -> _Shift | None:
+    if provider.kind is not CLONE or not policy.migration_deadlock:
+        return None
+    starts, stops = (
+        {step.node for step in work_of(plan.steps, provider, task) if step in plan.inputs and step in plan.needed}
+        for task in ("start", "stop")
+    )
+    return _Shift(starts, stops) if starts and stops else None

@@ -64,15 +64,17 @@ class _Planner:
     def settle(self, routes: Routes) -> tuple[Routes, Plan]:
         """Solve until all remaining migrations can take place."""
         plan = self._solve(routes)
-        while guests := find_cold_moves(self.cluster.policy, routes, self.reliances, plan):
-            routes = {**routes, **{guest: call_off(self.cluster, guest, routes[guest]) for guest in guests}}
+        while guests := {rsc: route for rsc, route in routes.items() if route.migration_source is not None}:
+            plan = extend(plan, add_migration_waits(self.cluster.policy, guests, self.reliances, plan))
+            if not (cold := find_cold_moves(self.cluster.policy, guests, self.reliances, routes, plan)):
+                break
+            routes = {**routes, **{guest: call_off(self.cluster, guest, routes[guest]) for guest in cold}}
             plan = self._solve(routes)
         return routes, plan
 
     def complete(self, routes: Routes, plan: Plan) -> Plan:
         """Add the steps and waits that make nothing else needed or impossible."""
         cluster, constraints, placement = self.cluster, self.constraints, self.placement
-        plan = extend(plan, add_migration_waits(cluster.policy, routes, self.reliances, plan))
         plan = extend(plan, add_monitors(cluster, placement, self.outlook, self.changes, plan))
         plan = extend(plan, add_remaining_steps(cluster, self.reliances, plan))
         plan = extend(plan, add_capacity_waits(cluster, plan))

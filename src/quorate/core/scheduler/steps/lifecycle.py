@@ -35,11 +35,12 @@ def list_lifecycle_steps(given: Circumstances, rsc: Resource, route: Route) -> I
         yield Step("start", rsc, route.lost_node, is_latent=route.lost_node is None, obstacle=NO_NODE)
         return
     if source is not None:
-        ends = (
-            {"migrate_from": target} if rsc.partial_migration_target else {"migrate_to": source, "migrate_from": target}
-        )
-        for task, node in ends.items():
-            yield migration_step(rsc, task, source, target, given.outlook.obstacle(task, node))
+        meta = migration_meta(source, target)
+        if rsc.partial_migration_target is None:
+            # If the source is lost, only the pending record shows where the guest may be.
+            recorded = meta if rsc.is_remote_connection else meta | {"record-pending": "true"}
+            yield Step("migrate_to", rsc, source, obstacle=given.outlook.obstacle("migrate_to", source), meta=recorded)
+        yield Step("migrate_from", rsc, target, obstacle=given.outlook.obstacle("migrate_from", target), meta=meta)
     is_renewed = route.is_interrupted or not route.sources
     yield _ascent(given, rsc, route, "start", target, is_renewed or rsc in given.restarts)
     if route.target_role is Role.PROMOTED:
@@ -47,11 +48,8 @@ def list_lifecycle_steps(given: Circumstances, rsc: Resource, route: Route) -> I
         yield _ascent(given, rsc, route, "promote", target, is_renewed or is_demoted)
 
 
-def migration_step(rsc: Resource, task: str, source: Node, target: Node, obstacle: str | None = None) -> Step:
-    meta = {"migrate_source": source.name, "migrate_target": target.name}
-    if task == "migrate_to" and not rsc.is_remote_connection:
-        meta["record-pending"] = "true"  # If the source is lost, only this record shows where the guest may be.
-    return Step(task, rsc, source if task == "migrate_to" else target, obstacle=obstacle, meta=meta)
+def migration_meta(source: Node, target: Node) -> dict[str, str]:
+    return {"migrate_source": source.name, "migrate_target": target.name}
 
 
 def find_demands(cluster: Cluster, outlook: Outlook) -> dict[tuple[Resource, str], list[Node]]:
@@ -138,7 +136,11 @@ def _find_veto(given: Circumstances, rsc: Resource, route: Route, task: str) -> 
         return None
     if cluster.quorum_policy is QuorumPolicy.FREEZE:
         is_unconfirmed = rsc.failed and any(op.is_probe and op.node in rsc.running_on for op in rsc.failures)
-        is_frozen = _is_new_role(rsc, route, task) or (is_unconfirmed and cluster.policy.frozen_partition)
+        is_frozen = (
+            _is_new_role(rsc, route, task)
+            or rsc in given.restarts
+            or (is_unconfirmed and cluster.policy.frozen_partition)
+        )
         return "quorum freeze" if is_frozen else None
     return (
         None if cluster.quorum_policy is QuorumPolicy.DEMOTE and rsc.top.promotable and route.sources else "no quorum"
