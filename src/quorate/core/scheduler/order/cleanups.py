@@ -50,18 +50,22 @@ def add_deletions(cluster: Cluster, placement: Placement, steps: StepIndex) -> A
 
 
 def add_maintenance_notice(cluster: Cluster) -> Addition:
-    has_changed = any(node.is_remote_or_guest and node.maintenance != node.remote_maintenance for node in cluster.nodes)
+    has_changed = any(
+        node.is_remote_or_guest and node.online and node.maintenance != node.remote_maintenance
+        for node in cluster.nodes
+    )
     return Addition([Step("maintenance_nodes", is_pseudo=True)] if has_changed else [])
 
 
 def _list_removed_failures(cluster: Cluster) -> Iterator[Cleanup]:
     for rsc in cluster.resources if cluster.options.stop_orphan_resources else ():
         for node in cluster.ordered_nodes if rsc.removed else ():
-            if node.online and fail_count(rsc, node, with_contained=False).count:
+            is_kept = node.remote_resource is None or not node.remote_resource.removed
+            if node.online and is_kept and fail_count(rsc, node, with_contained=False).count:
                 yield Cleanup(rsc, node, "it is removed")
 
 
 def _is_history_obsolete(rsc: Resource, node: Node) -> bool:
     is_own = rsc.parent is None or rsc.unique  # The instances of an anonymous clone share their history.
-    has_history = bool(node.histories.get(rsc.history_id)) and not is_refreshed(rsc, node)
+    has_history = any(op.node is node for op in rsc.operations) and not is_refreshed(rsc, node)
     return rsc.removed and is_own and has_history and (node.maintenance or not node.standby)

@@ -8,8 +8,9 @@ from itertools import pairwise
 from quorate.model.cib.holdings import may_be_running
 from quorate.model.sentences import say
 
-from ..cluster import Cluster, Message, Node, Requires, Resource, Role
+from ..cluster import Cluster, Message, Node, Requires, Resource
 from ..cluster.queries import fail_count_name, strip_instance_number
+from ..constraints.orders import OPPOSITE_TASKS
 from ..placement import Placement
 from ..placement.doubts import has_unstoppable_resource_in_doubt
 from ..steps.connections import container_of, is_healthy, is_leaving
@@ -33,13 +34,20 @@ def add_fencings(cluster: Cluster, placement: Placement, outlook: Outlook, steps
         if rsc is None or node is None:
             continue
         if step.task in ("start", "promote"):
-            if not (_restores_role(rsc, step.task, node) and fail_count_name(rsc) in stopped):
-                edges += link(_list_awaited_fencings(placement, outlook, rsc, step.task), [step], PRECEDES)
+            if not (_restores_role(steps, rsc, step.task, node) and fail_count_name(rsc) in stopped):
+                edges += link(_list_awaited_fencings(placement, outlook, rsc, step), [step], PRECEDES)
         elif outlook.is_implied(step.task, node) and _is_held_until_fenced(rsc, node):
             followers = [] if rsc.is_bundled else [step]
             if step.task == "stop" and not step.is_latent:
                 followers += [stop for stop in steps.of(rsc.top, "stop") if stop.node in (None, node)]
             edges += link([outlook.fenced[node]], followers, PRECEDES)
+    for (
+        pending
+    ) in cluster.pending_operations:  # Until its fencing, a source that was not lost may still send its guest.
+        source, target = pending.node, pending.migration_target
+        if target is not None and source in outlook.fenced and (source.online or source.shutdown):
+            stops = [stop for stop in steps.of(pending.rsc, "stop") if stop.node is target]
+            edges += link([outlook.fenced[source]], stops, PRECEDES)
     return Addition(list(outlook.fenced.values()), edges)
 
 
@@ -112,9 +120,9 @@ def _order_targets(cluster: Cluster, outlook: Outlook, steps: StepIndex) -> Iter
             yield from link(peers, [fencing], PRECEDES)
         elif node.is_guest:
             stops = steps.of(container_of(node), "stop")
-            host_fencings = [outlook.fenced[stop.node] for stop in stops if stop.node in outlook.fenced]
-            yield from link(stops, [fencing], PRECEDES, ENABLES)
-            yield from link(host_fencings if stops else steps.of(node.remote_resource, "stop"), [fencing], PRECEDES)
+            proofs = [outlook.fenced.get(stop.node, stop) for stop in stops if stop.node is not None]
+            yield from link(proofs, [fencing], ENABLES)
+            yield from link(proofs or steps.of(node.remote_resource, "stop"), [fencing], PRECEDES)
 
 
 def _is_held_until_fenced(rsc: Resource, node: Node) -> bool:
@@ -123,17 +131,19 @@ def _is_held_until_fenced(rsc: Resource, node: Node) -> bool:
     return rsc.requires >= Requires.FENCING or node.is_guest or is_held_by_member
 
 
-def _list_awaited_fencings(placement: Placement, outlook: Outlook, rsc: Resource, task: str) -> Iterable[Step]:
+def _list_awaited_fencings(placement: Placement, outlook: Outlook, rsc: Resource, step: Step) -> Iterable[Step]:
     if rsc.requires >= Requires.FENCING:
         return outlook.fenced.values()
-    allowed = placement.scores_of(rsc) if task == "start" and rsc.requires is Requires.QUORUM else {}
+    if rsc.requires is Requires.NOTHING or step.task != "start" or step.is_pseudo:
+        return ()
+    allowed = placement.scores_of(rsc)
     known = rsc.parent.known_on if rsc.parent is not None and rsc.parent.clone and not rsc.unique else rsc.known_on
     return [fencing for node, fencing in outlook.fenced.items() if node in allowed and node.index not in known]
 
 
-def _restores_role(rsc: Resource, task: str, node: Node) -> bool:
+def _restores_role(steps: StepIndex, rsc: Resource, task: str, node: Node) -> bool:
     """Return whether a start or promotion only gives back what the resource has now."""
-    has_role = rsc.role >= (Role.PROMOTED if task == "promote" else Role.STARTED)
+    has_role = steps.find(rsc, OPPOSITE_TASKS[task], node) is not None
     return has_role and rsc.requires is Requires.FENCING and list(rsc.running_on) == [node] and is_healthy(node)
 
 

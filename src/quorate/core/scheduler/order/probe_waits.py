@@ -100,8 +100,10 @@ def _pair_members(constraints: Constraints, plan: Plan, probes: Sequence[Step]) 
     by_collective: dict[Resource, list[Step]] = {}
     for probe in probes:
         rsc, node = probe.resource, probe.node
-        if rsc and node and not plan.inputs[probe] and (rsc.top_with_bundle.kind >= CLONE or is_refreshed(rsc, node)):
-            by_collective.setdefault(rsc.top_with_bundle, []).append(probe)
+        if rsc is not None and node is not None and not plan.inputs[probe]:
+            top = rsc.top_with_bundle
+            if is_refreshed(rsc, node) or (top.kind >= CLONE and not top.running_on):
+                by_collective.setdefault(top, []).append(probe)
     for order in constraints.orders:
         for probe in by_collective.get(order.first, ()) if order.first_task == "stop" else ():
             yield from ((probe, then) for then in plan.taken(order.then, order.then_task))

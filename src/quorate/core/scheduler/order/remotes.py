@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from ..cluster import Cluster, Resource
+from ..cluster import Cluster, Node, Resource
 from ..cluster.queries import guest_connection_in, is_blocked
 from ..placement import Placement
-from ..steps.connections import DOWNWARD_TASKS, is_healthy, uses_next_session
+from ..steps.connections import DOWNWARD_TASKS, is_healthy, is_wanted, uses_next_session
 from ..steps.terms import Step, StepIndex
 from .edges import ENABLES, FORCES, PRECEDES, Edge, link
 
@@ -56,7 +56,7 @@ def _order_in_session(
     """Return the edges that keep a step within the session that it uses."""
     starts, stops = _awaited_starts(cluster, steps, connection), steps.of(connection, "stop")
     if step.is_pseudo and step.task in DOWNWARD_TASKS:  # A fencing does its work.
-        if node.is_guest or (connection.remote_reconnect_ms and node.remote_was_fenced):
+        if node.is_guest or (connection.failed and not is_wanted(placement, connection)):
             return []
     if step.task == "cancel":
         return [] if node.is_guest else link(starts, [step], PRECEDES)
@@ -67,7 +67,7 @@ def _order_in_session(
     if step.task == "demote" and not node.is_guest:
         return []
     is_stuck = step.task == "stop" and step.resource is not None and is_blocked(step.resource)
-    return link([step], stops, PRECEDES, *([ENABLES] if is_stuck else []))
+    return link([step], stops, PRECEDES, *([ENABLES] if is_stuck and not node.is_guest_interrupted else []))
 
 
 def _awaited_starts(cluster: Cluster, steps: StepIndex, rsc: Resource) -> Sequence[Step]:

@@ -33,7 +33,9 @@ class Outlook(msgspec.Struct, frozen=True, eq=False, kw_only=True):
 
     def obstacle(self, task: str, node: Node | None) -> str | None:
         """Return why the task cannot be done on the node."""
-        return None if node is None or self.is_implied(task, node) else self.obstacles.get(node)
+        if node is None or self.is_implied(task, node):
+            return None
+        return "an unclean node" if task == "stop" and node in self.unclean else self.obstacles.get(node)
 
 
 def assess_nodes(cluster: Cluster, constraints: Constraints, placement: Placement) -> Outlook:
