@@ -10,10 +10,9 @@ from typing import TYPE_CHECKING
 from ..cluster import Assumptions, Cluster
 from ..configuration import read_configuration, review_agent_settings
 from .assembly import Assembly
-from .conclusions import draw_conclusions, update_shutdown_locks
+from .conclusions import assume_fenced, draw_conclusions, update_shutdown_locks
 from .fail_counts import retry_failed_starts
 from .migrations import continue_migrations
-from .nodes import demand_fencing
 from .survey import Survey
 from .tallies import Tallies
 
@@ -34,7 +33,7 @@ def unpack(cib: etree._Element, now: int, assumptions: Assumptions | None = None
         draw_conclusions(tallies)
         return Assembly(tallies).build(Assumptions())
     for name, reason in assumptions.fenced.items():
-        demand_fencing(tallies.node_by_name[name], reason)
+        assume_fenced(tallies, tallies.node_by_name[name], reason)
     draw_conclusions(tallies)
     update_shutdown_locks(tallies)
     retry_failed_starts(tallies)

@@ -5,12 +5,15 @@ Source: docs/dev/scheduler/state.md, "Conclusions".
 
 from __future__ import annotations
 
+from quorate.model.sentences import LocalizedText
 from quorate.model.values import parse_integer
 
-from ..cluster import BUNDLE, UNSUPPORTED_REASON, Role
+from ..cluster import BUNDLE, UNSUPPORTED_REASON, OnFail, Role
+from ..cluster.queries import operation_settings
 from ..configuration.options import ms_to_seconds
 from .consequences import apply_multiple_active
-from .tallies import Tallies
+from .nodes import demand_fencing
+from .tallies import NodeTally, Tallies
 
 
 def draw_conclusions(tallies: Tallies) -> None:
@@ -27,9 +30,22 @@ def draw_conclusions(tallies: Tallies) -> None:
             node.connection.limit = Role.STOPPED, "remote shutdown"
         if node.connection is not None and node.connection.failed and node.unclean:
             node.lacks_status_entry = False  # A new connection does not revoke the fencing.
+    tallies.cleanups = {(rsc, node): why for (rsc, node), why in tallies.cleanups.items() if not node.unclean}
     _stop_possible_arrivals(tallies)
     if tallies.cluster.policy.bundle_daemon:
         _disable_unsupported_bundles(tallies)
+
+
+def assume_fenced(tallies: Tallies, node: NodeTally, reason: LocalizedText) -> None:
+    """Fence a node for a later stage. That frees the unseen resources that are blocked only there."""
+    demand_fencing(node, reason)
+    unseen = {history for _, host, history, _, was_managed in tallies.unseen if host is node and was_managed}
+    for rsc in node.running if node.unclean and not node.maintenance else ():
+        if rsc.blocked and rsc.running_on == [node] and any(history in unseen for _, history in rsc.histories):
+            if operation_settings(rsc.settings, node.settings, "stop").on_fail is OnFail.FENCE:
+                rsc.override(managed=True)
+                rsc.blocked = False
+                rsc.fail()
 
 
 def update_shutdown_locks(tallies: Tallies) -> None:

@@ -12,7 +12,7 @@ from quorate.model.return_codes import OP_STATUS_NOT_CONNECTED
 from quorate.model.sentences import say
 
 from ..cluster import MultipleActive, OnFail, QuorumPolicy, Requires, Role
-from .migrations import find_last_target
+from .migrations import find_target
 from .nodes import demand_fencing, is_guest_being_probed, is_guest_migrating
 from .tallies import NodeTally, Record, ResourceTally, Tallies
 from .verdicts import Verdict
@@ -142,7 +142,8 @@ def _must_stop_at_target(tallies: Tallies, rsc: ResourceTally, source: NodeTally
     """Return whether the resource may have migrated into this partition, which must stop everything."""
     if tallies.cluster.has_quorum or tallies.cluster.quorum_policy in (QuorumPolicy.IGNORE, QuorumPolicy.FREEZE):
         return False
-    targets = (find_last_target(tallies, history) for node, history in rsc.histories if node is source)
+    entries = (entry for node, history in rsc.histories if node is source for entry in history.entries)
+    targets = (find_target(tallies, entry) for entry in entries)
     return any(target is not None and target.online for target in targets)
 
 

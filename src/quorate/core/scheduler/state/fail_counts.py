@@ -14,7 +14,7 @@ from ..cluster import Entry, FailCount, OnFail
 from ..cluster.digests import DigestMatch, compare_digests, needs_container_host_address
 from ..cluster.queries import find_configured_operation, is_masked_probe, operation_settings, strip_instance_number
 from ..configuration.options import ms_to_seconds
-from .entries import DEGRADED_RCS, STATE_RCS, Result, classify, is_last_failure
+from .entries import DEGRADED_RCS, STATE_RCS, Result, classify, is_in_flight, is_last_failure
 from .tallies import NodeTally, Record, ResourceTally, Tallies
 
 START_RETRY_DELAY_MS = 30_000
@@ -62,7 +62,7 @@ def drop_expired(tallies: Tallies, rsc: ResourceTally, node: NodeTally, entries:
     expiries = {
         entry: entry.last_change + timeout
         for entry in entries
-        if entry.last_change is not None and not entry.is_pending
+        if entry.last_change is not None and not is_in_flight(entry)
     }
     unexpected = [entry for entry in expiries if entry.rc != entry.target_rc]
     for entry in unexpected:
@@ -119,7 +119,7 @@ def is_failure_outdated(rsc: ResourceTally, node: NodeTally, entry: Entry) -> bo
     if entry.task not in ("start", "monitor") or not is_last_failure(entry):
         return False
     if entry.interval_ms and find_configured_operation(rsc.settings, entry.task, entry.interval_ms) is None:
-        return True
+        return node.fail_counts.get(count_name(rsc), _NO_FAILURES).count > 0
     if needs_container_host_address(rsc.settings):  # Its parameters depend on the placement.
         return False
     return compare_digests(rsc.settings, node.settings, entry) not in (DigestMatch.MATCH, DigestMatch.UNKNOWN)
@@ -128,7 +128,7 @@ def is_failure_outdated(rsc: ResourceTally, node: NodeTally, entry: Entry) -> bo
 def _can_expire(entry: Entry, node: NodeTally) -> bool:
     """A probe's finding never expires, and a monitor's failure does only where the monitor can be started again."""
     rc = effective_rc(entry.rc)
-    if rc == entry.target_rc:
+    if entry.is_pending or rc == entry.target_rc:
         return False
     return node.is_healthy if entry.interval_ms else not (entry.is_probe and rc in STATE_RCS)
 

@@ -106,7 +106,14 @@ def _note_migration(tallies: Tallies, record: Record, history: History, result: 
         rsc.fail()
         rsc.override(migratable=False)
     elif peer is not None and progress in (Progress.HALFWAY, Progress.BOTH):
-        add_copy(tallies, rsc, peer, Role.STARTED, has_failed=result is Result.SUCCESS and progress is Progress.BOTH)
+        has_left = result is Result.SUCCESS  # After a failure, the copy there is only possible, and gives no role.
+        add_copy(
+            tallies,
+            rsc,
+            peer,
+            Role.STARTED if has_left else Role.STOPPED,
+            has_failed=has_left and progress is Progress.BOTH,
+        )
         if progress is Progress.HALFWAY:
             rsc.half_migration = node, peer
     if peer is not None and entry.task == "migrate_to" and progress not in (Progress.PAST, Progress.ARRIVED):

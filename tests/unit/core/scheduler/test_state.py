@@ -1,0 +1,144 @@
+"""Tests the tables of docs/dev/scheduler/state.md on the result of `unpack`."""
+
+import pytest
+
+from quorate.core.scheduler.cluster import Assumptions, Role
+from quorate.core.scheduler.state import survey, unpack
+from tests.build import NOW, clone, device, history, live_cib, meta, primitive
+
+FENCING = {"fencing-enabled": "true", "node-pending-timeout": "1min"}
+ABSENT, START, STOP, DIED = ("monitor", 0, 7), ("start", 0, 0), ("stop", 0, 0), ("monitor", 10_000, 7)
+LEFT, ARRIVED = ("migrate_to", 0, 0), ("migrate_from", 0, 0)
+
+
+def build(*histories, resource=None, **more):
+    status = {number: history("a", *entries) for number, entries in enumerate(histories, 1)}
+    return live_cib((resource or primitive("a")) + device("power"), options=FENCING, status=status, **more)
+
+
+def names(nodes):
+    return " ".join(sorted(node.name for node in nodes))
+
+
+@pytest.mark.parametrize(
+    "state, expected",
+    [
+        ("true online member member", "online"),
+        ("true online pending member", "online pending"),
+        ("true offline down down", "online pending"),
+        (f"{NOW - 60} offline down down", "online unclean"),
+        ("true offline member member", "online unclean"),
+        ("true online banned down", "online unclean"),
+        ("false offline down member", "unclean is_fencing_delayed"),
+        ("false offline down down", ""),
+        ("nonsense offline down down", "unclean"),
+    ],
+)
+def test_the_state_of_a_cluster_node(state, expected):
+    text = 'in_ccm="{}" crmd="{}" join="{}" expected="{}"'.format(*state.split())
+    node = unpack(build(states={1: text}), NOW).nodes[0]
+    fields = ("online", "pending", "unclean", "is_fencing_delayed")
+    assert [field for field in fields if getattr(node, field)] == expected.split()
+
+
+@pytest.mark.parametrize("marks, is_fenced", [('holding="b"', True), ('holding="b" return-awaited="true"', False)])
+def test_a_node_is_not_fenced_for_what_it_holds_while_it_is_awaited(marks, is_fenced):
+    state = f'in_ccm="false" crmd="offline" join="down" expected="down" {marks}'
+    cluster = unpack(build([START], states={1: state}), NOW)
+    assert (cluster.nodes[0].unclean, cluster.resource_by_id["a"].blocked) == (is_fenced, not is_fenced)
+
+
+@pytest.mark.parametrize(
+    "entries, role, has_failed, bans",
+    [
+        ([("monitor", 0, 0)], Role.STARTED, False, []),
+        ([("monitor", 0, 5)], Role.STOPPED, False, ["masked-probe-failure"]),
+        ([("start", 0, 190)], Role.STARTED, False, []),
+        ([("start", 0, 4), STOP], Role.STOPPED, False, ["hard-error"]),
+        ([("start", 0, 6)], Role.STARTED, True, ["fatal-error"]),
+        ([START, ("monitor", 10_000, 3)], Role.STARTED, True, []),
+        ([DIED, START], Role.STARTED, False, []),
+        ([DIED, ("monitor", 10_000, 0)], Role.STARTED, False, []),
+        ([DIED, ("monitor", 20_000, 0)], Role.STARTED, True, []),
+        ([("stop", 0, 1)], Role.STARTED, True, ["__stop_fail__"]),
+        ([("promote", 0, 1)], Role.PROMOTED, True, []),
+    ],
+)
+def test_the_verdict_on_a_history(entries, role, has_failed, bans):
+    cluster = unpack(build(entries), NOW)
+    rsc = cluster.resource_by_id["a"]
+    assert (rsc.role, rsc.failed, [ban.reason for ban in cluster.bans]) == (role, has_failed, bans)
+
+
+@pytest.mark.parametrize("is_stopped", [False, True])
+@pytest.mark.parametrize("on_fail", ["ignore", "restart", "block", "stop", "standby", "fence"])
+def test_a_response_makes_its_own_demand_and_a_stop_settles_only_the_mild_ones(on_fail, is_stopped):
+    resource = primitive(
+        "a", f'<operations><op id="m" name="monitor" interval="10s" on-fail="{on_fail}"/></operations>'
+    )
+    cluster = unpack(build([START, DIED] + [STOP] * is_stopped, resource=resource), NOW)
+    rsc, node = cluster.resource_by_id["a"], cluster.nodes[0]
+    demands = {
+        "ignore": rsc.failure_ignored,
+        "restart": rsc.must_stop_on,
+        "block": rsc.blocked,
+        "stop": rsc.role_limit is Role.STOPPED,
+        "standby": node.standby,
+        "fence": node.unclean,
+    }
+    is_settled = is_stopped and on_fail in ("restart", "block")
+    assert [name for name, is_made in demands.items() if is_made] == ([] if is_settled else [on_fail])
+
+
+@pytest.mark.parametrize(
+    "source, target, active, to_stop, can_go_on",
+    [
+        ([START, LEFT], [ABSENT], "n1 n2", "", True),
+        ([START, LEFT], [], "n1", "", False),
+        ([START, LEFT], [ARRIVED], "n2", "n1", False),
+        ([LEFT, STOP], [ARRIVED], "n2", "", False),
+        ([LEFT], [("migrate_from", 0, 1)], "n1 n2", "", False),
+        ([LEFT], [ABSENT, STOP], "n1", "", False),
+        ([START, ("migrate_to", 0, 1)], [ABSENT], "n1 n2", "", False),
+    ],
+)
+def test_the_progress_of_a_migration(source, target, active, to_stop, can_go_on):
+    cib = build(source, target, resource=primitive("a", meta("a", allow_migrate="true")))
+    for entry in cib.xpath("//lrm_rsc_op[starts-with(@operation, 'migrate')]"):
+        entry.attrib.update({"migrate_source": "n1", "migrate_target": "n2"})
+    rsc = unpack(cib, NOW).resource_by_id["a"]
+    assert (names(rsc.running_on), names(rsc.dangling_migration_nodes)) == (active, to_stop)
+    assert (rsc.partial_migration_target is not None) == can_go_on
+
+
+def test_anonymous_instances_are_numbered_as_they_are_found():
+    cluster = unpack(build([ABSENT], [START], [START], resource=clone("all", primitive("a"), clone_max=1)), NOW)
+    instances = [(rsc.id, names(rsc.running_on), rsc.removed) for rsc in cluster.resource_by_id["all"].children]
+    assert instances == [("a:0", "n2", False), ("a:1", "n3", True)]
+
+
+@pytest.mark.parametrize(
+    "change", [{}, {"op-status": "2"}, {"interval": "5000"}, {"operation": "stop"}, {"rc-code": "0"}]
+)
+def test_the_shortcut_for_an_absence_gives_the_same_verdict(change, monkeypatch):
+    cib = build([("promote", 0, 1)], [ABSENT])
+    cib.findall(".//lrm_rsc_op")[-1].attrib.update({"transition-key": "1:1:0:u", **change})
+
+    def describe():
+        rsc = unpack(cib, NOW).resource_by_id["a"]
+        return names(rsc.running_on), list(rsc.known_on), rsc.role_limit, len(rsc.failures)
+
+    with_shortcut = describe()
+    monkeypatch.setattr(survey, "shows_only_absence", lambda *_: False)
+    assert describe() == with_shortcut
+
+
+def test_the_status_shows_both_copies_of_a_harmless_service_and_a_plan_keeps_one():
+    cib = build([START], [START], resource=primitive("a", meta("a", overlap="harmless")))
+    choices = (None, Assumptions(), Assumptions(survivors={"a": "n2"}))
+    copies = [unpack(cib, NOW, assumptions).resource_by_id["a"] for assumptions in choices]
+    assert [(names(rsc.running_on), names(rsc.surplus_nodes)) for rsc in copies] == [
+        ("n1 n2", ""),
+        ("n1", "n2"),
+        ("n2", "n1"),
+    ]
