@@ -7,11 +7,13 @@ from collections.abc import Callable
 from contextlib import redirect_stdout
 from functools import cache, partial
 from random import Random
+from tempfile import TemporaryFile
 from typing import NamedTuple
 from unittest.mock import patch
 
 from lxml import etree
 
+from quorate.campaigns.random_faults.pairs import generate_scripts
 from quorate.cli.simulate import simulate
 from quorate.core import scheduler
 from quorate.core.scheduler.pipeline import Schedule
@@ -20,16 +22,8 @@ from tests.property.drawn.inputs import NOW, draw_input
 from tests.property.previous.variations import vary
 
 Input = tuple[etree._Element, int]
-_CAMPAIGNS = (
-    "addresses",
-    "crossed",
-    "daily",
-    "disks",
-    "life",
-    "pairs",
-    "services",
-    "store",
-)  # "storage" runs no scheduler.
+# The campaigns "storage" and "store" do not run the scheduler.
+_CAMPAIGNS = ("addresses", "crossed", "daily", "disks", "life", "self-fencing", "services")
 _CASE_BYTES_MAX = 60_000
 _SEEDS_PER_SIMULATION = 200
 
@@ -58,24 +52,33 @@ def _vary_case(seed: int) -> list[Input]:
 
 def _record_simulation(options: tuple[str, ...], seed: int) -> list[Input]:
     """Run one seed of `quorate simulate`, and return all that its scheduler was given."""
-    inputs: list[tuple[bytes, int]] = []
     schedule = scheduler.schedule
+    with TemporaryFile(buffering=0) as log:  # A campaign may fork.
 
-    def record(cib: etree._Element, now: int) -> Schedule:
-        inputs.append((etree.tostring(cib), int(now)))
-        return schedule(cib, now)
+        def record(cib: etree._Element, now: int) -> Schedule:
+            log.write(b"%d %s\0" % (now, etree.tostring(cib)))
+            return schedule(cib, now)
 
-    with patch.object(scheduler, "schedule", record), redirect_stdout(io.StringIO()) as output:
-        try:
-            simulate([*options, "--seeds", "1", "--first", str(seed), "--jobs", "1"])
-        except SystemExit as ending:
-            assert not ending.code, output.getvalue()
-    return [(etree.fromstring(cib), now) for cib, now in dict.fromkeys(inputs)]
+        with patch.object(scheduler, "schedule", record), redirect_stdout(io.StringIO()) as output:
+            try:
+                simulate([*options, "--seeds", "1", "--first", str(seed), "--jobs", "1"])
+            except SystemExit as ending:
+                assert not ending.code, output.getvalue()
+        log.seek(0)
+        records = [entry.split(b" ", 1) for entry in dict.fromkeys(log.read().split(b"\0")) if entry]
+    assert records, "the scheduler has not run"
+    return [(etree.fromstring(cib), int(now)) for now, cib in records]
+
+
+def _record_pair(seed: int) -> list[Input]:
+    """Pairs of faults are numbered, so the seed draws one of them."""
+    return _record_simulation(("--pairs",), Random(seed).randint(1, len(list(generate_scripts()))))
 
 
 SOURCES = {
     "drawn": Source(lambda seed: [(draw_input(seed).cib, NOW)]),
     "varied": Source(_vary_case),
     "faults": Source(partial(_record_simulation, ()), _SEEDS_PER_SIMULATION),
+    "pairs": Source(_record_pair, _SEEDS_PER_SIMULATION),
     **{name: Source(partial(_record_simulation, (f"--{name}",)), _SEEDS_PER_SIMULATION) for name in _CAMPAIGNS},
 }
