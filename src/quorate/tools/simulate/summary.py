@@ -80,7 +80,7 @@ def fencing_messages(schedule: Schedule) -> list[Sentence]:
 
 def resource_changes(schedule: Schedule) -> list[SummaryLine]:
     """Return what happens to each primitive, and what should happen but cannot."""
-    return [line for rsc in _list_primitives(schedule.cluster.resources) for line in _describe(schedule, rsc)]
+    return [line for rsc in _list_primitives(schedule.placement.resources) for line in _describe(schedule, rsc)]
 
 
 def _list_primitives(resources: Sequence[Resource]) -> Iterator[Resource]:

@@ -13,7 +13,7 @@ from quorate.model.sentences import say
 
 from ..cluster import Cluster, ConfiguredOperation, Message, Node, Resource, Role
 from ..cluster.queries import fail_count
-from ..placement import Placement
+from ..placement import Assignment, Placement
 from ..steps.definitions import PARAMETER_REMEDIES, Change, Changes, Remedy, current_run
 from ..steps.fencing import Outlook
 from ..steps.terms import Step
@@ -43,7 +43,7 @@ def add_monitors(cluster: Cluster, placement: Placement, outlook: Outlook, chang
     messages: list[Message] = []
     for rsc, assignment in placement.assignments.items():
         own_changes = changes.by_resource.get(rsc, ())
-        remedies = _list_remedies(plan, rsc, own_changes, assignment.managed) if own_changes else []
+        remedies = _list_remedies(plan, rsc, own_changes, assignment) if own_changes else []
         insertions += remedies
         if assignment.blocked or rsc.maintenance:
             continue
@@ -56,9 +56,6 @@ def add_monitors(cluster: Cluster, placement: Placement, outlook: Outlook, chang
         roles = dict.fromkeys(cluster.nodes, Role.STOPPED) if _watches_stopped(rsc, recurring) else {}
         if recurring and assignment.node is not None:
             roles[assignment.node] = assignment.role
-        for node in rsc.running_on:
-            if node.remote_resource and node is not assignment.node:
-                insertions += _renew_behind_connection(plan, rsc, node)
         for node, role in roles.items():
             if node.maintenance or outlook.obstacle("monitor", node):
                 continue
@@ -103,18 +100,18 @@ def _adjust_monitors(
     outdated = {(op.task, op.interval_ms) for op in run if op.is_pending or op in renewed}
     route = _list_steps_to_role(plan, rsc, node, role)
     connecting = plan.steps.of(node.remote_resource, "start") if node.remote_resource else ()
-    is_reached = not any(step in plan.impossible for step in route) and (
-        node.online or any(map(plan.is_taken, connecting))
-    )
+    is_reached = not any(
+        step in plan.impossible for step in route if rsc.managed or (step.obstacle and step.task == "start")
+    ) and (node.online or any(map(plan.is_taken, connecting)))
     restarts = [step for step in route if step.task in ("start", "stop")] + [
         step for step in connecting if not step.is_pseudo
     ]
     is_new_run = reloads or any(step in plan.needed for step in restarts)
     for op in recurring:
         task, interval_ms = key = op.name or "", op.interval_ms
-        lasts = key in active and key not in outdated and not is_new_run
+        lasts = key in active and key not in outdated and all(step.is_latent for step in route if step.task == "start")
         if op.role is role or (op.role is Role.UNKNOWN and role in (Role.STARTED, Role.UNPROMOTED)):
-            if is_reached and not lasts:
+            if is_reached and (is_new_run or not lasts):
                 monitor = Step(task, rsc, node, interval_ms, meta=_META_BY_ROLE.get(role, {}))
                 yield _Insertion(monitor, [*route, *reloads])
         elif (
@@ -122,13 +119,6 @@ def _adjust_monitors(
         ):  # A stop ends all monitors by itself.
             leaving = "start" if op.role is Role.STOPPED else "demote" if rsc.role is Role.PROMOTED else "promote"
             yield _Insertion(_cancellation(rsc, node, task, interval_ms), precedes=plan.steps.of(rsc, leaving))
-
-
-def _renew_behind_connection(plan: Plan, rsc: Resource, node: Node) -> Iterator[_Insertion]:
-    if any(not start.is_pseudo for start in plan.taken(node.remote_resource, "start")):
-        for task, interval_ms in dict.fromkeys((op.task, op.interval_ms) for op in current_run(rsc, node)):
-            if interval_ms:
-                yield _Insertion(Step(task, rsc, node, interval_ms))
 
 
 def _list_steps_to_role(plan: Plan, rsc: Resource, node: Node, role: Role) -> list[Step]:
@@ -143,7 +133,7 @@ def _cancellation(rsc: Resource, node: Node, task: str, interval_ms: int, **meta
     return Step("cancel", rsc, node, interval_ms, meta={"operation": task, **meta}, name=name)
 
 
-def _list_remedies(plan: Plan, rsc: Resource, changes: Sequence[Change], is_managed: bool) -> list[_Insertion]:
+def _list_remedies(plan: Plan, rsc: Resource, changes: Sequence[Change], wanted: Assignment) -> list[_Insertion]:
     """Return the steps that a resource's changes demand besides a restart. Several entries may demand the same one."""
     stops, starts = plan.taken(rsc, "stop"), plan.taken(rsc, "start")
     insertions = []
@@ -153,9 +143,11 @@ def _list_remedies(plan: Plan, rsc: Resource, changes: Sequence[Change], is_mana
         if remedy is Remedy.CANCEL:
             cancellation = _cancellation(rsc, node, op.task, op.interval_ms, call_id=str(op.call_id))
             insertions.append(_Insertion(cancellation, stops))
-        elif remedy is Remedy.DELETE and is_managed:
+        elif remedy is Remedy.RENEW and node is not wanted.node and plan.taken(node.remote_resource, "start"):
+            insertions.append(_Insertion(Step(op.task, rsc, node, op.interval_ms)))
+        elif remedy is Remedy.DELETE and wanted.managed:
             insertions.append(_Insertion(Step("delete", rsc, node), stops, starts))
-        elif remedy is Remedy.RELOAD and is_managed and not (rsc.failed or stops or plan.taken(rsc, "demote")):
+        elif remedy is Remedy.RELOAD and wanted.managed and not (rsc.failed or stops or plan.taken(rsc, "demote")):
             insertions.append(_Insertion(Step("reload-agent", rsc, node)))
         if (
             (remedy in PARAMETER_REMEDIES or (remedy is Remedy.CANCEL and not rsc.maintenance))

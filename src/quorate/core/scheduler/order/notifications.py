@@ -48,48 +48,48 @@ def _notify_clone(
     cluster: Cluster, constraints: Constraints, placement: Placement, plan: Plan, clone: Resource
 ) -> Addition:
     members = list(primitives_below(clone))
-    announced = {phase: _list_announced_steps(cluster, plan, members, phase) for phase in PHASE_ENDS}
-    roles = {rsc: role_before(plan, rsc) for rsc in members}
-    variables = _instance_variables(roles, announced) | _node_variables(cluster, constraints, placement, clone)
-    audiences = _find_audiences(placement, plan, roles)
+    managed = [rsc for rsc in members if placement.assignments[rsc].managed or plan.adopted]
+    announced = {phase: _list_announced_steps(cluster, plan, managed, phase) for phase in PHASE_ENDS}
+    variables = _role_variables(plan, members) | _node_variables(cluster, constraints, placement, clone)
+    for phase, phase_steps in announced.items():
+        variables |= _step_variables(phase, phase_steps)
     steps: list[Step] = []
     edges: list[Edge] = []
     confirmations: list[Step] = []
-    early: list[Step] = []
-    for phase, end_task in PHASE_ENDS.items():
-        before, after = audiences[phase] if announced[phase] else ((), ())
-        if {step in plan.adopted for step in announced[phase] if plan.is_taken(step)} == {True}:
-            before = ()
+    early_calls: list[Step] = []
+    for phase, (before, after) in _find_audiences(plan, managed).items():
+        if not announced[phase]:
+            continue
         if beginning := plan.taken(clone, phase):
-            opening, *calls = _build_round(clone, before, "pre", phase, phase, variables)
-            closing = Step(f"confirmed-pre_notify_{phase}", clone, is_pseudo=True)
+            is_in_flight = {step in plan.adopted for step in announced[phase] if plan.is_taken(step)} == {True}
+            calls = _build_calls(() if is_in_flight else before, "pre", phase, phase, variables)
+            opening, closing = (
+                _opening(clone, "pre", phase),
+                Step(f"confirmed-pre_notify_{phase}", clone, is_pseudo=True),
+            )
             steps += [opening, *calls, closing]
             edges += _chain(confirmations, [opening], calls, [closing], beginning)
-        if end := plan.taken(clone, end_task):
-            opening, *calls = _build_round(clone, after, "post", phase, end_task, variables)
-            if phase == "stop" and (implied := [step for step in announced[phase] if step.is_pseudo]):
-                fencing_variables = variables | _instance_variables(roles, {"stop": implied})
-                opening, *calls = _build_round(clone, after, "post", phase, "stonith", fencing_variables)
-                late = [
-                    each
-                    for each in audiences[phase][0]
-                    if each not in after and all(stop.is_latent for stop in plan.steps.of(each.rsc, "stop"))
-                ]
-                _, *early_calls = _build_round(clone, late, "post", phase, "stonith", fencing_variables)
-                steps += early_calls
-                edges += link(
-                    (fencing for stop in implied for fencing in plan.taken(None, "stonith", stop.node)),
-                    early_calls,
-                    PRECEDES,
-                )
-                early += early_calls
-            confirmation = plan.taken(clone, confirmation_task(phase))
+        if end := plan.taken(clone, PHASE_ENDS[phase]):
+            if implied_stops := [step for step in announced[phase] if step.is_pseudo and phase == "stop"]:
+                victim = _step_variables(phase, implied_stops[:1])
+                calls = _build_calls(after, "post", phase, "stonith", variables | victim)
+                early_calls = _build_calls(_list_bystanders(plan, before), "post", phase, "stonith", victim)
+                fencings = [fencing for stop in implied_stops for fencing in plan.taken(None, "stonith", stop.node)]
+                edges += link(fencings, calls + early_calls, PRECEDES)
+            else:
+                calls = _build_calls(after, "post", phase, PHASE_ENDS[phase], variables)
+            opening, confirmation = (
+                _opening(clone, "post", PHASE_ENDS[phase]),
+                plan.taken(clone, confirmation_task(phase)),
+            )
             steps += [opening, *calls]
             edges += _chain(end, [opening], calls, confirmation)
-            confirmations += confirmation if announced[phase] else []
+            confirmations += confirmation
     monitors = [step for rsc in members for step in plan.steps.of(rsc) if step.interval_ms and step.task != "cancel"]
-    edges += link(confirmations + early, monitors, PRECEDES)
-    return Addition(steps, edges, marks={step: variables for phase in announced for step in announced[phase]})
+    edges += link(confirmations + early_calls, monitors, PRECEDES)
+    return Addition(
+        steps + early_calls, edges, marks={step: variables for phase in announced for step in announced[phase]}
+    )
 
 
 def _list_announced_steps(cluster: Cluster, plan: Plan, members: Sequence[Resource], phase: str) -> list[Step]:
@@ -108,19 +108,18 @@ def role_before(plan: Plan, rsc: Resource) -> Role:
 
 
 def _find_audiences(
-    placement: Placement, plan: Plan, roles: Mapping[Resource, Role]
+    plan: Plan, members: Sequence[Resource]
 ) -> dict[str, tuple[Sequence[_Instance], Sequence[_Instance]]]:
     """Return for each phase the instances that run before it, and those that run after it."""
-    reachable = [rsc for rsc in roles if placement.assignments[rsc].managed or plan.adopted]
     active = [
         _Instance(rsc, node)
-        for rsc in reachable
-        if roles[rsc] > Role.STOPPED
+        for rsc in members
+        if role_before(plan, rsc) > Role.STOPPED
         for node in rsc.running_on
         if node.online and not node.unclean and not any(stop.is_pseudo for stop in plan.taken(rsc, "stop", node))
     ]
     remaining = [instance for instance in active if not plan.taken(instance.rsc, "stop", instance.node)]
-    started = [_Instance(rsc, start.node) for rsc in reachable for start in plan.taken(rsc, "start")]
+    started = [_Instance(rsc, start.node) for rsc in members for start in plan.taken(rsc, "start")]
     final = list(dict.fromkeys(remaining + started))
     return {
         "demote": (active, active),
@@ -130,20 +129,32 @@ def _find_audiences(
     }
 
 
-def _build_round(
-    clone: Resource, audience: Sequence[_Instance], when: str, phase: str, event: str, variables: Mapping[str, str]
-) -> list[Step]:
-    """Return the milestone that opens a round of notifications, and then the notifications."""
-    meta = {"notify_type": when, "notify_operation": phase, "notify_key_type": when, "notify_key_operation": event}
-    milestone_key = f"{clone.id}_{when}_notify_{phase if when == 'pre' else PHASE_ENDS[phase]}_0"
-    call_meta = {**variables, **meta}
+def _list_bystanders(plan: Plan, active: Sequence[_Instance]) -> list[_Instance]:
+    """Return the instances that stop only because an order demands it."""
     return [
-        Step("notify", clone, is_pseudo=True, meta=meta, name=milestone_key),
-        *(
-            Step("notify", rsc, node, meta=call_meta, name=f"{rsc.id}_{when}_notify_{phase}_0")
-            for rsc, node in audience
-        ),
+        _Instance(rsc, node)
+        for rsc, node in active
+        if plan.taken(rsc, "stop")
+        and all(step.is_latent for step in plan.steps.of(rsc) if step.task in ("stop", "start"))
     ]
+
+
+def _opening(clone: Resource, when: str, event: str) -> Step:
+    """Return the milestone at which a round of notifications begins."""
+    return Step("notify", clone, is_pseudo=True, meta={"notify_type": when}, name=f"{clone.id}_{when}_notify_{event}_0")
+
+
+def _build_calls(
+    audience: Sequence[_Instance], when: str, phase: str, event: str, variables: Mapping[str, str]
+) -> list[Step]:
+    meta = {
+        **variables,
+        "notify_type": when,
+        "notify_operation": phase,
+        "notify_key_type": when,
+        "notify_key_operation": event,
+    }
+    return [Step("notify", rsc, node, meta=meta, name=f"{rsc.id}_{when}_notify_{phase}_0") for rsc, node in audience]
 
 
 def _chain(*stages: Sequence[Step]) -> list[Edge]:
@@ -151,21 +162,23 @@ def _chain(*stages: Sequence[Step]) -> list[Edge]:
     return [edge for firsts, thens in pairwise(filter(None, stages)) for edge in link(firsts, thens, PRECEDES)]
 
 
-def _instance_variables(roles: Mapping[Resource, Role], announced: Mapping[str, Sequence[Step]]) -> dict[str, str]:
-    """Return the variables that list the instances in each role and in each phase, and their nodes."""
-    nodes_by_list = {
-        name: {rsc.id: current_node(rsc) for rsc, role in roles.items() if role in listed_roles}
-        for name, listed_roles in _ROLES_BY_LIST.items()
-    }
-    for phase, steps in announced.items():
-        nodes_by_list[phase] = {step.resource.id: step.node for step in steps if step.resource}
+def _role_variables(plan: Plan, members: Sequence[Resource]) -> dict[str, str]:
+    roles = {rsc: role_before(plan, rsc) for rsc in members}
     inactive_ids = sorted(rsc.id for rsc, role in roles.items() if role is Role.STOPPED)
     variables = {"notify_inactive_resource": _format_list(inactive_ids)}
-    for name, nodes in nodes_by_list.items():
-        names = {rsc_id: node.name for rsc_id in sorted(nodes) if (node := nodes[rsc_id])}
-        variables[f"notify_{name}_resource"] = _format_list(names)
-        variables[f"notify_{name}_uname"] = _format_list(names.values())
+    for name, listed in _ROLES_BY_LIST.items():
+        variables |= _list_variables(name, {rsc.id: current_node(rsc) for rsc in members if roles[rsc] in listed})
     return variables
+
+
+def _step_variables(phase: str, steps: Sequence[Step]) -> dict[str, str]:
+    return _list_variables(phase, {step.resource.id: step.node for step in steps if step.resource})
+
+
+def _list_variables(name: str, nodes: Mapping[str, Node | None]) -> dict[str, str]:
+    """Return the pair of variables that lists instances, and their nodes in the same order."""
+    names = {rsc_id: node.name for rsc_id in sorted(nodes) if (node := nodes[rsc_id])}
+    return {f"notify_{name}_resource": _format_list(names), f"notify_{name}_uname": _format_list(names.values())}
 
 
 def _node_variables(

@@ -20,7 +20,7 @@ _CLUSTER_TASKS = frozenset({"stonith", "do_shutdown", "clear_failcount", "lrm_de
 
 def build_graph(cluster: Cluster, placement: Placement, plan: Plan, recheck_at: int | None) -> Graph:
     """Return the graph with one synapse for each step that is taken."""
-    owners = (*_list_resources(cluster.resources), None)
+    owners = (*_list_resources(placement.resources), None)
     steps = [step for owner in owners for step in plan.steps.of(owner) if step in plan.inputs]
     action_ids = {step: number for number, step in enumerate(steps, 1)}
     writer = AttributeWriter(cluster, placement, plan)
@@ -102,7 +102,7 @@ def _list_downed_nodes(step: Step, node: Node) -> tuple[str, ...]:
     if step.meta.get("stonith_action") == "on":
         return ()
     connections = map(guest_connection_in, node.running_resources if step.task == "stonith" else ())
-    return (node.id, *(connection.id for connection in connections if connection))
+    return (node.id, *sorted(connection.id for connection in connections if connection))
 
 
 def _short_id(rsc: Resource) -> str:

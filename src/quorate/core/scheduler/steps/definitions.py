@@ -10,8 +10,9 @@ import msgspec
 
 from ..cluster import Cluster, Node, Operation, Resource
 from ..cluster.digests import DigestMatch, compare_digests
-from ..cluster.queries import current_node, find_configured_operation
+from ..cluster.queries import current_node, entries_since_stop, find_configured_operation
 from ..placement import Placement
+from .connections import is_leaving
 
 _DIGESTED_TASKS = frozenset({"start", "monitor", "promote", "demote", "migrate_from"})
 
@@ -56,15 +57,12 @@ def find_changes(cluster: Cluster, placement: Placement) -> Changes:
     return Changes(by_resource, restarts)
 
 
-def current_run(rsc: Resource, node: Node) -> list[Operation]:
-    """Return the resource's history on the node from its last change of role on."""
-    run: list[Operation] = []
-    for op in rsc.operations:
-        if op.node is node:
-            if op.task in ("start", "migrate_from", "promote", "demote") or (op.task == "stop" and op.rc == 0):
-                run.clear()
-            run.append(op)
-    return run
+def current_run(rsc: Resource, node: Node) -> Sequence[Operation]:
+    """Return the history on the node from the last start on, or from the change of role that has replaced its entry."""
+    run = entries_since_stop([op for op in rsc.operations if op.node is node])
+    if run and run[0].task in ("start", "migrate_from"):
+        return run
+    return run[max((index for index, op in enumerate(run) if op.task in ("promote", "demote")), default=0) :]
 
 
 def container_host(placement: Placement, rsc: Resource) -> Node | None:
@@ -76,19 +74,20 @@ def container_host(placement: Placement, rsc: Resource) -> Node | None:
 def _list_changes(cluster: Cluster, placement: Placement, rsc: Resource) -> Iterator[tuple[Resource, Change]]:
     arrival = cluster.assumed_arrival(rsc)
     for node, last_op in {op.node: op for op in rsc.operations}.items():
-        if _is_compared(node) and _has_other_agent(rsc, last_op) and not rsc.failed:
+        if _is_compared(placement, node) and _has_other_agent(rsc, last_op):
             # An inactive history of an anonymous clone belongs to the instance whose number it has.
             owner = rsc if node in rsc.running_on else cluster.resource_by_id.get(last_op.history_id, rsc)
-            yield owner, Change(Remedy.DELETE, node, last_op)
-    for node in filter(_is_compared, rsc.running_on):
+            if not owner.failed:
+                yield owner, Change(Remedy.DELETE, node, last_op)
+    for node in (node for node in rsc.running_on if _is_compared(placement, node)):
         for op in current_run(rsc, arrival.source if arrival else node):
             remedy = _choose_remedy(cluster, placement, rsc, node, op)
             if remedy is not None and (arrival is None or remedy is Remedy.RESTART):
                 yield rsc, Change(remedy, node, op)
 
 
-def _is_compared(node: Node) -> bool:
-    return node.maintenance or (node.online and not (node.unclean or node.standby or node.shutdown))
+def _is_compared(placement: Placement, node: Node) -> bool:
+    return node.maintenance or (node.online and not (node.unclean or node.standby or is_leaving(placement, node)))
 
 
 def _has_other_agent(rsc: Resource, op: Operation) -> bool:
