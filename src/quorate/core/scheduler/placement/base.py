@@ -8,7 +8,7 @@ from typing import NamedTuple
 from quorate.model.cib.crash_loops import list_waivable_bans
 from quorate.model.values import INFINITY, score_or_zero
 
-from ..cluster import GROUP, PRIMITIVE, Cause, Cluster, Discovery, MultipleActive, Node, QuorumPolicy, Resource
+from ..cluster import GROUP, PRIMITIVE, Cause, Cluster, Discovery, Node, QuorumPolicy, Resource
 from ..cluster.queries import (
     active_nodes_of,
     fail_count,
@@ -25,7 +25,7 @@ from ..constraints.tickets import list_ticket_losses
 from .addresses import list_address_bans
 from .discovery import discovery_modes, is_in_effect, list_locations
 from .doubts import IN_DOUBT_BAN_REASON
-from .scores import Scores
+from .scores import Scores, is_node_available
 from .values import Restrictions
 
 
@@ -80,12 +80,12 @@ def _sum_locations(cluster: Cluster, constraints: Constraints, restrictions: Res
 
 
 def _add_inertia(cluster: Cluster, rsc: Resource, scores: Scores) -> Scores:
-    """Favour the node on which the primitive runs. One that is blocked for running twice has no rightful node."""
-    if not rsc.managed:
-        if rsc.blocked and rsc.multiple_active is MultipleActive.BLOCK and len(rsc.top.running_on) > 1:
-            return scores
-        return scores.add(dict.fromkeys(rsc.running_on, INFINITY), Cause.UNMANAGED)
-    if rsc.stickiness and len(rsc.running_on) == 1 and (cluster.symmetric or rsc.running_on[0] in scores.by_node):
+    """Favour the node on which the primitive runs. A blocked one is tied only to a node that has caused the block."""
+    if not rsc.managed and rsc.id not in cluster.assumptions.blocked:
+        troubled = [failure.node for failure in rsc.failures]
+        nodes = [node for node in rsc.running_on if not rsc.blocked or node in troubled or not is_node_available(node)]
+        return scores.add(dict.fromkeys(nodes, INFINITY), Cause.UNMANAGED)
+    if rsc.stickiness > 0 and len(rsc.running_on) == 1 and (cluster.symmetric or rsc.running_on[0] in scores.by_node):
         scores = scores.add({rsc.running_on[0]: rsc.stickiness}, Cause.STICKINESS)
     return scores
 

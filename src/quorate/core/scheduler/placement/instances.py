@@ -32,7 +32,7 @@ def spread(
 ) -> Iterator[Decisions]:
     """Yield a branch with the outcome for each of the ranked instances. The caller adopts it before the next is made."""
     table = decisions.scores[collective].by_node
-    nodes = {node for node in decisions.open_nodes(table) if is_hosted(decisions, node)}
+    nodes = decisions.open_nodes(table)
     vacancies = collective.clone.clone_max if collective.clone else len(instances)
     share = max(1, vacancies // max(1, len(decisions.available.intersection(table))))
     limit = instances_per_node(collective)
@@ -87,12 +87,6 @@ def spread(
             counts[node] += 1
             vacancies -= 1
         yield branch
-
-
-def is_hosted(decisions: Decisions, node: Node) -> bool:
-    """Return False for a guest node whose container has no node."""
-    container = node.remote_resource.container if node.remote_resource is not None else None
-    return container is None or decisions.node_of(container) is not None
 
 
 def _lead_node(decisions: Decisions, instance: Resource) -> Node | None:

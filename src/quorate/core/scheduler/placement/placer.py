@@ -158,7 +158,9 @@ class Placer:
         ranks = self._rank_instances(claims)
         self._rescore(decisions, clone, rate_nodes(decisions, clone, claims, self._dependents))
         finals = {instance: final_promotion_score(decisions, instance, claim) for instance, claim in claims.items()}
-        ranked = sorted(finals, key=lambda rsc: (-finals[rsc], -current_role(rsc), ranks[rsc]))
+        ranked = sorted(
+            finals, key=lambda rsc: (-finals[rsc], current_role(rsc) < Role.PROMOTED, not rsc.running_on, ranks[rsc])
+        )
         decisions.rankings[clone] = ranked
         promoted = select_promoted(decisions, clone, [instance for instance in ranked if finals[instance] >= 0])
         for instance in ranked:

@@ -21,7 +21,6 @@ from .base import is_frozen
 from .decisions import Decisions, Problem
 from .following import find_hosts, is_by_role, is_pairwise, list_partners, site_of
 from .influence import Influence
-from .instances import is_hosted
 from .scores import Scores, ScoreTable
 
 
@@ -134,7 +133,7 @@ def _drop_held(problem: Problem, clone: Resource, candidates: Sequence[Resource]
         return []
     incumbents = [instance for instance in candidates if current_role(instance) is Role.PROMOTED]
     if holds & problem.restrictions.pinned:
-        return [instance for instance in incumbents if not instance.failed]
+        return [instance for instance in incumbents if not any(part.failed for part in primitives_below(instance))]
     has_unknown_role = any(
         STILL_SOUGHT_ATTRIBUTE in failure.xml.attrib
         for part in parts
@@ -148,7 +147,7 @@ def _is_promotable(decisions: Decisions, part: Resource) -> bool:
     node = decisions.node_of(part)
     if node is None or part in decisions.problem.unmanaged:
         return node is not None and part.role is Role.PROMOTED
-    return node in decisions.available and is_hosted(decisions, node)
+    return node in decisions.available
 
 
 def _list_colocation_terms(decisions: Decisions, colocation: Colocation, node: Node) -> Iterator[int]:
