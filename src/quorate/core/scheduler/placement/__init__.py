@@ -66,6 +66,9 @@ def _state_problem(cluster: Cluster, constraints: Constraints, restrictions: Res
         followed={rsc: as_dependent(constraints, rsc) for rsc in resources},
         heeded={rsc: [tie for tie in as_primary(constraints, rsc) if _has_say(tie, rsc)] for rsc in resources},
         blocked=frozenset(blocked),
+        unreliable=frozenset(
+            owner for rsc in blocked if not rsc.serves_while_blocked for owner in (rsc, rsc.parent or rsc)
+        ),
         unmanaged=frozenset(unmanaged),
         name_ranks={node: rank for rank, node in enumerate(sorted(cluster.nodes, key=lambda node: node.name))},
     )

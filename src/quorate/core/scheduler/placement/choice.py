@@ -35,10 +35,11 @@ def choose(decisions: Decisions, demands: Demands, rsc: Resource, favourite: Nod
     table = scores.by_node
     is_sticky = current in table and table[current] > 0 and not (rsc.parent and rsc.parent.kind is CLONE and rsc.unique)
     favourites = [favourite, current] if is_sticky else [favourite]
-    # A bundled primitive has its node even if that is down. Its start then waits for the container.
-    is_bundled = rsc.replica is not None and rsc is rsc.replica.child
-    nodes = [node for node in table if table[node] >= 0] if is_bundled else decisions.open_nodes(table)
-    node = find_best_node(decisions, table, nodes, current, favourites)
+    node = find_best_node(decisions, table, decisions.open_nodes(table), current, favourites)
+    if node is None and cluster.have_remote_nodes:
+        # A guest node that is down is better than none. The start then waits for its container.
+        node = find_best_node(decisions, table, list(table), current)
+        node = node if node is not None and node.is_guest and table[node] >= 0 and not node.standby else None
     role = min(rsc.role_limit, rsc.role) if is_frozen(cluster) else rsc.role_limit
     return nowhere if node is None else Choice(node, role, reported), scores
 

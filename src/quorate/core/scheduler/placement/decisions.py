@@ -26,6 +26,7 @@ class Problem(msgspec.Struct, frozen=True, eq=False, kw_only=True):
     followed: Relation  # For each resource, its colocations with primaries, including the inherited ones.
     heeded: Relation  # The same for the dependents that have a say in its placement.
     blocked: frozenset[Resource]
+    unreliable: frozenset[Resource]  # The blocked primitives that do not serve, and their parents.
     unmanaged: frozenset[Resource]  # These include the blocked ones.
     name_ranks: Mapping[Node, int]
 

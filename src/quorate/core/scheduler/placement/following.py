@@ -8,7 +8,6 @@ from quorate.model.values import INFINITY, add_scores
 
 from ..cluster import BUNDLE, CLONE, GROUP, Node, Resource, Role
 from ..cluster.queries import (
-    is_blocked,
     is_colocated,
     is_interleaved,
     primitives_below,
@@ -65,7 +64,7 @@ def find_hosts(decisions: Decisions, colocation: Colocation) -> dict[Node, list[
     hosts: dict[Node, list[Resource]] = {}
     for instance in decisions.instances_of(primary):
         node = decisions.node_of(instance)
-        if node is not None and (is_by_role(colocation) or not is_blocked(instance)):
+        if node is not None and (is_by_role(colocation) or instance not in decisions.problem.unreliable):
             if has_role(decisions, instance, role):
                 hosts.setdefault(node, []).append(instance)
     return hosts

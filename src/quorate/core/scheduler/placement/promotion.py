@@ -104,13 +104,16 @@ def select_promoted(decisions: Decisions, clone: Resource, candidates: Sequence[
     """Return the first of the ranked candidates that can be promoted within the clone's limits."""
     assert clone.clone is not None
     problem = decisions.problem
-    promoted = [instance for instance in clone.children if _keeps_promotion(problem, instance)]
+    holders = {instance for instance in clone.children if _keeps_promotion(problem, instance)}
+    promoted: list[Resource] = []
     for instance in _drop_held(problem, clone, candidates):
-        if instance in promoted or (node := decisions.node_of(instance)) is None:
-            continue
-        has_room = len(promoted) < clone.clone.promoted_max or not clone.managed
-        has_room &= sum(decisions.node_of(other) is node for other in promoted) < clone.clone.promoted_node_max
-        if has_room and all(_is_promotable(decisions, part) for part in primitives_below(instance)):
+        node = decisions.node_of(instance)
+        if (
+            (instance in holders or len(holders) < clone.clone.promoted_max or not clone.managed)
+            and sum(decisions.node_of(other) is node for other in promoted) < clone.clone.promoted_node_max
+            and all(_is_promotable(decisions, part) for part in (instance, *instance.children))
+        ):
+            holders.add(instance)
             promoted.append(instance)
     return promoted
 
@@ -146,7 +149,7 @@ def _drop_held(problem: Problem, clone: Resource, candidates: Sequence[Resource]
 def _is_promotable(decisions: Decisions, part: Resource) -> bool:
     node = decisions.node_of(part)
     if node is None or part in decisions.problem.unmanaged:
-        return node is not None and part.role is Role.PROMOTED
+        return node is not None and current_role(part) is Role.PROMOTED
     return node in decisions.available
 
 
