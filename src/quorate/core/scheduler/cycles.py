@@ -10,6 +10,11 @@ Vertex = TypeVar("Vertex", bound=Hashable)
 
 def find_cycles(neighbours: Mapping[Vertex, Iterable[Vertex]]) -> list[list[Vertex]]:
     """Return each largest set of two or more vertices that can all reach one another."""
+    # Most vertices of a plan are dead ends, such as probes.
+    inner = {vertex for vertex, others in neighbours.items() if others}
+    neighbours = {
+        vertex: [other for other in others if other in inner] for vertex, others in neighbours.items() if others
+    }
     reverse: dict[Vertex, list[Vertex]] = {}
     for vertex, others in neighbours.items():
         for other in others:

@@ -36,7 +36,8 @@ def add_remaining_steps(cluster: Cluster, reliances: Sequence[Reliance], plan: P
             plan.is_taken(edge.first) or (edge.first.resource, edge.then.resource) not in loose
         ):
             successors.setdefault(edge.first, []).append(edge.then)
-    steps, edges = [], []
+    steps: list[Step] = []
+    edges: list[Edge] = []
     for migration in cluster.begun_migrations.values():
         rsc, source, target = migration.rsc, migration.source, migration.target
         final_stops = [] if plan.taken(rsc, "migrate_to", target) else plan.taken(rsc, "stop", target)

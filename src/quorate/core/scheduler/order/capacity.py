@@ -34,7 +34,7 @@ def add_capacity_waits(cluster: Cluster, plan: Plan) -> Addition:
 
 
 def _list_feasible_waits(plan: Plan, edges: Sequence[Edge], departures: Mapping[Step, Step]) -> list[Edge]:
-    """Let each migration wait for room on its target. Of guests that would wait for one another, the first does not."""
+    """Let each migration wait for room on its target. Of guests that would wait for one another, the last does not."""
     if not departures:
         return []
     waits = [Edge(vacancy, PRECEDES, departure) for departure, vacancy in departures.items()]

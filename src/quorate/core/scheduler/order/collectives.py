@@ -10,8 +10,9 @@ from ..cluster.queries import is_ordered, replicas_of
 from ..policy import Policy
 from ..steps.routes import Routes
 from ..steps.terms import PHASE_ENDS, Step, StepIndex, confirmation_task
-from .edges import BLOCKS, ENABLES, FORCES, PRECEDES, SUPPORTS, Edge, link
-from .phases import ASCENTS, confirmations_of, ends_of, members_of, milestone, proofs_of, work_of
+from .edges import BLOCKS, ENABLES, FORCES, PRECEDES, SUPPORTS, Addition, Edge, link
+from .phases import ASCENTS, ROLE_CHANGES, confirmations_of, ends_of, members_of, milestone, proofs_of, work_of
+from .plan import Plan
 
 _ADDRESS_AGENT = "ocf:quorate:address"
 
@@ -32,12 +33,20 @@ def list_collective_edges(policy: Policy, steps: StepIndex, rsc: Resource) -> It
     if rsc.kind is not BUNDLE or "promote" in phases:
         for earlier, later in combinations(phases, 2):
             yield from link(ends_of(steps, rsc, earlier), steps.of(rsc, later), PRECEDES)
-    if rsc.clone is not None and rsc.clone.ordered:
-        yield from _order_instances(steps, rsc)
     for replica in replicas_of(rsc):
         if replica.ip is not None:
             yield from link(steps.of(replica.ip, "start"), steps.of(replica.container, "start"), PRECEDES, ENABLES)
             yield from link(steps.of(replica.container, "stop"), steps.of(replica.ip, "stop"), PRECEDES)
+
+
+def add_instance_waits(cluster: Cluster, plan: Plan) -> Addition:
+    """Let the instances of ordered clones start and be promoted by ascending number, and do the opposite in reverse."""
+    edges: list[Edge] = []
+    for rsc in cluster.all_resources:
+        if rsc.clone is not None and rsc.clone.ordered:
+            instances = sorted(rsc.children, key=lambda instance: instance.instance_number)
+            edges += (edge for task in _list_phases(rsc) for edge in _queue_instances(plan, instances, task))
+    return Addition(edges=edges)
 
 
 def list_member_pairs(group: Resource, named: Collection[Resource]) -> list[tuple[Resource, Resource]]:
@@ -108,10 +117,10 @@ def _enclose_members(policy: Policy, steps: StepIndex, rsc: Resource, task: str)
         yield from link(confirmations_of(steps, clone, task), [end], PRECEDES, FORCES)
 
 
-def _order_instances(steps: StepIndex, clone: Resource) -> Iterator[Edge]:
-    """Let the instances start and be promoted by ascending number, and do the opposite by descending number."""
-    instances = sorted(clone.children, key=lambda instance: instance.instance_number)
-    for task in _list_phases(clone):
-        queue = instances if task in ASCENTS else instances[::-1]
-        for earlier, later in combinations(queue, 2) if task in ("start", "stop") else pairwise(queue):
-            yield from link(ends_of(steps, earlier, task), steps.of(later, task), PRECEDES)
+def _queue_instances(plan: Plan, instances: Sequence[Resource], task: str) -> Iterator[Edge]:
+    previous: Sequence[Step] = ()
+    for instance in instances if task in ASCENTS else instances[::-1]:
+        yield from link(previous, plan.steps.of(instance, task), PRECEDES)
+        ends = [end for end in ends_of(plan.steps, instance, task) if plan.is_taken(end)]
+        if ends or task in ROLE_CHANGES:
+            previous = ends

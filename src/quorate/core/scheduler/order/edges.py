@@ -34,9 +34,6 @@ class Edge(msgspec.Struct, frozen=True, gc=False):
     kind: EdgeKind
     then: Step
 
-    def __iter__(self):
-        return iter((self.first, self.kind, self.then))
-
 
 class Addition(NamedTuple):
     """What one rule contributes to a plan."""
@@ -55,7 +52,7 @@ def link(firsts: Iterable[Step], thens: Sequence[Step], *kinds: EdgeKind) -> lis
 
 def require_when_needed(firsts: Iterable[Step], then: Step) -> list[Edge]:
     """Return edges by which `then` is impossible without `firsts`, unless it stays latent."""
-    edges = []
+    edges: list[Edge] = []
     for first in firsts:
         gate = Step(first.task, first.resource, is_latent=True, is_pseudo=True)
         edges += Edge(first, ENABLES, gate), Edge(then, FORCES, gate), Edge(gate, BLOCKS, then)

@@ -19,7 +19,7 @@ from ..steps.terms import StepIndex
 from .absent_providers import list_absence_edges
 from .begun_migrations import add_remaining_steps
 from .capacity import add_capacity_waits
-from .collectives import list_collective_edges, list_member_edges, list_milestones
+from .collectives import add_instance_waits, list_collective_edges, list_member_edges, list_milestones
 from .colocations import list_colocation_edges
 from .constraints import expand_orders
 from .edges import Addition, Edge
@@ -100,11 +100,12 @@ class _Planner:
         edges += list_absence_edges(cluster, constraints, self.orders, steps)
         orders = expand_orders(cluster.policy, self.orders, placement, routes, steps)
         nodes = add_node_steps(cluster, constraints, placement, self.outlook, self.changes, steps)
-        return solve(
+        plan = solve(
             [*steps, *orders.steps, *nodes.steps],
             [*edges, *orders.edges, *nodes.edges],
             [*orders.messages, *nodes.messages],
         )
+        return extend(plan, add_instance_waits(cluster, plan))
 
 
 def _report_cycles(plan: Plan) -> Addition:
