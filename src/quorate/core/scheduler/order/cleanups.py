@@ -17,10 +17,12 @@ from .edges import FORCES, PRECEDES, Addition, Edge, link
 
 def add_clearings(cluster: Cluster, placement: Placement, outlook: Outlook, steps: StepIndex) -> Addition:
     """Return the steps that clear fail counts."""
-    reasons = {(rsc, node): reason for rsc, node, reason in (*_list_removed_failures(cluster), *cluster.cleanups)}
+    reasons = {
+        (rsc, node): reason for rsc, node, reason in (*_list_removed_failures(cluster, outlook), *cluster.cleanups)
+    }
     clearings, edges = [], []
     for (rsc, node), reason in reasons.items():
-        obstacle = outlook.obstacles.get(node) if placement.assignments[rsc].managed else UNMANAGED
+        obstacle = outlook.obstacle("clear_failcount", node) if placement.assignments[rsc].managed else UNMANAGED
         clearing = Step("clear_failcount", rsc, node, obstacle=obstacle, reason=reason, meta={"op_no_wait": "true"})
         clearings.append(clearing)
         if rsc.removed:
@@ -57,11 +59,11 @@ def add_maintenance_notice(cluster: Cluster) -> Addition:
     return Addition([Step("maintenance_nodes", is_pseudo=True)] if has_changed else [])
 
 
-def _list_removed_failures(cluster: Cluster) -> Iterator[Cleanup]:
+def _list_removed_failures(cluster: Cluster, outlook: Outlook) -> Iterator[Cleanup]:
     for rsc in cluster.resources if cluster.options.stop_orphan_resources else ():
         for node in cluster.ordered_nodes if rsc.removed else ():
             is_kept = node.remote_resource is None or not node.remote_resource.removed
-            if node.online and is_kept and fail_count(rsc, node, with_contained=False).count:
+            if node in outlook.reachable and is_kept and fail_count(rsc, node, with_contained=False).count:
                 yield Cleanup(rsc, node, "it is removed")
 
 

@@ -134,7 +134,7 @@ def _is_held_until_fenced(rsc: Resource, node: Node) -> bool:
 def _list_awaited_fencings(placement: Placement, outlook: Outlook, rsc: Resource, step: Step) -> Iterable[Step]:
     if rsc.requires >= Requires.FENCING:
         return outlook.fenced.values()
-    if rsc.requires is Requires.NOTHING or step.task != "start" or step.is_pseudo:
+    if rsc.requires is Requires.NOTHING or step.task != "start":
         return ()
     allowed = placement.scores_of(rsc)
     known = rsc.parent.known_on if rsc.parent is not None and rsc.parent.clone and not rsc.unique else rsc.known_on

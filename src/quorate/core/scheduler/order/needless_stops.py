@@ -17,9 +17,11 @@ from ..cluster.queries import instances_of, is_interleaved, is_ordered, primitiv
 from ..constraints import Constraints
 from ..placement import Placement
 from ..steps.connections import container_of, is_wanted
+from ..steps.fencing import Outlook
 from ..steps.probes import is_refreshed
 from ..steps.terms import Step
 from .plan import Plan
+from .probes import list_stand_ins
 from .remotes import list_contents
 
 _UNDOING_TASK = {"start": "stop", "promote": "demote"}
@@ -37,21 +39,28 @@ class _Effect(NamedTuple):
 
 
 def find_suspect_stops(
-    cluster: Cluster, constraints: Constraints, placement: Placement, plan: Plan, probes: Sequence[Step]
+    cluster: Cluster,
+    constraints: Constraints,
+    placement: Placement,
+    outlook: Outlook,
+    plan: Plan,
+    probes: Sequence[Step],
 ) -> Iterator[tuple[Step, Step]]:
     """Yield pairs of a probe and a stop or demotion that has to wait for it."""
     if not any(step.task in _UNDOING_TASK.values() and not step.is_pseudo for step in plan.inputs):
         return
-    rules = _Rules(cluster, constraints, placement, plan)
+    rules = _Rules(cluster, constraints, placement, outlook, plan)
     # A set of probes is a number, whose bits are the positions in `probes`.
     causes: dict[_Effect, int] = {}
+    own_probes: dict[Resource | None, int] = {}
     for position, probe in enumerate(probes):
+        own_probes[probe.resource] = own_probes.get(probe.resource, 0) | 1 << position
         for effect in rules.list_first_effects(probe):
             causes[effect] = causes.get(effect, 0) | 1 << position
     awaited: dict[Step, int] = {}
     for effect, probe_set in _spread(causes, rules.list_next_effects).items():
         for stop in rules.list_stops(effect):
-            awaited[stop] = awaited.get(stop, 0) | probe_set
+            awaited[stop] = awaited.get(stop, 0) | probe_set & ~own_probes.get(stop.resource, 0)
     immediate = sum(1 << position for position, probe in enumerate(probes) if not plan.inputs[probe])
     for stop, probe_set in awaited.items():
         for earlier in plan.inputs[stop]:  # In a chain of stops, it is enough that the first one waits.
@@ -89,17 +98,20 @@ def _spread(causes: Mapping[_Effect, int], list_next: Callable[[_Effect], Iterab
 class _Rules:
     """Says how effects arise from probes and from each other, and which stops they stand for."""
 
-    def __init__(self, cluster: Cluster, constraints: Constraints, placement: Placement, plan: Plan) -> None:
+    def __init__(
+        self, cluster: Cluster, constraints: Constraints, placement: Placement, outlook: Outlook, plan: Plan
+    ) -> None:
         self._policy, self._placement, self._plan = cluster.policy, placement, plan
         self._dependents: dict[tuple[Resource, str], list[tuple[Resource, str]]] = {}
-        for first, then in (*_list_restarts(cluster, constraints, placement), *_list_reliances(constraints)):
+        for first, then in (*_list_restarts(cluster, constraints, placement, outlook), *_list_reliances(constraints)):
             self._dependents.setdefault(first, []).append(then)
 
     def list_first_effects(self, probe: Step) -> Iterator[_Effect]:
         rsc, node = probe.resource, probe.node
         assert rsc is not None and node is not None
         clone = rsc.enclosing_clone
-        origin = self._placement.node_of(rsc)
+        instance = rsc.parent if clone is not None and rsc.parent is not None and rsc.parent is not clone else rsc
+        origin = next(iter(self._placement.nodes_of(instance)), None)
         for task in ("start", "promote") if self._policy.promotion_awaits_probe else ("start",):
             own = _Effect(clone or rsc, task, origin)
             if clone is rsc.parent:
@@ -148,7 +160,12 @@ def _stops_anyway(placement: Placement, rsc: Resource) -> bool:
     return rsc.kind is PRIMITIVE and not is_wanted(placement, rsc)
 
 
-def _list_restarts(cluster: Cluster, constraints: Constraints, placement: Placement) -> Iterator[_Consequence]:
+def _list_restarts(
+    cluster: Cluster, constraints: Constraints, placement: Placement, outlook: Outlook
+) -> Iterator[_Consequence]:
+    for stand_in, top in list_stand_ins(placement, outlook):
+        if not stand_in.running_on and not _stops_anyway(placement, top):
+            yield (stand_in, "start"), (top, "start")
     for order in constraints.orders:
         stops_anyway = _stops_anyway(placement, order.then)
         if order.is_dependency and not order.firsts_min and order.then_task in _UNDOING_TASK and not stops_anyway:

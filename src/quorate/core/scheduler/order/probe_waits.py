@@ -29,7 +29,7 @@ def list_probe_waits(
     by_resource: dict[Resource | None, list[Step]] = {}
     for probe in probes:
         by_resource.setdefault(probe.resource, []).append(probe)
-    pairs = list(find_suspect_stops(cluster, constraints, placement, plan, probes))
+    pairs = list(find_suspect_stops(cluster, constraints, placement, outlook, plan, probes))
     for rsc, follower, task in _list_stop_followers(cluster, constraints, placement, outlook):
         if rsc in by_resource:
             pairs += [(probe, then) for then in _list_beginnings(plan, follower, task) for probe in by_resource[rsc]]
@@ -102,7 +102,7 @@ def _pair_members(constraints: Constraints, plan: Plan, probes: Sequence[Step]) 
         rsc, node = probe.resource, probe.node
         if rsc is not None and node is not None and not plan.inputs[probe]:
             top = rsc.top_with_bundle
-            if is_refreshed(rsc, node) or (top.kind >= CLONE and not top.running_on):
+            if is_refreshed(rsc, node) or (top.kind >= CLONE and rsc.parent is top and not top.running_on):
                 by_collective.setdefault(top, []).append(probe)
     for order in constraints.orders:
         for probe in by_collective.get(order.first, ()) if order.first_task == "stop" else ():

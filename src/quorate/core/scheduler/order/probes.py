@@ -35,10 +35,7 @@ def add_probes(cluster: Cluster, placement: Placement, outlook: Outlook, steps: 
             edges += link(probes, steps.of(inner, "stop"), PRECEDES)
         edges += _order_in_bundle(cluster, steps, rsc, probes)
     for container, top in list_stand_ins(placement, outlook):
-        host = placement.node_of(container)
-        evidence = steps.of(container, "stop")
-        if not container.running_on and host is not None and host.index not in container.known_on:
-            evidence = by_resource.get(container, ())
+        evidence = steps.of(container, "stop") if container.running_on else by_resource.get(container, ())
         if steps.find(container, "migrate_to") is None:
             edges += link(evidence, steps.of(top, "start"), PRECEDES)
     return Addition(all_probes, edges)
@@ -52,19 +49,23 @@ def probe_scope(rsc: Resource) -> Resource:
 def list_stand_ins(placement: Placement, outlook: Outlook) -> Iterator[tuple[Resource, Resource]]:
     """Yield each container whose guest node cannot be probed, with each resource that may be running there."""
     for node, resources in outlook.unknown.items():
-        if (container := container_of(node)) is not None and is_guest_unsettled(placement, node):
+        if (container := container_of(node)) is None or not is_guest_unsettled(placement, node):
+            continue
+        host = placement.node_of(container)
+        if container.running_on or (host is not None and host.index not in container.known_on):
             for top in dict.fromkeys(rsc.top for rsc in resources):
                 yield container, top
 
 
 def _list_new_roles(cluster: Cluster, steps: StepIndex, rsc: Resource) -> Iterator[Step]:
     """Yield the steps that would add an owner if the resource were active on a node that cannot be probed."""
-    for part in primitives_below(probe_scope(rsc)):
-        if not rsc.running_on and not part.running_on:
-            yield from steps.of(part, "start")
-        if cluster.policy.promotion_awaits_probe:
-            kept_on = part.running_on if part.role is Role.PROMOTED and not part.failed else ()
-            yield from (promotion for promotion in steps.of(part, "promote") if promotion.node not in kept_on)
+    for instance in probe_scope(rsc).children or [rsc]:
+        for part in primitives_below(instance):
+            if not instance.running_on:
+                yield from steps.of(part, "start")
+            if cluster.policy.promotion_awaits_probe:
+                kept_on = part.running_on if part.role is Role.PROMOTED and not part.failed else ()
+                yield from (promotion for promotion in steps.of(part, "promote") if promotion.node not in kept_on)
 
 
 def _order_in_bundle(cluster: Cluster, steps: StepIndex, rsc: Resource, probes: Sequence[Step]) -> Iterator[Edge]:

@@ -61,13 +61,16 @@ def _order_in_session(
     if step.task == "cancel":
         return [] if node.is_guest else link(starts, [step], PRECEDES)
     is_opening = connection.start_pending and not stops
-    needs_repair = cluster.policy.usable_connection and step.task == "migrate_from" and connection.failed
-    if is_opening or needs_repair or uses_next_session(placement, connection, step.task):
+    if cluster.policy.usable_connection:
+        needs_start = step.task == "migrate_from" and connection.failed
+    else:
+        needs_start = step.task == "monitor" and node.is_guest
+    if is_opening or needs_start or uses_next_session(placement, connection, step.task):
         return link(starts, [step], PRECEDES, ENABLES)
     if step.task == "demote" and not node.is_guest:
         return []
     is_stuck = step.task == "stop" and step.resource is not None and is_blocked(step.resource)
-    return link([step], stops, PRECEDES, *([ENABLES] if is_stuck and not node.is_guest_interrupted else []))
+    return link([step], stops, PRECEDES, *([ENABLES] if is_stuck and not node.is_guest else []))
 
 
 def _awaited_starts(cluster: Cluster, steps: StepIndex, rsc: Resource) -> Sequence[Step]:

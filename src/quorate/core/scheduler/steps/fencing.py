@@ -35,7 +35,8 @@ class Outlook(msgspec.Struct, frozen=True, eq=False, kw_only=True):
         """Return why the task cannot be done on the node."""
         if node is None or self.is_implied(task, node):
             return None
-        return "an unclean node" if task == "stop" and node in self.unclean else self.obstacles.get(node)
+        is_restarted = node.is_guest and task != "stop"
+        return "an unclean node" if node in self.unclean and not is_restarted else self.obstacles.get(node)
 
 
 def assess_nodes(cluster: Cluster, constraints: Constraints, placement: Placement) -> Outlook:
