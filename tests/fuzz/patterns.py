@@ -25,8 +25,6 @@ EXEMPT = {
     "(?:softdog|Software Watchdog)": "it reads one record of the kernel's log, which has at most 8 KiB",
     "<!--.*?-->|<[^<>]*>": "it reads XML that lxml has just serialized, in which every comment is closed",
     "^[^#\\n]*\\bglobal_filter": "it reads root's lvm.conf",
-    "^(?:(?P<function>": "it reads a line of scores that the scheduler has formatted",
-    "^(?P<id>.+) promotion score": "it reads a line of scores that the scheduler has formatted",
     "^[^\\t(]*\\((?P<resource>": "it reads one line of at most 16 KiB",
     "drbd-split-brain-detected-": "it reads a file name, which has at most 255 bytes",
 }

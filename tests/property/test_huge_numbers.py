@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 from lxml import etree
-from quorate.core.scheduler.cluster.actions import split_key, split_resource_key
 
 from quorate.campaigns.life.cluster import AdministeredCluster
 from quorate.core.quorum import last_man
@@ -152,8 +151,6 @@ def test_thousands_of_digits_in_cluster_data_are_clamped() -> None:
     metadata = f'<resource-agent name="a"><actions><action name="monitor" timeout="1" depth="{digits}"/></actions></resource-agent>'
     assert parse_metadata(metadata.encode()).actions[0].depth == INTEGER_MAX
     assert last_man.parse_voters(f"{digits} n1") == last_man.Voters(version=INTEGER_MAX, names=("n1",))
-    assert split_key(f"a_migrate_to_{digits}") == ("a", "migrate_to", INTEGER_MAX)
-    assert split_resource_key(f"a_monitor_{digits}", "a") == ("monitor", INTEGER_MAX)
 
 
 def test_the_scheduler_accepts_thousands_of_digits_as_a_join_time() -> None:

@@ -13,7 +13,8 @@ from quorate.analysis.proof.configured import read_services
 from quorate.core.quorum.stop_timeouts import clean_stop_ms, stop_timeout_ms
 from quorate.core.remotes.rights import TRUSTED_META_ATTRIBUTE, is_trusted
 from quorate.core.scheduler import unpack
-from quorate.core.scheduler.cluster.queries import operation_parameters, operation_settings
+from quorate.core.scheduler.cluster.digests import operation_parameters
+from quorate.core.scheduler.cluster.queries import operation_settings
 from quorate.diagnosis.doctor.facts import planned_promises
 from quorate.model.cib import Cib, options_at, validate
 from quorate.model.cib.start_requirements import requires_nothing

@@ -18,7 +18,7 @@ SIGN = re.compile(
 FILES_BY_REASON = {
     "the masker": "model/masking/masks.py model/masking/masked_options.py model/masking/masked_urls.py model/secrets.py",
     "its rules for text that is loaded again, and for agents": "model/masking/passwords.py model/masking/agent_output.py",
-    "recognizes the mask in Pacemaker's reports": "core/scheduler/facts/operations.py",
+    "recognizes the mask in Pacemaker's reports": "core/scheduler/cluster/digests.py",
     "masks one URL, and is imported by the supervisors of earlier releases": "host/arbiters/http.py",
 }
 

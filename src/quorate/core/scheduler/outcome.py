@@ -103,7 +103,7 @@ def present_role(rsc: Resource) -> Role:
 
 def departed_node_running(rsc: Resource) -> Node | None:
     """Return a node that has left the cluster without being fenced, and may still run the resource."""
-    return next((node for node in rsc.running_on if node.is_awaited and not node.pending), None)
+    return next((node for node in rsc.running_on if node.is_holding and not node.online), None)
 
 
 def format_departed_node_advice(node: Node) -> str:

@@ -11,15 +11,17 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from typing import TYPE_CHECKING
 
 from lxml import etree
-
-from quorate.model.entries import HistoryCleared
 
 from .document import Cib, Element
 from .holdings import may_be_running
 from .status import find_history, put_history
 from .status_marks import SHUTDOWN_LOCK_META, is_awaiting_probe
+
+if TYPE_CHECKING:
+    from quorate.model.entries import HistoryCleared
 
 LOCK_ATTRIBUTE = "shutdown-lock"  # An attribute of an `lrm_resource`.
 _KEPT_ATTRIBUTES = ("id", "type", "class", "provider", LOCK_ATTRIBUTE)

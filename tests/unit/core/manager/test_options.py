@@ -32,7 +32,8 @@ from quorate.model.options.reading import field_name
 from .arbitration_inputs_helpers import WithArbiters
 
 SOURCE = Path(quorate.__file__).parent
-COPIES = SOURCE / "core/scheduler/facts/options.py"
+COPIES = SOURCE / "core/scheduler/configuration/options.py"
+_COPY = re.compile(r"^ +(\w+)=options\.(\w+),$", re.MULTILINE)
 NOON = 1_800_000_000  # an arbitrary wall-clock time
 
 
@@ -140,9 +141,7 @@ def attributes_read() -> tuple[frozenset[str], frozenset[str]]:
         text = path.read_text()
         if mention.search(text) is None:
             continue
-        tree = ast.parse(text)
-        if path == COPIES:
-            tree.body = [statement for statement in tree.body if getattr(statement, "name", "") != "decode"]
+        tree = ast.parse(_COPY.sub("", text) if path == COPIES else text)
         for node in ast.walk(tree):
             if isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Load):
                 if node.attr in copies:
@@ -154,15 +153,8 @@ def attributes_read() -> tuple[frozenset[str], frozenset[str]]:
 
 @cache
 def copied() -> dict[str, str]:
-    """Map each option that the scheduler copies into its cluster to its name there."""
-    tree = ast.parse(COPIES.read_text())
-    copies = {}
-    for node in ast.walk(tree):
-        if isinstance(node, ast.Assign) and isinstance(node.targets[0], ast.Attribute):
-            for part in ast.walk(node.value):
-                if isinstance(part, ast.Attribute) and ast.unparse(part.value) == "options":
-                    copies.setdefault(part.attr, node.targets[0].attr)
-    return copies
+    """Map each option that the scheduler copies into the `Cluster` to its name there."""
+    return {option: copy for copy, option in _COPY.findall(COPIES.read_text())}
 
 
 @pytest.mark.parametrize("option", CLUSTER_OPTIONS, ids=lambda option: option.name)
