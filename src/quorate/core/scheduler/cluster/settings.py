@@ -30,7 +30,6 @@ class ClusterSettings(msgspec.Struct, frozen=True, eq=False):
     cib: etree._Element
     policy: Policy
     options: ClusterOptions
-    configured_options: Mapping[str, str]  # The raw values of the options that the configuration sets.
     has_quorum: bool
     quorum_policy: QuorumPolicy
     fencing_enabled: bool
@@ -97,7 +96,6 @@ class CloneInfo(msgspec.Struct, frozen=True):
     clone_min: int
     promoted_max: int
     promoted_node_max: int
-    interleave: bool
     ordered: bool
     child_xml: etree._Element
 

@@ -37,7 +37,7 @@ class FailCount(NamedTuple):
     is_expired: bool = False
 
 
-class Node(NodeSettings, frozen=True, eq=False):
+class Node(NodeSettings, frozen=True, eq=False, kw_only=True):
     """A cluster, remote or guest node."""
 
     is_remote: bool = False
@@ -57,7 +57,6 @@ class Node(NodeSettings, frozen=True, eq=False):
     is_followed_since_boot: bool = False  # The cluster's record of it has no gap.
     is_rejoining: bool = False  # It is pending, and what it runs is blocked until it has joined.
     shutdown: bool = False
-    shutdown_time: int = 0  # Wall-clock seconds.
     expected_up: bool = False
     standby: bool = False
     standby_onfail: bool = False  # The standby follows from `on-fail=standby`.
@@ -110,7 +109,7 @@ class Entry(msgspec.Struct, frozen=True, eq=False):
         return self.status == OP_STATUS_PENDING
 
 
-class Operation(Entry, frozen=True, eq=False):
+class Operation(Entry, frozen=True, eq=False, kw_only=True):
     """An entry of a resource's history on a node."""
 
     node: Node
@@ -156,7 +155,7 @@ class BundleInfo(msgspec.Struct, frozen=True, eq=False):
     replicas: Sequence[BundleReplica] = ()
 
 
-class Resource(ResourceSettings, frozen=True, eq=False):
+class Resource(ResourceSettings, frozen=True, eq=False, kw_only=True):
     """A resource of any variant. Each clone instance is a separate resource, and a child of the clone."""
 
     index: int  # The position in `Cluster.all_resources`.
@@ -328,7 +327,7 @@ class Assumptions(msgspec.Struct, frozen=True):
     counts_guests_as_arrived: bool = False  # The guests of begun migrations run on their targets only.
 
 
-class Cluster(ClusterSettings, frozen=True, eq=False):
+class Cluster(ClusterSettings, frozen=True, eq=False, kw_only=True):
     """The configuration and the state of a cluster at one time."""
 
     assumptions: Assumptions

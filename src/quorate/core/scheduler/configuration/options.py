@@ -47,7 +47,6 @@ def read_cluster_settings(reader: Reader, now: int) -> ClusterSettings:
         cib=cib,
         policy=choose_policy(cib, options.dc_version),
         options=options,
-        configured_options=reading.configured_texts,
         has_quorum=has_quorum,
         quorum_policy=quorum_policy,
         fencing_enabled=options.stonith_enabled,

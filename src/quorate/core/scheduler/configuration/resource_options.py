@@ -142,7 +142,6 @@ def read_clone(reader: Reader, definition: ResolvedResource, node_count: int) ->
         clone_min=read_count("clone-min", 0),
         promoted_max=read_count("promoted-max", 1) if is_promotable else 0,
         promoted_node_max=read_count("promoted-node-max", 1) if is_promotable else 0,
-        interleave=is_true(meta.get("interleave")),
         ordered=is_true(meta.get("ordered")),
         child_xml=child,
     )

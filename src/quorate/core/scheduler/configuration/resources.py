@@ -10,7 +10,7 @@ from lxml import etree
 from msgspec.structs import replace
 
 from quorate.model.cib.bundles import NODE as GUEST_MARK
-from quorate.model.cib.document import element_xpath
+from quorate.model.cib.document import attributes_of, element_xpath
 from quorate.model.cib.resolved import ResolvedResource, guest_node_name
 from quorate.model.sentences import say
 
@@ -105,7 +105,7 @@ class Inventory:
 
     def add_removed(self, history: etree._Element) -> Slot:
         """Add a primitive of which only an `lrm_resource` is left."""
-        element = etree.Element("primitive", history.attrib)
+        element = etree.Element("primitive", dict(attributes_of(history)))
         definition = ResolvedResource(self.reader, element, None)
         settings = read_resource_settings(
             self.reader, self.cluster, definition, element, is_unique=True, has_container=False

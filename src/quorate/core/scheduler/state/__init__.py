@@ -29,6 +29,7 @@ def unpack(cib: etree._Element, now: int, assumptions: Assumptions | None = None
     tallies = Tallies(read_configuration(cib, now))
     if with_status:
         Survey(tallies).run()
+        retry_failed_starts(tallies)
     if assumptions is None:
         draw_conclusions(tallies)
         return Assembly(tallies).build(Assumptions())
@@ -36,7 +37,6 @@ def unpack(cib: etree._Element, now: int, assumptions: Assumptions | None = None
         assume_fenced(tallies, tallies.node_by_name[name], reason)
     draw_conclusions(tallies)
     update_shutdown_locks(tallies)
-    retry_failed_starts(tallies)
     continue_migrations(tallies, assumptions.counts_guests_as_arrived)
     for rsc in filter(None, map(tallies.find, assumptions.blocked)):
         rsc.block(is_serving=rsc.serves_while_blocked or not rsc.blocked)

@@ -158,7 +158,6 @@ class Assembly:
             is_guest_interrupted=tally.is_guest_interrupted,
             is_followed_since_boot=LOGGED_SINCE_BOOT_ATTRIBUTE in marks,
             shutdown=tally.shutdown,
-            shutdown_time=parse_integer(settings.attributes.get("shutdown", "")) or 0,
             expected_up=marks.get("expected") == "member" and not tally.shutdown and not settings.is_remote_or_guest,
             standby=tally.standby or tally.standby_onfail or tally.name == self._drained_name,
             standby_onfail=tally.standby_onfail,
@@ -182,7 +181,8 @@ class Assembly:
         skipped = () if tally.is_healthy and tally.turn else (name for name in tally.elements if name not in judged)
         for history in (*tally.histories, *filter(None, map(tally.find_history, skipped))):
             histories[history.name] = self._operations[history] = [
-                Operation(*astuple(entry), node, entry in failed, entry in expired) for entry in history.entries
+                Operation(*astuple(entry), node=node, failed=entry in failed, expired=entry in expired)
+                for entry in history.entries
             ]
         return node
 

@@ -20,6 +20,8 @@ def draw_conclusions(tallies: Tallies) -> None:
     for rsc in tallies.resources:
         if len(rsc.running_on) > 1:
             apply_multiple_active(tallies, rsc)
+        elif rsc.running_on and rsc.role is Role.STOPPED:  # Only a failed migration suggests that it runs.
+            rsc.start_pending = True
     for container, node in tallies.failed_containers:
         parent = container.slot.parent  # A bundle's connection may run on another node than its container.
         container.must_stop_on += (
@@ -30,7 +32,6 @@ def draw_conclusions(tallies: Tallies) -> None:
             node.connection.limit = Role.STOPPED, "remote shutdown"
         if node.connection is not None and node.connection.failed and node.unclean:
             node.lacks_status_entry = False  # A new connection does not revoke the fencing.
-    tallies.cleanups = {(rsc, node): why for (rsc, node), why in tallies.cleanups.items() if not node.unclean}
     _stop_possible_arrivals(tallies)
     if tallies.cluster.policy.bundle_daemon:
         _disable_unsupported_bundles(tallies)

@@ -101,7 +101,9 @@ def apply_multiple_active(tallies: Tallies, rsc: ResourceTally) -> None:
 
 
 def _note_failures(tallies: Tallies, rsc: ResourceTally, node: NodeTally, verdict: Verdict) -> None:
-    tallies.failures += [Record(rsc, node, entry) for entry in verdict.failures if entry not in tallies.expired_entries]
+    tallies.failures += [
+        Record(rsc, node, entry) for entry in verdict.failures if entry not in tallies.expired_warnings
+    ]
     if verdict.blocks:
         rsc.block()
     rsc.failure_ignored |= verdict.has_ignored_failure

@@ -74,19 +74,19 @@ class History(msgspec.Struct, frozen=True, eq=False):
 def read_history(history: etree._Element, name: str) -> History:
     entries = []
     for element in reversed(history):  # Of two entries for one call, the copy of the failure comes first.
-        get = element.get
-        if (task := get("operation")) is None:
+        get = element.get  # With bytes, lxml need not encode the names.
+        if (task := get(b"operation")) is None:
             continue
-        entry_id, target_rc, time = get("id", ""), expected_rc_of(get("transition-key", "")), get("last-rc-change")
+        entry_id, target_rc, time = get(b"id", ""), expected_rc_of(get(b"transition-key", "")), get(b"last-rc-change")
         entries.append(
             Entry(
                 entry_id,
-                get("operation_key") or entry_id,
+                get(b"operation_key") or entry_id,
                 task,
-                _parse_number(get("interval", "")),
-                _parse_number(get("call-id", "")),
-                _parse_number(get("rc-code", _NO_RC)),
-                _parse_number(get("op-status", "")),
+                _parse_number(get(b"interval", "")),
+                _parse_number(get(b"call-id", "")),
+                _parse_number(get(b"rc-code", _NO_RC)),
+                _parse_number(get(b"op-status", "")),
                 -1 if target_rc is None else target_rc,
                 _parse_number(time) if time else None,
                 name,
@@ -104,7 +104,7 @@ def shows_only_absence(history: etree._Element, rsc: ResourceSettings) -> bool:
     """Return whether all that has happened is that the configured agent's probe found the resource stopped."""
     if len(history) != 1:
         return False
-    get, get_agent = history[0].get, history.get  # With bytes, lxml need not encode the names.
+    get, get_agent = history[0].get, history.get
     return (
         get(b"rc-code") == "7"
         and get(b"operation") == "monitor"

@@ -83,7 +83,8 @@ def drop_expired(tallies: Tallies, rsc: ResourceTally, node: NodeTally, entries:
     elif rsc.settings.remote_reconnect_ms and any(map(is_last_failure, old)):
         tallies.cleanups[rsc, node] = "reconnect interval is set"
     expired = [entry for entry in unexpected if entry in old and _can_expire(entry, node)]
-    tallies.expired_entries.update(expired, (entry for entry in old if entry.rc in DEGRADED_RCS))
+    tallies.expired_entries.update(expired)
+    tallies.expired_warnings.update(entry for entry in old if entry.rc in DEGRADED_RCS)
     tallies.expired_monitors += [Record(rsc, node, entry) for entry in expired if entry.interval_ms]
     # What came before a probe that found the resource unusable is no better than that probe.
     first = max((entries.index(entry) for entry in expired if is_masked_probe(entry)), default=0)
@@ -92,7 +93,7 @@ def drop_expired(tallies: Tallies, rsc: ResourceTally, node: NodeTally, entries:
 
 def retry_failed_starts(tallies: Tallies) -> None:
     """Clear the count of a start that has failed for lack of something outside the cluster, after a pause."""
-    failing_nodes = [node for node in tallies.nodes if node.fail_counts and node.is_healthy]
+    failing_nodes = [node for node in tallies.nodes if node.fail_counts and node.turn]
     for rsc in (rsc for rsc in tallies.resources if failing_nodes and _is_retried(tallies, rsc)):
         name = count_name(rsc)
         for node in failing_nodes:
@@ -134,9 +135,7 @@ def _can_expire(entry: Entry, node: NodeTally) -> bool:
 
 
 def _has_blocking_failure(rsc: ResourceTally, entries: Sequence[Entry]) -> bool:
-    failed = {
-        (entry.task, entry.interval_ms) for entry in entries if is_last_failure(entry) or entry.rc != entry.target_rc
-    }
+    failed = {(entry.task, entry.interval_ms) for entry in entries if classify(entry) > Result.SUCCESS}
     return any(
         (op.name, op.interval_ms) in failed and op.xml.get("on-fail") == "block"
         for op in rsc.settings.configured_operations

@@ -107,13 +107,8 @@ def _note_migration(tallies: Tallies, record: Record, history: History, result: 
         rsc.override(migratable=False)
     elif peer is not None and progress in (Progress.HALFWAY, Progress.BOTH):
         has_left = result is Result.SUCCESS  # After a failure, the copy there is only possible, and gives no role.
-        add_copy(
-            tallies,
-            rsc,
-            peer,
-            Role.STARTED if has_left else Role.STOPPED,
-            has_failed=has_left and progress is Progress.BOTH,
-        )
+        role = Role.STARTED if has_left else Role.STOPPED
+        add_copy(tallies, rsc, peer, role, has_failed=has_left and progress is Progress.BOTH)
         if progress is Progress.HALFWAY:
             rsc.half_migration = node, peer
     if peer is not None and entry.task == "migrate_to" and progress not in (Progress.PAST, Progress.ARRIVED):

@@ -13,6 +13,7 @@ from quorate.model.values import is_true, parse_integer
 
 from ..cluster import ClusterSettings
 from ..configuration.options import ms_to_seconds
+from .tables import look_up
 
 
 class Membership(NamedTuple):
@@ -24,8 +25,7 @@ class Membership(NamedTuple):
 LOST_REASON = say("reasons.peer-gone")
 _UP, _DOWN, _JOINING = Membership(True), Membership(False), Membership(True, pending=True)
 
-# Each row has the signs that must be present, those that must be absent, and the result. The first match counts, and a
-# node that matches no row is down. A node that is to be fenced still counts as online while it is a member.
+# A text is a reason for fencing. Such a node still counts as online while it is a member.
 _Rows = tuple[tuple[str, str, Membership | LocalizedText], ...]
 _WITH_FENCING: _Rows = (
     ("leaving controller", "", _UP),
@@ -41,33 +41,32 @@ _WITH_FENCING: _Rows = (
     ("overdue", "", say("reasons.peer-joining")),
     ("member", "", _JOINING),
     ("controller", "", Membership(False, pending=True)),
+    ("", "", _DOWN),
 )
 _WITHOUT_FENCING: _Rows = (
     ("member controller join=member", "", _UP),
     ("member controller join=pending live", "", _JOINING),
     ("member expected", "controller leaving", Membership(False, fence_reason=say("reasons.peer-down"))),
+    ("", "", _DOWN),
 )
 
 
 def judge_membership(cluster: ClusterSettings, state: Mapping[str, str], attributes: Mapping[str, str]) -> Membership:
-    """`state` has the XML attributes of the `node_state`, and `attributes` the node's attributes."""
+    """Return the node's state. `state` has the XML attributes of its `node_state`."""
     member, deadline = _read_since(state.get("in_ccm")), find_join_deadline(cluster, state)
-    facts = {
+    signs = {
         "unheard": member is None,
         "member": member,
         "controller": _has_controller(state),
-        f"join={state.get('join', '').lower()}": True,
+        **{f"join={step}": state.get("join", "").lower() == step for step in ("down", "pending", "member", "banned")},
         "expected": state.get("expected", "").lower() == "member",
         "leaving": is_leaving(attributes),
         "terminate": _read_since(attributes.get("terminate")),
         "overdue": deadline is not None and cluster.now >= deadline,
         "live": cluster.policy.joining_node,
     }
-    signs = {sign for sign, is_present in facts.items() if is_present}
-    for present, absent, result in _WITH_FENCING if cluster.fencing_enabled else _WITHOUT_FENCING:
-        if signs.issuperset(present.split()) and signs.isdisjoint(absent.split()):
-            return result if isinstance(result, Membership) else Membership(bool(member), fence_reason=result)
-    return _DOWN
+    result = look_up(_WITH_FENCING if cluster.fencing_enabled else _WITHOUT_FENCING, signs)
+    return result if isinstance(result, Membership) else Membership(bool(member), fence_reason=result)
 
 
 def find_join_deadline(cluster: ClusterSettings, state: Mapping[str, str]) -> int | None:

@@ -14,6 +14,7 @@ from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_OK, OP_STATUS_COMPLE
 
 from ..cluster import Entry, QuorumPolicy
 from .entries import History, Result, is_in_flight, is_later
+from .tables import look_up
 from .tallies import NodeTally, ResourceTally, Tallies
 
 
@@ -37,7 +38,6 @@ class Migration(NamedTuple):
 MIGRATION_TASKS = ("migrate_to", "migrate_from")
 _MOVING_TASKS = ("start", "stop", *MIGRATION_TASKS)
 
-# Each row has the signs that must be present, those that must be absent, and the result. The first match counts.
 # "outdated" means that a later operation here has moved the resource, and "settled" that the peer has a later state.
 _PROGRESS = (
     ("failed known online", "settled", Progress.BOTH),
@@ -78,7 +78,7 @@ def read_migration(tallies: Tallies, node: NodeTally, history: History, entry: E
         later = [other for other in far_entries if is_later(other, entry)]
     else:
         later = _list_later(far_entries, answer)
-    facts = {
+    signs = {
         "failed": result >= Result.SOFT,
         "departure": is_departure,
         "reachable": node.online,
@@ -96,9 +96,7 @@ def read_migration(tallies: Tallies, node: NodeTally, history: History, entry: E
             other.task in _MOVING_TASKS or (other.is_probe and other.rc == OCF_NOT_RUNNING) for other in later
         ),
     }
-    signs = {sign for sign, is_present in facts.items() if is_present}
-    rows = (row for row in _PROGRESS if signs.issuperset(row[0].split()) and signs.isdisjoint(row[1].split()))
-    return Migration(next(rows)[2], peer)
+    return Migration(look_up(_PROGRESS, signs), peer)
 
 
 def awaits_remote_peer(tallies: Tallies, history: History) -> bool:

@@ -75,7 +75,7 @@ class Survey:
         tallies = self._tallies
         waiting = {state: self._load(state) for state in tallies.cluster.cib.iterfind("status/node_state")}
         for state in (state for state, node in waiting.items() if node is None):
-            name = state.get("uname") or state.get("id", "")
+            name = state.get("uname") or state.get("id") or ""
             text = say("warnings.state-unknown", node=name) if state.get("id") else say("warnings.state-without-id")
             tallies.reader.warn("node-state", text)
         count = -1
@@ -87,16 +87,12 @@ class Survey:
                     del waiting[state]
                     yield node, state
         for state, node in waiting.items():
-            if node is not None:
-                node.is_guest_interrupted = nodes.is_guest_being_probed(tallies, node) or nodes.is_guest_migrating(
-                    tallies, node
-                )
-                if (
-                    tallies.cluster.fencing_enabled
-                    or node.is_guest_interrupted
-                    or nodes.holds_when_unreachable(tallies, node)
-                ):
-                    yield node, state
+            if node is None:
+                continue
+            is_interrupted = nodes.is_guest_being_probed(tallies, node) or nodes.is_guest_migrating(tallies, node)
+            node.is_guest_interrupted = is_interrupted
+            if tallies.cluster.fencing_enabled or is_interrupted or nodes.holds_when_unreachable(tallies, node):
+                yield node, state
 
     def _load(self, state: etree._Element) -> NodeTally | None:
         """Parse a `node_state`, and return its node."""
@@ -116,7 +112,7 @@ class Survey:
         return node
 
     def _read_node(self, node: NodeTally) -> None:
-        """Most histories only say that a resource has never run on the node. Those get their verdict without parsing."""
+        """Read the node's histories. Most only say that a resource has never run there, and need no parsing."""
         plain = self._plain if node.online and not self._tallies.cluster.options.shutdown_lock else {}
         for name, element in self._elements[node]:
             rsc = plain.get(name)
@@ -128,6 +124,7 @@ class Survey:
                 self._sort_history(node, history)
 
     def _sort_history(self, node: NodeTally, history: History) -> None:
+        """Read a history now, keep it for later, or ignore it."""
         entries, slot = history.entries, self._owners.find_primitive(history.name)
         has_lock = self._tallies.cluster.options.shutdown_lock and LOCK_ATTRIBUTE in history.xml.attrib
         if slot is not None and not node.online and not has_lock and _is_written_off(slot, node):
@@ -141,7 +138,7 @@ class Survey:
         elif not entries:
             if has_lock and slot is not None:
                 self._read(node, history)
-        elif all(never_seen_mark(entry.xml) for entry in entries):
+        elif _is_unseen(history):
             if slot is None or slot.removed:
                 self._unseen_removed.append((node, history))
             else:
@@ -244,6 +241,11 @@ def _is_refreshed(history: History) -> bool:
     if not history.entries:
         return is_awaiting_probe(history.xml)
     return history.entries[0].is_pending and all(entry.is_probe and is_in_flight(entry) for entry in history.entries)
+
+
+def _is_unseen(history: History) -> bool:
+    is_marked = all(never_seen_mark(entry.xml) for entry in history.entries)
+    return is_marked and not all(entry.is_probe and entry.is_pending for entry in history.entries)
 
 
 def _may_hide_copy(history: History) -> bool:

@@ -137,6 +137,7 @@ class Tallies:
         self.in_flight: list[Record] = []
         self.expired_monitors: list[Record] = []
         self.expired_entries: set[Entry] = set()
+        self.expired_warnings: set[Entry] = set()  # "Degraded" results that still count, but are no longer shown.
         self.bans: list[tuple[Slot, NodeTally | None, str]] = []
         self.cleanups: dict[tuple[ResourceTally, NodeTally], str] = {}
         self.expired_locks: list[tuple[ResourceTally, NodeTally]] = []
