@@ -108,6 +108,8 @@ def _describe(schedule: Schedule, rsc: Resource) -> Iterator[SummaryLine]:
         return
     role = role_before(plan, rsc)
     node = current_node(rsc) if role > Role.STOPPED else None
+    if node is not None and node is rsc.partial_migration_source:  # The migration is abandoned.
+        node = rsc.running_on[0]
     facts = _collect_facts(plan, rsc, steps, node, wanted.node)
     if (row := next((row for row in _ROWS if row.facts <= facts), None)) is None:
         return

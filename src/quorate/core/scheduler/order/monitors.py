@@ -11,10 +11,10 @@ from typing import NamedTuple
 from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_PROMOTED, OP_STATUS_CANCELLED
 from quorate.model.sentences import say
 
-from ..cluster import Cluster, ConfiguredOperation, Message, Node, Resource, Role
-from ..cluster.queries import fail_count
+from ..cluster import Cluster, ConfiguredOperation, Message, Node, Operation, Resource, Role
 from ..placement import Assignment, Placement
-from ..steps.definitions import PARAMETER_REMEDIES, Change, Changes, Remedy, current_run
+from ..steps.connections import is_healthy
+from ..steps.definitions import Change, Changes, Remedy, current_run
 from ..steps.fencing import Outlook
 from ..steps.terms import Step
 from .edges import PRECEDES, Addition, Edge
@@ -38,29 +38,24 @@ class _Insertion(NamedTuple):
 
 
 def add_monitors(cluster: Cluster, placement: Placement, outlook: Outlook, changes: Changes, plan: Plan) -> Addition:
-    """Return the steps that start and cancel recurring operations, reload agents, and delete outdated histories."""
+    """Return the steps that start and cancel recurring operations, and that remedy changed definitions."""
     insertions: list[_Insertion] = []
     messages: list[Message] = []
-    for rsc, assignment in placement.assignments.items():
+    for rsc, wanted in placement.assignments.items():
         own_changes = changes.by_resource.get(rsc, ())
-        remedies = _list_remedies(plan, rsc, own_changes, assignment) if own_changes else []
+        remedies = _list_remedies(plan, rsc, wanted, own_changes) if own_changes else []
         insertions += remedies
-        if assignment.blocked or rsc.maintenance:
+        if wanted.blocked or rsc.maintenance:
             continue
-        recurring = []
-        for op in rsc.configured_operations:
-            if op.interval_ms and (objection := _find_objection(rsc, op)):
-                messages.append(objection)
-            elif op.interval_ms and op.enabled:
-                recurring.append(op)
-        roles = dict.fromkeys(cluster.nodes, Role.STOPPED) if _watches_stopped(rsc, recurring) else {}
-        if recurring and assignment.node is not None:
-            roles[assignment.node] = assignment.role
-        for node, role in roles.items():
-            if node.maintenance or outlook.obstacle("monitor", node):
-                continue
-            reloads = [step for step, _, _ in remedies if step.task == "reload-agent" and step.node is node]
-            insertions += _adjust_monitors(plan, rsc, node, role, recurring, own_changes, reloads)
+        objections = {op: _find_objection(rsc, op) for op in rsc.configured_operations if op.interval_ms and op.name}
+        messages += filter(None, objections.values())
+        if recurring := [op for op, objection in objections.items() if op.enabled and objection is None]:
+            reloads = [remedy.step for remedy in remedies if remedy.step.task == "reload-agent"]
+            for node, role in _find_watched_roles(cluster, rsc, wanted, recurring).items():
+                if not node.maintenance and outlook.obstacle("monitor", node) is None:
+                    insertions += _adjust_monitors(plan, rsc, node, role, recurring, own_changes, reloads)
+            if cluster.have_remote_nodes and wanted.node is not None:
+                insertions += _renew_on_former_guests(plan, rsc, wanted.node)
     edges = [Edge(first, PRECEDES, step) for step, follows, _ in insertions for first in follows]
     edges += [Edge(step, PRECEDES, then) for step, _, precedes in insertions for then in precedes]
     return Addition([insertion.step for insertion in insertions], edges, messages)
@@ -80,8 +75,15 @@ def _find_objection(rsc: Resource, op: ConfiguredOperation) -> Message | None:
     return None
 
 
-def _watches_stopped(rsc: Resource, recurring: Sequence[ConfiguredOperation]) -> bool:
-    return rsc.unique and any(op.role is Role.STOPPED for op in recurring)
+def _find_watched_roles(
+    cluster: Cluster, rsc: Resource, wanted: Assignment, recurring: Sequence[ConfiguredOperation]
+) -> dict[Node, Role]:
+    """Return the resource's next role on each node on which it may have recurring operations."""
+    is_watched_everywhere = rsc.unique and any(op.role is Role.STOPPED for op in recurring)
+    roles = dict.fromkeys(cluster.nodes, Role.STOPPED) if is_watched_everywhere else {}
+    if wanted.node is not None:
+        roles[wanted.node] = wanted.role
+    return roles
 
 
 def _adjust_monitors(
@@ -94,31 +96,48 @@ def _adjust_monitors(
     reloads: Sequence[Step],
 ) -> Iterator[_Insertion]:
     """Yield the steps that give the resource the recurring operations of the role that it will have on the node."""
-    run = [op for op in current_run(rsc, node) if op.status != OP_STATUS_CANCELLED and not op.expired]
-    active = {(op.task, op.interval_ms) for op in run}
-    renewed = [change.op for change in changes if change.remedy is Remedy.RENEW]
-    outdated = {(op.task, op.interval_ms) for op in run if op.is_pending or op in renewed}
+    active = _list_active(rsc, node)
+    outdated = [change.op for change in changes if change.remedy is Remedy.RENEW]
     route = _list_steps_to_role(plan, rsc, node, role)
-    connecting = plan.steps.of(node.remote_resource, "start") if node.remote_resource else ()
-    is_reached = not any(
-        step in plan.impossible for step in route if rsc.managed or (step.obstacle and step.task == "start")
-    ) and (node.online or any(map(plan.is_taken, connecting)))
-    restarts = [step for step in route if step.task in ("start", "stop")] + [
-        step for step in connecting if not step.is_pseudo
-    ]
-    is_new_run = reloads or any(step in plan.needed for step in restarts)
+    restarts = [step for step in route if step.task in ("start", "stop") and step in plan.needed]
+    is_reconnected = _is_reconnected(plan, node)
+    is_reached = (node.online or is_reconnected) and not any(step in plan.impossible for step in route)
     for op in recurring:
-        task, interval_ms = key = op.name or "", op.interval_ms
-        lasts = key in active and key not in outdated and all(step.is_latent for step in route if step.task == "start")
+        task, interval_ms = op.name or "", op.interval_ms
+        entries = [entry for entry in active if entry.interval_ms == interval_ms and entry.task == task]
+        is_current = entries and not any(entry.is_pending or entry in outdated for entry in entries)
         if op.role is role or (op.role is Role.UNKNOWN and role in (Role.STARTED, Role.UNPROMOTED)):
-            if is_reached and (is_new_run or not lasts):
+            if is_reached and (not is_current or restarts or reloads or is_reconnected):
                 monitor = Step(task, rsc, node, interval_ms, meta=_META_BY_ROLE.get(role, {}))
                 yield _Insertion(monitor, [*route, *reloads])
-        elif (
-            (key in active if op.role is Role.STOPPED else lasts) and role is not Role.STOPPED and node.online
-        ):  # A stop ends all monitors by itself.
-            leaving = "start" if op.role is Role.STOPPED else "demote" if rsc.role is Role.PROMOTED else "promote"
-            yield _Insertion(_cancellation(rsc, node, task, interval_ms), precedes=plan.steps.of(rsc, leaving))
+        elif not entries or not node.online:
+            continue
+        elif op.role is Role.STOPPED:
+            yield _Insertion(_cancellation(rsc, entries[0]), precedes=plan.steps.of(rsc, "start"))
+        elif is_current and role is not Role.STOPPED and all(step.is_latent for step in restarts):
+            role_change = "demote" if rsc.role is Role.PROMOTED else "promote"
+            yield _Insertion(_cancellation(rsc, entries[0]), precedes=plan.steps.of(rsc, role_change))
+
+
+def _renew_on_former_guests(plan: Plan, rsc: Resource, target: Node) -> Iterator[_Insertion]:
+    """Start the monitors anew on a reconnected guest node that the resource leaves. Pacemaker's plans have these."""
+    for node in rsc.running_on:
+        if node.is_guest and node is not target and _is_reconnected(plan, node):
+            for task, interval_ms in dict.fromkeys((op.task, op.interval_ms) for op in _list_active(rsc, node)):
+                yield _Insertion(Step(task, rsc, node, interval_ms))
+
+
+def _list_active(rsc: Resource, node: Node) -> list[Operation]:
+    """Return the entries of the recurring operations that are active on the node."""
+    return [
+        op for op in current_run(rsc, node) if op.interval_ms and op.status != OP_STATUS_CANCELLED and not op.expired
+    ]
+
+
+def _is_reconnected(plan: Plan, node: Node) -> bool:
+    """Return whether the plan starts the connection to the node. Its live migration does not count."""
+    connection = node.remote_resource
+    return connection is not None and any(not start.is_pseudo for start in plan.taken(connection, "start"))
 
 
 def _list_steps_to_role(plan: Plan, rsc: Resource, node: Node, role: Role) -> list[Step]:
@@ -128,31 +147,24 @@ def _list_steps_to_role(plan: Plan, rsc: Resource, node: Node, role: Role) -> li
     return [*plan.steps.of(rsc, "start"), *plan.steps.of(rsc, role_change)]
 
 
-def _cancellation(rsc: Resource, node: Node, task: str, interval_ms: int, **meta: str) -> Step:
-    name = f"{rsc.id}_{task}_{interval_ms}"
-    return Step("cancel", rsc, node, interval_ms, meta={"operation": task, **meta}, name=name)
+def _cancellation(rsc: Resource, op: Operation, **meta: str) -> Step:
+    name = f"{rsc.id}_{op.task}_{op.interval_ms}"
+    return Step("cancel", rsc, op.node, op.interval_ms, meta={"operation": op.task, **meta}, name=name)
 
 
-def _list_remedies(plan: Plan, rsc: Resource, changes: Sequence[Change], wanted: Assignment) -> list[_Insertion]:
+def _list_remedies(plan: Plan, rsc: Resource, wanted: Assignment, changes: Sequence[Change]) -> list[_Insertion]:
     """Return the steps that a resource's changes demand besides a restart. Several entries may demand the same one."""
     stops, starts = plan.taken(rsc, "stop"), plan.taken(rsc, "start")
     insertions = []
     for remedy, node, op in changes:
-        if node.unclean or not node.online:
-            continue
-        if remedy is Remedy.CANCEL:
-            cancellation = _cancellation(rsc, node, op.task, op.interval_ms, call_id=str(op.call_id))
-            insertions.append(_Insertion(cancellation, stops))
-        elif remedy is Remedy.RENEW and node is not wanted.node and plan.taken(node.remote_resource, "start"):
-            insertions.append(_Insertion(Step(op.task, rsc, node, op.interval_ms)))
-        elif remedy is Remedy.DELETE and wanted.managed:
-            insertions.append(_Insertion(Step("delete", rsc, node), stops, starts))
-        elif remedy is Remedy.RELOAD and wanted.managed and not (rsc.failed or stops or plan.taken(rsc, "demote")):
-            insertions.append(_Insertion(Step("reload-agent", rsc, node)))
-        if (
-            (remedy in PARAMETER_REMEDIES or (remedy is Remedy.CANCEL and not rsc.maintenance))
-            and fail_count(rsc, node, with_contained=False).count
-            and not plan.taken(rsc, "clear_failcount", node)
-        ):
-            insertions.append(_Insertion(Step("clear_failcount", rsc, node, meta={"op_no_wait": "true"})))
+        match remedy if is_healthy(node) else None:
+            case Remedy.CANCEL if wanted.node is not None:
+                insertions.append(_Insertion(_cancellation(rsc, op, call_id=str(op.call_id)), stops))
+            case Remedy.DELETE if wanted.managed:
+                insertions.append(_Insertion(Step("delete", rsc, node), stops, starts))
+            case Remedy.RELOAD if wanted.managed and not (rsc.failed or stops or plan.taken(rsc, "demote")):
+                insertions.append(_Insertion(Step("reload-agent", rsc, node)))
+            case Remedy.CLEAR if not plan.taken(rsc, "clear_failcount", node):
+                clearing = Step("clear_failcount", rsc, node, meta={"op_no_wait": "true"})
+                insertions.append(_Insertion(clearing, precedes=starts if rsc.is_remote_connection else ()))
     return list({(insertion.step.key, insertion.step.node): insertion for insertion in insertions}.values())

@@ -59,6 +59,7 @@ def _notify_clone(
     early_calls: list[Step] = []
     for phase, (before, after) in _find_audiences(plan, managed).items():
         if not announced[phase]:
+            confirmations += plan.taken(clone, confirmation_task(phase))
             continue
         if beginning := plan.taken(clone, phase):
             is_in_flight = {step in plan.adopted for step in announced[phase] if plan.is_taken(step)} == {True}
@@ -93,10 +94,10 @@ def _notify_clone(
 
 
 def _list_announced_steps(cluster: Cluster, plan: Plan, members: Sequence[Resource], phase: str) -> list[Step]:
-    """Return the steps that are taken. Stops are listed even if only some of them are possible."""
-    needed = [step for rsc in members for step in plan.steps.of(rsc, phase) if step in plan.needed and step.node]
-    taken = [step for step in needed if plan.is_taken(step)]
-    return needed if phase == "stop" and (taken or not cluster.policy.empty_notification) else taken
+    """Return the steps that are taken. Impossible stops outside guest nodes are listed too."""
+    needed = [step for rsc in members for step in plan.steps.of(rsc, phase) if step in plan.needed]
+    has_blocked = phase == "stop" and (any(map(plan.is_taken, needed)) or not cluster.policy.empty_notification)
+    return [step for step in needed if step.node and (plan.is_taken(step) or (has_blocked and not step.node.is_guest))]
 
 
 def role_before(plan: Plan, rsc: Resource) -> Role:

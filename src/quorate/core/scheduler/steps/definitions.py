@@ -9,8 +9,8 @@ from typing import NamedTuple
 import msgspec
 
 from ..cluster import Cluster, Node, Operation, Resource
-from ..cluster.digests import DigestMatch, compare_digests
-from ..cluster.queries import current_node, entries_since_stop, find_configured_operation
+from ..cluster.digests import DigestMatch, compare_digests, needs_container_host_address
+from ..cluster.queries import current_node, entries_since_stop, fail_count, find_configured_operation
 from ..placement import Placement
 from .connections import is_leaving
 
@@ -25,6 +25,7 @@ class Remedy(enum.Enum):
     RELOAD = enum.auto()
     RENEW = enum.auto()  # The recurring operation is started anew.
     CANCEL = enum.auto()
+    CLEAR = enum.auto()  # The failures no longer count.
 
 
 PARAMETER_REMEDIES = (Remedy.RESTART, Remedy.RELOAD, Remedy.RENEW)
@@ -74,20 +75,27 @@ def container_host(placement: Placement, rsc: Resource) -> Node | None:
 def _list_changes(cluster: Cluster, placement: Placement, rsc: Resource) -> Iterator[tuple[Resource, Change]]:
     arrival = cluster.assumed_arrival(rsc)
     for node, last_op in {op.node: op for op in rsc.operations}.items():
-        if _is_compared(placement, node) and _has_other_agent(rsc, last_op):
+        if _is_compared(node) and _has_other_agent(rsc, last_op):
             # An inactive history of an anonymous clone belongs to the instance whose number it has.
             owner = rsc if node in rsc.running_on else cluster.resource_by_id.get(last_op.history_id, rsc)
-            if not owner.failed:
+            if not owner.failed and not is_leaving(placement, node):
                 yield owner, Change(Remedy.DELETE, node, last_op)
-    for node in (node for node in rsc.running_on if _is_compared(placement, node)):
+    for node in filter(_is_compared, rsc.running_on):
         for op in current_run(rsc, arrival.source if arrival else node):
             remedy = _choose_remedy(cluster, placement, rsc, node, op)
             if remedy is not None and (arrival is None or remedy is Remedy.RESTART):
                 yield rsc, Change(remedy, node, op)
+                if remedy in PARAMETER_REMEDIES and fail_count(rsc, node, with_contained=False).count:
+                    yield rsc, Change(Remedy.CLEAR, node, op)
+    # The state has cleared the other outdated failures. These depend on the placement.
+    for op in rsc.failures if needs_container_host_address(rsc) else ():
+        match = compare_digests(rsc, op.node, op, container_host(placement, rsc))
+        if op.task in ("start", "monitor") and match not in (DigestMatch.MATCH, DigestMatch.UNKNOWN):
+            yield rsc, Change(Remedy.CLEAR, op.node, op)
 
 
-def _is_compared(placement: Placement, node: Node) -> bool:
-    return node.maintenance or (node.online and not (node.unclean or node.standby or is_leaving(placement, node)))
+def _is_compared(node: Node) -> bool:
+    return node.maintenance or (node.online and not (node.unclean or node.standby or node.shutdown))
 
 
 def _has_other_agent(rsc: Resource, op: Operation) -> bool:
