@@ -39,9 +39,9 @@ def with_guest(on_host, inside, states=None, **options):
     return add_remote(build(POWER + vm + WEB, constraints, n2=on_host, states=states, **FENCING), "guest", inside)
 
 
-def unreachable(options, **marks):
+def unreachable(options, recovery=(STOPPED,), **marks):
     """Build a cluster that has given up connecting to its remote node."""
-    history = connected("far", STARTED | FAILED, STOPPED)
+    history = connected("far", STARTED | FAILED, *recovery)
     root = build(POWER + FAR + WEB, location("far", "n2", "-INFINITY"), n1=history, startup_fencing="false", **options)
     return add_remote(add_attributes(root, "n1", {"fail-count-far#start_0": "INFINITY"}), "far", **marks)
 
@@ -93,6 +93,7 @@ def test_a_lost_remote_node_keeps_its_services_if_only_watchdogs_protect_the_clu
 def test_a_service_waits_for_a_remote_node_that_may_run_it_unnoticed():
     assert Calls(unreachable(FENCING)).in_order("reboot far", "web start n1")
     assert not Calls(unreachable(WATCHDOGS)).changes
+    assert Calls(unreachable(WATCHDOGS, recovery=())).changes == {"far stop n1"}
 
 
 @pytest.mark.parametrize("options", [FENCING, WATCHDOGS], ids=["fencing", "watchdogs"])
