@@ -16,7 +16,7 @@ from ..steps.routes import Routes
 from ..steps.terms import PHASE_ENDS, Step, StepIndex
 from .edges import ENABLES, FORCES, PRECEDES, SUPPORTS, Addition, Edge, link, require_when_needed
 from .interleaving import is_order_interleaved, pair_instances
-from .phases import ASCENTS, ROLE_CHANGES, confirmations_of, ends_of, milestone, proofs_of, sole_node, work_of
+from .phases import ROLE_CHANGES, confirmations_of, milestone, proofs_of, sole_node, work_of
 
 
 def expand_orders(
@@ -68,10 +68,10 @@ class _Expansion:
                     proofs_of(steps, order.first, order.first_task), steps.of(order.then, order.then_task), ENABLES
                 )
             for partner, instance, _ in pair_instances(self._placement, order):
-                first = role_bearing_resource(partner) if partner and order.first_task == "stop" else partner
-                then = role_bearing_resource(instance) if order.then_task in ROLE_CHANGES else instance
-                if first is not None and steps.of(first, order.first_task):
-                    yield from self._sequence(order, first, then)
+                if partner is not None:
+                    first = partner if order.first_task == "start" else role_bearing_resource(partner)
+                    then = role_bearing_resource(instance) if order.then_task in ROLE_CHANGES else instance
+                    yield from () if self._is_unawaited(order.first) else self._sequence(order, first, then)
                     yield from self._bind(order, first, then)
         elif order.first is not order.then or order.first_task != order.then_task:
             yield from self._bind(order, order.first, order.then)
@@ -81,7 +81,7 @@ class _Expansion:
             return
         steps, task = self._steps, order.then_task
         firsts = confirmations_of(steps, first, order.first_task)
-        if first.kind is BUNDLE and first.notify and not self._policy.notifying_bundle:
+        if self._is_unawaited(first):
             firsts = steps.of(first, order.first_task)
         if self._policy.partial_stop and task == "demote" and not self._work_of(then, task):
             task = "stop"  # The dependent has outlived the promotion, and must not outlive the instances too.
@@ -115,6 +115,10 @@ class _Expansion:
             causes = (step for step in self._work_of(first, task) if node is None or step.node is node)
             yield from link(causes, [renewals[node]], FORCES)
         yield from link([renewals[node]], thens, FORCES)
+
+    def _is_unawaited(self, rsc: Resource) -> bool:
+        """Return whether orders wait only for the beginnings of the resource's phases."""
+        return rsc.kind is BUNDLE and rsc.notify and not self._policy.notifying_bundle
 
     def _is_migrating(self, rsc: Resource) -> bool:
         return rsc.kind is PRIMITIVE and self._routes[rsc].migration_source is not None

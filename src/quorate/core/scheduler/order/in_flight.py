@@ -35,7 +35,7 @@ def adopt_in_flight(cluster: Cluster, routes: Routes, plan: Plan) -> Plan:
         for step in plan.taken(pending.rsc, pending.op.task, pending.node)
         if _is_same_operation(pending, routes[pending.rsc], step)
     }
-    edges = [*_order_after_adopted(plan, adopted), *_order_after_doomed_sources(cluster, plan)]
+    edges = [*_order_after_adopted(plan, adopted), *_order_abandoned_migrations(cluster, plan)]
     return extend(replace(plan, adopted=adopted), Addition(edges=edges))
 
 
@@ -69,13 +69,9 @@ def _order_after_adopted(plan: Plan, adopted: Mapping[Step, str]) -> Iterator[Ed
             yield from link([step], [other for other in promotions if other not in adopted], PRECEDES)
 
 
-def _order_after_doomed_sources(cluster: Cluster, plan: Plan) -> Iterator[Edge]:
+def _order_abandoned_migrations(cluster: Cluster, plan: Plan) -> Iterator[Edge]:
     """Stop a guest on its target only once the source can no longer send it."""
     for pending in cluster.pending_operations:
-        rsc, source, target = pending.rsc, pending.node, pending.migration_target
-        if target is None or target.unclean or not (source.online or source.shutdown):
-            continue
-        stops = plan.taken(rsc, "stop", target)
-        yield from link(plan.taken(None, "stonith", source), stops, PRECEDES)
-        if is_abandoned_for_quorum(cluster, rsc):
-            yield from link(plan.taken(rsc, "stop", source), stops, PRECEDES)
+        rsc, target = pending.rsc, pending.migration_target
+        if target is not None and is_abandoned_for_quorum(cluster, rsc):
+            yield from link(plan.taken(rsc, "stop", pending.node), plan.taken(rsc, "stop", target), PRECEDES)

@@ -39,7 +39,7 @@ from .surplus import add_surplus_stops
 
 def make_plan(cluster: Cluster, constraints: Constraints, placement: Placement, gaps: Sequence[Gap]) -> Plan:
     planner = _Planner(cluster, constraints, placement)
-    routes: Routes = find_routes(cluster, placement, planner.changes.restarts)
+    routes: Routes = find_routes(cluster, placement, planner.outlook, planner.changes.restarts)
     lost = {part: routes[part]._replace(lost_node=gap.node) for gap in gaps for part in primitives_below(gap.instance)}
     routes, plan = planner.settle({**routes, **lost})
     if lasting := list_lasting(cluster, routes, plan):

@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
+from quorate.model.options.cluster import REFUSED, TWO_NODE_DEFENCE_OPTION
+
 from ..cluster import Cluster, Node, QuorumPolicy, Resource, Role
 from ..cluster.queries import has_instance_limit, is_active_now
-from ..constraints.defence import REFUSED, TWO_NODE_DEFENCE_OPTION
 from .fencing import Outlook
 from .routes import Route, lacks_quorum
 from .terms import Step

@@ -8,6 +8,7 @@ from typing import NamedTuple
 from ..cluster import Cluster, MultipleActive, Node, PendingOperation, QuorumPolicy, Requires, Resource, Role
 from ..cluster.queries import current_node
 from ..placement import Assignment, Placement
+from .fencing import Outlook
 
 
 class Route(NamedTuple):
@@ -27,11 +28,13 @@ class Route(NamedTuple):
 Routes = Mapping[Resource, Route]
 
 
-def find_routes(cluster: Cluster, placement: Placement, changed: Collection[Resource]) -> dict[Resource, Route]:
+def find_routes(
+    cluster: Cluster, placement: Placement, outlook: Outlook, changed: Collection[Resource]
+) -> dict[Resource, Route]:
     """Return the route of every primitive. The definitions of those in `changed` demand a restart."""
     stopping = {p.rsc for p in cluster.pending_operations if p.op.task == "stop" and p.node in p.rsc.running_on}
     return {
-        rsc: _find_route(cluster, rsc, assignment, rsc in changed, rsc in stopping)
+        rsc: _find_route(cluster, outlook, rsc, assignment, rsc in changed, rsc in stopping)
         for rsc in cluster.all_resources
         if (assignment := placement.assignments.get(rsc)) is not None
     }
@@ -50,7 +53,9 @@ def call_off(cluster: Cluster, rsc: Resource, route: Route) -> Route:
     return route._replace(migration_source=None, sources=rsc.running_on if may_have_arrived else route.sources)
 
 
-def _find_route(cluster: Cluster, rsc: Resource, assignment: Assignment, is_changed: bool, is_stopping: bool) -> Route:
+def _find_route(
+    cluster: Cluster, outlook: Outlook, rsc: Resource, assignment: Assignment, is_changed: bool, is_stopping: bool
+) -> Route:
     sources, target = rsc.running_on, assignment.node if assignment.role > Role.STOPPED else None
     route = Route(sources, rsc.role, target, assignment.role, assignment.managed, assignment.blocked)
     if not assignment.managed:
@@ -78,14 +83,15 @@ def _find_route(cluster: Cluster, rsc: Resource, assignment: Assignment, is_chan
         is_restarted = rsc.stop_on_failure or is_stopping or is_role_outdated or not is_single
         return route._replace(is_interrupted=True) if is_restarted else route
     is_stale = is_changed and cluster.assumed_arrival(rsc) is not None
-    if is_single and not is_stale and source is not None and target is not None and _can_migrate(rsc, source, target):
+    if is_single and not is_stale and source and target and _can_migrate(outlook, rsc, source, target):
         return route._replace(sources=(source,), is_interrupted=True, migration_source=source)
     return route._replace(is_interrupted=True)
 
 
-def _can_migrate(rsc: Resource, source: Node, target: Node) -> bool:
-    is_settled = not (rsc.failed or rsc.start_pending or rsc.must_stop_on or rsc.dangling_migration_nodes)
-    return rsc.migratable and is_settled and not source.unclean and not target.unclean
+def _can_migrate(outlook: Outlook, rsc: Resource, source: Node, target: Node) -> bool:
+    has_remains = any(node is not source for node in (*rsc.must_stop_on, *rsc.dangling_migration_nodes))
+    is_settled = not (rsc.failed or rsc.start_pending or has_remains)
+    return rsc.migratable and is_settled and source not in outlook.unclean and target not in outlook.unclean
 
 
 def _hold_route(rsc: Resource, route: Route) -> Route:
