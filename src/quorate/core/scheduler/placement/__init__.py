@@ -13,6 +13,7 @@ from .agenda import build_agenda
 from .base import base_scores
 from .decisions import NOWHERE, Decisions, Problem
 from .placer import Placer
+from .precedence import rank_resources
 from .readiness import list_awaited_clones
 from .scores import is_node_available
 from .values import Assignment, Placement, Restrictions
@@ -36,9 +37,7 @@ def place(cluster: Cluster, constraints: Constraints, restrictions: Restrictions
         rankings={},
     )
     placer = Placer(decisions)
-    resources = list(cluster.resources)
-    if cluster.options.placement_strategy != "default":
-        resources.sort(key=placer.resource_rank)
+    resources = rank_resources(decisions)
     placer.apply(decisions, build_agenda(problem, sorted(resources, key=lambda rsc: not rsc.is_remote_connection)))
     return Placement(
         resources=resources,
@@ -70,7 +69,6 @@ def _state_problem(cluster: Cluster, constraints: Constraints, restrictions: Res
             owner for rsc in blocked if not rsc.serves_while_blocked for owner in (rsc, rsc.parent or rsc)
         ),
         unmanaged=frozenset(unmanaged),
-        name_ranks={node: rank for rank, node in enumerate(sorted(cluster.nodes, key=lambda node: node.name))},
     )
 
 

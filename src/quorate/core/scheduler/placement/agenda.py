@@ -3,52 +3,59 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import NamedTuple
+
+import msgspec
 
 from ..cluster import BUNDLE, GROUP, PRIMITIVE, Resource
 from ..constraints import Colocation
 from .decisions import Problem
 
 
-class Follow(NamedTuple):
+class Follow(msgspec.Struct, frozen=True):
     """The primitive's scores take account of where a primary has been placed."""
 
     rsc: Resource
     colocation: Colocation
 
 
-class Heed(NamedTuple):
+class Heed(msgspec.Struct, frozen=True):
     """The resource's scores take account of where a dependent would like to run."""
 
     rsc: Resource
     colocation: Colocation
 
 
-class AwaitClones(NamedTuple):
+class AwaitClones(msgspec.Struct, frozen=True):
     """The harmless primitive keeps off the nodes on which its clones do not run yet."""
 
     rsc: Resource
 
 
-class Choose(NamedTuple):
+class Choose(msgspec.Struct, frozen=True):
     """The primitive gets its node."""
 
     rsc: Resource
 
 
-class Rank(NamedTuple):
+class Rank(msgspec.Struct, frozen=True):
     """The instances of the clone or bundle are put in the order in which they get their nodes."""
 
     rsc: Resource
 
 
-class Distribute(NamedTuple):
-    """The instances of the clone, or the replicas of the bundle, get their nodes and roles."""
+class Distribute(msgspec.Struct, frozen=True):
+    """The instances of the clone, or the replicas of the bundle, get their nodes."""
 
     rsc: Resource
 
 
-Entry = Follow | Heed | AwaitClones | Choose | Rank | Distribute
+class Promote(msgspec.Struct, frozen=True):
+    """The instances of the promotable clone get their roles."""
+
+    rsc: Resource
+
+
+Entry = Follow | Heed | AwaitClones | Choose | Rank | Distribute | Promote
 
 
 def build_agenda(problem: Problem, resources: Iterable[Resource]) -> list[Entry]:
@@ -97,6 +104,8 @@ def _expand(problem: Problem, rsc: Resource) -> Iterator[Entry | Resource]:
             yield from _list_prerequisites(colocation)
         yield from (Heed(rsc, colocation) for colocation in problem.heeded[rsc])
         yield from (Rank(rsc), Distribute(rsc))
+    if (clone := rsc.bundle.child if rsc.bundle else rsc) is not None and clone.promotable:
+        yield Promote(clone)
 
 
 def _list_prerequisites(colocation: Colocation) -> list[Resource]:

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from quorate.model.cib.crash_loops import list_waivable_bans
 from quorate.model.values import INFINITY, score_or_zero
 
-from ..cluster import GROUP, PRIMITIVE, Cause, Cluster, Discovery, Node, QuorumPolicy, Resource
+from ..cluster import GROUP, PRIMITIVE, Cause, Cluster, Discovery, MultipleActive, Node, QuorumPolicy, Resource
 from ..cluster.queries import (
     active_nodes_of,
     fail_count,
@@ -82,7 +82,8 @@ def _sum_locations(cluster: Cluster, constraints: Constraints, restrictions: Res
 def _add_inertia(cluster: Cluster, rsc: Resource, scores: Scores) -> Scores:
     """Favour the node on which the primitive runs. A blocked one is tied only to a node that has caused the block."""
     if not rsc.managed and rsc.id not in cluster.assumptions.blocked:
-        troubled = [failure.node for failure in rsc.failures if len(rsc.running_on) == 1]
+        is_doubled = rsc.multiple_active is MultipleActive.BLOCK and len(rsc.running_on) > 1
+        troubled = [] if is_doubled else [failure.node for failure in rsc.failures]
         nodes = [node for node in rsc.running_on if not rsc.blocked or node in troubled or not is_node_available(node)]
         return scores.add(dict.fromkeys(nodes, INFINITY), Cause.UNMANAGED)
     if rsc.stickiness > 0 and len(rsc.running_on) == 1 and (cluster.symmetric or rsc.running_on[0] in scores.by_node):

@@ -13,7 +13,7 @@ from .capacity import Demands
 from .decisions import Choice, Decisions
 from .ranking import find_best_node
 from .readiness import ban_unready_nodes, is_placed_by_readiness
-from .scores import Scores
+from .scores import Scores, ScoreTable
 
 
 def choose(decisions: Decisions, demands: Demands, rsc: Resource, favourite: Node | None) -> tuple[Choice, Scores]:
@@ -32,16 +32,20 @@ def choose(decisions: Decisions, demands: Demands, rsc: Resource, favourite: Nod
         favourite = favourite or roomiest
     if is_placed_by_readiness(cluster, rsc):
         scores = ban_less_fit_nodes(decisions, rsc, ban_unready_nodes(decisions, rsc, scores))
-    table = scores.by_node
-    is_sticky = current in table and table[current] > 0 and not (rsc.parent and rsc.parent.kind is CLONE and rsc.unique)
-    favourites = [favourite, current] if is_sticky else [favourite]
-    node = find_best_node(decisions, table, decisions.open_nodes(table), current, favourites)
-    if node is None and cluster.have_remote_nodes:
-        # A guest node that is down is better than none. The start then waits for its container.
-        node = find_best_node(decisions, table, list(table), current)
-        node = node if node is not None and node.is_guest and table[node] >= 0 and not node.standby else None
+    node = _pick_node(decisions, rsc, scores.by_node, favourite)
     role = min(rsc.role_limit, rsc.role) if is_frozen(cluster) else rsc.role_limit
     return nowhere if node is None else Choice(node, role, reported), scores
+
+
+def _pick_node(decisions: Decisions, rsc: Resource, table: ScoreTable, favourite: Node | None) -> Node | None:
+    current = current_node(rsc)
+    if nodes := decisions.open_nodes(table):
+        is_unique_instance = rsc.unique and rsc.parent is not None and rsc.parent.kind is CLONE
+        is_sticky = current in table and table[current] > 0 and not is_unique_instance
+        return find_best_node(decisions, table, nodes, current, [favourite, current] if is_sticky else [favourite])
+    # A guest node that is down is better than none. The start then waits for its container.
+    guests = [node for node in table if node.is_guest and table[node] >= 0 and not (node.standby or node.maintenance)]
+    return best if guests and (best := find_best_node(decisions, table, list(table), current)) in guests else None
 
 
 def _avoid_placed_rivals(decisions: Decisions, rsc: Resource) -> Scores:

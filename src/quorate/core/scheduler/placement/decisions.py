@@ -8,7 +8,7 @@ from typing import NamedTuple, TypeVar
 import msgspec
 
 from ..cluster import PRIMITIVE, Cluster, Node, Resource, Role
-from ..cluster.queries import instances_of
+from ..cluster.queries import instances_of, is_fenced_remote
 from ..constraints import Colocation, Constraints
 from .scores import Scores, ScoreTable
 from .values import Restrictions
@@ -28,7 +28,6 @@ class Problem(msgspec.Struct, frozen=True, eq=False, kw_only=True):
     blocked: frozenset[Resource]
     unreliable: frozenset[Resource]  # The blocked primitives that do not serve, and their parents.
     unmanaged: frozenset[Resource]  # These include the blocked ones.
-    name_ranks: Mapping[Node, int]
 
 
 class Choice(NamedTuple):
@@ -75,7 +74,10 @@ class Decisions(msgspec.Struct, eq=False):
         return instances_of(collective) if collective.bundle else self.rankings[collective]
 
     def is_decided(self, rsc: Resource) -> bool:
-        return self.choices[rsc] is not None if rsc.kind is PRIMITIVE else all(map(self.is_decided, rsc.children))
+        """Return whether all primitives in the resource have their choice."""
+        if rsc.kind is PRIMITIVE:
+            return self.choices[rsc] is not None
+        return all(map(self.is_decided, rsc.children))
 
     def open_nodes(self, table: ScoreTable) -> list[Node]:
         available = self.available
@@ -119,10 +121,10 @@ class Decisions(msgspec.Struct, eq=False):
             self.capacity[node] = {name: amount - count * rsc.utilization.get(name, 0) for name, amount in amounts}
 
     def _is_usable_if_connected(self, node: Node) -> bool:
-        if node.is_remote and node.remote_was_fenced and not node.online and self.problem.cluster.policy.fenced_remote:
+        if not node.online and is_fenced_remote(self.problem.cluster, node):
             return False
         return not (
-            node.is_awaited
+            node.is_holding
             or node.shutdown
             or node.standby
             or node.maintenance

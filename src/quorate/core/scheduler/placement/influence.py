@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from math import copysign
+from types import MappingProxyType
 from typing import NamedTuple
 
 from quorate.model.values import INFINITY, add_scores
@@ -17,164 +18,188 @@ from .decisions import Decisions, Relation
 from .following import site_of
 from .scores import ScoreTable
 
+_NO_HOSTS: Mapping[Node, Node] = MappingProxyType({})
 
-class _Link(NamedTuple):
+
+class Link(NamedTuple):
     """A colocation, with the resource whose scores speak for its far end."""
 
     colocation: Colocation
     speaker: Resource
 
 
+class _Summary(NamedTuple):
+    """All that a resource leads to, as a plain sum and the links that must be weighed one by one after it."""
+
+    terms: ScoreTable  # It has only the nodes that are open to all summed resources. If empty, there is no such sum.
+    rest: Sequence[Link] = ()
+
+
 class Influence:
     """The colocations as a graph in one direction: toward the dependents, or toward the primaries.
 
-    It remembers the plain sums of the graph's branches, so it must be told when a resource's scores change.
+    It remembers a summary for each resource, so it must be told when scores or available nodes change.
     """
 
-    def __init__(self, relation: Relation, find_speaker: Callable[[Colocation], Resource | None]) -> None:
-        self._find_speaker = find_speaker
-        self._relation = relation
-        self._sums: dict[Resource, ScoreTable | None] = {}  # None stands for a branch that is no plain sum.
-        self._summed_into: dict[Resource, list[Resource]] = {}
+    def __init__(self, relation: Relation, create_link: Callable[[Colocation], Link]) -> None:
+        self._links = {rsc: [*map(create_link, colocations)] for rsc, colocations in relation.items()}
+        self._summaries: dict[Resource, _Summary | None] = {}  # A resource that leads to a cycle has None.
+        self._summarized_in: dict[Resource, list[Resource]] = {}
 
     def forget(self, rsc: Resource) -> None:
-        """Drop the sums that include the resource's scores."""
+        """Drop the summaries that include the resource's scores."""
         stale = [rsc]
-        for rsc in stale:
-            self._sums.pop(rsc, None)
-            stale += self._summed_into.pop(rsc, ())
+        for other in stale:
+            self._summaries.pop(other, None)
+            stale += self._summarized_in.pop(other, ())
 
     def forget_all(self) -> None:
-        self._sums.clear()
-        self._summed_into.clear()
+        self._summaries.clear()
+        self._summarized_in.clear()
 
     def add(
         self,
         decisions: Decisions,
         table: ScoreTable,
-        colocation: Colocation,
+        start: Link,
         *,
         may_ban: bool = True,
         is_binding: bool = False,
-        hosts: Mapping[Node, Node] | None = None,
-        speaker: Resource | None = None,
+        hosts: Mapping[Node, Node] = _NO_HOSTS,
     ) -> ScoreTable:
-        """Return the table with the preferences of all that the colocation leads to.
+        """Return the table with the preferences of all that the link leads to.
 
-        The far end of a binding colocation counts even if that leaves no node open. A bundle node in `hosts` gets
-        the preferences for its host.
+        A binding link counts even if it leaves no node open. A bundle node in `hosts` is rated like its host.
         """
-        original = table
+        total = table
         path: dict[Resource, None] = {}
-        pending = [
-            (link, 1.0, 0) for link in ([_Link(colocation, speaker)] if speaker else self._list_links([colocation]))
-        ]
+        pending = [(start, 1.0, 0)]
         while pending:
             link, weight, depth = pending.pop()
             while len(path) > depth:
                 path.popitem()
             if link.speaker in path:
                 continue
-            if weight == 1 and not hosts and (total := self._add_sum(decisions, table, link, may_ban)) is not None:
-                table = total
-                continue
-            weight *= link.colocation.score / INFINITY
-            total = _add_terms(table, _weigh(decisions, table, hosts or {}, link, weight), may_ban)
-            if decisions.open_nodes(total):
-                path[link.speaker] = None
-                pending += [(onward, weight, depth + 1) for onward in self._links_from(link.speaker)[::-1]]
-            elif depth or not is_binding:
-                continue
-            table = total
-        return (
-            table if may_ban else {node: 1 if score < 0 <= original[node] else score for node, score in table.items()}
-        )
+            summary = self._summarize(decisions, link.speaker) if weight == 1 and _is_plain(link) else None
+            if summary and not hosts and (result := _add_sum(total, summary.terms, may_ban)):
+                onward = summary.rest
+            else:
+                weight *= link.colocation.score / INFINITY
+                result = _add_terms(total, _weigh(decisions, total, hosts, link, weight), may_ban)
+                onward = self._links[link.speaker]
+                if not decisions.open_nodes(result):
+                    total = result if is_binding and not depth else total
+                    continue
+            total, path[link.speaker] = result, None
+            pending += [(other, weight, depth + 1) for other in reversed(onward)]
+        return total if may_ban else {node: 1 if score < 0 <= table[node] else score for node, score in total.items()}
 
-    def _list_links(self, colocations: Iterable[Colocation]) -> list[_Link]:
-        return [_Link(colocation, speaker) for colocation in colocations if (speaker := self._find_speaker(colocation))]
-
-    def _links_from(self, rsc: Resource) -> list[_Link]:
-        return self._list_links(self._relation[rsc])
-
-    def _add_sum(self, decisions: Decisions, table: ScoreTable, link: _Link, may_ban: bool) -> ScoreTable | None:
-        """Add a whole branch at once. Return None unless that is the same as adding its resources one by one."""
-        if not _is_plain(link) or (terms := self._sum_branch(decisions, link.speaker)) is None:
-            return None
-        total = {node: add_scores(score, terms.get(node, -INFINITY)) for node, score in table.items()}
-        if not may_ban and any(total[node] < 0 <= score for node, score in table.items()):
-            return None
-        return total if _is_summable(table) and decisions.open_nodes(total) else None
-
-    def _sum_branch(self, decisions: Decisions, root: Resource) -> ScoreTable | None:
-        """Return the sum of the scores in a branch, on the nodes that are open to all its resources."""
-        sums = self._sums
-        pending: list[tuple[Resource, list[_Link] | None]] = [(root, None)]
+    def _summarize(self, decisions: Decisions, root: Resource) -> _Summary | None:
+        summaries = self._summaries
+        pending = [] if root in summaries else [(root, False)]
         while pending:
-            rsc, links = pending.pop()
-            if links is not None:
-                sums[rsc] = _sum_tables(decisions, rsc, [sums[link.speaker] for link in links])
-                for link in links:
-                    self._summed_into.setdefault(link.speaker, []).append(rsc)
-            elif rsc not in sums:
-                sums[rsc] = None  # It stays so for a resource that is reached again through a cycle.
-                links = self._links_from(rsc)
-                if all(map(_is_plain, links)):
-                    pending += [(rsc, links), *((link.speaker, None) for link in links)]
-        return sums[root]
+            rsc, is_ready = pending.pop()
+            if is_ready:
+                summaries[rsc] = self._combine(decisions, rsc)
+            elif rsc not in summaries:
+                summaries[rsc] = None
+                pending.append((rsc, True))
+                for link in self._links[rsc]:
+                    self._summarized_in.setdefault(link.speaker, []).append(rsc)
+                    pending.append((link.speaker, False))
+        return summaries[root]
+
+    def _combine(self, decisions: Decisions, rsc: Resource) -> _Summary | None:
+        """Return the resource's summary, given those of its speakers."""
+        table = decisions.scores[rsc].by_node
+        terms = {node: table[node] for node in decisions.open_nodes(table)}
+        if any(-INFINITY < score < 0 for score in table.values()):
+            terms = {}  # Such a score makes the order of a sum matter.
+        rest: list[Link] = []
+        for link in self._links[rsc]:
+            if (summary := self._summaries[link.speaker]) is None:
+                return None
+            shared = {node: term + summary.terms[node] for node, term in terms.items() if node in summary.terms}
+            if shared and not rest and _is_plain(link):
+                terms, rest = shared, list(summary.rest)
+            else:
+                rest.append(link)
+        return _Summary(terms, rest)
 
 
-def find_dependent_speaker(colocation: Colocation) -> Resource | None:
-    """Return the dependent. For a group, return its first member, which leads to all others."""
-    rsc = colocation.dependent
-    return next(iter(rsc.children), None) if rsc.kind is GROUP else rsc
+def link_to_dependent(colocation: Colocation) -> Link:
+    return Link(colocation, first_member(colocation.dependent))
 
 
-def find_primary_speaker(colocation: Colocation) -> Resource | None:
-    """Return the primary. For a group, return its last member, which leads to all others."""
-    rsc = colocation.primary
-    return next(reversed(rsc.children), None) if rsc.kind is GROUP else rsc
+def link_to_primary(colocation: Colocation) -> Link:
+    return Link(colocation, last_member(colocation.primary))
 
 
-def _is_plain(link: _Link) -> bool:
-    """Return whether the link passes scores on unchanged. Those of an instance may belong to a mere trial."""
+def first_member(rsc: Resource) -> Resource:
+    """Return the member of a group from which the links to dependents reach all others, or else the resource."""
+    return rsc.children[0] if rsc.kind is GROUP and rsc.children else rsc
+
+
+def last_member(rsc: Resource) -> Resource:
+    """Return the member of a group from which the links to primaries reach all others, or else the resource."""
+    return rsc.children[-1] if rsc.kind is GROUP and rsc.children else rsc
+
+
+def _is_plain(link: Link) -> bool:
+    """Return whether the link passes its speaker's scores on unchanged."""
+    colocation = link.colocation
+    return colocation.score >= INFINITY and colocation.node_attribute == NODE_NAME_ATTRIBUTE and not _is_inner(link)
+
+
+def _is_inner(link: Link) -> bool:
+    """Return whether a constraint names a member that lacks its group's locations, which only the first one has."""
     colocation, speaker = link
-    is_direct = colocation.score >= INFINITY and colocation.node_attribute == NODE_NAME_ATTRIBUTE
-    return is_direct and speaker.instance_number < 0 and speaker.replica is None and not _is_inner_member(link)
+    return colocation.explicit and speaker is colocation.dependent and follows_first_member(speaker)
 
 
-def _is_summable(table: ScoreTable) -> bool:
-    """Return whether no score is negative and finite. Only then is the order of a sum irrelevant."""
-    return not [score for score in table.values() if -INFINITY < score < 0]
-
-
-def _sum_tables(decisions: Decisions, rsc: Resource, branches: list[ScoreTable | None]) -> ScoreTable | None:
-    table = decisions.scores[rsc].by_node
-    total = {node: table[node] for node in decisions.open_nodes(table)}
-    for branch in branches:
-        if branch is None:
+def _add_sum(table: ScoreTable, terms: ScoreTable, may_ban: bool) -> ScoreTable | None:
+    """Add a plain sum at once. Return None unless that is the same as adding its parts one by one."""
+    total = dict.fromkeys(table, -INFINITY)
+    has_open_node = False
+    for node, score in table.items():
+        if score >= 0 and node in terms:
+            total[node], has_open_node = min(score + terms[node], INFINITY), True
+        elif -INFINITY < score < 0 or (score == 0 and not may_ban):
             return None
-        total = {node: score + branch[node] for node, score in total.items() if node in branch}
-    return total if _is_summable(table) else None
+    return total if has_open_node else None
+
+
+def _add_terms(table: ScoreTable, terms: ScoreTable, may_ban: bool) -> ScoreTable:
+    total = dict(table)
+    for node, term in terms.items():
+        total[node] = add_scores(table[node], term)
+        if total[node] < 0 <= table[node] and not may_ban:
+            # A score of 0 stays. A positive one that is overruled gains nothing from the remaining links.
+            total[node] = -INFINITY if table[node] else 0
+    return total
 
 
 def _weigh(
-    decisions: Decisions, nodes: Iterable[Node], hosts: Mapping[Node, Node], link: _Link, weight: float
+    decisions: Decisions, table: ScoreTable, hosts: Mapping[Node, Node], link: Link, weight: float
 ) -> ScoreTable:
-    """Return the speaker's best score in the site of each node, times the weight."""
-    colocation, speaker = link
-    own = decisions.scores[speaker]
-    if _is_inner_member(link):
-        for location in decisions.problem.constraints.locations.get(speaker.top, ()):
-            own = own.add(location.scores, Cause.LOCATION)
-    table = own.by_node
-    best: dict[object, int] = {}
-    for node in sorted(decisions.available.intersection(table), key=table.__getitem__):
-        best[site_of(node, colocation)] = table[node]
-    scores = {node: best.get(site_of(hosts.get(node, node), colocation), -INFINITY) for node in nodes}
+    """Return what the speaker adds to each node of the table: its best score in that node's site, times the weight."""
+    colocation, best = link.colocation, _rate_sites(decisions, link)
+    scores = {node: best.get(site_of(hosts.get(node, node), colocation), -INFINITY) for node in table}
     if weight < 0:
-        bar = -colocation.primary.stickiness if _is_cornered(decisions, colocation.dependent) else -INFINITY
-        scores = {node: score if score < bar else max(score, 0) for node, score in scores.items()}
-    return {node: score and _round(score * weight, weight) for node, score in scores.items()}
+        limit = -colocation.primary.stickiness if _is_cornered(decisions, colocation.dependent) else -INFINITY
+        scores = {node: score for node, score in scores.items() if score > 0 or score < limit}
+    return {node: _round(score * weight, weight) for node, score in scores.items() if score}
+
+
+def _rate_sites(decisions: Decisions, link: Link) -> Mapping[object, int]:
+    """Return the speaker's best score on an available node of each site."""
+    colocation, speaker = link
+    scores = decisions.scores[speaker]
+    for location in decisions.problem.constraints.locations.get(speaker.top, ()) if _is_inner(link) else ():
+        scores = scores.add(location.scores, Cause.LOCATION)
+    table = scores.by_node
+    nodes = sorted(decisions.available.intersection(table), key=table.__getitem__)
+    return {site_of(node, colocation): table[node] for node in nodes}
 
 
 def _round(term: float, weight: float) -> int:
@@ -185,16 +210,3 @@ def _round(term: float, weight: float) -> int:
 def _is_cornered(decisions: Decisions, dependent: Resource) -> bool:
     """Return whether the dependent has one node left, which its rival should vacate."""
     return not is_blocked(dependent) and sum(score >= 0 for score in decisions.scores[dependent].by_node.values()) == 1
-
-
-def _is_inner_member(link: _Link) -> bool:
-    """Return whether a constraint names a member that lacks its group's locations, which only the first one has."""
-    colocation, speaker = link
-    return colocation.explicit and speaker is colocation.dependent and follows_first_member(speaker)
-
-
-def _add_terms(table: ScoreTable, terms: ScoreTable, may_ban: bool) -> ScoreTable:
-    total = {node: add_scores(score, terms[node]) for node, score in table.items()}
-    if not may_ban:  # A score of 0 stays. A positive one that is overruled gains nothing from the rest of the branch.
-        total |= {node: -INFINITY if score else 0 for node, score in table.items() if total[node] < 0 <= score}
-    return total

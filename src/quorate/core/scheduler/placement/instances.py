@@ -2,96 +2,109 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping
+from typing import NamedTuple
 
 from quorate.model.values import INFINITY
 
-from ..cluster import Cause, Node, Resource
+from ..cluster import BundleReplica, Cause, Node, Resource
 from ..cluster.queries import current_node, primitives_below
 from .decisions import Decisions
 from .following import instances_per_node
-
-# Places an instance in a branch of the decisions, and prefers the given node.
-Evaluator = Callable[[Decisions, Resource, Node | None], None]
+from .scores import Scores
 
 
-def instance_rank(decisions: Decisions, instance: Resource, priority: int, pull: int) -> tuple[int, ...]:
-    """Return a key by which the instance with the best claim to its node sorts first."""
-    node = current_node(instance)
-    number = instance.replica.offset if instance.replica else instance.instance_number
-    if node is None:
-        return False, 1, -priority, True, number
-    is_banned = decisions.scores[instance].by_node.get(node, -1) < 0
-    fitness = (0, 0, 0) if is_banned else (node not in decisions.available, _has_failed(instance), -pull)
-    return is_banned, len(instance.running_on), -priority, False, *fitness, number
+class Vacancies(NamedTuple):
+    """How many more instances fit, on each node and in all. A full node is left out."""
+
+    by_node: Mapping[Node, int]
+    total: int
+
+    def take(self, node: Node, count: int = 1) -> Vacancies:
+        by_node = dict(self.by_node)
+        if (remainder := by_node.pop(node, 0) - count) > 0:
+            by_node[node] = remainder
+        return Vacancies(by_node if self.total > count else {}, self.total - count)
 
 
-def spread(
-    decisions: Decisions, collective: Resource, instances: Sequence[Resource], evaluate: Evaluator
-) -> Iterator[Decisions]:
-    """Yield a branch with the outcome for each of the ranked instances. The caller adopts it before the next is made."""
-    table = decisions.scores[collective].by_node
-    nodes = decisions.open_nodes(table)
-    vacancies = collective.clone.clone_max if collective.clone else len(instances)
-    share = max(1, vacancies // max(1, len(decisions.available.intersection(table))))
+class Outcome(NamedTuple):
+    """Where an instance would go, and the branch of the decisions in which it does."""
+
+    node: Node | None
+    branch: Decisions
+
+
+Evaluator = Callable[[Resource, Vacancies, Node | None], Outcome]  # The node wins a tie.
+
+
+def spread(decisions: Decisions, collective: Resource, evaluate: Evaluator) -> Iterator[Decisions]:
+    """Yield a branch for each instance. The caller adopts it before the next is made."""
+    table, instances = decisions.scores[collective].by_node, decisions.rankings[collective]
+    total = collective.clone.clone_max if collective.clone else len(instances)
     limit = instances_per_node(collective)
-    counts: Counter[Node] = Counter()
-
-    def try_instance(instance: Resource, excluded: Sequence[Node] = (), home: Node | None = None) -> Decisions:
-        usable = (
-            set()
-            if instance.removed or vacancies <= 0
-            else {node for node in nodes if counts[node] < limit}.difference(excluded)
-        )
-        branch = decisions.branch()
-        unusable = [node for node in branch.scores[instance].by_node if node not in usable]
-        for part in (instance, *instance.children):
-            scores = branch.scores[part]
-            branch.scores[part] = scores.replace(
-                {**scores.by_node, **dict.fromkeys(unusable, -INFINITY)}, Cause.CLONE_LIMIT, collective.id
-            )
-        evaluate(branch, instance, home)
-        return branch
-
-    def try_staying(instance: Resource, home: Node) -> Decisions | None:
-        """Return the outcome on the current node, unless better nodes have room for all remaining instances."""
-        better: list[Node] = []
-        while sum(limit - counts[node] for node in better) < vacancies:
-            branch = try_instance(instance, better, home)
-            node = _lead_node(branch, instance)
-            if node is None or node is home or node in better:
-                return branch if node is home else None
-            better.append(node)
-        return None
-
+    vacancies = Vacancies(dict.fromkeys(decisions.open_nodes(table) if limit else (), limit), total)
+    shares = dict.fromkeys(table, max(1, total // max(1, len(decisions.available.intersection(table)))))
     movers = []
     for instance in instances:
-        home = current_node(instance)
-        may_stay = home in decisions.available and decisions.scores[instance].by_node.get(home, -1) >= 0
-        if (
-            home
-            and may_stay
-            and counts[home] < share
-            and not instance.failed
-            and (branch := try_staying(instance, home))
-        ):
-            counts[home] += 1
-            vacancies -= 1
-            yield branch
+        home = _find_home(decisions, instance)
+        if home and shares.get(home) and (outcome := _evaluate_stay(evaluate, instance, vacancies, home)):
+            shares[home] -= 1
+            vacancies = vacancies.take(home)
+            yield outcome.branch
         else:
             movers.append(instance)
-    for instance in movers:
-        branch = try_instance(instance)
-        if (node := _lead_node(branch, instance)) is not None:
-            counts[node] += 1
-            vacancies -= 1
+    # A blocked instance will keep its node whatever its rank is, so no other may be started in its place.
+    is_kept = collective.unique and decisions.problem.cluster.policy.blocked_dependent
+    for instance in sorted(movers, key=lambda rsc: not (is_kept and rsc in decisions.problem.unreliable)):
+        node, branch = evaluate(instance, vacancies, None)
+        vacancies = vacancies if node is None else vacancies.take(node)
         yield branch
 
 
-def _lead_node(decisions: Decisions, instance: Resource) -> Node | None:
-    return next(filter(None, map(decisions.node_of, primitives_below(instance))), None)
+def confine(decisions: Decisions, instance: Resource, vacancies: Vacancies) -> Iterator[tuple[Resource, Scores]]:
+    """Yield the scores of the instance and its members, with bans on the nodes that have no vacancy."""
+    table = decisions.scores[instance].by_node
+    bans = {node: -INFINITY for node in table if instance.removed or node not in vacancies.by_node}
+    for part in (instance, *instance.children):
+        scores = decisions.scores[part]
+        yield part, scores.replace({**scores.by_node, **bans}, Cause.CLONE_LIMIT, instance.top_with_bundle.id)
 
 
-def _has_failed(instance: Resource) -> bool:
-    return any(part.failed for part in primitives_below(instance))
+def confine_to_replica(scores: Scores, replica: BundleReplica) -> Scores:
+    """Return the scores of a bundled primitive. Only its `migration-threshold` keeps it off its replica's node."""
+    exhausted = {reason.node for reason in scores.list_reasons() if reason.cause is Cause.FAIL_COUNT}
+    table = {
+        node: INFINITY if node is replica.node and node.index not in exhausted else -INFINITY for node in scores.by_node
+    }
+    return scores.replace(table, Cause.OPTION, "container")
+
+
+def list_needless_swaps(decisions: Decisions, clone: Resource) -> Iterator[tuple[Resource, Resource]]:
+    """Yield each anonymous primitive that would stop only for a new instance to start on its node, with that one."""
+    if clone.unique or not decisions.problem.cluster.policy.needless_restart:
+        return
+    newcomers = {decisions.node_of(instance): instance for instance in clone.children if not instance.running_on}
+    for instance in clone.children:
+        parts = list(primitives_below(instance))
+        if not instance.removed and not any(part.failed or decisions.node_of(part) for part in parts):
+            if (home := current_node(instance)) is not None and home in newcomers:
+                yield from zip(parts, primitives_below(newcomers.pop(home)), strict=True)
+
+
+def _find_home(decisions: Decisions, instance: Resource) -> Node | None:
+    """Return the current node if it is open to the instance, which has not failed."""
+    node = current_node(instance)
+    is_open = node in decisions.available and decisions.scores[instance].by_node.get(node, -1) >= 0
+    return node if is_open and not instance.failed else None
+
+
+def _evaluate_stay(evaluate: Evaluator, instance: Resource, vacancies: Vacancies, home: Node) -> Outcome | None:
+    """Return the outcome on the current node, if a vacancy remains there when other instances fill all better nodes."""
+    while vacancies.total > 0:
+        outcome = evaluate(instance, vacancies, home)
+        if outcome.node is home:
+            return outcome
+        if outcome.node not in vacancies.by_node:
+            break
+        vacancies = vacancies.take(outcome.node, vacancies.by_node[outcome.node])
+    return None

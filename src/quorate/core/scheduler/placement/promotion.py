@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from functools import reduce
+from typing import NamedTuple
 
 from quorate.model.cib.status_marks import STILL_SOUGHT_ATTRIBUTE
 from quorate.model.values import INFINITY, add_scores, score_or_zero
@@ -20,8 +21,36 @@ from ..constraints import Colocation
 from .base import is_frozen
 from .decisions import Decisions, Problem
 from .following import find_hosts, is_by_role, is_pairwise, list_partners, site_of
-from .influence import Influence
+from .influence import Influence, link_to_dependent
+from .precedence import rank_instance
 from .scores import Scores, ScoreTable
+
+
+class Election(NamedTuple):
+    """The result for one clone."""
+
+    clone_scores: Scores  # How much each node is wanted for the promoted role.
+    promotion_scores: Mapping[Resource, int]  # The final score of each instance, best first.
+    promoted: Sequence[Resource]
+
+
+def elect(decisions: Decisions, dependents: Influence, clone: Resource) -> Election:
+    """Return which of the clone's placed instances are promoted."""
+    tables = read_promotion_scores(decisions, clone)
+    claims = {instance: _compute_claim(decisions, instance, table) for instance, table in tables.items()}
+    scores = _rate_nodes(decisions, clone, claims, dependents)
+    finals = {instance: _final_score(decisions, instance, claim, scores.by_node) for instance, claim in claims.items()}
+    ranked = sorted(
+        claims,
+        key=lambda instance: (
+            -finals[instance],
+            current_role(instance) is not Role.PROMOTED,
+            not instance.running_on,
+            rank_instance(decisions, dependents, instance, claims[instance]),
+        ),
+    )
+    promoted = _select_promoted(decisions, clone, [instance for instance in ranked if finals[instance] >= 0])
+    return Election(scores, {instance: finals[instance] for instance in ranked}, promoted)
 
 
 def promotion_score_on(cluster: Cluster, rsc: Resource, node: Node) -> int | None:
@@ -51,16 +80,17 @@ def read_promotion_scores(decisions: Decisions, clone: Resource) -> dict[Resourc
     return tables
 
 
-def compute_claim(decisions: Decisions, instance: Resource, promotion_scores: ScoreTable) -> int:
+def _compute_claim(decisions: Decisions, instance: Resource, promotion_scores: ScoreTable) -> int:
     """Return how strongly the instance itself asks for promotion on its node."""
     node, role = decisions.node_of(instance), decisions.role_of(instance)
     if node is None:
         return -INFINITY
     if role is Role.PROMOTED:  # It is unmanaged.
         return INFINITY
-    if node in instance.running_on and all(member.managed and not member.role_limit for member in instance.children):
-        role = Role.UNKNOWN if role is Role.STOPPED else role  # A group that stays keeps its claim if a member is lost.
-    by_role = {Role.UNPROMOTED: -INFINITY, Role.STOPPED: -INFINITY}
+    # A group that stays on its node keeps its claim even if one of its members gets no node.
+    stays = node in instance.running_on and all(rsc.managed and not rsc.role_limit for rsc in instance.children)
+    if role is Role.UNPROMOTED or (role is Role.STOPPED and not stays):
+        return -INFINITY
     problem, owner = decisions.problem, instance.top_with_bundle
     locations = problem.constraints.locations.get(owner, ())
     terms = [location.scores.get(node, 0) for location in locations if location.role is Role.PROMOTED]
@@ -68,12 +98,14 @@ def compute_claim(decisions: Decisions, instance: Resource, promotion_scores: Sc
     for colocation in problem.followed[owner]:
         if colocation.dependent_role >= Role.UNPROMOTED and decisions.is_decided(colocation.primary):
             terms += _list_colocation_terms(decisions, colocation, host)
-    return reduce(add_scores, terms, by_role.get(role, promotion_scores.get(node, -1)))
+    return reduce(add_scores, terms, promotion_scores.get(node, -1))
 
 
-def rate_nodes(decisions: Decisions, clone: Resource, claims: Mapping[Resource, int], dependents: Influence) -> Scores:
+def _rate_nodes(decisions: Decisions, clone: Resource, claims: Mapping[Resource, int], dependents: Influence) -> Scores:
     """Return the clone's scores for the promoted role."""
     problem, scores, owner = decisions.problem, decisions.scores[clone], clone.top_with_bundle
+    if owner.bundle is not None:
+        scores = Scores({replica.node: 0 for replica in owner.bundle.replicas if replica.node is not None})
     for instance, claim in claims.items():
         if (node := decisions.node_of(instance)) is not None:
             scores = scores.add({node: max(claim, 0)}, Cause.PROMOTION, instance.id)
@@ -84,7 +116,7 @@ def rate_nodes(decisions: Decisions, clone: Resource, claims: Mapping[Resource, 
     }
     for colocation in problem.heeded[owner]:
         if colocation.primary_role is Role.PROMOTED:
-            table = dependents.add(decisions, table, colocation, may_ban=False, hosts=hosts)
+            table = dependents.add(decisions, table, link_to_dependent(colocation), may_ban=False, hosts=hosts)
     scores = scores.replace(table, Cause.PROMOTION)
     for need in problem.constraints.tickets.get(clone, ()):
         if need.role is Role.PROMOTED and not need.is_met:
@@ -92,15 +124,14 @@ def rate_nodes(decisions: Decisions, clone: Resource, claims: Mapping[Resource, 
     return scores
 
 
-def final_promotion_score(decisions: Decisions, instance: Resource, claim: int) -> int:
-    """Return the instance's score, once the clone has its scores for the promoted role."""
+def _final_score(decisions: Decisions, instance: Resource, claim: int, table: ScoreTable) -> int:
     node = decisions.node_of(instance)
     if instance in decisions.problem.unmanaged and decisions.role_of(instance) is Role.PROMOTED:
         return INFINITY
-    return claim if node is None or claim < 0 else decisions.scores[instance.top].by_node[node]
+    return claim if node is None or claim < 0 else table[node]
 
 
-def select_promoted(decisions: Decisions, clone: Resource, candidates: Sequence[Resource]) -> list[Resource]:
+def _select_promoted(decisions: Decisions, clone: Resource, candidates: Sequence[Resource]) -> list[Resource]:
     """Return the first of the ranked candidates that can be promoted within the clone's limits."""
     assert clone.clone is not None
     problem = decisions.problem
@@ -148,7 +179,7 @@ def _drop_held(problem: Problem, clone: Resource, candidates: Sequence[Resource]
 
 def _is_promotable(decisions: Decisions, part: Resource) -> bool:
     node = decisions.node_of(part)
-    if node is None or part in decisions.problem.unmanaged:
+    if node is None or part in decisions.problem.unmanaged or any(rsc.serves_while_blocked for rsc in part.children):
         return node is not None and current_role(part) is Role.PROMOTED
     return node in decisions.available
 

@@ -21,7 +21,7 @@ def find_best_node(
     """Return the best of the nodes. The favourites win a tie, whatever the `placement-strategy` is."""
     if len(nodes) <= 1:
         return nodes[0] if nodes else None
-    available, loads, name_ranks = decisions.available, decisions.loads, decisions.problem.name_ranks
+    available, loads = decisions.available, decisions.loads
     scores = [table[node] if node in available else -INFINITY for node in nodes]
     best_score = max(scores)
     tied = [node for node, score in zip(nodes, scores, strict=True) if score == best_score]
@@ -30,8 +30,8 @@ def find_best_node(
             return favourite
     strategy = decisions.problem.cluster.options.placement_strategy
     if strategy == "minimal":
-        return min(tied, key=name_ranks.__getitem__)
-    tied.sort(key=lambda node: (loads[node], node is not current, name_ranks[node]))
+        return min(tied, key=lambda node: node.name)
+    tied.sort(key=lambda node: (loads[node], node is not current, node.name))
     return find_roomiest(decisions, tied) if strategy == "balanced" else tied[0]
 
 

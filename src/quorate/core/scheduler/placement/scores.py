@@ -36,7 +36,7 @@ class Scores(msgspec.Struct, frozen=True, eq=False):
         return Scores({**self.by_node, **terms}, self, cause, subject, terms) if terms else self
 
     def replace(self, table: ScoreTable, cause: Cause, subject: object = None) -> Scores:
-        return self if table is self.by_node else Scores(table, self, cause, subject)
+        return self if table == self.by_node else Scores(table, self, cause, subject)
 
     def note(self, cause: Cause, subject: object = None) -> Scores:
         """Return the same scores with a reason that concerns no node."""

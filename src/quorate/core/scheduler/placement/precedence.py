@@ -1,0 +1,66 @@
+"""The sort keys that decide who chooses first. See "The agenda" and "Instances" in docs/dev/scheduler/placement.md."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from quorate.model.values import INFINITY
+
+from ..cluster import Node, Resource
+from ..cluster.queries import current_node, primitives_below
+from .decisions import Decisions
+from .influence import Influence, Link, first_member, last_member, link_to_dependent, link_to_primary
+from .scores import ScoreTable
+
+
+class InstanceRank(NamedTuple):
+    """The instance with the best claim to its current node sorts first."""
+
+    is_banned: bool
+    copy_count: int
+    negated_priority: int
+    is_inactive: bool
+    is_node_unavailable: bool = False
+    has_failed: bool = False
+    negated_pull: int = 0
+    number: int = 0
+
+
+def rank_resources(decisions: Decisions) -> Sequence[Resource]:
+    """Return the top-level resources, beginning with the one that has the best claim to scarce capacity."""
+    problem, cluster = decisions.problem, decisions.problem.cluster
+    if cluster.options.placement_strategy == "default":
+        return cluster.resources
+    primaries = Influence(problem.followed, link_to_primary)
+    nodes = sorted(cluster.nodes, key=lambda node: (node not in decisions.available, -node.base_score, node.name))
+
+    def rank(rsc: Resource) -> list[int]:
+        table = decisions.scores[last_member(rsc)].by_node
+        for colocation in problem.followed[last_member(rsc)]:
+            table = primaries.add(decisions, table, link_to_primary(colocation))
+        return [rsc.priority, *(table[node] if node in table else -INFINITY for node in (current_node(rsc), *nodes))]
+
+    return sorted(cluster.resources, key=rank, reverse=True)
+
+
+def rank_instance(decisions: Decisions, dependents: Influence, instance: Resource, priority: int) -> InstanceRank:
+    node = current_node(instance)
+    number = instance.replica.offset if instance.replica else instance.instance_number
+    is_banned = node is not None and decisions.scores[instance].by_node.get(node, -1) < 0
+    basics = is_banned, max(1, len(instance.running_on)), -priority, node is None
+    if node is None or is_banned or instance.parent is None:
+        return InstanceRank(*basics, number=number)
+    has_failed = any(part.failed for part in primitives_below(instance))
+    pull = _measure_pull(decisions, dependents, instance.parent, node)
+    return InstanceRank(*basics, node not in decisions.available, has_failed, -pull, number)
+
+
+def _measure_pull(decisions: Decisions, dependents: Influence, collective: Resource, node: Node) -> int:
+    """Return how much the node is wanted by the collective's primaries, and by its own and their dependents."""
+    table: ScoreTable = {node: 0}
+    for colocation in decisions.problem.followed[collective]:
+        table = dependents.add(decisions, table, Link(colocation, first_member(colocation.primary)), is_binding=True)
+    for colocation in decisions.problem.heeded[collective]:
+        table = dependents.add(decisions, table, link_to_dependent(colocation), may_ban=False, is_binding=True)
+    return table[node]
