@@ -121,7 +121,7 @@ def outdated_members(hellos: Mapping[str, Hello]) -> tuple[str, ...]:
     - If one old member stays, all old members do. Old software excludes nobody, so the members would otherwise disagree
       about who is excluded.
 
-    The same applies to software that supports remote nodes but not those of bundles (`core/scheduler/facts/bundles`).
+    The same applies to software that supports remote nodes but not those of bundles (`core/scheduler/configuration`).
     """
     # A member sends `admits` only if its configuration has remote nodes. It lists the boot ids of the nodes that this
     # member knows as members or as lost.

@@ -2,7 +2,7 @@
 
 A migration appears in the histories of two nodes, and the source records `migrate_to` before the target reports
 anything. This module decides where the resource may be in between, and when the records of a migration can be dropped.
-`core/scheduler/facts/history_migration` interprets the records.
+`core/scheduler/state/migrations` interprets the records.
 
 From `migrate_to` until the target reports a result of its own, the target's history of the resource names the source in
 `ARRIVING_FROM_ATTRIBUTE`. No clock is needed for this, because all nodes apply the results in the order of the

@@ -31,7 +31,7 @@ SHUTDOWN_LOCK_META = "shutdown_lock"
 #
 # This is safe only if the cluster cannot have started the resource there unnoticed. It therefore requires
 # `LOGGED_SINCE_BOOT_ATTRIBUTE`, which says that the cluster's record of the node has no gap since the node booted.
-# `core/replication/unseen` writes the marks, and `core/scheduler/facts/unseen` interprets them.
+# `core/replication/unseen` writes the marks, and `core/scheduler/state/survey` interprets them.
 
 LOGGED_SINCE_BOOT_ATTRIBUTE = "followed-since-boot"  # An attribute of a node_state.
 NEVER_SEEN_ATTRIBUTE = "never-seen"  # An attribute of an operation record.

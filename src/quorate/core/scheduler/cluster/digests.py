@@ -46,10 +46,10 @@ def operation_parameters(
 
 
 def compare_digests(
-    rsc: ResourceSettings, node: NodeSettings, entry: Entry, host: NodeSettings | None = None, task: str | None = None
+    rsc: ResourceSettings, node: NodeSettings, entry: Entry, host: NodeSettings | None = None
 ) -> DigestMatch:
-    """Compare the entry with the configuration of its own operation, or of `task`."""
-    task, recorded = task or entry.task, entry.xml.get
+    """Compare the entry with the configuration of its operation."""
+    task, recorded = entry.task, entry.xml.get
     pairs = operation_parameters(rsc, node, task, entry.interval_ms, host)
     secrets = recorded("op-secure-params", "").split()
     is_masked = bool(secrets) and any(pairs.get(name) in ("****", MASKED) for name in secrets)  # It is a saved CIB.

@@ -325,6 +325,7 @@ class Assumptions(msgspec.Struct, frozen=True):
     blocked: frozenset[str] = frozenset()  # Further primitives to block.
     survivors: Mapping[str, str] = {}  # The node on which a harmless primitive keeps its copy.
     counts_guests_as_arrived: bool = False  # The guests of begun migrations run on their targets only.
+    hides_pending_tasks: bool = False  # No resource has a `pending_task`, as after a simulated transition.
 
 
 class Cluster(ClusterSettings, frozen=True, eq=False, kw_only=True):
@@ -348,7 +349,6 @@ class Cluster(ClusterSettings, frozen=True, eq=False, kw_only=True):
     bans: Sequence[Ban]
     cleanups: Sequence[Cleanup]
     expired_locks: Sequence[tuple[Resource, Node]]  # The history that holds such a shutdown lock is to be deleted.
-    expired_monitors: Sequence[tuple[Resource, Operation]]  # Their failure has expired, so they must be started anew.
     pending_operations: Sequence[PendingOperation]
     begun_migrations: Mapping[str, BegunMigration]  # By resource ID.
     unseen: Sequence[UnseenResource]

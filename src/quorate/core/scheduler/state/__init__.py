@@ -32,7 +32,7 @@ def unpack(cib: etree._Element, now: int, assumptions: Assumptions | None = None
         retry_failed_starts(tallies)
     if assumptions is None:
         draw_conclusions(tallies)
-        return Assembly(tallies).build(Assumptions())
+        return Assembly(tallies, Assumptions()).build()
     for name, reason in assumptions.fenced.items():
         assume_fenced(tallies, tallies.node_by_name[name], reason)
     draw_conclusions(tallies)
@@ -41,10 +41,10 @@ def unpack(cib: etree._Element, now: int, assumptions: Assumptions | None = None
     for rsc in filter(None, map(tallies.find, assumptions.blocked)):
         rsc.block(is_serving=rsc.serves_while_blocked or not rsc.blocked)
     review_agent_settings(tallies.inventory, [node.settings for node in tallies.nodes])
-    cluster = Assembly(tallies).build(assumptions)
+    cluster = Assembly(tallies, assumptions).build()
     if cluster.overlaps.harmless_ids:
         from .overlaps import set_surplus_aside  # It is imported late, so that short commands start faster.
 
         if set_surplus_aside(cluster, tallies):
-            return Assembly(tallies).build(assumptions)
+            return Assembly(tallies, assumptions).build()
     return cluster

@@ -55,8 +55,9 @@ _PENDING_TEXTS = {
 
 
 class Assembly:
-    def __init__(self, tallies: Tallies) -> None:
-        self._tallies = tallies
+    def __init__(self, tallies: Tallies, assumptions: Assumptions) -> None:
+        self._tallies, self._assumptions = tallies, assumptions
+        self._pending_texts = {} if assumptions.hides_pending_tasks else _PENDING_TEXTS
         self._allowed = AllowedNodes(tallies.inventory)
         self._drained_name = drained_node(tallies.cluster.cib)
         self._failed_entries = {record.entry for record in tallies.failures}
@@ -76,13 +77,13 @@ class Assembly:
             self._resources.append(self._build_resource(rsc))
         self._close_cycles()
 
-    def build(self, assumptions: Assumptions) -> Cluster:
+    def build(self) -> Cluster:
         tallies, inventory, nodes, resources = self._tallies, self._tallies.inventory, self._nodes, self._resources
         node_by_name = ByNodeName((node.name, node) for node in nodes)
         tops = [rsc for rsc in resources if rsc.parent is None]
         return Cluster(
             *astuple(tallies.cluster),
-            assumptions=assumptions,
+            assumptions=self._assumptions,
             nodes=nodes,
             ordered_nodes=sorted(nodes, key=_natural_key),
             node_by_name=node_by_name,
@@ -102,10 +103,6 @@ class Assembly:
             ],
             cleanups=[Cleanup(*self._pair(*key), why) for key, why in tallies.cleanups.items()],
             expired_locks=[self._pair(*key) for key in tallies.expired_locks],
-            expired_monitors=[
-                (resources[rsc.slot.index], self._operation(node, entry))
-                for rsc, node, entry in tallies.expired_monitors
-            ],
             pending_operations=[
                 PendingOperation(
                     *self._pair(rsc, node),
@@ -221,7 +218,7 @@ class Assembly:
             start_pending=tally.start_pending,
             is_being_probed=tally.is_being_probed,
             pending_action=pending[1].task if pending else None,
-            pending_task=_PENDING_TEXTS.get(pending[1].task) if pending else None,
+            pending_task=self._pending_texts.get(pending[1].task) if pending else None,
             pending_node=nodes[pending[0].index] if pending else None,
             lock_node=nodes[tally.lock[0].index] if tally.lock else None,
             lock_time=tally.lock[1] if tally.lock else 0,

@@ -15,7 +15,7 @@ from ..cluster import MultipleActive, OnFail, QuorumPolicy, Requires, Role
 from .migrations import find_target
 from .nodes import demand_fencing, is_guest_being_probed, is_guest_migrating
 from .tallies import NodeTally, Record, ResourceTally, Tallies
-from .verdicts import Verdict
+from .verdicts import Effect, Verdict
 
 _MIGRATING_GUEST_RECHECK_S = 2
 
@@ -49,8 +49,8 @@ _DEMANDS = {
 
 
 def apply_verdict(tallies: Tallies, rsc: ResourceTally, node: NodeTally, verdict: Verdict) -> None:
-    if verdict.failures:
-        _note_failures(tallies, rsc, node, verdict)
+    for entry, effect in verdict.failures.items():
+        _note_failure(tallies, Record(rsc, node, entry), effect)
     if verdict.role_limit is not None:
         rsc.limit = verdict.role_limit, "failure" if verdict.role_limit else None
     if verdict.role:
@@ -100,19 +100,16 @@ def apply_multiple_active(tallies: Tallies, rsc: ResourceTally) -> None:
             tallies.resources[slot.index].block()
 
 
-def _note_failures(tallies: Tallies, rsc: ResourceTally, node: NodeTally, verdict: Verdict) -> None:
-    tallies.failures += [
-        Record(rsc, node, entry) for entry in verdict.failures if entry not in tallies.expired_warnings
-    ]
-    if verdict.blocks:
+def _note_failure(tallies: Tallies, record: Record, effect: Effect) -> None:
+    rsc, node, entry = record
+    if entry not in tallies.expired_warnings:
+        tallies.failures.append(record)
+    rsc.failure_ignored |= effect.is_ignored
+    if effect.blocks:
         rsc.block()
-    rsc.failure_ignored |= verdict.has_ignored_failure
-    for ban in verdict.bans:
-        tallies.bans.append(
-            (rsc.error_scope if ban.covers_clone else rsc.slot, None if ban.covers_all_nodes else node, ban.reason)
-        )
-    was_disconnected = any(entry.status == OP_STATUS_NOT_CONNECTED for entry in verdict.failures)
-    if was_disconnected and node.connection is not None and node.connection.settings.managed:
+    for reason, covers_clone, covers_all_nodes in effect.bans:
+        tallies.bans.append((rsc.error_scope if covers_clone else rsc.slot, None if covers_all_nodes else node, reason))
+    if entry.status == OP_STATUS_NOT_CONNECTED and node.connection is not None and node.connection.settings.managed:
         node.connection.fail()
 
 

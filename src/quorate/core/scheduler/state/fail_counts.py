@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from quorate.model.cib.status import effective_rc
+from quorate.model.return_codes import OP_STATUS_NOT_INSTALLED
 from quorate.model.values import add_scores, parse_integer, parse_score
 
 from ..cluster import Entry, FailCount, OnFail
@@ -15,7 +16,7 @@ from ..cluster.digests import DigestMatch, compare_digests, needs_container_host
 from ..cluster.queries import find_configured_operation, is_masked_probe, operation_settings, strip_instance_number
 from ..configuration.options import ms_to_seconds
 from .entries import DEGRADED_RCS, STATE_RCS, Result, classify, is_in_flight, is_last_failure
-from .tallies import NodeTally, Record, ResourceTally, Tallies
+from .tallies import NodeTally, ResourceTally, Tallies
 
 START_RETRY_DELAY_MS = 30_000
 _NO_FAILURES = FailCount(0, 0)
@@ -62,7 +63,7 @@ def drop_expired(tallies: Tallies, rsc: ResourceTally, node: NodeTally, entries:
     expiries = {
         entry: entry.last_change + timeout
         for entry in entries
-        if entry.last_change is not None and not is_in_flight(entry)
+        if entry.last_change is not None and not is_in_flight(entry) and entry.status != OP_STATUS_NOT_INSTALLED
     }
     unexpected = [entry for entry in expiries if entry.rc != entry.target_rc]
     for entry in unexpected:
@@ -85,7 +86,6 @@ def drop_expired(tallies: Tallies, rsc: ResourceTally, node: NodeTally, entries:
     expired = [entry for entry in unexpected if entry in old and _can_expire(entry, node)]
     tallies.expired_entries.update(expired)
     tallies.expired_warnings.update(entry for entry in old if entry.rc in DEGRADED_RCS)
-    tallies.expired_monitors += [Record(rsc, node, entry) for entry in expired if entry.interval_ms]
     # What came before a probe that found the resource unusable is no better than that probe.
     first = max((entries.index(entry) for entry in expired if is_masked_probe(entry)), default=0)
     return [entry for entry in entries[first:] if entry not in expired]
@@ -117,7 +117,7 @@ def _is_retried(tallies: Tallies, rsc: ResourceTally) -> bool:
 
 def is_failure_outdated(rsc: ResourceTally, node: NodeTally, entry: Entry) -> bool:
     """Return whether a start or monitor has failed with a definition that has been changed or removed since."""
-    if entry.task not in ("start", "monitor") or not is_last_failure(entry):
+    if entry.task not in ("start", "monitor") or not is_last_failure(entry) or entry.status == OP_STATUS_NOT_INSTALLED:
         return False
     if entry.interval_ms and find_configured_operation(rsc.settings, entry.task, entry.interval_ms) is None:
         return node.fail_counts.get(count_name(rsc), _NO_FAILURES).count > 0

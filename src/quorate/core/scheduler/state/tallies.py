@@ -135,7 +135,6 @@ class Tallies:
         self.resources: list[ResourceTally] = []  # By `Slot.index`.
         self.failures: list[Record] = []
         self.in_flight: list[Record] = []
-        self.expired_monitors: list[Record] = []
         self.expired_entries: set[Entry] = set()
         self.expired_warnings: set[Entry] = set()  # "Degraded" results that still count, but are no longer shown.
         self.bans: list[tuple[Slot, NodeTally | None, str]] = []

@@ -7,7 +7,7 @@ Source: docs/dev/scheduler/state.md, "Verdicts".
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 import msgspec
@@ -48,10 +48,7 @@ class Verdict(msgspec.Struct, frozen=True):
     role: Role = Role.UNKNOWN
     response: OnFail = OnFail.IGNORE  # The most severe one that is still due.
     role_limit: Role | None = None  # UNKNOWN lifts a limit, and None says nothing.
-    bans: tuple[BanKind, ...] = ()
-    failures: tuple[Entry, ...] = ()
-    has_ignored_failure: bool = False
-    blocks: bool = False
+    failures: Mapping[Entry, Effect] = {}  # Their bans and blocks last, even if the response is settled.
 
 
 class Circumstances(NamedTuple):
@@ -106,33 +103,23 @@ _TASKS = {
 _FINDINGS = {codes.OCF_NOT_RUNNING: _FOUND_STOPPED, codes.OCF_PROMOTED: _FOUND_PROMOTED}
 
 
-def fold(effects: Iterable[tuple[Entry, Effect]], rsc: ResourceSettings, lowest_role: Role) -> Verdict:
+def fold(effects: Sequence[tuple[Entry, Effect]], rsc: ResourceSettings, lowest_role: Role) -> Verdict:
     """Combine the effects of a history. `lowest_role` is the lowest active role that the resource can have."""
-    verdict, failed_key = Verdict(), None
+    role, response, limit, failed_key = Role.UNKNOWN, OnFail.IGNORE, None, None
     for entry, effect in effects:
-        role, response, limit = (
-            verdict.role if effect.role is None else effect.role,
-            verdict.response,
-            verdict.role_limit,
-        )
+        role = role if effect.role is None else effect.role
         if effect.is_active and role <= Role.STOPPED:
             role = lowest_role
         has_recovered = entry.key == failed_key and entry.task == "monitor" and classify(entry) is Result.SUCCESS
-        must_wait = response is OnFail.RESET_REMOTE and rsc.remote_reconnect_ms > 0
-        if response in (_RECOVERY | effect.settles if has_recovered else effect.settles) and not must_wait:
+        must_wait = rsc.remote_reconnect_ms and response is OnFail.RESET_REMOTE
+        if (response in effect.settles or (has_recovered and response in _RECOVERY)) and not must_wait:
             response, limit = OnFail.IGNORE, Role.UNKNOWN
-        if effect.response and not effect.is_ignored:
-            failed_key = entry.key
-        verdict = Verdict(
-            role,
-            max(response, effect.response),
-            limit if effect.role_limit is None else min(effect.role_limit, limit or Role.PROMOTED),
-            verdict.bans + effect.bans,
-            (*verdict.failures, entry) if effect.is_listed else verdict.failures,
-            verdict.has_ignored_failure or effect.is_ignored,
-            verdict.blocks or effect.blocks,
-        )
-    return verdict
+        if effect.response:
+            response, failed_key = max(response, effect.response), entry.key
+        if effect.role_limit is not None:
+            limit = min(effect.role_limit, limit or Role.PROMOTED)
+    listed = {entry: effect for entry, effect in effects if effect.is_listed}
+    return Verdict(role, response, limit, listed)
 
 
 def find_effect(entry: Entry, result: Result) -> Effect:
