@@ -25,10 +25,8 @@ def add_clearings(cluster: Cluster, placement: Placement, outlook: Outlook, step
         obstacle = outlook.obstacle("clear_failcount", node) if placement.assignments[rsc].managed else UNMANAGED
         clearing = Step("clear_failcount", rsc, node, obstacle=obstacle, reason=reason, meta={"op_no_wait": "true"})
         clearings.append(clearing)
-        if rsc.removed:
+        if rsc.removed and fail_count(rsc, node).count:
             edges += link([clearing], steps.of(rsc, "stop"), PRECEDES)
-        if rsc.is_remote_connection:
-            edges += link([clearing], steps.of(rsc, "start"), PRECEDES)
         # The failure is the only record of why the remote node must be fenced.
         if rsc.remote_reconnect_ms and (remote := cluster.node_by_name.get(rsc.id)) in outlook.fenced:
             edges.append(Edge(outlook.fenced[remote], PRECEDES, clearing))
@@ -52,10 +50,8 @@ def add_deletions(cluster: Cluster, placement: Placement, steps: StepIndex) -> A
 
 
 def add_maintenance_notice(cluster: Cluster) -> Addition:
-    has_changed = any(
-        node.is_remote_or_guest and node.online and node.maintenance != node.remote_maintenance
-        for node in cluster.nodes
-    )
+    nodes = (node for node in cluster.nodes if node.is_remote_or_guest and (node.online or node.maintenance))
+    has_changed = any(node.maintenance != node.remote_maintenance for node in nodes)
     return Addition([Step("maintenance_nodes", is_pseudo=True)] if has_changed else [])
 
 

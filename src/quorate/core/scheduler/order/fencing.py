@@ -9,7 +9,7 @@ from quorate.model.cib.holdings import may_be_running
 from quorate.model.sentences import say
 
 from ..cluster import Cluster, Message, Node, Requires, Resource
-from ..cluster.queries import fail_count_name, strip_instance_number
+from ..cluster.queries import fail_count_name, list_departures, strip_instance_number
 from ..constraints.orders import OPPOSITE_TASKS
 from ..placement import Placement
 from ..placement.doubts import has_unstoppable_resource_in_doubt
@@ -39,7 +39,9 @@ def add_fencings(cluster: Cluster, placement: Placement, outlook: Outlook, steps
         elif outlook.is_implied(step.task, node) and _is_held_until_fenced(rsc, node):
             followers = [] if rsc.is_bundled else [step]
             if step.task == "stop" and not step.is_latent:
-                followers += [stop for stop in steps.of(rsc.top, "stop") if stop.node in (None, node)]
+                # A member may still be receiving the resource, so the source waits too.
+                senders = [source for source, _ in list_departures(rsc)] if node.online else []
+                followers += [stop for stop in steps.of(rsc.top, "stop") if stop.node in (None, *senders)]
             edges += link([outlook.fenced[node]], followers, PRECEDES)
     for (
         pending
@@ -55,7 +57,7 @@ def add_unfencings(
     cluster: Cluster, placement: Placement, outlook: Outlook, changes: Changes, steps: Iterable[Step]
 ) -> Addition:
     """Return the unfencings. `steps` includes the probes."""
-    if not cluster.enable_unfencing:
+    if not (cluster.enable_unfencing and cluster.fencing_enabled):
         return Addition()
     affected: dict[tuple[Node | None, str], list[Step]] = {}
     for step in steps:
@@ -69,8 +71,8 @@ def add_unfencings(
         if unfencing := create_unfencing(cluster, node, probes + starts, changes):
             unfencings.append(unfencing)
             edges += link(stops, [unfencing], PRECEDES)
-            edges += link([unfencing], probes, PRECEDES)
-            edges += link([unfencing], starts, PRECEDES, FORCES)
+            edges += link([unfencing], probes + starts, PRECEDES)
+            edges += link([unfencing], [start for start in starts if not start.is_pseudo], FORCES)
     return Addition(unfencings, edges)
 
 

@@ -20,6 +20,8 @@ from .probe_waits import list_probe_waits
 from .probes import add_probes
 from .remotes import order_contents, order_remote_steps
 
+_LATE_TASKS = ("reload", "reload-agent", "delete", "clear_failcount")  # Changed definitions add these to a solved plan.
+
 
 def add_node_steps(
     cluster: Cluster,
@@ -42,7 +44,7 @@ def add_node_steps(
     )
     new_steps = [step for addition in additions for step in addition.steps]
     edges = [edge for addition in additions for edge in addition.edges]
-    edges += order_contents(cluster, steps)
+    edges += order_contents(cluster, placement, steps)
     edges += order_remote_steps(cluster, placement, steps, (*steps, *new_steps))
     return Addition(new_steps, edges)
 
@@ -51,7 +53,7 @@ def finish_node_steps(
     cluster: Cluster, constraints: Constraints, placement: Placement, outlook: Outlook, plan: Plan
 ) -> Addition:
     """Return the waits and warnings that depend on the solved plan, and the steps that stand apart from it."""
-    late_steps = (step for step in plan.inputs if step.interval_ms or step.task in ("reload", "reload-agent", "delete"))
+    late_steps = (step for step in plan.inputs if step.interval_ms or step.task in _LATE_TASKS)
     remote_edges = order_remote_steps(cluster, placement, plan.steps, late_steps)
     pairs = [(edge.first, edge.then) for edge in remote_edges if edge.kind is PRECEDES and plan.is_taken(edge.first)]
     edges = list(_link_without_cycles(plan, pairs + list_probe_waits(cluster, constraints, placement, outlook, plan)))

@@ -41,7 +41,7 @@ def list_probe_waits(
             thens = [edge.then, *plan.taken(edge.then.resource, "migrate_to")]
             pairs += product(by_resource.get(edge.first.resource, ()), thens)
     for step in plan.inputs:
-        if step.task in ("reload", "reload-agent", "migrate_to"):
+        if step.task in ("reload", "reload-agent", "migrate_to") and step not in plan.adopted:
             pairs += [(probe, step) for probe in by_resource.get(step.resource, ())]
     if cluster.policy.refresh_awaits_probe:
         pairs += _pair_members(constraints, plan, probes)
@@ -81,6 +81,8 @@ def _list_rivals(constraints: Constraints) -> Iterator[tuple[Resource, Resource,
             for (rsc, role), (rival, rival_role) in (sides, sides[::-1]):
                 if role is not Role.PROMOTED:
                     yield rsc, rival, "promote" if rival_role is Role.PROMOTED else "start"
+                    if rival_role is Role.UNPROMOTED:
+                        yield rsc, rival, "demote"
 
 
 def _releases_node(stop: Step, then: Step) -> bool:

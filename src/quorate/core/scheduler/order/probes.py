@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from ..cluster import Cluster, Resource, Role
+from ..cluster import Cluster, Node, Resource, Role
 from ..cluster.queries import instances_of, primitives_below
 from ..placement import Placement
 from ..steps.connections import container_of
@@ -33,7 +33,7 @@ def add_probes(cluster: Cluster, placement: Placement, outlook: Outlook, steps: 
             edges += link(impossible, list(_list_new_roles(cluster, steps, rsc)), ENABLES)
         for inner in list_contents(rsc):
             edges += link(probes, steps.of(inner, "stop"), PRECEDES)
-        edges += _order_in_bundle(cluster, steps, rsc, probes)
+        edges += _order_in_bundle(cluster, placement, steps, rsc, probes)
     for container, top in list_stand_ins(placement, outlook):
         evidence = steps.of(container, "stop") if container.running_on else by_resource.get(container, ())
         if steps.find(container, "migrate_to") is None:
@@ -44,6 +44,14 @@ def add_probes(cluster: Cluster, placement: Placement, outlook: Outlook, steps: 
 def probe_scope(rsc: Resource) -> Resource:
     """Return the resource whose start depends on a primitive's probes: its clone, or else the primitive."""
     return rsc.enclosing_clone or rsc
+
+
+def list_displaced_containers(placement: Placement, rsc: Resource, node: Node | None) -> list[Resource]:
+    """Return the containers of the same bundle that could not run on the node if this container ran there."""
+    bundle = rsc.parent if rsc.replica is not None and rsc.replica.container is rsc else None
+    if bundle is None or bundle.bundle is None or bundle.bundle.replicas_per_host != 1:
+        return []
+    return [other for other in instances_of(bundle) if other is not rsc and placement.node_of(other) is node]
 
 
 def list_stand_ins(placement: Placement, outlook: Outlook) -> Iterator[tuple[Resource, Resource]]:
@@ -68,14 +76,15 @@ def _list_new_roles(cluster: Cluster, steps: StepIndex, rsc: Resource) -> Iterat
                 yield from (promotion for promotion in steps.of(part, "promote") if promotion.node not in kept_on)
 
 
-def _order_in_bundle(cluster: Cluster, steps: StepIndex, rsc: Resource, probes: Sequence[Step]) -> Iterator[Edge]:
-    replica, bundle = rsc.replica, rsc.parent
-    if replica is None or bundle is None or bundle.bundle is None:
+def _order_in_bundle(
+    cluster: Cluster, placement: Placement, steps: StepIndex, rsc: Resource, probes: Sequence[Step]
+) -> Iterator[Edge]:
+    if (replica := rsc.replica) is None:
         return
-    if rsc is replica.container and bundle.bundle.replicas_per_host == 1:
-        starts = {start.node: start for other in instances_of(bundle) for start in steps.of(other, "start")}
-        yield from (Edge(probe, PRECEDES, starts[probe.node]) for probe in probes if probe.node in starts)
-    elif rsc is replica.remote and not cluster.policy.bundle_daemon:
+    for probe in probes:
+        for other in list_displaced_containers(placement, rsc, probe.node):
+            yield from link([probe], steps.of(other, "start"), PRECEDES)
+    if rsc is replica.remote and not cluster.policy.bundle_daemon:
         # Pacemaker's probe of a connection needs the address of the container.
         kinds = [PRECEDES] if replica.container.running_on else [PRECEDES, ENABLES]
         yield from link(steps.of(replica.container, "start"), probes, *kinds)

@@ -24,8 +24,9 @@ def container_of(node: Node) -> Resource | None:
     return node.remote_resource.container if node.remote_resource is not None else None
 
 
-def is_reachable(cluster: Cluster, placement: Placement, node: Node) -> bool:
-    return node.online or (is_wanted(placement, node.remote_resource) and not is_fenced_remote(cluster, node))
+def is_connecting(cluster: Cluster, placement: Placement, node: Node) -> bool:
+    """Return whether the plan may count on a connection to the node."""
+    return is_wanted(placement, node.remote_resource) and not is_fenced_remote(cluster, node)
 
 
 def is_leaving(placement: Placement, node: Node) -> bool:
@@ -34,9 +35,13 @@ def is_leaving(placement: Placement, node: Node) -> bool:
 
 def uses_next_session(placement: Placement, connection: Resource, task: str) -> bool:
     """Return whether a task goes over the connection as the plan leaves it, and not as it is now."""
+    if task in ("start", "promote"):
+        return True
     hosts = connection.running_on if connection.partial_migration_target is None else ()
     # The next session of a guest may find it restarted, so even a doomed host has to serve.
     is_open = any(is_healthy(host) or connection.container is not None for host in hosts)
+    if task == "migrate_from" and connection.failed:
+        is_open = False
     return is_wanted(placement, connection) and not (is_open and task in DOWNWARD_TASKS)
 
 

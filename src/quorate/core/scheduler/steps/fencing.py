@@ -12,7 +12,7 @@ from ..cluster import Cluster, Message, Node, Resource
 from ..cluster.queries import can_fence
 from ..constraints import Constraints
 from ..placement import Placement
-from .connections import container_of, is_reachable, is_wanted
+from .connections import container_of, is_connecting, is_wanted
 from .probes import find_unknown, is_refreshed
 from .terms import Step
 from .unfencing import device_digests
@@ -41,8 +41,12 @@ class Outlook(msgspec.Struct, frozen=True, eq=False, kw_only=True):
 
 def assess_nodes(cluster: Cluster, constraints: Constraints, placement: Placement) -> Outlook:
     nodes = cluster.ordered_nodes
-    reachable = {node for node in nodes if is_reachable(cluster, placement, node)}
-    unclean = {node: node.fence_reason or say("reasons.node-unclean") for node in nodes if _is_unclean(placement, node)}
+    reachable = {node for node in nodes if node.online or is_connecting(cluster, placement, node)}
+    unclean = {
+        node: node.fence_reason or say("reasons.node-unclean")
+        for node in nodes
+        if _is_unclean(cluster, placement, node)
+    }
     clean_nodes = [node for node in nodes if node not in unclean and (node in reachable or node.is_remote)]
     unknown = find_unknown(cluster, constraints, placement, clean_nodes)
     for node in clean_nodes:
@@ -75,8 +79,8 @@ def warn_of_unfenced(cluster: Cluster, placement: Placement, outlook: Outlook) -
         yield Message("no-quorum-fencing", say("warnings.no-quorum-fencing"))
 
 
-def _is_unclean(placement: Placement, node: Node) -> bool:
-    return node.unclean and not (node.lacks_status_entry and is_wanted(placement, node.remote_resource))
+def _is_unclean(cluster: Cluster, placement: Placement, node: Node) -> bool:
+    return node.unclean and not (node.lacks_status_entry and is_connecting(cluster, placement, node))
 
 
 def _manages_anything(cluster: Cluster) -> bool:
