@@ -7,10 +7,10 @@ function changes a copy of the CIB, or leaves it alone if its rule does not appl
 from __future__ import annotations
 
 from lxml import etree
-from quorate.core.scheduler.cluster.digests import operation_parameters
 
 from quorate.core.scheduler import unpack
 from quorate.core.scheduler.cluster import Role
+from quorate.core.scheduler.cluster.digests import operation_parameters
 from quorate.model.cib.digests import parameters_digest
 from tests.property.drawn.plans import Case, Step, without_live_marks
 from tests.property.scheduler_helpers import NOW
@@ -195,7 +195,7 @@ def show_demotions_as_starts(case: Case, cib: etree._Element) -> None:
 def break_ties_alike(case: Case, cib: etree._Element) -> None:
     """Give one point to quorate's choice among equal nodes, if a resource or an instance has found no node."""
     cluster = case.cluster
-    is_short = cluster.placement_strategy != "default" and any(
+    is_short = cluster.options.placement_strategy != "default" and any(
         rsc.utilization and case.assigned_node(rsc) is None for rsc in cluster.all_resources if not rsc.children
     )
     for top in cluster.resources if is_short or case.result.restrictions.futile_bans else ():
