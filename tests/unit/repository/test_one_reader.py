@@ -35,8 +35,8 @@ FILES_BY_REASON = {
         console/reading/inherited.py migration/keepalived/director.py
     """,
     "shows, masks or checks what is written": """
-        cli/import_.py console/reading/definitions.py core/access/changes.py core/scheduler/facts/configuration.py
-        core/scheduler/facts/resources.py model/cib/grammar.py model/options/lookup.py
+        cli/import_.py console/reading/definitions.py core/access/changes.py core/scheduler/configuration/checks.py
+        core/scheduler/configuration/resources.py model/cib/grammar.py model/options/lookup.py
         tools/commands/retired.py tools/pacemaker_commands/crm_verify.py tools/pacemaker_commands/resource_lists.py
         model/cib/stored_secrets.py tools/report/logged_secrets.py
         tools/report/recordings.py tools/shell/advice.py tools/shell/agent_checks.py tools/shell/checks.py
@@ -51,7 +51,8 @@ FILES_BY_REASON = {
     """,
     "only looks whether a name occurs at all, to save work": """
         model/cib/overlap.py model/cib/recovery.py model/cib/start_requirements.py
-        tools/pacemaker_commands/resource_request.py
+        tools/pacemaker_commands/resource_request.py core/scheduler/configuration/__init__.py
+        core/scheduler/configuration/options.py
     """,
     "finds `remote-node`, which counts only where it is written": """
         core/manager/clients/writes.py model/cib/remotes.py model/fencing/advice.py

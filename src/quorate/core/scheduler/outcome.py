@@ -76,9 +76,9 @@ def final_node(result: Schedule, rsc: Resource) -> Node | None:
 def will_connect(result: Schedule, node: Node) -> bool:
     """Return whether a remote or guest node that is offline gets its connection, with no fencing before that."""
     connection = node.remote_resource
-    if connection is None or connection.failed or node.online or node.fence_reason is not None:
+    if connection is None or node.online or node.fence_reason is not None:
         return False
-    return result.placement.node_of(connection) is not None
+    return will_run(result, connection)
 
 
 def find_unclean_nodes(result: Schedule) -> dict[Node, LocalizedText | None]:
@@ -89,7 +89,7 @@ def find_unclean_nodes(result: Schedule) -> dict[Node, LocalizedText | None]:
     fencings = (step for step in result.plan.steps.of(None, "stonith") if step.meta.get("stonith_action") != "on")
     reasons = {step.node: step.reason for step in fencings if not step.is_pseudo}
     return {
-        node: node.fence_reason or reasons.get(node)
+        node: node.fence_reason if node.unclean else reasons[node]
         for node in result.cluster.nodes
         if node in reasons or (node.unclean and not will_connect(result, node))
     }

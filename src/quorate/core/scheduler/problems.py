@@ -14,7 +14,7 @@ from .cluster import Cause, Cluster, Node, Reason, Resource, ResourceVariant, Ro
 from .cluster.healing import can_heal
 from .cluster.queries import hard_error_scope
 from .constraints.inheritance import as_dependent
-from .outcome import find_unclean_nodes, is_about_node, primitives, self_and_ancestors, will_run
+from .outcome import find_unclean_nodes, is_about_node, primitives, self_and_ancestors, will_connect, will_run
 from .pipeline import Schedule
 from .waits import find_awaited_service, find_unmet_orders
 
@@ -83,6 +83,8 @@ def _is_start_deferred(result: Schedule, rsc: Resource) -> bool:
         return True
     if node is None or _find_cluster_obstacle(result, rsc):
         return False
+    if node.is_bundle_node and not node.online:
+        return will_connect(result, node)
     return not node.online or _find_missing_prerequisite(result, rsc) is None
 
 

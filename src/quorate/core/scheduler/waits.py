@@ -35,15 +35,17 @@ def _can_complete(result: Schedule, rsc: Resource, task: str) -> bool:
 def format_start_obstacle(result: Schedule, rsc: Resource) -> str | None:
     """Return why the primitive's start is impossible, or None if it is possible or not planned.
 
-    A start that only awaits a probe, or the stop of a move or recovery, has no obstacle.
+    A start that only awaits its own probe, or the stop of a move or recovery, has no obstacle.
     """
     start = result.plan.steps.find(rsc, "start")
     if start is None or (edge := result.plan.impossible.get(start)) is None:
         return None if start is None else start.obstacle
-    owner = edge.first.resource
-    if edge.first.task == "monitor" or (owner is rsc and (rsc.failed or edge.first.node is not start.node)):
+    cause = edge.first
+    while cause.resource is rsc and (earlier := result.plan.impossible.get(cause)) is not None:
+        cause = earlier.first
+    if cause.resource is rsc and (cause.task == "monitor" or rsc.failed or cause.node is not start.node):
         return None
-    return f"unrunnable {owner.id} {edge.first.task}" if owner else f"unrunnable {edge.first.task}"
+    return f"unrunnable {cause.resource.id} {cause.task}" if cause.resource else f"unrunnable {cause.task}"
 
 
 def find_start_prerequisites(result: Schedule, rsc: Resource) -> Iterator[Node | Resource]:

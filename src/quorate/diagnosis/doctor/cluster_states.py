@@ -220,7 +220,7 @@ def is_service(rsc: Resource) -> bool:
 
 def _has_ticket(prospects: Prospects, rsc: Resource) -> bool:
     return all(
-        dependency.ticket.granted and not dependency.ticket.standby
+        dependency.is_met
         for dependency in prospects.constraints.tickets.get(rsc, ())
         if dependency.role is not Role.PROMOTED
     )

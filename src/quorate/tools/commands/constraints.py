@@ -1,8 +1,7 @@
 """List the constraints that affect a resource (crm_resource --constraints), and manage the constraints that move or ban
 it.
 
-The command-line tools and the crm shell share these functions. `cluster` is the unpacked CIB,
-and a `Backend` is the live cluster or a CIB file.
+The command-line tools and the crm shell share these functions. A `Backend` is the live cluster or a CIB file.
 """
 
 from __future__ import annotations

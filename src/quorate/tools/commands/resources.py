@@ -1,8 +1,8 @@
 """Resource operations that the command-line tools share: lookup by name, locations, parameters and operation history.
 
 Configuration changes go through the CIB. Whatever needs the running cluster (cleanup, refresh, fail, wait) is sent to
-it as a request. New attribute sets and pairs get the ids that crm_resource would give them. `cluster` is the unpacked CIB,
-and a `Backend` is the live cluster or a CIB file. The behaviour follows crm_resource's
+it as a request. New attribute sets and pairs get the ids that crm_resource would give them.
+A `Backend` is the live cluster or a CIB file. The behaviour follows crm_resource's
 manual and its output for CIB files.
 """
 

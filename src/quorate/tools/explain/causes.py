@@ -249,8 +249,9 @@ def _retry_causes(cluster: Cluster, rsc: Resource, node: Node) -> Iterator[Expla
 
 
 def _to_causes(plan: Schedule, rsc: Resource, reason: Reason) -> Iterator[ExplainedCause]:
-    """Convert one of the scheduler's reasons to the causes that are shown for it."""
-    node = plan.cluster.nodes[reason.node].name if reason.node >= 0 else None
+    """Convert one of the scheduler's reasons about a node to the causes that are shown for it."""
+    cluster, host = plan.cluster, plan.cluster.nodes[reason.node]
+    node = host.name
     kind, subject, score = cause_kind(reason.cause), reason.subject, reason.score
     if isinstance(subject, Colocation):
         other_resource = subject.primary if stopped.is_within(rsc, subject.dependent) else subject.dependent
@@ -264,7 +265,7 @@ def _to_causes(plan: Schedule, rsc: Resource, reason: Reason) -> Iterator[Explai
         )
     elif isinstance(subject, Resource):
         yield ExplainedCause(kind=kind, subject=subject.id, resource=subject.id, node=node, score=score)
-    elif isinstance(subject, AddressTrouble) and node is not None:
+    elif isinstance(subject, AddressTrouble):
         yield explanation.address_cause(rsc, node, subject)
     elif reason.cause is Cause.CLONE_LIMIT:
         yield ExplainedCause(kind=kind, subject=str(subject), resource=str(subject), node=node, score=score)
@@ -273,8 +274,8 @@ def _to_causes(plan: Schedule, rsc: Resource, reason: Reason) -> Iterator[Explai
     elif reason.cause is Cause.STICKINESS:
         yield ExplainedCause(kind=kind, subject="resource-stickiness", resource=rsc.id, node=node, score=score)
     elif reason.cause is Cause.FAIL_COUNT:
-        failed_resource = plan.cluster.resource_by_id.get(str(subject), rsc)
-        count = fail_count(failed_resource, plan.cluster.nodes[reason.node]).count
+        failed_resource = cluster.resource_by_id.get(str(subject), rsc)
+        count = fail_count(failed_resource, host).count
         cause = ExplainedCause(
             kind=kind,
             subject=f"fail-count-{fail_count_name(failed_resource)}",
@@ -289,7 +290,7 @@ def _to_causes(plan: Schedule, rsc: Resource, reason: Reason) -> Iterator[Explai
             else say("why.threshold", count=count, threshold=failed_resource.migration_threshold),
         )
         yield from explanation.newest_failures(explanation.resources_sharing_failures(failed_resource), reason.node)
-        yield from _retry_causes(plan.cluster, failed_resource, plan.cluster.nodes[reason.node])
+        yield from _retry_causes(cluster, failed_resource, host)
     elif reason.cause is Cause.FAILURE:
         parts, related_primitives = explanation.resources_sharing_failures(rsc), primitives(rsc.top)
         failures = (
@@ -300,23 +301,20 @@ def _to_causes(plan: Schedule, rsc: Resource, reason: Reason) -> Iterator[Explai
         yield from failures or [
             ExplainedCause(kind=kind, subject=str(subject), resource=rsc.id, node=node, score=score)
         ]
-        yield from _retry_causes(plan.cluster, rsc, plan.cluster.nodes[reason.node])
-    elif reason.cause is Cause.LOCATION and node is not None:
+        yield from _retry_causes(cluster, rsc, host)
+    elif reason.cause is Cause.LOCATION:
         # not a configured constraint, so it comes from node-health-strategy
-        if explanation.find_constraint(plan.cluster, str(subject)) is None:
-            detail = explanation.format_health_attributes(plan.cluster.nodes[reason.node])
+        if explanation.find_constraint(cluster, str(subject)) is None:
+            detail = explanation.format_health_attributes(host)
             yield ExplainedCause(
                 kind=cause_kind(Cause.HEALTH), subject=str(subject), node=node, score=score, detail=detail
             )
         else:
-            detail = explanation.format_rule_attributes(plan.cluster, str(subject), plan.cluster.nodes[reason.node])
+            detail = explanation.format_rule_attributes(cluster, str(subject), host)
             yield ExplainedCause(kind=kind, subject=str(subject), node=node, score=score, detail=detail)
-    elif reason.cause is Cause.UTILIZATION and node is not None:
+    elif reason.cause is Cause.UTILIZATION:
         yield ExplainedCause(
-            kind=kind,
-            node=node,
-            score=score,
-            detail=explanation.format_capacity_shortage(plan, rsc, plan.cluster.nodes[reason.node]),
+            kind=kind, node=node, score=score, detail=explanation.format_capacity_shortage(plan, rsc, host)
         )
     else:
         yield ExplainedCause(kind=kind, subject=None if subject is None else str(subject), node=node, score=score)

@@ -26,9 +26,8 @@ from quorate.model.values import INFINITY, is_true
 from . import drbd, explanation
 from .explanation import FAILURE, ExplainedCause, Explanation, cause_kind, fencing_cause
 
-# A failure can keep a resource stopped. This maps the subject of the scheduler's reason to the setting that is
-# responsible.
-_FAILURE_SETTING_BY_SUBJECT = {"on-fail=stop": "on-fail=stop", "remote reset": "reconnect_interval"}
+# A failure can keep a resource stopped. This maps `role_limit_reason` to the setting that is responsible.
+_FAILURE_SETTING_BY_REASON = {"on-fail=stop": "on-fail=stop", "remote reset": "reconnect_interval"}
 
 
 def disabling_resource(rsc: Resource) -> Resource | None:
@@ -58,7 +57,7 @@ def why_stopped(plan: Schedule, rsc: Resource, placement: Explanation) -> Iterat
         is_explained = True
     for ancestor in self_and_ancestors(rsc):
         for constraint in plan.constraints.tickets.get(ancestor, ()):
-            if not constraint.ticket.granted or constraint.ticket.standby:
+            if not constraint.is_met:
                 yield _ticket_cause(constraint)
                 is_explained = True
     if not is_explained and (obstacle_causes := list(_address_obstacles(plan, rsc))):
@@ -122,7 +121,7 @@ def _failure_stop_cause(rsc: Resource) -> ExplainedCause | None:
     """Return the cause if a failure keeps the resource stopped: by on-fail=stop, or for a while by a remote node's
     reconnect_interval.
     """
-    setting = _FAILURE_SETTING_BY_SUBJECT.get(rsc.role_limit_reason or "")
+    setting = _FAILURE_SETTING_BY_REASON.get(rsc.role_limit_reason or "")
     if setting is None:
         return None
     latest_failures = explanation.newest_failures(explanation.resources_sharing_failures(rsc), None)
@@ -195,7 +194,7 @@ def why_not_promoted(plan: Schedule, clone: Resource) -> Iterator[ExplainedCause
     if clone_state is None or not clone.promotable or _has_promoted(plan, clone) or not clone_state.promoted_max:
         return
     for constraint in plan.constraints.tickets.get(clone, ()):
-        if constraint.role is Role.PROMOTED and (not constraint.ticket.granted or constraint.ticket.standby):
+        if constraint.role is Role.PROMOTED and not constraint.is_met:
             yield _ticket_cause(constraint)
     for attribute, detail in explanation.promotion_score_problems(plan, clone):
         yield ExplainedCause(kind="not-promoted", subject=attribute, resource=clone.id, detail=detail)
