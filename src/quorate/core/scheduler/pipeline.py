@@ -50,7 +50,7 @@ class Schedule(msgspec.Struct, frozen=True, eq=False, kw_only=True):
 
 def run_stages(cib: etree._Element, now: int) -> Schedule:
     draft = waive_last_bans(partial(avoid_failed_disks, _Passes(cib, now).settle), Restrictions())
-    stages = (draft.cluster, draft.constraints, draft.placement, draft.plan)
+    stages = (draft.cluster, draft.constraints, draft.plan)
     recheck_at = min(
         (stage.recheck_at for stage in stages if stage.recheck_at and stage.recheck_at > now), default=None
     )

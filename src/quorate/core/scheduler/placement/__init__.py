@@ -46,8 +46,6 @@ def place(cluster: Cluster, constraints: Constraints, restrictions: Restrictions
         promotion_scores=placer.promotion_scores,
         remaining_capacity=decisions.capacity,
         awaited_clones=list_awaited_clones(decisions),
-        messages=(),
-        recheck_at=None,
     )
 
 

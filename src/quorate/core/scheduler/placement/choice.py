@@ -6,6 +6,7 @@ from quorate.model.values import INFINITY
 
 from ..cluster import CLONE, PRIMITIVE, Cause, Node, Resource, Role
 from ..cluster.queries import current_node
+from ..constraints.inheritance import as_primary
 from ..constraints.values import NODE_NAME_ATTRIBUTE
 from .addresses import ban_less_fit_nodes
 from .base import is_frozen
@@ -51,7 +52,7 @@ def _pick_node(decisions: Decisions, rsc: Resource, table: ScoreTable, favourite
 def _avoid_placed_rivals(decisions: Decisions, rsc: Resource) -> Scores:
     """Ban the nodes of primitives that must avoid this one, but that a cycle has placed first (decision 0112)."""
     scores = decisions.scores[rsc]
-    for ban in decisions.problem.constraints.by_primary.get(rsc, ()):
+    for ban in as_primary(decisions.problem.constraints, rsc):
         if (
             ban.score <= -INFINITY
             and ban.dependent.kind is PRIMITIVE

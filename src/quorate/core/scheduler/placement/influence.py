@@ -63,13 +63,15 @@ class Influence:
         table: ScoreTable,
         start: Link,
         *,
+        origin: Resource | None = None,
         may_ban: bool = True,
         is_binding: bool = False,
         hosts: Mapping[Node, Node] = _NO_HOSTS,
     ) -> ScoreTable:
         """Return the table with the preferences of all that the link leads to.
 
-        A binding link counts even if it leaves no node open. A bundle node in `hosts` is rated like its host.
+        A cycle ends before the origin. A binding link counts even if it leaves no node open.
+        A bundle node in `hosts` is rated like its host.
         """
         total = table
         path: dict[Resource, None] = {}
@@ -78,7 +80,7 @@ class Influence:
             link, weight, depth = pending.pop()
             while len(path) > depth:
                 path.popitem()
-            if link.speaker in path:
+            if link.speaker in path or link.speaker is origin:
                 continue
             summary = self._summarize(decisions, link.speaker) if weight == 1 and _is_plain(link) else None
             if summary and not hosts and (result := _add_sum(total, summary.terms, may_ban)):

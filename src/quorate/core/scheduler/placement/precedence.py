@@ -38,7 +38,7 @@ def rank_resources(decisions: Decisions) -> Sequence[Resource]:
     def rank(rsc: Resource) -> list[int]:
         table = decisions.scores[last_member(rsc)].by_node
         for colocation in problem.followed[last_member(rsc)]:
-            table = primaries.add(decisions, table, link_to_primary(colocation))
+            table = primaries.add(decisions, table, link_to_primary(colocation), origin=last_member(rsc))
         return [rsc.priority, *(table[node] if node in table else -INFINITY for node in (current_node(rsc), *nodes))]
 
     return sorted(cluster.resources, key=rank, reverse=True)

@@ -46,7 +46,7 @@ def elect(decisions: Decisions, dependents: Influence, clone: Resource) -> Elect
             -finals[instance],
             current_role(instance) is not Role.PROMOTED,
             not instance.running_on,
-            rank_instance(decisions, dependents, instance, claims[instance]),
+            rank_instance(decisions, dependents, instance, claims[instance] if decisions.node_of(instance) else 0),
         ),
     )
     promoted = _select_promoted(decisions, clone, [instance for instance in ranked if finals[instance] >= 0])
@@ -116,7 +116,9 @@ def _rate_nodes(decisions: Decisions, clone: Resource, claims: Mapping[Resource,
     }
     for colocation in problem.heeded[owner]:
         if colocation.primary_role is Role.PROMOTED:
-            table = dependents.add(decisions, table, link_to_dependent(colocation), may_ban=False, hosts=hosts)
+            table = dependents.add(
+                decisions, table, link_to_dependent(colocation), origin=clone, may_ban=False, hosts=hosts
+            )
     scores = scores.replace(table, Cause.PROMOTION)
     for need in problem.constraints.tickets.get(clone, ()):
         if need.role is Role.PROMOTED and not need.is_met:

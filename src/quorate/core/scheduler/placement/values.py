@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
-from ..cluster import Message, Node, Reason, Resource, Role
+from ..cluster import Node, Reason, Resource, Role
 from .scores import Scores
 
 
@@ -43,8 +43,6 @@ class Placement(msgspec.Struct, frozen=True, eq=False, kw_only=True):
     promotion_scores: Mapping[Resource, int]  # By instance of a promotable clone, in the order of their rank.
     remaining_capacity: Mapping[Node, Mapping[str, int]]
     awaited_clones: Sequence[Resource]  # The next start of one of these may change the placement.
-    messages: Sequence[Message]
-    recheck_at: int | None
 
     def node_of(self, primitive: Resource) -> Node | None:
         return self.assignments[primitive].node
