@@ -142,3 +142,10 @@ def test_the_status_shows_both_copies_of_a_harmless_service_and_a_plan_keeps_one
         ("n1", "n2"),
         ("n2", "n1"),
     ]
+
+
+def test_a_disconnected_remote_node_on_which_a_failed_resource_must_stop_is_unclean_without_fencing():
+    connection = '<primitive id="r" class="ocf" provider="pacemaker" type="remote"/>'
+    cib = live_cib(primitive("a") + connection, status={1: history("r", START, DIED), 3: history("a", START, DIED)})
+    cib.find("status")[2].attrib.update({"id": "r", "uname": "r", "remote_node": "true"})
+    assert names(node for node in unpack(cib, NOW, Assumptions()).nodes if node.unclean) == "r"

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from ..cluster import Assumptions, Cluster
 from ..configuration import read_configuration, review_agent_settings
 from .assembly import Assembly
-from .conclusions import assume_fenced, draw_conclusions, update_shutdown_locks
+from .conclusions import assume_fenced, draw_conclusions, fence_for_impossible_stops, update_shutdown_locks
 from .fail_counts import retry_failed_starts
 from .migrations import continue_migrations
 from .survey import Survey
@@ -36,6 +36,7 @@ def unpack(cib: etree._Element, now: int, assumptions: Assumptions | None = None
     for name, reason in assumptions.fenced.items():
         assume_fenced(tallies, tallies.node_by_name[name], reason)
     draw_conclusions(tallies)
+    fence_for_impossible_stops(tallies)
     update_shutdown_locks(tallies)
     continue_migrations(tallies, assumptions.counts_guests_as_arrived)
     for rsc in filter(None, map(tallies.find, assumptions.blocked)):

@@ -5,7 +5,7 @@ Source: docs/dev/scheduler/state.md, "Conclusions".
 
 from __future__ import annotations
 
-from quorate.model.sentences import LocalizedText
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.values import parse_integer
 
 from ..cluster import BUNDLE, UNSUPPORTED_REASON, OnFail, Role
@@ -47,6 +47,14 @@ def assume_fenced(tallies: Tallies, node: NodeTally, reason: LocalizedText) -> N
                 rsc.override(managed=True)
                 rsc.blocked = False
                 rsc.fail()
+
+
+def fence_for_impossible_stops(tallies: Tallies) -> None:
+    """Make an offline node unclean if a failed resource must stop there, so that nothing is placed on it."""
+    for node in tallies.nodes:
+        if not (node.online or node.unclean or node.container):
+            if any(rsc.settings.managed and node in rsc.must_stop_on for rsc in node.running):
+                demand_fencing(node, say("reasons.unrunnable"))
 
 
 def update_shutdown_locks(tallies: Tallies) -> None:
