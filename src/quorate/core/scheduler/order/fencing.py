@@ -6,10 +6,11 @@ from collections.abc import Iterable, Iterator
 from itertools import pairwise
 
 from quorate.model.cib.holdings import may_be_running
+from quorate.model.return_codes import OP_STATUS_COMPLETE
 from quorate.model.sentences import say
 
 from ..cluster import Cluster, Message, Node, Requires, Resource
-from ..cluster.queries import fail_count_name, list_departures, strip_instance_number
+from ..cluster.queries import fail_count_name, strip_instance_number
 from ..constraints.orders import OPPOSITE_TASKS
 from ..placement import Placement
 from ..placement.doubts import has_unstoppable_resource_in_doubt
@@ -39,9 +40,8 @@ def add_fencings(cluster: Cluster, placement: Placement, outlook: Outlook, steps
         elif outlook.is_implied(step.task, node) and _is_held_until_fenced(rsc, node):
             followers = [] if rsc.is_bundled else [step]
             if step.task == "stop" and not step.is_latent:
-                # A member may still be receiving the resource, so the source waits too.
-                senders = [source for source, _ in list_departures(rsc)] if node.online else []
-                followers += [stop for stop in steps.of(rsc.top, "stop") if stop.node in (None, *senders)]
+                *_, last_node = dict.fromkeys((*rsc.must_stop_on, *rsc.running_on, node))
+                followers += [stop for stop in steps.of(rsc.top, "stop") if stop.node in (None, last_node)]
             edges += link([outlook.fenced[node]], followers, PRECEDES)
     for (
         pending
@@ -155,7 +155,7 @@ def _find_stopped_on_all(nodes: Iterable[Node]) -> set[str]:
     for node in nodes:
         verdicts: dict[str, bool] = {}
         for history_id, history in node.histories.items():
-            element = history[0].xml.getparent() if history else None
+            element = history[0].xml.getparent() if history and history[-1].status == OP_STATUS_COMPLETE else None
             for name in {history_id, strip_instance_number(history_id)}:
                 verdicts[name] = verdicts.get(name, True) and element is not None and not may_be_running(element)
         stopped_by_node.append({name for name, is_stopped in verdicts.items() if is_stopped})

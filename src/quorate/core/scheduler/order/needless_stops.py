@@ -21,7 +21,7 @@ from ..steps.fencing import Outlook
 from ..steps.probes import is_refreshed
 from ..steps.terms import Step
 from .plan import Plan
-from .probes import list_displaced_containers, list_stand_ins
+from .probes import list_rival_containers, list_stand_ins
 from .remotes import list_contents
 
 _UNDOING_TASK = {"start": "stop", "promote": "demote"}
@@ -118,7 +118,7 @@ class _Rules:
                 yield from self._list_dependents(own)
             else:
                 yield from (effect for effect in self.list_next_effects(own) if effect.rsc is not rsc.parent)
-        for other in list_displaced_containers(self._placement, rsc, node):
+        for other in list_rival_containers(rsc):
             yield _Effect(other, "start", origin)
         if self._policy.refresh_awaits_probe and is_refreshed(rsc, node):
             yield _Effect(rsc.top, "here", node)

@@ -18,7 +18,7 @@ from .fencing import add_fencings, add_shutdowns, add_unfencings, warn_of_blocke
 from .plan import Plan
 from .probe_waits import list_probe_waits
 from .probes import add_probes
-from .remotes import order_contents, order_remote_steps
+from .remotes import list_early_departures, order_contents, order_remote_steps
 
 _LATE_TASKS = ("reload", "reload-agent", "delete", "clear_failcount")  # Changed definitions add these to a solved plan.
 
@@ -56,7 +56,9 @@ def finish_node_steps(
     late_steps = (step for step in plan.inputs if step.interval_ms or step.task in _LATE_TASKS)
     remote_edges = order_remote_steps(cluster, placement, plan.steps, late_steps)
     pairs = [(edge.first, edge.then) for edge in remote_edges if edge.kind is PRECEDES and plan.is_taken(edge.first)]
-    edges = list(_link_without_cycles(plan, pairs + list_probe_waits(cluster, constraints, placement, outlook, plan)))
+    pairs += list_early_departures(placement, plan)
+    pairs += list_probe_waits(cluster, constraints, placement, outlook, plan)
+    edges = list(_link_without_cycles(plan, pairs))
     messages = [*warn_of_unfenced(cluster, placement, outlook), *warn_of_blocked_shutdowns(cluster, placement, plan)]
     unseen_steps, recheck_at = resolve_unseen(cluster)
     new_steps = [step for step in unseen_steps if not plan.taken(step.resource, step.task, step.node)]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from ..cluster import Cluster, Node, Resource, Role
+from ..cluster import Cluster, Resource, Role
 from ..cluster.queries import instances_of, primitives_below
 from ..placement import Placement
 from ..steps.connections import container_of
@@ -19,7 +19,7 @@ def add_probes(cluster: Cluster, placement: Placement, outlook: Outlook, steps: 
     all_probes = []
     by_resource: dict[Resource, list[Step]] = {}
     for node, resources in outlook.unknown.items():
-        obstacle = outlook.obstacles.get(node)
+        obstacle = outlook.obstacle("monitor", node)
         for rsc in () if is_guest_unsettled(placement, node) else resources:
             all_probes.append(probe := create_probe(rsc, node, obstacle))
             by_resource.setdefault(rsc, []).append(probe)
@@ -33,11 +33,15 @@ def add_probes(cluster: Cluster, placement: Placement, outlook: Outlook, steps: 
             edges += link(impossible, list(_list_new_roles(cluster, steps, rsc)), ENABLES)
         for inner in list_contents(rsc):
             edges += link(probes, steps.of(inner, "stop"), PRECEDES)
-        edges += _order_in_bundle(cluster, placement, steps, rsc, probes)
+        edges += _order_in_bundle(cluster, steps, rsc, probes)
     for container, top in list_stand_ins(placement, outlook):
         evidence = steps.of(container, "stop") if container.running_on else by_resource.get(container, ())
         if steps.find(container, "migrate_to") is None:
             edges += link(evidence, steps.of(top, "start"), PRECEDES)
+    for node in cluster.nodes if cluster.policy.promotion_awaits_probe else ():
+        if node.is_guest_interrupted and (container := container_of(node)) in by_resource:
+            for top in dict.fromkeys(rsc.top for rsc in (*node.running_resources, *outlook.unknown.get(node, ()))):
+                edges += link(by_resource[container], steps.of(top, "promote"), PRECEDES)
     return Addition(all_probes, edges)
 
 
@@ -46,12 +50,12 @@ def probe_scope(rsc: Resource) -> Resource:
     return rsc.enclosing_clone or rsc
 
 
-def list_displaced_containers(placement: Placement, rsc: Resource, node: Node | None) -> list[Resource]:
-    """Return the containers of the same bundle that could not run on the node if this container ran there."""
+def list_rival_containers(rsc: Resource) -> list[Resource]:
+    """Return the containers of the same bundle that may not share a host with this container."""
     bundle = rsc.parent if rsc.replica is not None and rsc.replica.container is rsc else None
     if bundle is None or bundle.bundle is None or bundle.bundle.replicas_per_host != 1:
         return []
-    return [other for other in instances_of(bundle) if other is not rsc and placement.node_of(other) is node]
+    return [other for other in instances_of(bundle) if other is not rsc]
 
 
 def list_stand_ins(placement: Placement, outlook: Outlook) -> Iterator[tuple[Resource, Resource]]:
@@ -76,14 +80,11 @@ def _list_new_roles(cluster: Cluster, steps: StepIndex, rsc: Resource) -> Iterat
                 yield from (promotion for promotion in steps.of(part, "promote") if promotion.node not in kept_on)
 
 
-def _order_in_bundle(
-    cluster: Cluster, placement: Placement, steps: StepIndex, rsc: Resource, probes: Sequence[Step]
-) -> Iterator[Edge]:
+def _order_in_bundle(cluster: Cluster, steps: StepIndex, rsc: Resource, probes: Sequence[Step]) -> Iterator[Edge]:
     if (replica := rsc.replica) is None:
         return
-    for probe in probes:
-        for other in list_displaced_containers(placement, rsc, probe.node):
-            yield from link([probe], steps.of(other, "start"), PRECEDES)
+    starts = {start.node: start for rival in list_rival_containers(rsc) for start in steps.of(rival, "start")}
+    yield from (Edge(probe, PRECEDES, starts[probe.node]) for probe in probes if probe.node in starts)
     if rsc is replica.remote and not cluster.policy.bundle_daemon:
         # Pacemaker's probe of a connection needs the address of the container.
         kinds = [PRECEDES] if replica.container.running_on else [PRECEDES, ENABLES]

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import product
 
 from ..cluster import Cluster, Node, Resource
 from ..cluster.queries import guest_connection_in, is_blocked
 from ..placement import Placement
-from ..steps.connections import DOWNWARD_TASKS, is_healthy, is_wanted, uses_next_session
+from ..steps.connections import DOWNWARD_TASKS, is_wanted, uses_next_session
 from ..steps.terms import Step, StepIndex
 from .edges import ENABLES, FORCES, PRECEDES, Edge, link
+from .plan import Plan
 
 _UNORDERED_TASKS = frozenset({"notify", "lrm_delete"})
 
@@ -44,12 +46,17 @@ def order_remote_steps(
         if rsc is None or node is None or (connection := node.remote_resource) is None or step.task in _UNORDERED_TASKS:
             continue
         yield from _order_in_session(cluster, placement, steps, node, connection, step)
-        if step.task == "start":
-            departures = [stop for stop in steps.of(rsc, "stop") if stop.node is not node]
-            yield from link(steps.of(connection, "start"), departures, PRECEDES)
         if step.task in ("start", "promote") and connection.container is not None:
             for start in _awaited_starts(cluster, placement, steps, connection.container):
                 yield from link([start], [step], PRECEDES, ENABLES, *([] if start.is_pseudo else [FORCES]))
+
+
+def list_early_departures(placement: Placement, plan: Plan) -> Iterator[tuple[Step, Step]]:
+    """Yield each start of a connection with the stops of what moves to its node. If it fails, those keep running."""
+    for rsc, assignment in placement.assignments.items():
+        if (node := assignment.node) is not None and node.remote_resource is not None:
+            departures = [stop for stop in plan.taken(rsc, "stop") if stop.node is not node]
+            yield from product(plan.taken(node.remote_resource, "start"), departures)
 
 
 def _order_in_session(
@@ -74,6 +81,6 @@ def _order_in_session(
 
 def _awaited_starts(cluster: Cluster, placement: Placement, steps: StepIndex, rsc: Resource) -> Sequence[Step]:
     """Return the start of a connection or container, unless it is up and the cluster leaves it alone."""
-    is_up = not rsc.failed and not rsc.start_pending and any(map(is_healthy, rsc.running_on))
+    is_up = not rsc.failed and not rsc.start_pending and any(host.online for host in rsc.running_on)
     is_left_up = is_up and rsc in placement.assignments and not placement.assignments[rsc].managed
     return () if is_left_up and cluster.policy.usable_connection else steps.of(rsc, "start")
