@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from quorate.model.graph import Action, ActionKind, Graph, Synapse
 from quorate.model.values import INFINITY
 
-from ..cluster import GROUP, PRIMITIVE, Cluster, Node, Resource
+from ..cluster import BUNDLE, CLONE, GROUP, PRIMITIVE, Cluster, Node, Resource
 from ..cluster.queries import guest_connection_in
 from ..order.plan import Plan
 from ..placement import Placement
@@ -20,8 +20,7 @@ _CLUSTER_TASKS = frozenset({"stonith", "do_shutdown", "clear_failcount", "lrm_de
 
 def build_graph(cluster: Cluster, placement: Placement, plan: Plan, recheck_at: int | None) -> Graph:
     """Return the graph with one synapse for each step that is taken."""
-    owners = (*_list_resources(placement.resources), None)
-    steps = [step for owner in owners for step in plan.steps.of(owner) if step in plan.inputs]
+    steps = _sort_steps(placement, plan)
     action_ids = {step: number for number, step in enumerate(steps, 1)}
     writer = AttributeWriter(cluster, placement, plan)
     synapses = []
@@ -50,11 +49,22 @@ def operation_key(step: Step) -> str:
     return key if rsc is None or rsc.history_id == rsc.id else rsc.history_id + key.removeprefix(rsc.id)
 
 
-def _list_resources(resources: Sequence[Resource]) -> Iterator[Resource]:
+def _sort_steps(placement: Placement, plan: Plan) -> list[Step]:
+    """Return the taken steps in the order of the synapses, which is close to Pacemaker's."""
+    bundles = [rsc for rsc in reversed(placement.resources) if rsc.kind is BUNDLE]
+    owners = (*_list_owners(placement.resources), *bundles, None)
+    steps = [step for owner in owners for step in reversed(plan.steps.of(owner)) if step in plan.inputs]
+    return steps
+
+
+def _list_owners(resources: Sequence[Resource]) -> Iterator[Resource]:
     for rsc in resources:
-        yield rsc
+        if rsc.kind in (PRIMITIVE, GROUP):
+            yield rsc
         if rsc.children:
-            yield from _list_resources(rsc.children)
+            yield from _list_owners(rsc.children)
+        if rsc.kind is CLONE:
+            yield rsc
 
 
 def _build_action(placement: Placement, plan: Plan, step: Step, action_id: int, attributes: dict[str, str]) -> Action:
