@@ -12,7 +12,7 @@ import msgspec
 from lxml import etree
 
 from quorate.core.scheduler import schedule, unpack
-from quorate.core.scheduler.cluster import Cluster
+from quorate.core.scheduler.cluster import Assumptions, Cluster
 from quorate.core.scheduler.execution import TransitionSimulator
 from quorate.core.scheduler.output.scores import list_score_lines
 from quorate.core.scheduler.pipeline import Schedule
@@ -295,7 +295,8 @@ def _simulate(simulation: _Simulation, decisions: Schedule, show_status: bool) -
         if simulation.time_notice:
             simulation.print_line(simulation.time_notice)
         simulation.print_line()
-        _print_status(simulation, unpack(resulting_cib, simulation.now), "Revised Cluster Status")
+        revised = unpack(resulting_cib, simulation.now, Assumptions(hides_pending_tasks=True))
+        _print_status(simulation, revised, "Revised Cluster Status")
     return Exit.OK
 
 

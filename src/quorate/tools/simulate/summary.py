@@ -8,6 +8,7 @@ from typing import NamedTuple
 from quorate.core.scheduler.cluster import PRIMITIVE, ROLE_TEXT, Node, Resource, Role
 from quorate.core.scheduler.cluster.queries import current_node
 from quorate.core.scheduler.order.notifications import role_before
+from quorate.core.scheduler.order.phases import lineage_of
 from quorate.core.scheduler.order.plan import Plan
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.core.scheduler.steps.terms import Step
@@ -66,7 +67,7 @@ def format_summary(schedule: Schedule) -> list[str]:
 def fencing_messages(schedule: Schedule) -> list[Sentence]:
     """Return a message for each fencing and unfencing that is needed."""
     messages = []
-    for step in reversed(schedule.plan.steps.of(None, "stonith")):
+    for step in sorted(reversed(schedule.plan.steps.of(None, "stonith")), key=_fencing_rank):
         if step in schedule.plan.needed and step.node is not None:
             container = step.node.remote_resource.container if step.node.remote_resource else None
             name = f"{step.node.name} (resource: {container.id})" if container else step.node.name
@@ -76,6 +77,11 @@ def fencing_messages(schedule: Schedule) -> list[Sentence]:
             else:
                 messages.append(say("reasons.fence", action=action, node=name))
     return messages
+
+
+def _fencing_rank(step: Step) -> tuple[bool, bool]:
+    """Guest nodes come first, and unfencings last."""
+    return not step.is_pseudo, step.meta["stonith_action"] == "on"
 
 
 def resource_changes(schedule: Schedule) -> list[SummaryLine]:
@@ -159,11 +165,11 @@ def _format_reason(plan: Plan, step: Step, is_wanted: bool) -> str:
 
 
 def _explain(plan: Plan, step: Step) -> str:
-    """Return why the step is impossible, or else why it is needed. The resource's own steps are traced to their cause."""
-    rsc = step.resource
+    """Return why the step is impossible, or else why it is needed. Its own and its parents' steps are no cause."""
+    lineage = list(lineage_of(step.resource)) if step.resource else []
     while edge := plan.impossible[step] if step in plan.impossible else plan.needed.get(step):
         step = edge.first
-        if step.resource is not rsc:
-            subject = f"{step.resource.id} {step.task}" if step.resource else step.task
+        if step.resource not in lineage:
+            subject = f"{step.resource.id} {step.task}" if step.resource else step.key
             return f"{'unrunnable' if step in plan.impossible else 'required'} {subject}"
     return step.obstacle or in_words(step.reason or "")

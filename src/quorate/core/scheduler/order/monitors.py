@@ -53,7 +53,8 @@ def add_monitors(cluster: Cluster, placement: Placement, outlook: Outlook, chang
             reloads = [remedy.step for remedy in remedies if remedy.step.task == "reload-agent"]
             for node, role in _find_watched_roles(cluster, rsc, wanted, recurring).items():
                 if not node.maintenance and outlook.obstacle("monitor", node) is None:
-                    insertions += _adjust_monitors(plan, rsc, node, role, recurring, own_changes, reloads)
+                    route = [*_list_steps_to_role(plan, rsc, node, role, wanted.managed), *reloads]
+                    insertions += _adjust_monitors(plan, rsc, node, role, recurring, own_changes, route)
             if cluster.have_remote_nodes and wanted.node is not None:
                 insertions += _renew_on_former_guests(plan, rsc, wanted.node)
     edges = [Edge(first, PRECEDES, step) for step, follows, _ in insertions for first in follows]
@@ -70,7 +71,7 @@ def _find_objection(rsc: Resource, op: ConfiguredOperation) -> Message | None:
             return Message("op-twice", text, rsc.id, "error")
     if name in _ONE_TIME_TASKS:
         return Message("op-recurring", say("warnings.op-recurring", operation=name, resource=rsc.id), rsc.id)
-    if op.role is Role.UNKNOWN and (role := op.xml.get("role")):
+    if op.role is Role.UNKNOWN and (role := op.xml.get("role")) is not None:
         return Message("role", say("warnings.operation-role", name=op.xml.get("id", ""), role=role), rsc.id)
     return None
 
@@ -93,13 +94,14 @@ def _adjust_monitors(
     role: Role,
     recurring: Sequence[ConfiguredOperation],
     changes: Sequence[Change],
-    reloads: Sequence[Step],
+    route: Sequence[Step],
 ) -> Iterator[_Insertion]:
     """Yield the steps that give the resource the recurring operations of the role that it will have on the node."""
     active = _list_active(rsc, node)
     outdated = [change.op for change in changes if change.remedy is Remedy.RENEW]
-    route = _list_steps_to_role(plan, rsc, node, role)
-    restarts = [step for step in route if step.task in ("start", "stop") and step in plan.needed]
+    is_new_run = any(
+        step.task == "reload-agent" or (step.task in ("start", "stop") and step in plan.needed) for step in route
+    )
     is_reconnected = _is_reconnected(plan, node)
     is_reached = (node.online or is_reconnected) and not any(step in plan.impossible for step in route)
     for op in recurring:
@@ -107,14 +109,14 @@ def _adjust_monitors(
         entries = [entry for entry in active if entry.interval_ms == interval_ms and entry.task == task]
         is_current = entries and not any(entry.is_pending or entry in outdated for entry in entries)
         if op.role is role or (op.role is Role.UNKNOWN and role in (Role.STARTED, Role.UNPROMOTED)):
-            if is_reached and (not is_current or restarts or reloads or is_reconnected):
+            if is_reached and (not is_current or is_new_run or is_reconnected):
                 monitor = Step(task, rsc, node, interval_ms, meta=_META_BY_ROLE.get(role, {}))
-                yield _Insertion(monitor, [*route, *reloads])
+                yield _Insertion(monitor, route)
         elif not entries or not node.online:
             continue
         elif op.role is Role.STOPPED:
             yield _Insertion(_cancellation(rsc, entries[0]), precedes=plan.steps.of(rsc, "start"))
-        elif is_current and role is not Role.STOPPED and all(step.is_latent for step in restarts):
+        elif is_current and role is not Role.STOPPED:
             role_change = "demote" if rsc.role is Role.PROMOTED else "promote"
             yield _Insertion(_cancellation(rsc, entries[0]), precedes=plan.steps.of(rsc, role_change))
 
@@ -140,11 +142,12 @@ def _is_reconnected(plan: Plan, node: Node) -> bool:
     return connection is not None and any(not start.is_pseudo for start in plan.taken(connection, "start"))
 
 
-def _list_steps_to_role(plan: Plan, rsc: Resource, node: Node, role: Role) -> list[Step]:
+def _list_steps_to_role(plan: Plan, rsc: Resource, node: Node, role: Role, is_managed: bool) -> list[Step]:
+    """Return the steps on which the role depends. No order can take an unmanaged resource's role away."""
     if role is Role.STOPPED:
         return [step for step in plan.steps.of(rsc) if step.node is node and step.task in ("monitor", "stop")]
-    role_change = "promote" if role is Role.PROMOTED else "demote"
-    return [*plan.steps.of(rsc, "start"), *plan.steps.of(rsc, role_change)]
+    steps = (*plan.steps.of(rsc, "start"), *plan.steps.of(rsc, "promote" if role is Role.PROMOTED else "demote"))
+    return [step for step in steps if is_managed or not step.is_latent or (step.task == "start" and step.obstacle)]
 
 
 def _cancellation(rsc: Resource, op: Operation, **meta: str) -> Step:
@@ -164,7 +167,11 @@ def _list_remedies(plan: Plan, rsc: Resource, wanted: Assignment, changes: Seque
                 insertions.append(_Insertion(Step("delete", rsc, node), stops, starts))
             case Remedy.RELOAD if wanted.managed and not (rsc.failed or stops or plan.taken(rsc, "demote")):
                 insertions.append(_Insertion(Step("reload-agent", rsc, node)))
-            case Remedy.CLEAR if not plan.taken(rsc, "clear_failcount", node):
+            case Remedy.CLEAR if wanted.managed and not plan.taken(rsc, "clear_failcount", node):
                 clearing = Step("clear_failcount", rsc, node, meta={"op_no_wait": "true"})
-                insertions.append(_Insertion(clearing, precedes=starts if rsc.is_remote_connection else ()))
+                insertions.append(
+                    _Insertion(
+                        clearing,
+                    )
+                )
     return list({(insertion.step.key, insertion.step.node): insertion for insertion in insertions}.values())

@@ -10,6 +10,7 @@ from ..cluster import CLONE, Cluster, Discovery, Node, Resource, Role
 from ..cluster.queries import current_node, primitives_below
 from ..constraints import Constraints
 from ..placement import Placement
+from ..steps.fencing import Outlook
 from ..steps.terms import PHASE_ENDS, Step, confirmation_task
 from .edges import PRECEDES, Addition, Edge, link
 from .plan import Plan
@@ -30,10 +31,12 @@ class _Instance(NamedTuple):
     node: Node | None
 
 
-def add_notifications(cluster: Cluster, constraints: Constraints, placement: Placement, plan: Plan) -> Addition:
+def add_notifications(
+    cluster: Cluster, constraints: Constraints, placement: Placement, outlook: Outlook, plan: Plan
+) -> Addition:
     """Return the notifications of all clones, and the variables of the steps that they announce."""
     additions = [
-        _notify_clone(cluster, constraints, placement, plan, clone)
+        _notify_clone(cluster, constraints, placement, outlook, plan, clone)
         for clone in cluster.all_resources
         if clone.notify and clone.kind is CLONE and any(plan.taken(clone, phase) for phase in PHASE_ENDS)
     ]
@@ -45,10 +48,10 @@ def add_notifications(cluster: Cluster, constraints: Constraints, placement: Pla
 
 
 def _notify_clone(
-    cluster: Cluster, constraints: Constraints, placement: Placement, plan: Plan, clone: Resource
+    cluster: Cluster, constraints: Constraints, placement: Placement, outlook: Outlook, plan: Plan, clone: Resource
 ) -> Addition:
     members = list(primitives_below(clone))
-    managed = [rsc for rsc in members if placement.assignments[rsc].managed or plan.adopted]
+    managed = _list_participants(placement, plan, members)
     announced = {phase: _list_announced_steps(cluster, plan, managed, phase) for phase in PHASE_ENDS}
     variables = _role_variables(plan, members) | _node_variables(cluster, constraints, placement, clone)
     for phase, phase_steps in announced.items():
@@ -57,7 +60,7 @@ def _notify_clone(
     edges: list[Edge] = []
     confirmations: list[Step] = []
     early_calls: list[Step] = []
-    for phase, (before, after) in _find_audiences(plan, managed).items():
+    for phase, (before, after) in _find_audiences(outlook, plan, managed).items():
         if not announced[phase]:
             confirmations += plan.taken(clone, confirmation_task(phase))
             continue
@@ -93,6 +96,14 @@ def _notify_clone(
     )
 
 
+def _list_participants(placement: Placement, plan: Plan, members: Sequence[Resource]) -> Sequence[Resource]:
+    """Return the managed members. If one has become unmanaged during a step, all are still told of its end."""
+    unmanaged = {rsc for rsc in members if not placement.assignments[rsc].managed}
+    if any(step.resource in unmanaged for step in plan.adopted):
+        return members
+    return [rsc for rsc in members if rsc not in unmanaged]
+
+
 def _list_announced_steps(cluster: Cluster, plan: Plan, members: Sequence[Resource], phase: str) -> list[Step]:
     """Return the steps that are taken. Impossible stops outside guest nodes are listed too."""
     needed = [step for rsc in members for step in plan.steps.of(rsc, phase) if step in plan.needed]
@@ -109,7 +120,7 @@ def role_before(plan: Plan, rsc: Resource) -> Role:
 
 
 def _find_audiences(
-    plan: Plan, members: Sequence[Resource]
+    outlook: Outlook, plan: Plan, members: Sequence[Resource]
 ) -> dict[str, tuple[Sequence[_Instance], Sequence[_Instance]]]:
     """Return for each phase the instances that run before it, and those that run after it."""
     active = [
@@ -117,9 +128,11 @@ def _find_audiences(
         for rsc in members
         if role_before(plan, rsc) > Role.STOPPED
         for node in rsc.running_on
-        if node.online and not node.unclean and not any(stop.is_pseudo for stop in plan.taken(rsc, "stop", node))
+        if node not in outlook.fenced and outlook.obstacle("notify", node) is None
     ]
-    remaining = [instance for instance in active if not plan.taken(instance.rsc, "stop", instance.node)]
+    remaining = [
+        instance for instance in active if plan.steps.find(instance.rsc, "stop", instance.node) not in plan.needed
+    ]
     started = [_Instance(rsc, start.node) for rsc in members for start in plan.taken(rsc, "start")]
     final = list(dict.fromkeys(remaining + started))
     return {

@@ -80,7 +80,7 @@ class _Planner:
         plan = extend(plan, add_capacity_waits(cluster, plan))
         plan = extend(plan, add_surplus_stops(cluster, self.reliances, plan))
         plan = adopt_in_flight(cluster, routes, plan)
-        plan = extend(plan, add_notifications(cluster, constraints, placement, plan))
+        plan = extend(plan, add_notifications(cluster, constraints, placement, self.outlook, plan))
         plan = extend(plan, finish_node_steps(cluster, constraints, placement, self.outlook, plan))
         plan = extend(plan, mark_healing_steps(cluster, constraints, placement, plan))
         return extend(plan, _report_cycles(plan))

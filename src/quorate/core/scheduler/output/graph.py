@@ -16,6 +16,7 @@ from ..steps.terms import Step
 from .attributes import AttributeWriter
 
 _CLUSTER_TASKS = frozenset({"stonith", "do_shutdown", "clear_failcount", "lrm_delete"})
+_MILESTONE_RANKS = {"promoted": 1, "promote": 1, "stopped": 2, "stop": 2, "running": 3, "start": 3}
 
 
 def build_graph(cluster: Cluster, placement: Placement, plan: Plan, recheck_at: int | None) -> Graph:
@@ -53,8 +54,16 @@ def _sort_steps(placement: Placement, plan: Plan) -> list[Step]:
     """Return the taken steps in the order of the synapses, which is close to Pacemaker's."""
     bundles = [rsc for rsc in reversed(placement.resources) if rsc.kind is BUNDLE]
     owners = (*_list_owners(placement.resources), *bundles, None)
-    steps = [step for owner in owners for step in reversed(plan.steps.of(owner)) if step in plan.inputs]
+    steps: list[Step] = []
+    for owner in owners:
+        taken = [step for step in reversed(plan.steps.of(owner)) if step in plan.inputs]
+        steps += sorted(taken, key=_rank)
     return steps
+
+
+def _rank(step: Step) -> int:
+    """Return the place of a step among those of its resource. Probes come last."""
+    return _MILESTONE_RANKS.get(step.task, 0) if step.node is None else step.task == "monitor" and not step.interval_ms
 
 
 def _list_owners(resources: Sequence[Resource]) -> Iterator[Resource]:
@@ -98,9 +107,9 @@ def _build_action(placement: Placement, plan: Plan, step: Step, action_id: int, 
         router_node=router.name if router else None,
         resource=short_id,
         resource_long_id=None if short_id == rsc.id else rsc.id,
-        resource_class=rsc.agent_class or None,
+        resource_class=rsc.agent_class if rsc.kind is PRIMITIVE else None,
         resource_provider=rsc.agent_provider,
-        resource_type=rsc.agent_type or None,
+        resource_type=rsc.agent_type if rsc.kind is PRIMITIVE else None,
         attributes=attributes,
         priority=INFINITY if _outlasts_abort(step, rsc) else 0,
         in_flight_key=plan.adopted.get(step, ""),
