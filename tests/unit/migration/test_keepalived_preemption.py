@@ -42,8 +42,8 @@ def targets_of(cib: Cib, holder: str, attributes: Mapping[str, str]) -> dict[str
                 f'interval="0" transition-key="1:1:{rc}:x"/></lrm_resource></lrm_resources></lrm>'
             )
         )
-    cluster = schedule(cib.root, NOW).cluster
-    return {resource.id: node.name for node in cluster.nodes for resource in node.assigned_resources}
+    assignments = schedule(cib.root, NOW).placement.assignments
+    return {resource.id: wanted.node.name for resource, wanted in assignments.items() if wanted.node}
 
 
 def weighted(priority: int, line: str, weight: int = -20) -> str:

@@ -74,11 +74,11 @@ def final_node(result: Schedule, rsc: Resource) -> Node | None:
 
 
 def will_connect(result: Schedule, node: Node) -> bool:
-    """Return whether a remote or guest node that is offline gets its connection, with no fencing before that."""
+    """Return whether a remote or guest node that is offline is to be connected, with no fencing before that."""
     connection = node.remote_resource
     if connection is None or node.online or node.fence_reason is not None:
         return False
-    return will_run(result, connection)
+    return result.placement.node_of(connection) is not None
 
 
 def find_unclean_nodes(result: Schedule) -> dict[Node, LocalizedText | None]:

@@ -14,7 +14,7 @@ from .cluster import Cause, Cluster, Node, Reason, Resource, ResourceVariant, Ro
 from .cluster.healing import can_heal
 from .cluster.queries import hard_error_scope
 from .constraints.inheritance import as_dependent
-from .outcome import find_unclean_nodes, is_about_node, primitives, self_and_ancestors, will_connect, will_run
+from .outcome import find_unclean_nodes, is_about_node, primitives, self_and_ancestors, will_run
 from .pipeline import Schedule
 from .waits import find_awaited_service, find_unmet_orders
 
@@ -45,11 +45,13 @@ def find_placement_problems(result: Schedule) -> list[PlacementProblem]:
 
 
 def _list_failure_bans(result: Schedule) -> Iterator[tuple[Resource, Reason]]:
-    """Yield the bans by a fail count or a hard error. That of an anonymous clone is not repeated for its instances."""
+    """Yield the bans by a fail count, a hard error or a failed stop. That of an anonymous clone comes only once."""
     suspects = (rsc for rsc in result.cluster.all_resources if rsc.fail_counts or rsc.contained_resources)
     for rsc in dict.fromkeys([*map(hard_error_scope, suspects), *(ban.rsc for ban in result.cluster.bans)]):
+        # The failed stop of any other resource leads to a fencing or a block, and these are logged.
+        kinds = ("hard-error", "__stop_fail__") if rsc.skips_fencing else ("hard-error",)
         for reason in result.placement.reasons_of(rsc):
-            if reason.cause is Cause.FAIL_COUNT or (reason.cause is Cause.FAILURE and reason.subject == "hard-error"):
+            if reason.cause is Cause.FAIL_COUNT or (reason.cause is Cause.FAILURE and reason.subject in kinds):
                 yield rsc, reason
 
 
@@ -83,8 +85,8 @@ def _is_start_deferred(result: Schedule, rsc: Resource) -> bool:
         return True
     if node is None or _find_cluster_obstacle(result, rsc):
         return False
-    if node.is_bundle_node and not node.online:
-        return will_connect(result, node)
+    if node.is_bundle_node and node.remote_resource is not None and not node.online:
+        return will_run(result, node.remote_resource)
     return not node.online or _find_missing_prerequisite(result, rsc) is None
 
 

@@ -269,6 +269,9 @@ def _to_causes(plan: Schedule, rsc: Resource, reason: Reason) -> Iterator[Explai
         yield explanation.address_cause(rsc, node, subject)
     elif reason.cause is Cause.CLONE_LIMIT:
         yield ExplainedCause(kind=kind, subject=str(subject), resource=str(subject), node=node, score=score)
+    elif reason.cause is Cause.ORDERING:  # No single constraint is known.
+        why = f"its start on {node} would wait forever for what is ordered before it"
+        yield ExplainedCause(kind=cause_kind(Cause.BLOCKED), resource=rsc.id, node=node, score=score, detail=why)
     elif reason.cause is Cause.QUORUM:
         yield ExplainedCause(kind=cause_kind(Cause.OPTION), subject="no-quorum-policy", node=node, score=score)
     elif reason.cause is Cause.STICKINESS:
