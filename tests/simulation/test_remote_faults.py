@@ -7,10 +7,10 @@ from msgspec.structs import replace
 
 from quorate.analysis.shell import run_crm
 from quorate.campaigns.daily.configuration import format_primitive
-from quorate.campaigns.scheduler_mutants import without_rule
+from quorate.campaigns.scheduler_mutants import alter_result, without_rule
 from quorate.core.remotes import hosts
 from quorate.core.replication import apply
-from quorate.core.scheduler.order import fencing as fencing_order
+from quorate.core.scheduler.order import planner
 from quorate.core.scheduler.state import assembly
 from quorate.core.scheduler.steps import fencing as fencing_steps
 from quorate.core.scheduler.steps import probes
@@ -31,17 +31,6 @@ on_both_kinds = pytest.mark.parametrize("form", [form_remote, form_guest])
 
 def disable(module, function, result=False):
     return mock.patch.object(module, function, lambda *_: result)
-
-
-def ignore_fencing_of_hosts():
-    """Let only the stop of its container prove that a guest node is off."""
-    original = fencing_order._order_targets
-
-    def order_targets(cluster, outlook, steps):
-        guests = {node: step for node, step in outlook.fenced.items() if node.is_guest}
-        return original(cluster, replace(outlook, fenced=guests), steps)
-
-    return mock.patch.object(fencing_order, "_order_targets", order_targets)
 
 
 def silence(cluster, seconds):
@@ -250,7 +239,10 @@ def test_the_services_of_a_virtual_machine_in_maintenance_fail_over_once_its_hos
         cluster.wait(30 * SECOND)
         assert cluster.owners("site") in (["n2"], ["n3"]), "stays down"
 
-    assert_catches(ignore_fencing_of_hosts(), scenario, "stopped-in-vain: site")
+    def spare_guests(outlook):
+        return replace(outlook, fenced={node: step for node, step in outlook.fenced.items() if not node.is_guest})
+
+    assert_catches(alter_result(planner, "assess_nodes", spare_guests), scenario, "stays down")
 
 
 def test_the_daemon_of_a_node_in_maintenance_is_stopped_and_started():
