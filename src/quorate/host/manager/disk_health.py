@@ -2,7 +2,7 @@
 
 The result is published in the node attribute `#health-disk`, as Pacemaker's health agents do. It is red for disks of
 the system and of services that run here, and yellow for other disks. A second attribute names the mount points, from
-which `core/scheduler/placement/failed_disks` decides what moves.
+which `core/scheduler/revisions/failed_disks` decides what moves.
 
 A disk counts as frozen if it has had pending requests for `FROZEN_AFTER_NS` without completing any, or has been
 suspended for that long. The check does no disk I/O and uses only the kernel's counters.

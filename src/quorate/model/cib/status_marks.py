@@ -72,7 +72,7 @@ def is_running_elsewhere(history: Element) -> bool:
 # is probed wherever it has no history. But one that was deleted or renamed while running would not be probed, and its
 # history may have been the last trace of it. So the history stays as an empty `lrm_resource` with the sought mark,
 # until the next operation there is recorded. The scheduler probes the resource with the agent that it had when it ran
-# (`core/scheduler/actions/probes`).
+# (`core/scheduler/steps/probes`).
 
 SOUGHT_ATTRIBUTE = "sought"  # An attribute of an `lrm_resource`: it may run there, and nothing else is known.
 DISMISSED = "dismissed"  # Its value if an administrator has cleaned up a failed probe or stop there. Else it is "true".
