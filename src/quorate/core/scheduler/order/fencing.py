@@ -9,7 +9,7 @@ from quorate.model.cib.holdings import may_be_running
 from quorate.model.return_codes import OP_STATUS_COMPLETE
 from quorate.model.sentences import say
 
-from ..cluster import Cluster, Message, Node, Requires, Resource
+from ..cluster import Cluster, Message, Node, Requires, Resource, Role
 from ..cluster.queries import fail_count_name, strip_instance_number
 from ..constraints.orders import OPPOSITE_TASKS
 from ..placement import Placement
@@ -26,30 +26,12 @@ from .plan import Plan
 def add_fencings(cluster: Cluster, placement: Placement, outlook: Outlook, steps: StepIndex) -> Addition:
     if not outlook.fenced:
         return Addition()
-    edges = list(_order_targets(cluster, outlook, steps))
-    stopped = (
-        _find_stopped_on_all({*outlook.unclean, *outlook.fenced}) if cluster.policy.restart_before_fencing else set()
-    )
-    for step in steps:
-        rsc, node = step.resource, step.node
-        if rsc is None or node is None:
-            continue
-        if step.task in ("start", "promote"):
-            if not (_restores_role(steps, rsc, step.task, node) and fail_count_name(rsc) in stopped):
-                edges += link(_list_awaited_fencings(placement, outlook, rsc, step), [step], PRECEDES)
-        elif outlook.is_implied(step.task, node) and _is_held_until_fenced(rsc, node):
-            followers = [] if rsc.is_bundled else [step]
-            if step.task == "stop" and not step.is_latent:
-                *_, last_node = dict.fromkeys((*rsc.must_stop_on, *rsc.running_on, node))
-                followers += [stop for stop in steps.of(rsc.top, "stop") if stop.node in (None, last_node)]
-            edges += link([outlook.fenced[node]], followers, PRECEDES)
-    for (
-        pending
-    ) in cluster.pending_operations:  # Until its fencing, a source that was not lost may still send its guest.
-        source, target = pending.node, pending.migration_target
-        if target is not None and source in outlook.fenced and (source.online or source.shutdown):
-            stops = [stop for stop in steps.of(pending.rsc, "stop") if stop.node is target]
-            edges += link([outlook.fenced[source]], stops, PRECEDES)
+    edges = [
+        *_order_targets(cluster, outlook, steps),
+        *_order_implied_steps(outlook, steps),
+        *_order_doomed_migrations(cluster, outlook, steps),
+        *_order_new_roles(cluster, placement, outlook, steps),
+    ]
     return Addition(list(outlook.fenced.values()), edges)
 
 
@@ -127,6 +109,43 @@ def _order_targets(cluster: Cluster, outlook: Outlook, steps: StepIndex) -> Iter
             yield from link(proofs or steps.of(node.remote_resource, "stop"), [fencing], PRECEDES)
 
 
+def _order_implied_steps(outlook: Outlook, steps: StepIndex) -> Iterator[Edge]:
+    for step in steps:
+        rsc, node = step.resource, step.node
+        if (
+            rsc is None
+            or node is None
+            or not (outlook.is_implied(step.task, node) and _is_held_until_fenced(rsc, node))
+        ):
+            continue
+        fencing = outlook.fenced[node]
+        yield Edge(fencing, ENABLES, step)
+        if not rsc.is_bundled:  # A bundle demotes before it stops the container, which is the fencing.
+            yield Edge(fencing, PRECEDES, step)
+        if step.task == "stop" and not step.is_latent:
+            *_, last_node = dict.fromkeys((*rsc.must_stop_on, *rsc.running_on, node))
+            wholes = [stop for stop in steps.of(rsc.top, "stop") if stop.node in (None, last_node)]
+            yield from link([fencing], wholes, PRECEDES)
+
+
+def _order_doomed_migrations(cluster: Cluster, outlook: Outlook, steps: StepIndex) -> Iterator[Edge]:
+    """Stop a guest on its target only when the node that may still be sending it has been fenced."""
+    for pending in cluster.pending_operations:
+        source, target = pending.node, pending.migration_target
+        if target is not None and source in outlook.fenced and (source.online or source.shutdown):
+            if (stop := steps.find(pending.rsc, "stop", target)) is not None:
+                yield Edge(outlook.fenced[source], PRECEDES, stop)
+
+
+def _order_new_roles(cluster: Cluster, placement: Placement, outlook: Outlook, steps: StepIndex) -> Iterator[Edge]:
+    suspects = {*outlook.unclean, *outlook.fenced}
+    stopped = _find_stopped_on_all(suspects) if cluster.policy.restart_before_fencing else set()
+    for rsc in placement.assignments:
+        for step in (*steps.of(rsc, "start"), *steps.of(rsc, "promote")):
+            if not (fail_count_name(rsc) in stopped and _restores_role(steps, rsc, step)):
+                yield from link(_list_awaited_fencings(placement, outlook, rsc, step), [step], PRECEDES)
+
+
 def _is_held_until_fenced(rsc: Resource, node: Node) -> bool:
     """Return whether the resource counts as active on the node until the fencing has succeeded."""
     is_held_by_member = rsc.is_harmless and node.online and len(rsc.running_on) == 1
@@ -143,10 +162,12 @@ def _list_awaited_fencings(placement: Placement, outlook: Outlook, rsc: Resource
     return [fencing for node, fencing in outlook.fenced.items() if node in allowed and node.index not in known]
 
 
-def _restores_role(steps: StepIndex, rsc: Resource, task: str, node: Node) -> bool:
+def _restores_role(steps: StepIndex, rsc: Resource, step: Step) -> bool:
     """Return whether a start or promotion only gives back what the resource has now."""
-    has_role = steps.find(rsc, OPPOSITE_TASKS[task], node) is not None
-    return has_role and rsc.requires is Requires.FENCING and list(rsc.running_on) == [node] and is_healthy(node)
+    stays = step.node is not None and list(rsc.running_on) == [step.node] and is_healthy(step.node)
+    has_role = step.task == "start" or rsc.role is Role.PROMOTED
+    is_repeated = bool(steps.of(rsc, OPPOSITE_TASKS[step.task]))  # Otherwise it is still in flight.
+    return stays and has_role and is_repeated and rsc.requires is Requires.FENCING
 
 
 def _find_stopped_on_all(nodes: Iterable[Node]) -> set[str]:

@@ -18,7 +18,7 @@ from .fencing import add_fencings, add_shutdowns, add_unfencings, warn_of_blocke
 from .plan import Plan
 from .probe_waits import list_probe_waits
 from .probes import add_probes
-from .remotes import list_early_departures, order_contents, order_remote_steps
+from .remotes import RemoteRules, list_early_departures
 
 _LATE_TASKS = ("reload", "reload-agent", "delete", "clear_failcount")  # Changed definitions add these to a solved plan.
 
@@ -44,8 +44,9 @@ def add_node_steps(
     )
     new_steps = [step for addition in additions for step in addition.steps]
     edges = [edge for addition in additions for edge in addition.edges]
-    edges += order_contents(cluster, placement, steps)
-    edges += order_remote_steps(cluster, placement, steps, (*steps, *new_steps))
+    remote_rules = RemoteRules(cluster, placement, steps)
+    edges += remote_rules.order_contents()
+    edges += remote_rules.order_steps((*steps, *new_steps))
     return Addition(new_steps, edges)
 
 
@@ -54,7 +55,7 @@ def finish_node_steps(
 ) -> Addition:
     """Return the waits and warnings that depend on the solved plan, and the steps that stand apart from it."""
     late_steps = (step for step in plan.inputs if step.interval_ms or step.task in _LATE_TASKS)
-    remote_edges = order_remote_steps(cluster, placement, plan.steps, late_steps)
+    remote_edges = RemoteRules(cluster, placement, plan.steps).order_steps(late_steps)
     pairs = [(edge.first, edge.then) for edge in remote_edges if edge.kind is PRECEDES and plan.is_taken(edge.first)]
     pairs += list_early_departures(placement, plan)
     pairs += list_probe_waits(cluster, constraints, placement, outlook, plan)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from ..cluster import Cluster, Resource, Role
 from ..cluster.queries import instances_of, primitives_below
@@ -25,29 +25,17 @@ def add_probes(cluster: Cluster, placement: Placement, outlook: Outlook, steps: 
             by_resource.setdefault(rsc, []).append(probe)
     edges: list[Edge] = []
     for rsc, probes in by_resource.items():
-        scope = probe_scope(rsc)
+        scope = rsc.enclosing_clone or rsc
         edges += link(probes, steps.of(scope, "start"), PRECEDES)
         if cluster.policy.promotion_awaits_probe:
             edges += link(probes, steps.of(scope, "promote"), PRECEDES)
         if impossible := [probe for probe in probes if probe.obstacle is not None]:
-            edges += link(impossible, list(_list_new_roles(cluster, steps, rsc)), ENABLES)
+            edges += link(impossible, list(_list_new_roles(cluster, steps, scope)), ENABLES)
         for inner in list_contents(rsc):
             edges += link(probes, steps.of(inner, "stop"), PRECEDES)
         edges += _order_in_bundle(cluster, steps, rsc, probes)
-    for container, top in list_stand_ins(placement, outlook):
-        evidence = steps.of(container, "stop") if container.running_on else by_resource.get(container, ())
-        if steps.find(container, "migrate_to") is None:
-            edges += link(evidence, steps.of(top, "start"), PRECEDES)
-    for node in cluster.nodes if cluster.policy.promotion_awaits_probe else ():
-        if node.is_guest_interrupted and (container := container_of(node)) in by_resource:
-            for top in dict.fromkeys(rsc.top for rsc in (*node.running_resources, *outlook.unknown.get(node, ()))):
-                edges += link(by_resource[container], steps.of(top, "promote"), PRECEDES)
+    edges += _order_after_containers(cluster, placement, outlook, steps, by_resource)
     return Addition(all_probes, edges)
-
-
-def probe_scope(rsc: Resource) -> Resource:
-    """Return the resource whose start depends on a primitive's probes: its clone, or else the primitive."""
-    return rsc.enclosing_clone or rsc
 
 
 def list_rival_containers(rsc: Resource) -> list[Resource]:
@@ -69,9 +57,27 @@ def list_stand_ins(placement: Placement, outlook: Outlook) -> Iterator[tuple[Res
                 yield container, top
 
 
+def _order_after_containers(
+    cluster: Cluster,
+    placement: Placement,
+    outlook: Outlook,
+    steps: StepIndex,
+    probes: Mapping[Resource, Sequence[Step]],
+) -> Iterator[Edge]:
+    """Let a container's stop or probe take the place of the probes on its guest node."""
+    for container, top in list_stand_ins(placement, outlook):
+        evidence = steps.of(container, "stop") if container.running_on else probes.get(container, ())
+        if steps.find(container, "migrate_to") is None:
+            yield from link(evidence, steps.of(top, "start"), PRECEDES)
+    for node in cluster.nodes if cluster.policy.promotion_awaits_probe else ():
+        if node.is_guest_interrupted and (machine := container_of(node)) is not None:
+            for top in dict.fromkeys(rsc.top for rsc in (*node.running_resources, *outlook.unknown.get(node, ()))):
+                yield from link(probes.get(machine, ()), steps.of(top, "promote"), PRECEDES)
+
+
 def _list_new_roles(cluster: Cluster, steps: StepIndex, rsc: Resource) -> Iterator[Step]:
     """Yield the steps that would add an owner if the resource were active on a node that cannot be probed."""
-    for instance in probe_scope(rsc).children or [rsc]:
+    for instance in rsc.children or [rsc]:
         for part in primitives_below(instance):
             if not instance.running_on:
                 yield from steps.of(part, "start")

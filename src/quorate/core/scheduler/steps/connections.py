@@ -35,14 +35,13 @@ def is_leaving(placement: Placement, node: Node) -> bool:
 
 def uses_next_session(placement: Placement, connection: Resource, task: str) -> bool:
     """Return whether a task goes over the connection as the plan leaves it, and not as it is now."""
-    if task in ("start", "promote"):
+    if not is_wanted(placement, connection):
+        return task in ("start", "promote")  # That makes them impossible.
+    if task not in DOWNWARD_TASKS or (task == "migrate_from" and connection.failed):
         return True
-    hosts = connection.running_on if connection.partial_migration_target is None else ()
+    has_moved = connection.partial_migration_target is placement.node_of(connection)
     # The next session of a guest may find it restarted, so even a doomed host has to serve.
-    is_open = any(is_healthy(host) or connection.container is not None for host in hosts)
-    if task == "migrate_from" and connection.failed:
-        is_open = False
-    return is_wanted(placement, connection) and not (is_open and task in DOWNWARD_TASKS)
+    return has_moved or not any(is_healthy(host) or connection.container is not None for host in connection.running_on)
 
 
 def router_node(placement: Placement, step: Step) -> Node | None:

@@ -62,7 +62,7 @@ def assess_nodes(cluster: Cluster, constraints: Constraints, placement: Placemen
         unclean=unclean,
         fenced={node: _create_fencing(cluster, placement, node, due[node]) for node in targets},
         obstacles={node: obstacle for node in nodes if (obstacle := _find_obstacle(cluster, node, node in reachable))},
-        unknown={node: resources for node, resources in unknown.items() if node not in targets},
+        unknown={node: resources for node, resources in unknown.items() if node.is_guest or node not in targets},
     )
 
 
