@@ -11,11 +11,12 @@ from copy import deepcopy
 import msgspec
 from lxml import etree
 
-from quorate.core.scheduler import schedule, unpack
+from quorate.core.scheduler import schedule
 from quorate.core.scheduler.cluster import Assumptions, Cluster
 from quorate.core.scheduler.execution import TransitionSimulator
 from quorate.core.scheduler.output.scores import list_score_lines
 from quorate.core.scheduler.pipeline import Schedule
+from quorate.core.scheduler.state import unpack
 from quorate.model.cib import Cib, validate
 from quorate.model.dates.time import clamp_to_calendar, format_utc_moment, parse_rule_time
 from quorate.model.dates.zones import LocalTime

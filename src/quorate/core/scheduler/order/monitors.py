@@ -103,7 +103,7 @@ def _adjust_monitors(
         step.task == "reload-agent" or (step.task in ("start", "stop") and step in plan.needed) for step in route
     )
     is_reconnected = _is_reconnected(plan, node)
-    is_reached = (node.online or is_reconnected) and not any(step in plan.impossible for step in route)
+    is_reached = _stays_connected(plan, node) and not any(step in plan.impossible for step in route)
     for op in recurring:
         task, interval_ms = op.name or "", op.interval_ms
         entries = [entry for entry in active if entry.interval_ms == interval_ms and entry.task == task]
@@ -117,8 +117,10 @@ def _adjust_monitors(
         elif op.role is Role.STOPPED:
             yield _Insertion(_cancellation(rsc, entries[0]), precedes=plan.steps.of(rsc, "start"))
         elif is_current and role is not Role.STOPPED:
-            role_change = "demote" if rsc.role is Role.PROMOTED else "promote"
-            yield _Insertion(_cancellation(rsc, entries[0]), precedes=plan.steps.of(rsc, role_change))
+            if rsc.role is Role.PROMOTED:
+                yield _Insertion(_cancellation(rsc, entries[0]), precedes=plan.steps.of(rsc, "demote"))
+            elif all(start.is_latent for start in plan.steps.of(rsc, "start")):  # Otherwise the stop ends it in time.
+                yield _Insertion(_cancellation(rsc, entries[0]), precedes=plan.steps.of(rsc, "promote"))
 
 
 def _renew_on_former_guests(plan: Plan, rsc: Resource, target: Node) -> Iterator[_Insertion]:
@@ -136,6 +138,14 @@ def _list_active(rsc: Resource, node: Node) -> list[Operation]:
     ]
 
 
+def _stays_connected(plan: Plan, node: Node) -> bool:
+    """Return whether the node is online at the end of the plan."""
+    connection = node.remote_resource
+    if connection is None:
+        return node.online
+    return bool(plan.taken(connection, "start")) or (node.online and not plan.taken(connection, "stop"))
+
+
 def _is_reconnected(plan: Plan, node: Node) -> bool:
     """Return whether the plan starts the connection to the node. Its live migration does not count."""
     connection = node.remote_resource
@@ -145,7 +155,8 @@ def _is_reconnected(plan: Plan, node: Node) -> bool:
 def _list_steps_to_role(plan: Plan, rsc: Resource, node: Node, role: Role, is_managed: bool) -> list[Step]:
     """Return the steps on which the role depends. No order can take an unmanaged resource's role away."""
     if role is Role.STOPPED:
-        return [step for step in plan.steps.of(rsc) if step.node is node and step.task in ("monitor", "stop")]
+        tasks = ("monitor", "stop") if is_managed else ("stop",)
+        return [step for step in plan.steps.of(rsc) if step.node is node and step.task in tasks]
     steps = (*plan.steps.of(rsc, "start"), *plan.steps.of(rsc, "promote" if role is Role.PROMOTED else "demote"))
     return [step for step in steps if is_managed or not step.is_latent or (step.task == "start" and step.obstacle)]
 
@@ -161,7 +172,7 @@ def _list_remedies(plan: Plan, rsc: Resource, wanted: Assignment, changes: Seque
     insertions = []
     for remedy, node, op in changes:
         match remedy if is_healthy(node) else None:
-            case Remedy.CANCEL if wanted.node is not None:
+            case Remedy.CANCEL if wanted.node is not None and (node.is_guest or _stays_connected(plan, node)):
                 insertions.append(_Insertion(_cancellation(rsc, op, call_id=str(op.call_id)), stops))
             case Remedy.DELETE if wanted.managed:
                 insertions.append(_Insertion(Step("delete", rsc, node), stops, starts))

@@ -181,18 +181,23 @@ def _role_variables(plan: Plan, members: Sequence[Resource]) -> dict[str, str]:
     inactive_ids = sorted(rsc.id for rsc, role in roles.items() if role is Role.STOPPED)
     variables = {"notify_inactive_resource": _format_list(inactive_ids)}
     for name, listed in _ROLES_BY_LIST.items():
-        variables |= _list_variables(name, {rsc.id: current_node(rsc) for rsc in members if roles[rsc] in listed})
+        variables |= _list_variables(
+            name, [_Instance(rsc, current_node(rsc)) for rsc in members if roles[rsc] in listed]
+        )
     return variables
 
 
 def _step_variables(phase: str, steps: Sequence[Step]) -> dict[str, str]:
-    return _list_variables(phase, {step.resource.id: step.node for step in steps if step.resource})
+    return _list_variables(phase, [_Instance(step.resource, step.node) for step in steps if step.resource])
 
 
-def _list_variables(name: str, nodes: Mapping[str, Node | None]) -> dict[str, str]:
+def _list_variables(name: str, instances: Sequence[_Instance]) -> dict[str, str]:
     """Return the pair of variables that lists instances, and their nodes in the same order."""
-    names = {rsc_id: node.name for rsc_id in sorted(nodes) if (node := nodes[rsc_id])}
-    return {f"notify_{name}_resource": _format_list(names), f"notify_{name}_uname": _format_list(names.values())}
+    pairs = sorted({(rsc.id, node.name) for rsc, node in instances if node})
+    return {
+        f"notify_{name}_resource": _format_list(rsc_id for rsc_id, _ in pairs),
+        f"notify_{name}_uname": _format_list(node_name for _, node_name in pairs),
+    }
 
 
 def _node_variables(
