@@ -26,6 +26,7 @@ from .revisions.doubts import list_doubt_fencings, tighten_holds
 from .revisions.failed_disks import avoid_failed_disks
 from .revisions.futility import ban_futile_instances, keep_providers
 from .revisions.waived_bans import waive_last_bans
+from .steps.fencing import assess_nodes
 from .state import unpack
 from .state.overlaps import assigned_survivors, preferred_survivors
 
@@ -101,9 +102,10 @@ class _Passes:
         if survivors := assigned_survivors(cluster, placement.node_of):
             cluster, constraints = self._read(replace(assumptions, survivors={**assumptions.survivors, **survivors}))
             placement = place(cluster, constraints, restrictions)
+        outlook = assess_nodes(cluster, constraints, placement)
         placement, gaps = withdraw_unsupported(constraints.orders, placement)
         return Draft(
-            cluster, constraints, restrictions, placement, make_plan(cluster, constraints, placement, gaps), gaps
+            cluster, constraints, restrictions, placement, make_plan(cluster, constraints, placement, outlook, gaps), gaps
         )
 
     def _read(self, assumptions: Assumptions) -> tuple[Cluster, Constraints]:

@@ -79,7 +79,7 @@ def list_member_edges(
             yield from link(stops, later_stops, FORCES)
         stops_beneath[later] = stops or stops_beneath.get(earlier, ())
         if not routes[earlier].sources:
-            yield from link(later_stops, starts, PRECEDES, hold)
+            yield from link(later_stops, starts, PRECEDES, *(() if routes[earlier].awaited_task else (hold,)))
             yield from link(later_stops, stops_beneath[later], PRECEDES)
         if earlier.top.promotable:
             yield from link(proofs_of(steps, earlier, "promote"), steps.of(later, "promote"), PRECEDES, ENABLES, FORCES)

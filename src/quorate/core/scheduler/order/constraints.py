@@ -16,7 +16,7 @@ from ..steps.routes import Routes
 from ..steps.terms import PHASE_ENDS, Step, StepIndex
 from .edges import ENABLES, FORCES, PRECEDES, SUPPORTS, Addition, Edge, link, require_when_needed
 from .interleaving import is_order_interleaved, pair_instances
-from .phases import ROLE_CHANGES, confirmations_of, milestone, proofs_of, sole_node, work_of
+from .phases import ASCENTS, ROLE_CHANGES, confirmations_of, milestone, proofs_of, sole_node, work_of
 
 
 def expand_orders(
@@ -77,13 +77,13 @@ class _Expansion:
             yield from self._bind(order, order.first, order.then)
 
     def _sequence(self, order: Order, first: Resource, then: Resource) -> Iterator[Edge]:
-        if order.kind is OrderKind.OPTIONAL and order.first_task == "stop" and self._is_migrating(first):
+        if order.kind is OrderKind.OPTIONAL and order.first_task == "stop" and (self._is_migrating(first) or self._is_unawaited(first)):
             return
         steps, task = self._steps, order.then_task
         firsts = confirmations_of(steps, first, order.first_task)
         if self._is_unawaited(first):
             firsts = steps.of(first, order.first_task)
-        if self._policy.partial_stop and task == "demote" and not self._work_of(then, task):
+        if self._policy.partial_stop and task == "demote" and steps.of(then, task) and not self._work_of(then, task):
             task = "stop"  # The dependent has outlived the promotion, and must not outlive the instances too.
         yield from link(firsts, steps.of(then, task), PRECEDES)
 
@@ -97,9 +97,12 @@ class _Expansion:
             for step in self._work_of(then, order.then_task):
                 yield from require_when_needed(proofs, step)
             return
-        is_stuck = task == "stop" and first.kind is PRIMITIVE and self._routes[first].blocked
-        if order.is_dependency or (is_stuck and (then.kind is PRIMITIVE or not self._policy.partial_stop)):
-            yield from link(proofs_of(steps, first, task), steps.of(then, order.then_task), ENABLES)
+        if order.is_dependency:
+            thens = steps.of(then, order.then_task) if order.then_task in ASCENTS else self._work_of(then, order.then_task)
+            yield from link(proofs_of(steps, first, task), thens, ENABLES)
+        elif task == "stop" and first.kind is PRIMITIVE and self._routes[first].blocked:
+            if then.kind is PRIMITIVE or not self._policy.partial_stop:
+                yield from link(steps.of(first, task), steps.of(then, order.then_task), ENABLES)
         if not order.is_inverse and not self._is_migrating(first):
             yield from self._renew(first, task, then, self._work_of(then, order.then_task))
 

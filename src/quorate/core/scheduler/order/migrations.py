@@ -43,7 +43,7 @@ def find_cold_moves(
                 continue
             if guest is dependent and provider in guests:
                 followers.setdefault(provider, []).append(guest)
-            elif guest is dependent and is_interrupted(provider):
+            elif guest is dependent and (is_interrupted(provider) or _is_inserted(routes, provider, guest)):
                 cold.append(guest)
             elif shift := find_shift(provider):
                 if guests[guest].target in shift.start_nodes or shift.stop_nodes.issuperset(provider.running_on):
@@ -99,6 +99,11 @@ def _is_interrupted(routes: Routes, plan: Plan, provider: Resource) -> bool:
     if provider.kind is CLONE:
         return any(routes[part].is_interrupted and plan.taken(part, "start") for part in primitives_below(provider))
     return any(step in plan.needed for step in plan.steps.of(provider, "stop"))
+
+
+def _is_inserted(routes: Routes, provider: Resource, guest: Resource) -> bool:
+    """Return whether the provider is a member of the guest's group that has yet to start."""
+    return guest.parent is not None and provider.parent is guest.parent and not routes[provider].sources
 
 
 def _find_shift(policy: Policy, plan: Plan, provider: Resource) -> _Shift | None:

@@ -12,7 +12,7 @@ from ..constraints import Constraints
 from ..cycles import find_cycles
 from ..placement import Placement
 from ..steps.definitions import find_changes
-from ..steps.fencing import assess_nodes
+from ..steps.fencing import Outlook
 from ..steps.lifecycle import Circumstances, find_demands, list_lifecycle_steps
 from ..steps.routes import Routes, call_off, find_routes, rewind
 from ..steps.terms import StepIndex
@@ -37,9 +37,9 @@ from .solver import extend, solve
 from .surplus import add_surplus_stops
 
 
-def make_plan(cluster: Cluster, constraints: Constraints, placement: Placement, gaps: Sequence[Gap]) -> Plan:
-    planner = _Planner(cluster, constraints, placement)
-    routes: Routes = find_routes(cluster, placement, planner.outlook, planner.changes.restarts)
+def make_plan(cluster: Cluster, constraints: Constraints, placement: Placement, outlook: Outlook, gaps: Sequence[Gap]) -> Plan:
+    planner = _Planner(cluster, constraints, placement, outlook)
+    routes: Routes = find_routes(cluster, placement, outlook, planner.changes.restarts)
     lost = {part: routes[part]._replace(lost_node=gap.node) for gap in gaps for part in primitives_below(gap.instance)}
     routes, plan = planner.settle({**routes, **lost})
     if lasting := list_lasting(cluster, routes, plan):
@@ -50,9 +50,9 @@ def make_plan(cluster: Cluster, constraints: Constraints, placement: Placement, 
 class _Planner:
     """Holds what is the same for all routes that are tried."""
 
-    def __init__(self, cluster: Cluster, constraints: Constraints, placement: Placement) -> None:
+    def __init__(self, cluster: Cluster, constraints: Constraints, placement: Placement, outlook: Outlook) -> None:
         self.cluster, self.constraints, self.placement = cluster, constraints, placement
-        self.outlook = assess_nodes(cluster, constraints, placement)
+        self.outlook = outlook
         self.changes = find_changes(cluster, placement)
         self.orders = [narrow_order(cluster, constraints, placement, order) for order in constraints.orders]
         self.reliances = list_reliances(cluster, self.orders)
@@ -78,7 +78,7 @@ class _Planner:
         plan = extend(plan, add_monitors(cluster, placement, self.outlook, self.changes, plan))
         plan = extend(plan, add_remaining_steps(cluster, self.reliances, plan))
         plan = extend(plan, add_capacity_waits(cluster, plan))
-        plan = extend(plan, add_surplus_stops(cluster, self.reliances, plan))
+        plan = extend(plan, add_surplus_stops(routes, self.reliances, plan))
         plan = adopt_in_flight(cluster, routes, plan)
         plan = extend(plan, add_notifications(cluster, constraints, placement, self.outlook, plan))
         plan = extend(plan, finish_node_steps(cluster, constraints, placement, self.outlook, plan))

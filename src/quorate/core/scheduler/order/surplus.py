@@ -11,16 +11,17 @@ from quorate.model.cib.overlap import SURVIVOR_META
 
 from ..cluster import Cluster, Node, Resource
 from ..cluster.queries import primitives_below
+from ..steps.routes import Routes
 from ..steps.terms import Step
 from .edges import PRECEDES, Addition, link
 from .plan import Plan
 from .providers import Reliance
 
 
-def add_surplus_stops(cluster: Cluster, reliances: Sequence[Reliance], plan: Plan) -> Addition:
+def add_surplus_stops(routes: Routes, reliances: Sequence[Reliance], plan: Plan) -> Addition:
     """Stop each surplus copy after its dependents on the same node, and before any start there."""
     stops = {
-        (rsc, node): _stop_copy(rsc, node) for rsc in cluster.all_resources if rsc.managed for node in rsc.surplus_nodes
+        (rsc, node): _stop_copy(rsc, node) for rsc, route in routes.items() if route.managed for node in rsc.surplus_nodes
     }
     dependents: dict[Resource, list[Resource]] = {}
     for reliance in reliances if stops else ():

@@ -118,7 +118,7 @@ def _ascent(given: Circumstances, rsc: Resource, route: Route, task: str, node: 
         node,
         is_latent=not (is_needed and is_executed),
         is_pseudo=is_implied or not is_executed,
-        obstacle=(None if is_serving else given.outlook.obstacle(task, node)) or _find_veto(given, rsc, route, task),
+        obstacle=None if is_serving else given.outlook.obstacle(task, node) or _find_veto(given, rsc, route, task),
         reason=given.restarts.get(rsc),
         is_repeated=task == "start" and rsc.start_pending and is_executed,
     )

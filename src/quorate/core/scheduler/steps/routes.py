@@ -96,9 +96,9 @@ def _can_migrate(outlook: Outlook, rsc: Resource, source: Node, target: Node) ->
 
 def _hold_route(rsc: Resource, route: Route) -> Route:
     """Return the route of a primitive that gets no action. It has a target only if its dependents may rely on it."""
-    source = current_node(rsc)
-    if rsc.serves_while_blocked or (source is not None and source.is_holding):
-        return route._replace(target=source, target_role=rsc.role)
+    holder = next((node for node in rsc.running_on if node.is_holding), None)
+    if rsc.serves_while_blocked or holder is not None:
+        return route._replace(target=holder or current_node(rsc), target_role=rsc.role)
     return route._replace(target=None) if route.blocked else route
 
 
