@@ -204,6 +204,7 @@ def test_a_remote_node_that_is_deleted_during_a_refresh_is_drained():
 def test_a_deleted_virtual_machine_is_drained_first():
     def scenario():
         cluster = form_guest()
+        cluster.agents.duration_override = lambda node, _: SECOND if node == "edge" else None
         cluster.run("configure delete --force vm", 3)
         assert cluster.owners("site") and not cluster.owners("vm"), "stays down"
 
