@@ -97,7 +97,7 @@ DIFFERENCES = (
     Difference(
         "blocked-dependent",
         "A resource whose stop has failed may still use what is beneath it.",
-        predicates.is_beneath_blocked,
+        lambda *subject: predicates.is_beneath_blocked(*subject) or predicates.is_start_on_kept_provider(*subject),
         restatements.block_held_instances,
     ),
     Difference(

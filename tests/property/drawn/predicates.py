@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from lxml import etree
-from quorate.core.scheduler.constraints.inheritance import as_dependent
 
 from quorate.campaigns.plan_checker import Dependency, Role, read_configuration
 from quorate.campaigns.plan_checker.configuration import reachable_ids
 from quorate.core.scheduler.cluster import QuorumPolicy, Resource
+from quorate.core.scheduler.constraints.inheritance import as_dependent
 from tests.property.drawn.plans import ABSENT, Case, Deviation, Plan, Step
 
 _NOTIFICATIONS_WHILE_DOWN = ("post stopped", "post stonith", "pre start")
@@ -123,6 +123,17 @@ def is_beneath_blocked(case: Case, deviation: Deviation) -> bool:
         return deviation.step._replace(task="stop", detail="") in withheld
     steps = (deviation.step, *_list_subjects(case, case.theirs, deviation.step))
     return any(step in withheld or withheld & case.theirs[step] for step in steps)
+
+
+def is_start_on_kept_provider(case: Case, deviation: Deviation) -> bool:
+    """Accept a start above a provider that runs on only because a blocked resource on that node needs it."""
+    step = deviation.step
+    start = Step(step.resource, "start", step.node)
+    if deviation.kind != "extra" or step.task not in ("start", "monitor") or start not in case.ours:
+        return False
+    providers = _list_providers(case, [step.resource])
+    kept = (case.cluster.resource_by_id[name] for name in case.result.restrictions.kept)
+    return any(rsc.history_id in providers and node.name == step.node for rsc in kept for node in rsc.running_on)
 
 
 def is_rest_of_migration(case: Case, deviation: Deviation) -> bool:
