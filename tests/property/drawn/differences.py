@@ -13,6 +13,7 @@ from lxml import etree
 from tests.property.drawn import predicates, restatements
 from tests.property.drawn.plans import Case, Deviation
 
+Predicate = Callable[[Case, Deviation], bool]
 SCHEDULER_CRASH = "scheduler-crash"
 
 
@@ -21,9 +22,13 @@ class Difference(NamedTuple):
 
     name: str
     reason: str
-    explains: Callable[[Case, Deviation], bool] | None = None
+    explains: Predicate | None = None
     restate: Callable[[Case, etree._Element], None] | None = None
     is_live_only: bool = True
+
+
+def _any_of(*alternatives: Predicate) -> Predicate:
+    return lambda case, deviation: any(explains(case, deviation) for explains in alternatives)
 
 
 DIFFERENCES = (
@@ -97,7 +102,9 @@ DIFFERENCES = (
     Difference(
         "blocked-dependent",
         "A resource whose stop has failed may still use what is beneath it.",
-        lambda *subject: predicates.is_beneath_blocked(*subject) or predicates.is_start_on_kept_provider(*subject),
+        _any_of(
+            predicates.is_beneath_blocked, predicates.is_start_on_kept_provider, predicates.is_start_beyond_node_limit
+        ),
         restatements.block_held_instances,
     ),
     Difference(
@@ -121,7 +128,7 @@ DIFFERENCES = (
     Difference(
         "needless-restart",
         "Pacemaker can restart dependents for an instance that has no node, or for a bundle's new replica.",
-        predicates.is_needless_restart,
+        _any_of(predicates.is_needless_restart, predicates.is_exchange_of_instances),
         is_live_only=False,
     ),
     Difference(

@@ -123,9 +123,13 @@ def without_live_marks(cib: etree._Element) -> etree._Element:
     return copy
 
 
-def plan_with_pacemaker(cib: etree._Element) -> Plan:
+def graph_of_pacemaker(cib: etree._Element) -> etree._Element:
     graph, _ = run_pacemaker(etree.tostring(without_live_marks(cib)), NOW)
-    return read_plan(etree.fromstring(graph))
+    return etree.fromstring(graph)
+
+
+def plan_with_pacemaker(cib: etree._Element) -> Plan:
+    return read_plan(graph_of_pacemaker(cib))
 
 
 @lru_cache(maxsize=16)  # Both modes ask for the same plan.

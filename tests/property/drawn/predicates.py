@@ -8,9 +8,10 @@ from quorate.campaigns.plan_checker import Dependency, Role, read_configuration
 from quorate.campaigns.plan_checker.configuration import reachable_ids
 from quorate.core.scheduler.cluster import QuorumPolicy, Resource
 from quorate.core.scheduler.constraints.inheritance import as_dependent
-from tests.property.drawn.plans import ABSENT, Case, Deviation, Plan, Step
+from tests.property.drawn.plans import ABSENT, Case, Deviation, Plan, Step, graph_of_pacemaker
 
 _NOTIFICATIONS_WHILE_DOWN = ("post stopped", "post stonith", "pre start")
+_INSTANCE_NUMBERS = "*/action_set/*[primitive/@id=$resource][@on_node=$node]/attributes/@CRM_meta_clone"
 _NOTIFIED_TASKS = {"running": "start", "stopped": "stop", "promoted": "promote", "demoted": "demote"}
 
 
@@ -213,6 +214,27 @@ def is_needless_restart(case: Case, deviation: Deviation) -> bool:
         and not _is_provider_restarted(case, step)
         for step in _list_subjects(case, case.theirs, deviation.step)
     )
+
+
+def is_exchange_of_instances(case: Case, deviation: Deviation) -> bool:
+    """Accept that a healthy anonymous instance keeps running, where Pacemaker starts a new one on its node instead."""
+    graph = graph_of_pacemaker(case.cluster.cib)
+    return deviation.kind == "missing" and any(
+        _has_steps(case.theirs, step.resource, step.node, "stop", "start")
+        and not any(rsc.failed for rsc in _list_instances(case, step))
+        and len(set(graph.xpath(_INSTANCE_NUMBERS, resource=step.resource, node=step.node))) > 1
+        for step in _list_subjects(case, case.theirs, deviation.step)
+    )
+
+
+def is_start_beyond_node_limit(case: Case, deviation: Deviation) -> bool:
+    """Accept the lack of a start on a node that is full if its blocked instance of the same clone counts."""
+    step, top = deviation.step, _find_top(case, deviation.step)
+    if deviation.kind != "missing" or top is None or top.clone is None or not top.unique:
+        return False
+    siblings = [rsc for rsc in top.children if any(node.name == step.node for node in rsc.running_on)]
+    is_full = len(siblings) >= top.clone.clone_node_max and any(rsc.blocked for rsc in siblings)
+    return is_full and step.task in ("start", "monitor") and step.node not in _list_hosts(case, step)
 
 
 def is_held_promotion(case: Case, deviation: Deviation) -> bool:
