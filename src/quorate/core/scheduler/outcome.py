@@ -40,12 +40,6 @@ def primitives(rsc: Resource) -> Iterator[Resource]:
         yield rsc
 
 
-def self_and_ancestors(rsc: Resource | None) -> Iterator[Resource]:
-    while rsc is not None:
-        yield rsc
-        rsc = rsc.parent
-
-
 def is_about_node(reason: Reason) -> bool:
     """Return whether a reason says something about its node. Reports give the others once, for the resource."""
     if reason.cause is Cause.FAILURE:

@@ -12,9 +12,9 @@ from quorate.model.values import INFINITY
 
 from .cluster import Cause, Cluster, Node, Reason, Resource, ResourceVariant, Role
 from .cluster.healing import can_heal
-from .cluster.queries import hard_error_scope
+from .cluster.queries import hard_error_scope, lineage_of
 from .constraints.inheritance import as_dependent
-from .outcome import find_unclean_nodes, is_about_node, primitives, self_and_ancestors, will_run
+from .outcome import find_unclean_nodes, is_about_node, primitives, will_run
 from .pipeline import Schedule
 from .waits import find_awaited_service, find_unmet_orders
 
@@ -102,7 +102,7 @@ def _is_left_stopped(result: Schedule, rsc: Resource) -> bool:
     return any(
         owner.target_role is Role.STOPPED
         or any(not constraint.ticket.granted for constraint in result.constraints.tickets.get(owner, ()))
-        for owner in self_and_ancestors(rsc)
+        for owner in lineage_of(rsc)
     )
 
 
@@ -114,7 +114,7 @@ def _explain_unplaced(result: Schedule, rsc: Resource) -> str:
         and (prerequisite := _find_missing_prerequisite(result, rsc)) is not None
     ):
         return f"it must start after {prerequisite.history_id}, which does not run"
-    reasons = [reason for owner in self_and_ancestors(rsc) for reason in result.placement.reasons_of(owner)]
+    reasons = [reason for owner in lineage_of(rsc) for reason in result.placement.reasons_of(owner)]
     if rsc.parent is not None and rsc.parent.kind is ResourceVariant.GROUP:
         bans = (Cause.LOCATION, Cause.FAIL_COUNT)
         reasons += [

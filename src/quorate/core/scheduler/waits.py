@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from .cluster import Node, Resource, Role
+from .cluster.queries import lineage_of
 from .constraints import Order
 from .order.providers import find_kept_providers
-from .outcome import primitives, self_and_ancestors, will_run
+from .outcome import primitives, will_run
 from .pipeline import Schedule
 from .placement import capacity, readiness
 from .steps.terms import PHASE_ENDS
@@ -15,7 +16,7 @@ from .steps.terms import PHASE_ENDS
 
 def find_unmet_orders(result: Schedule, rsc: Resource) -> Iterator[tuple[Order, Resource]]:
     """Yield each order that prevents the resource's start or promotion, with the resource that it waits for."""
-    lineage = list(self_and_ancestors(rsc))
+    lineage = list(lineage_of(rsc))
     for order in result.constraints.orders:
         if order.then in lineage and order.is_mandatory and order.then_task in ("start", "promote"):
             missing = [first for first in order.firsts if not _can_complete(result, first, order.first_task)]

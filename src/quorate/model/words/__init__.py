@@ -58,6 +58,7 @@ RETIRED_CODES = (
     "reports.address-restored",
     "reports.addresses-may-expire",
     "unknown.change-by-force",
+    "warnings.unplaced-action",
 )
 _REMEDY_SEPARATOR = "\n"
 _PROBLEM_SUFFIX, _REMEDY_SUFFIX = "/problem", "/remedy"  # suffixes of a message code that select only that part

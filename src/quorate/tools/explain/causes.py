@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from quorate.core.scheduler.cluster import ROLE_TEXT, Cause, Cluster, Node, Reason, Resource, Role
-from quorate.core.scheduler.cluster.queries import fail_count, fail_count_name
+from quorate.core.scheduler.cluster.queries import fail_count, fail_count_name, lineage_of
 from quorate.core.scheduler.conditions import format_retry
 from quorate.core.scheduler.constraints import Colocation
 from quorate.core.scheduler.outcome import (
@@ -20,7 +20,6 @@ from quorate.core.scheduler.outcome import (
     is_about_node,
     present_role,
     primitives,
-    self_and_ancestors,
     will_connect,
     will_run,
 )
@@ -198,7 +197,7 @@ def _recorded_reasons(plan: Schedule, rsc: Resource) -> list[Reason]:
     score, not the constraint's configured score.
     """
     reasons = [reason for reason in plan.placement.reasons_of(rsc) if is_about_node(reason)]
-    for ancestor in self_and_ancestors(rsc.parent):  # Its other bans are among the reasons of its members.
+    for ancestor in lineage_of(rsc.parent):  # Its other bans are among the reasons of its members.
         reasons += [
             reason
             for reason in plan.placement.reasons_of(ancestor)

@@ -10,13 +10,12 @@ from collections.abc import Iterator
 
 from quorate.core.scheduler import waits
 from quorate.core.scheduler.cluster import Cause, Cluster, Requires, Resource, ResourceVariant, Role
-from quorate.core.scheduler.cluster.queries import is_unsupported_connection
+from quorate.core.scheduler.cluster.queries import is_unsupported_connection, lineage_of
 from quorate.core.scheduler.constraints import TicketConstraint
 from quorate.core.scheduler.outcome import (
     departed_node_running,
     find_unclean_nodes,
     format_departed_node_advice,
-    self_and_ancestors,
 )
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.model.addresses.reports import AddressTrouble
@@ -35,7 +34,7 @@ def disabling_resource(rsc: Resource) -> Resource | None:
     return next(
         (
             current
-            for current in self_and_ancestors(rsc)
+            for current in lineage_of(rsc)
             if current.target_role is Role.STOPPED and current.meta.get("target-role")
         ),
         None,
@@ -55,7 +54,7 @@ def why_stopped(plan: Schedule, rsc: Resource, placement: Explanation) -> Iterat
     if plan.cluster.stop_all:
         yield ExplainedCause(kind=cause_kind(Cause.OPTION), subject="stop-all-resources")
         is_explained = True
-    for ancestor in self_and_ancestors(rsc):
+    for ancestor in lineage_of(rsc):
         for constraint in plan.constraints.tickets.get(ancestor, ()):
             if not constraint.is_met:
                 yield _ticket_cause(constraint)
@@ -84,7 +83,7 @@ def why_stopped(plan: Schedule, rsc: Resource, placement: Explanation) -> Iterat
             )
         if not is_explained and all(node.verdict in ("forbidden", "unavailable") for node in placement.nodes):
             yield _common_exclusion_cause(rsc, placement) or ExplainedCause(kind=cause_kind(Cause.NO_NODE))
-        for ancestor in self_and_ancestors(rsc):
+        for ancestor in lineage_of(rsc):
             for colocation in plan.constraints.by_dependent.get(ancestor, ()):
                 if colocation.primary_role is Role.PROMOTED and colocation.score >= INFINITY:
                     if colocation.primary.clone is not None and not _has_promoted(plan, colocation.primary):
@@ -211,9 +210,7 @@ def _ticket_cause(constraint: TicketConstraint) -> ExplainedCause:
 
 def _freeze_cause(plan: Schedule, rsc: Resource) -> ExplainedCause | None:
     """Return the cause if the resource is frozen because this site has lost a ticket with loss-policy=freeze."""
-    tickets = (
-        constraint for ancestor in self_and_ancestors(rsc) for constraint in plan.constraints.tickets.get(ancestor, ())
-    )
+    tickets = (constraint for ancestor in lineage_of(rsc) for constraint in plan.constraints.tickets.get(ancestor, ()))
     return next(
         (
             _ticket_cause(constraint)
@@ -318,4 +315,4 @@ def why_unmanaged(cluster: Cluster, rsc: Resource) -> ExplainedCause | None:
 
 def is_within(rsc: Resource, ancestor: Resource) -> bool:
     """Return whether `rsc` is `ancestor` or is nested in it."""
-    return ancestor in self_and_ancestors(rsc)
+    return ancestor in lineage_of(rsc)

@@ -36,9 +36,7 @@ from ..invocation import Invocation
 from .output import CommandOutput, with_output
 
 # Scheduler messages that describe the cluster's current state rather than its configuration. They are not reported.
-_RUNTIME_CODES = frozenset(
-    ("cannot-fence", "no-integrity", "no-quorum-fencing", "shutdown-blocked", "unplaced-action", "node-state")
-)
+_RUNTIME_CODES = frozenset(("cannot-fence", "no-integrity", "no-quorum-fencing", "shutdown-blocked", "node-state"))
 # "constraint-node": a location constraint names an unknown node. That is only a notice, because the node may join
 # later.
 _NOTICE_CODES = frozenset(("constraint-node",))

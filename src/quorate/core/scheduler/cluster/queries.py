@@ -69,6 +69,13 @@ def is_descendant_of(rsc: Resource, ancestor: Resource) -> bool:
     return rsc.parent is not None and (rsc.parent is ancestor or is_descendant_of(rsc.parent, ancestor))
 
 
+def lineage_of(rsc: Resource | None) -> Iterator[Resource]:
+    """Yield the resource, and then the collectives that contain it."""
+    while rsc is not None:
+        yield rsc
+        rsc = rsc.parent
+
+
 def replicas_of(bundle: Resource) -> Sequence[BundleReplica]:
     return bundle.bundle.replicas if bundle.bundle is not None else ()
 
