@@ -12,7 +12,7 @@ from .addresses import ban_less_fit_nodes
 from .base import is_frozen
 from .capacity import Demands
 from .decisions import Choice, Decisions
-from .ranking import find_best_node
+from .ranking import find_best_node, sort_nodes
 from .readiness import ban_unready_nodes, is_placed_by_readiness
 from .scores import Scores, ScoreTable
 
@@ -41,12 +41,16 @@ def choose(decisions: Decisions, demands: Demands, rsc: Resource, favourite: Nod
 def _pick_node(decisions: Decisions, rsc: Resource, table: ScoreTable, favourite: Node | None) -> Node | None:
     current = current_node(rsc)
     if nodes := decisions.open_nodes(table):
+        best_score = max(map(table.__getitem__, nodes))
+        tied = [node for node in nodes if table[node] == best_score]
+        if favourite in tied:
+            return favourite
         is_unique_instance = rsc.unique and rsc.parent is not None and rsc.parent.kind is CLONE
-        is_sticky = current in table and table[current] > 0 and not is_unique_instance
-        return find_best_node(decisions, table, nodes, current, [favourite, current] if is_sticky else [favourite])
+        is_sticky = current in tied and best_score > 0 and not is_unique_instance
+        return current if is_sticky else find_best_node(decisions, table, tied, current)
     # A guest node that is down is better than none. The start then waits for its container.
     guests = [node for node in table if node.is_guest and table[node] >= 0 and not (node.standby or node.maintenance)]
-    return best if guests and (best := find_best_node(decisions, table, list(table), current)) in guests else None
+    return best if guests and (best := sort_nodes(decisions, table, current)[0]) in guests else None
 
 
 def _avoid_placed_rivals(decisions: Decisions, rsc: Resource) -> Scores:

@@ -138,12 +138,9 @@ def _follow_hosts(decisions: Decisions, table: ScoreTable, colocation: Colocatio
         site = site_of(node, colocation)
         if not is_confined:
             terms[site] = terms.get(site, 0) + colocation.score * len(instances)
-        elif (
-            is_by_role(colocation)
-            and (lead := next(primitives_below(instances[-1]))) not in decisions.problem.unmanaged
-        ):
-            terms[site] = decisions.scores[lead].by_node[node]
-        else:
-            terms[site] = 0
+        elif site not in terms:
+            lead = next(primitives_below(instances[0]))
+            passes_score = is_by_role(colocation) and lead not in decisions.problem.unmanaged
+            terms[site] = decisions.scores[lead].by_node[node] if passes_score else 0
     default = -INFINITY if is_confined else 0
     return {node: add_scores(score, terms.get(site_of(node, colocation), default)) for node, score in table.items()}

@@ -130,21 +130,15 @@ class Influence:
 
 
 def link_to_dependent(colocation: Colocation) -> Link:
-    return Link(colocation, first_member(colocation.dependent))
+    return Link(colocation, _first_member(colocation.dependent))
 
 
 def link_to_primary(colocation: Colocation) -> Link:
-    return Link(colocation, last_member(colocation.primary))
+    return Link(colocation, _first_member(colocation.primary))
 
 
-def first_member(rsc: Resource) -> Resource:
-    """Return the member of a group from which the links to dependents reach all others, or else the resource."""
+def _first_member(rsc: Resource) -> Resource:
     return rsc.children[0] if rsc.kind is GROUP and rsc.children else rsc
-
-
-def last_member(rsc: Resource) -> Resource:
-    """Return the member of a group from which the links to primaries reach all others, or else the resource."""
-    return rsc.children[-1] if rsc.kind is GROUP and rsc.children else rsc
 
 
 def _is_plain(link: Link) -> bool:

@@ -7,10 +7,11 @@ from typing import NamedTuple
 
 from quorate.model.values import INFINITY
 
-from ..cluster import Node, Resource
+from ..cluster import GROUP, Node, Resource
 from ..cluster.queries import current_node, primitives_below
 from .decisions import Decisions
-from .influence import Influence, Link, first_member, last_member, link_to_dependent, link_to_primary
+from .influence import Influence, link_to_dependent, link_to_primary
+from .ranking import sort_nodes
 from .scores import ScoreTable
 
 
@@ -33,12 +34,13 @@ def rank_resources(decisions: Decisions) -> Sequence[Resource]:
     if cluster.options.placement_strategy == "default":
         return cluster.resources
     primaries = Influence(problem.followed, link_to_primary)
-    nodes = sorted(cluster.nodes, key=lambda node: (node not in decisions.available, -node.base_score, node.name))
+    nodes = sort_nodes(decisions, {node: node.base_score for node in cluster.ordered_nodes})
 
     def rank(rsc: Resource) -> list[int]:
-        table = decisions.scores[last_member(rsc)].by_node
-        for colocation in problem.followed[last_member(rsc)]:
-            table = primaries.add(decisions, table, link_to_primary(colocation), origin=last_member(rsc))
+        origin = rsc.children[-1] if rsc.kind is GROUP and rsc.children else rsc  # It follows all other members.
+        table = decisions.scores[origin].by_node
+        for colocation in problem.followed[origin]:
+            table = primaries.add(decisions, table, link_to_primary(colocation), origin=origin)
         return [rsc.priority, *(table[node] if node in table else -INFINITY for node in (current_node(rsc), *nodes))]
 
     return sorted(cluster.resources, key=rank, reverse=True)
@@ -60,7 +62,7 @@ def _measure_pull(decisions: Decisions, dependents: Influence, collective: Resou
     """Return how much the node is wanted by the collective's primaries, and by its own and their dependents."""
     table: ScoreTable = {node: 0}
     for colocation in decisions.problem.followed[collective]:
-        table = dependents.add(decisions, table, Link(colocation, first_member(colocation.primary)), is_binding=True)
+        table = dependents.add(decisions, table, link_to_primary(colocation), is_binding=True)
     for colocation in decisions.problem.heeded[collective]:
         table = dependents.add(decisions, table, link_to_dependent(colocation), may_ban=False, is_binding=True)
     return table[node]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import cmp_to_key
 
 from quorate.model.values import INFINITY
 
@@ -11,40 +12,40 @@ from .decisions import Decisions
 from .scores import ScoreTable
 
 
-def find_best_node(
-    decisions: Decisions,
-    table: ScoreTable,
-    nodes: Sequence[Node],
-    current: Node | None = None,
-    favourites: Sequence[Node | None] = (),
-) -> Node | None:
-    """Return the best of the nodes. The favourites win a tie, whatever the `placement-strategy` is."""
-    if len(nodes) <= 1:
-        return nodes[0] if nodes else None
-    available, loads = decisions.available, decisions.loads
-    scores = [table[node] if node in available else -INFINITY for node in nodes]
-    best_score = max(scores)
-    tied = [node for node, score in zip(nodes, scores, strict=True) if score == best_score]
-    for favourite in favourites:
-        if favourite in tied:
-            return favourite
-    strategy = decisions.problem.cluster.options.placement_strategy
+def sort_nodes(decisions: Decisions, table: ScoreTable, current: Node | None = None) -> list[Node]:
+    """Return the nodes of the table, best first.
+
+    With `balanced`, capacities compare by majority. That is not transitive, so all nodes bear on which is first.
+    """
+    strategy, available = decisions.problem.cluster.options.placement_strategy, decisions.available
+    costs = {node: -score if node in available else INFINITY for node, score in table.items()}
     if strategy == "minimal":
-        return min(tied, key=lambda node: node.name)
-    tied.sort(key=lambda node: (loads[node], node is not current, node.name))
-    return find_roomiest(decisions, tied) if strategy == "balanced" else tied[0]
+        return sorted(table, key=lambda node: (costs[node], node.name))
+    loads, capacity = decisions.loads, decisions.capacity
+    if strategy != "balanced":
+        return sorted(table, key=lambda node: (costs[node], loads[node], node is not current, node.name))
+    room = cmp_to_key(_shortfall)
+    return sorted(table, key=lambda node: (costs[node], room(capacity[node]), loads[node], node is not current, node.name))
+
+
+def find_best_node(
+    decisions: Decisions, table: ScoreTable, nodes: Sequence[Node], current: Node | None = None
+) -> Node | None:
+    """Return the best of these nodes of the table."""
+    ranked = nodes if len(nodes) <= 1 else sort_nodes(decisions, table, current)
+    return next((node for node in ranked if node in nodes), None)
 
 
 def find_roomiest(decisions: Decisions, nodes: Sequence[Node]) -> Node:
-    """Return the first node with the most free capacity. That is no sort key, because it is decided by majority."""
+    """Return the first node with the most free capacity."""
     roomiest = nodes[0]
     for node in nodes[1:]:
-        if _lead(decisions.capacity[node], decisions.capacity[roomiest]) > 0:
+        if _shortfall(decisions.capacity[node], decisions.capacity[roomiest]) < 0:
             roomiest = node
     return roomiest
 
 
-def _lead(capacity: Mapping[str, int], other: Mapping[str, int]) -> int:
-    """Return in how many more attributes the first capacity is larger than it is smaller."""
+def _shortfall(capacity: Mapping[str, int], other: Mapping[str, int]) -> int:
+    """Return in how many more attributes the first capacity is smaller than it is larger."""
     differences = (capacity.get(name, 0) - other.get(name, 0) for name in {*capacity, *other})
-    return sum((difference > 0) - (difference < 0) for difference in differences)
+    return sum((difference < 0) - (difference > 0) for difference in differences)
