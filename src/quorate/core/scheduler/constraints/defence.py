@@ -25,9 +25,6 @@ from .orders import Order, OrderKind
 from .reach import list_reachable
 from .values import Colocation
 
-TWO_NODE_DEFENCE_OPTION = "two-nodes-without-defence"
-REFUSED, ACCEPTED = "refused", "accepted"
-
 
 def find_refused(cluster: Cluster, orders: Sequence[Order], colocations: Sequence[Colocation]) -> frozenset[Resource]:
     """Return the primitives that are neither started nor promoted."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator, Sequence
 
 import msgspec
 
@@ -58,11 +58,11 @@ class Promote(msgspec.Struct, frozen=True):
 Entry = Follow | Heed | AwaitClones | Choose | Rank | Distribute | Promote
 
 
-def build_agenda(problem: Problem, resources: Iterable[Resource]) -> list[Entry]:
+def build_agenda(problem: Problem, resources: Sequence[Resource]) -> list[Entry]:
     """Return the entries for these top-level resources. Each resource is expanded where it is first needed."""
     agenda: list[Entry] = []
     expanded: set[Resource] = set()
-    pending: list[Entry | Resource] = [*resources][::-1]
+    pending: list[Entry | Resource] = [*reversed(resources)]
     while pending:
         item = pending.pop()
         if not isinstance(item, Resource):

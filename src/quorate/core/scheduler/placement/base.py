@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from itertools import dropwhile
 from typing import NamedTuple
 
 from quorate.model.cib.crash_loops import list_waivable_bans
@@ -80,11 +81,11 @@ def _sum_locations(cluster: Cluster, constraints: Constraints, restrictions: Res
 
 
 def _add_inertia(cluster: Cluster, rsc: Resource, scores: Scores) -> Scores:
-    """Favour the node on which the primitive runs. A blocked one is tied only to a node that has caused the block."""
+    """Favour the nodes on which the primitive runs. For a blocked one, begin with the node that caused the block."""
     if not rsc.managed and rsc.id not in cluster.assumptions.blocked:
         is_doubled = rsc.multiple_active is MultipleActive.BLOCK and len(rsc.running_on) > 1
         troubled = [] if is_doubled else [failure.node for failure in rsc.failures]
-        nodes = [node for node in rsc.running_on if not rsc.blocked or node in troubled or not is_node_available(node)]
+        nodes = dropwhile(lambda node: rsc.blocked and node not in troubled and is_node_available(node), rsc.running_on)
         return scores.add(dict.fromkeys(nodes, INFINITY), Cause.UNMANAGED)
     if rsc.stickiness > 0 and len(rsc.running_on) == 1 and (cluster.symmetric or rsc.running_on[0] in scores.by_node):
         scores = scores.add({rsc.running_on[0]: rsc.stickiness}, Cause.STICKINESS)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 
 from quorate.model.values import INFINITY
 
@@ -22,12 +22,33 @@ def colocated_resources(constraints: Constraints, rsc: Resource) -> list[Resourc
     return list_reachable([rsc], lambda other: _list_neighbours(constraints, other))
 
 
+class _Pool:
+    """The total utilization of those of some primitives that have no choice yet."""
+
+    def __init__(self, decisions: Decisions, primitives: Iterable[Resource]) -> None:
+        self._waiting = Counter(rsc for rsc in primitives if rsc.utilization and not decisions.is_decided(rsc))
+        self._position = len(decisions.sequence)
+        self._total: Counter[str] = Counter()
+        self._users: Counter[str] = Counter()  # How many of the primitives name each attribute.
+        for rsc in self._waiting.elements():
+            self._total.update(rsc.utilization)
+            self._users.update(rsc.utilization.keys())
+
+    def read_demand(self, decisions: Decisions) -> Mapping[str, int]:
+        for rsc in decisions.sequence[self._position :]:
+            for _ in range(self._waiting.pop(rsc, 0)):
+                self._total.subtract(rsc.utilization)
+                self._users.subtract(rsc.utilization.keys())
+        self._position = len(decisions.sequence)
+        return {name: amount for name, amount in self._total.items() if self._users[name]}
+
+
 class Demands:
-    """Knows which primitives need room together. Resources that are tied both ways share one answer."""
+    """Knows which primitives need room together. Resources that are tied both ways share one pool."""
 
     def __init__(self, cluster: Cluster, constraints: Constraints) -> None:
         self._constraints = constraints
-        self._consumers: dict[Resource, Sequence[Resource]] = {}
+        self._pools: dict[Resource, _Pool] = {}
         # These guests migrate away from a joining node, and are blocked there meanwhile.
         self._arrivals = [
             (rsc, target_name)
@@ -40,10 +61,7 @@ class Demands:
     def ban_full_nodes(self, decisions: Decisions, rsc: Resource, scores: Scores) -> tuple[Scores, Node | None]:
         """Return the primitive's new scores, and the roomiest node if none can take all that is tied to it."""
         nodes = decisions.open_nodes(scores.by_node)
-        demand: Counter[str] = Counter()
-        for consumer in self._list_consumers(rsc):
-            if decisions.choices[consumer] is None:
-                demand.update(consumer.utilization)
+        demand = (self._pools.get(rsc) or self._create_pool(decisions, rsc)).read_demand(decisions)
         roomiest = None
         full_nodes = [node for node in nodes if not self._has_room(decisions, rsc, node, demand)]
         if nodes and full_nodes == nodes:
@@ -59,21 +77,16 @@ class Demands:
             for name, amount in demand.items()
         )
 
-    def _list_consumers(self, rsc: Resource) -> Sequence[Resource]:
-        if rsc not in self._consumers:
-            resources = colocated_resources(self._constraints, rsc)
-            # Another clone needs room for one instance.
-            units = [
-                other.children[0] if other.kind is CLONE else other
-                for other in resources
-                if other is not rsc.enclosing_clone
-            ]
-            parts = dict.fromkeys(part for unit in units if unit.kind <= GROUP for part in primitives_below(unit))
-            containers = [other for bundle in resources if bundle.bundle for other in instances_of(bundle)[:1]]
-            consumers = [part for part in (*parts, *containers) if part.utilization]
-            peers = list_reachable([rsc], self._list_peers) if rsc.top_with_bundle.kind < CLONE else [rsc]
-            self._consumers |= dict.fromkeys(peers, consumers)
-        return self._consumers[rsc]
+    def _create_pool(self, decisions: Decisions, rsc: Resource) -> _Pool:
+        resources = colocated_resources(self._constraints, rsc)
+        # A bundle or another clone needs room for one instance.
+        collectives = [other for other in resources if other.kind >= CLONE and other is not rsc.enclosing_clone]
+        instances = [instance for other in collectives for instance in instances_of(other)[:1]]
+        parts = dict.fromkeys(part for other in resources if other.kind < CLONE for part in primitives_below(other))
+        pool = _Pool(decisions, [*parts, *(part for instance in instances for part in primitives_below(instance))])
+        if rsc.top_with_bundle.kind < CLONE:  # The pool of an instance holds only in its branch of the decisions.
+            self._pools |= dict.fromkeys(list_reachable([rsc], self._list_peers), pool)
+        return pool
 
     def _list_peers(self, rsc: Resource) -> list[Resource]:
         return [other for other in _list_neighbours(self._constraints, rsc) if other.kind < CLONE]

@@ -104,7 +104,7 @@ def _evaluate_stay(evaluate: Evaluator, instance: Resource, vacancies: Vacancies
         outcome = evaluate(instance, vacancies, home)
         if outcome.node is home:
             return outcome
-        if outcome.node not in vacancies.by_node:
+        if outcome.node is None or outcome.node not in vacancies.by_node:
             break
         vacancies = vacancies.take(outcome.node, vacancies.by_node[outcome.node])
     return None

@@ -41,7 +41,10 @@ def rank_resources(decisions: Decisions) -> Sequence[Resource]:
         table = decisions.scores[origin].by_node
         for colocation in problem.followed[origin]:
             table = primaries.add(decisions, table, link_to_primary(colocation), origin=origin)
-        return [rsc.priority, *(table[node] if node in table else -INFINITY for node in (current_node(rsc), *nodes))]
+        return [
+            rsc.priority,
+            *(table.get(node, -INFINITY) if node else -INFINITY for node in (current_node(rsc), *nodes)),
+        ]
 
     return sorted(cluster.resources, key=rank, reverse=True)
 

@@ -25,7 +25,9 @@ def sort_nodes(decisions: Decisions, table: ScoreTable, current: Node | None = N
     if strategy != "balanced":
         return sorted(table, key=lambda node: (costs[node], loads[node], node is not current, node.name))
     room = cmp_to_key(_shortfall)
-    return sorted(table, key=lambda node: (costs[node], room(capacity[node]), loads[node], node is not current, node.name))
+    return sorted(
+        table, key=lambda node: (costs[node], room(capacity[node]), loads[node], node is not current, node.name)
+    )
 
 
 def find_best_node(

@@ -31,7 +31,7 @@ class Assignment(msgspec.Struct, frozen=True, eq=False):
     scores: Scores
     blocked: bool = False  # No action may be scheduled for it.
     managed: bool = True  # False if it is unmanaged or blocked, for whatever reason.
-    reported_scores: Mapping[Node, int] = {}
+    reported_scores: Mapping[Node, int] = {}  # See `Placement.reported_scores_of`.
 
 
 class Placement(msgspec.Struct, frozen=True, eq=False, kw_only=True):

@@ -1,0 +1,158 @@
+"""Tests for the rules in docs/dev/scheduler/placement.md."""
+
+import random
+from itertools import pairwise
+
+import pytest
+from lxml import etree
+
+from quorate.core.scheduler import unpack
+from quorate.core.scheduler.cluster import Cause, Role
+from quorate.core.scheduler.constraints import read_constraints
+from quorate.core.scheduler.placement import Restrictions, influence, place
+from quorate.model.values import INFINITY
+from tests.build import NOW, attribute_set, clone, meta, primitive
+
+from .colocated_clones_helpers import colocated
+from .policy_helpers import FAILED, PROMOTED, STARTED, STOPPED, Calls, add_attributes, build, ran
+from .stepping_helpers import location
+
+
+class Placed:
+    """A placement, read by names."""
+
+    def __init__(self, root):
+        self.cluster = unpack(root, NOW)
+        self.placement = place(self.cluster, read_constraints(self.cluster), Restrictions())
+        assignments = {rsc.id: assignment for rsc, assignment in self.placement.assignments.items()}
+        self.nodes = {name: assignment.node and assignment.node.name for name, assignment in assignments.items()}
+        self.scores = {name: list(assignment.scores.by_node.values()) for name, assignment in assignments.items()}
+        self.promoted = {self.nodes[name] for name in assignments if assignments[name].role is Role.PROMOTED}
+
+
+def primitives(names):
+    return "".join(map(primitive, names))
+
+
+def group(members):
+    return f'<group id="g">{members}</group>'
+
+
+def consumer(name, cpu):
+    return primitive(name, attribute_set("utilization", f"{name}-use", {"cpu": cpu}))
+
+
+def with_capacities(root, *amounts):
+    for node, amount in zip(root.iterfind("configuration/nodes/node"), amounts, strict=True):
+        node.append(etree.fromstring(attribute_set("utilization", f"room-{node.get('id')}", {"cpu": amount})))
+    return root
+
+
+def resource_set(names, attributes=""):
+    members = "".join(f'<resource_ref id="{name}"/>' for name in names)
+    return f'<resource_set id="set-{names}" {attributes}>{members}</resource_set>'
+
+
+@pytest.mark.parametrize(
+    "score, sets, pairs",
+    [
+        (5, resource_set("abc"), {"ba", "cb"}),
+        (-5, resource_set("abc"), {"ba", "ca", "cb"}),
+        (5, resource_set("ab") + resource_set("cd"), {"ba", "dc", "ad"}),
+        (5, resource_set("ab", 'sequential="false"') + resource_set("c"), {"ac", "bc"}),
+    ],
+)
+def test_sets_expand_into_pairs(score, sets, pairs):
+    root = build(primitives("abcd"), f'<rsc_colocation id="tie" score="{score}">{sets}</rsc_colocation>')
+    assert {tie.dependent.id + tie.primary.id for tie in read_constraints(unpack(root, NOW)).colocations} == pairs
+
+
+def test_the_reasons_of_a_score_add_up_to_it():
+    constraints = location("a", "n1", 5) + location("b", "n1", 1000) + colocated("b", "a", "500000")
+    resources = primitive("a", meta("a", resource_stickiness=20)) + primitive("b")
+    placed = Placed(build(resources, constraints, n1=ran("a", STARTED)))
+    reasons = placed.placement.reasons_of(placed.cluster.resource_by_id["a"])
+    assert {reason.cause: reason.score for reason in reasons} == {
+        Cause.LOCATION: 5,
+        Cause.STICKINESS: 20,
+        Cause.COLOCATION: 500,
+    }
+    assert placed.scores["a"] == [525, 0]
+
+
+def test_primaries_are_placed_first_and_equal_nodes_take_turns():
+    placed = Placed(build(primitives("abc"), colocated("a", "c", "INFINITY")))
+    assert list(placed.nodes.items()) == [("c", "n1"), ("a", "n1"), ("b", "n2")]
+
+
+def test_a_dependent_that_can_run_nowhere_has_no_say_and_neither_have_its_own():
+    constraints = location("b", "n1", "-INFINITY") + location("b", "n2", "-INFINITY") + location("c", "n2", 50)
+    assert Placed(build(group(primitives("abc")), constraints)).scores["a"] == [0, 0]
+
+
+def test_a_group_follows_the_primary_of_a_later_member():
+    constraints = colocated("b", "c", "INFINITY") + location("c", "n2", 1)
+    assert set(Placed(build(group(primitives("ab")) + primitive("c"), constraints)).nodes.values()) == {"n2"}
+
+
+def test_a_group_avoids_a_rival_that_a_cycle_has_placed_first():
+    constraints = colocated("a", "b", "INFINITY") + colocated("b", "g", "-INFINITY")
+    assert Placed(build(group(primitive("a")) + primitive("b"), constraints)).nodes == {"b": "n1", "a": None}
+
+
+def test_a_primary_vacates_the_last_node_of_its_rival():
+    constraints = colocated("b", "a", "-INFINITY") + location("b", "n2", "-INFINITY")
+    assert Placed(build(primitives("ab"), constraints, n1=ran("a", STARTED))).nodes == {"a": "n2", "b": "n1"}
+
+
+def test_a_primary_takes_a_node_with_room_for_its_dependents():
+    root = build(group(consumer("a", 1) + consumer("b", 2)), placement_strategy="utilization")
+    assert Placed(with_capacities(root, 2, 3)).nodes == {"a": "n2", "b": "n2"}
+
+
+def test_a_long_chain_is_summed_once(monkeypatch):
+    names, weighed, weigh = [f"r{number}" for number in range(1200)], [], influence._weigh
+    monkeypatch.setattr(influence, "_weigh", lambda *arguments: weighed.append(arguments) or weigh(*arguments))
+    chain = "".join(colocated(dependent, primary, "INFINITY") for dependent, primary in pairwise(names))
+    assert set(Placed(build(primitives(names), chain + location("r0", "n1", -5))).nodes.values()) == {"n2"}
+    assert len(weighed) <= len(names)
+
+
+@pytest.mark.parametrize("seed", range(40))
+def test_summaries_change_no_score(seed, monkeypatch):
+    rng, names, scores = random.Random(seed), ["a", "b", "c", "d", "e", "g", "xs"], [7, -30, 600_000, -INFINITY]
+    pairs = sorted({tuple(rng.sample(names, 2)) for _ in range(5)})
+    constraints = "".join(colocated(*pair, rng.choice(scores + [INFINITY] * 8)) for pair in pairs)
+    constraints += "".join(location(name, rng.choice(["n1", "n2", "n3"]), rng.choice(scores)) for name in names)
+    root = build(primitives("ab") + group(primitives("cde")) + clone("xs", primitive("x")), constraints, n3="")
+    summed = Placed(root).scores
+    monkeypatch.setattr(influence, "_is_plain", lambda link: False)
+    assert Placed(root).scores == summed
+
+
+@pytest.mark.parametrize("count, node", [(1, "n2"), (2, "n1")])
+def test_an_instance_leaves_for_a_better_node_only_if_no_other_would_take_its_own(count, node):
+    root = build(clone("as", primitive("a"), clone_max=count), location("as", "n2", 50), n1=ran("a", STARTED))
+    assert Placed(root).nodes["a:0"] == node
+
+
+def test_a_running_instance_is_not_replaced_by_a_new_one_on_its_node():
+    resources = clone("as", primitive("a")) + clone("bs", group(consumer("b", 3)), interleave="true")
+    histories = {"n1": ran("a", STARTED), "n2": ran("a", STARTED) + ran("b", STARTED)}
+    root = build(resources, colocated("bs", "as", "-20"), **histories, placement_strategy="minimal")
+    assert not Calls(with_capacities(root, 2, 7)).changes
+
+
+def test_a_blocked_instance_counts_towards_the_limit_of_its_node():
+    resources = clone("as", primitive("a"), clone_max=3, clone_node_max=2, globally_unique="true")
+    root = build(resources, location("as", "n2", "-INFINITY"), n1=ran("a:0", STARTED) + ran("a:1", STOPPED | FAILED))
+    assert Placed(root).nodes == {"a:0": "n1", "a:1": "n1", "a:2": None}
+
+
+@pytest.mark.parametrize("score, node", [(0, "n2"), (5, "n1")])
+def test_a_promotion_stays_at_equal_scores_and_follows_its_dependent(score, node):
+    constraints = colocated("b", "as", "INFINITY", 'with-rsc-role="Promoted"') + location("b", "n1", score)
+    resources = clone("as", primitive("a"), promotable="true") + primitive("b")
+    root = build(resources, constraints, n1=ran("a", STARTED), n2=ran("a", PROMOTED))
+    placed = Placed(add_attributes(add_attributes(root, "n1", {"master-a": 10}), "n2", {"master-a": 10}))
+    assert (placed.promoted, placed.nodes["b"]) == ({node}, node)
