@@ -36,9 +36,10 @@ def read_colocations(reader: ConstraintReader, element: etree._Element) -> list[
         pairs, attribute = _pair_sets(reader, element, resource_sets, score), None
     else:
         pairs, attribute = _pair_sides(reader, element, score), element.get("node-attribute")
-    return [
+    name = element.get("id", "")
+    colocations = [
         Colocation(
-            element.get("id", ""),
+            name,
             dependent.rsc,
             primary.rsc,
             pair_score,
@@ -50,6 +51,11 @@ def read_colocations(reader: ConstraintReader, element: etree._Element) -> list[
         for dependent, primary, pair_score in pairs
         if pair_score
     ]
+    for rsc in (tie.primary for tie in colocations if tie.dependent is tie.primary):
+        reader.warn(
+            "colocation-loop", say("warnings.constraint-itself", kind="colocation", name=name, resource=rsc.id), name
+        )
+    return [tie for tie in colocations if tie.dependent is not tie.primary]
 
 
 def list_implied_colocations(cluster: Cluster) -> Iterator[Colocation]:
@@ -91,10 +97,8 @@ def _pair_sets(
 ) -> Iterator[_Pair]:
     dependents: list[_End] = []
     for resource_set in resource_sets:
-        if (members := reader.read_members(element, resource_set)) is None:
-            return
         role = reader.read_role(element, resource_set.get("role"))
-        ends = [_End(rsc, role) for rsc in members]
+        ends = [_End(rsc, role) for rsc in reader.read_members(element, resource_set) or ()]
         is_sequential = is_true(resource_set.get("sequential"), True)
         if is_sequential and (inner_score := reader.read_score(element, resource_set.get("score", str(score)))):
             chain = ends if resource_set.get("ordering", "group") == "group" else ends[::-1]

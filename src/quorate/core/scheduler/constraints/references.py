@@ -49,7 +49,12 @@ class ConstraintReader(Reader):
             if (rsc := find_resource(self.cluster, member)) is not None:
                 resources.append(rsc)
             else:
-                text = say("warnings.constraint-resource", **_describe(constraint), resource=member)
+                text = say(
+                    "warnings.constraint-resource",
+                    kind=_kind(constraint),
+                    name=constraint.get("id", ""),
+                    resource=member,
+                )
                 self.warn("constraint-resource", text, constraint.get("id"))
         return resources
 
@@ -57,9 +62,8 @@ class ConstraintReader(Reader):
         """Return the resources that an attribute of the constraint names."""
         if (name := constraint.get(side)) is not None:
             return self.find_resources(constraint, name)
-        fields = _describe(constraint)
-        text = say("warnings.constraint-side", **fields, side=side)
-        self.warn(f"{fields['kind']}-incomplete", text, constraint.get("id"), "error")
+        text = say("warnings.constraint-side", kind=_kind(constraint), name=constraint.get("id", ""), side=side)
+        self.warn(f"{_kind(constraint)}-incomplete", text, constraint.get("id"), "error")
         return []
 
     def read_sets(self, constraint: etree._Element) -> list[etree._Element]:
@@ -88,10 +92,12 @@ class ConstraintReader(Reader):
     def read_score(self, constraint: etree._Element, text: str | None) -> int | None:
         """Return the score, which is 0 by default, or None if it is invalid."""
         if (score := parse_score(text, 0)) is None:
-            message = say("warnings.constraint-score", **_describe(constraint), score=str(text))
+            message = say(
+                "warnings.constraint-score", kind=_kind(constraint), name=constraint.get("id", ""), score=str(text)
+            )
             self.warn("score", message, constraint.get("id"), "error")
         return score
 
 
-def _describe(constraint: etree._Element) -> dict[str, str]:
-    return {"kind": str(constraint.tag).removeprefix("rsc_"), "name": str(constraint.get("id"))}
+def _kind(constraint: etree._Element) -> str:
+    return str(constraint.tag).removeprefix("rsc_")
