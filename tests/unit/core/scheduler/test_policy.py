@@ -1,8 +1,12 @@
 """Tests for the rules in docs/dev/scheduler/policy.md about cluster nodes that no other file covers."""
 
+import re
+from pathlib import Path
+
 import pytest
 
 from quorate.core.scheduler import unpack
+from quorate.core.scheduler.policy import Policy
 from tests.build import LOST, NOW, OFFLINE, ONLINE, clone, meta, monitored, op, operations, primitive
 
 from .colocated_clones_helpers import colocated, ordered
@@ -34,6 +38,12 @@ TRACKED = {"#digests-tracked": 1}
 UNSEEN = {"never_seen": "here", "never_begun": "true"}
 
 
+def test_the_manual_has_a_rule_for_each_field_of_the_policy():
+    page = (Path(__file__).parents[4] / "docs/dev/scheduler/policy.md").read_text()
+    names = re.findall(r"^- `([a-z-]+)`:", page, re.MULTILINE)
+    assert {name.replace("-", "_") for name in names} == set(Policy.__struct_fields__)
+
+
 @pytest.mark.parametrize(
     "history, is_held",
     [
@@ -60,6 +70,11 @@ def test_a_refreshed_service_counts_as_active_on_a_lost_node_unless_it_runs_else
 def test_the_node_that_an_update_drains_is_in_standby():
     root = build(WEB, n2=ran("web", STARTED), states={2: f'{ONLINE} update-emptied="true"'})
     assert Calls(root).changes == {"web stop n2", "web start n1"}
+
+
+def test_a_node_without_a_time_of_joining_is_not_fenced_for_being_late():
+    state = 'in_ccm="true" crmd="offline" join="down" expected="down"'
+    assert not Calls(build(POWER + WEB, states={2: state}, node_pending_timeout="60s", **FENCING)).changes
 
 
 def test_a_failure_does_not_expire_before_its_recovery():
@@ -187,6 +202,18 @@ def test_a_refreshed_service_is_probed_where_probes_are_turned_off(web, discover
 @pytest.mark.parametrize("history", [ran("web", sought="true"), ran("web", ABSENT | IN_FLIGHT)], ids=["due", "begun"])
 def test_a_removed_service_that_may_run_is_probed_and_keeps_its_history(history):
     assert set(Calls(build("", n2=history)).by_name) == {"web probe n2"}
+
+
+def test_an_order_waits_for_the_containers_of_a_bundle_with_notifications():
+    bundle = f'<bundle id="box"><podman image="x"/>{meta("box", notify="true")}</bundle>'
+    calls = Calls(build(bundle + WEB, ordered("box", "web"), states={2: OFFLINE}))
+    assert calls.in_order("box-podman-0 start n1", "web start n1")
+
+
+def test_a_dependent_that_has_outlived_the_promotion_stops_before_the_instances():
+    order = ordered("dbs", "web", 'first-action="promote" then-action="start"')
+    root = build(DATABASE + WEB, order, n1=ran("db", STARTED) + ran("web", STARTED), stop_all_resources="true")
+    assert Calls(root).in_order("web stop n1", "db stop n1")
 
 
 def test_a_migration_waits_for_fencing():
