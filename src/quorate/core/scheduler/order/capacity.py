@@ -6,15 +6,18 @@ from collections.abc import Mapping, Sequence
 
 from ..cluster import Cluster, Node
 from ..cycles import find_cycles, list_reachable
+from ..placement import Placement
+from ..cluster.queries import primitives_below
 from ..steps.terms import Step
 from .edges import PRECEDES, Addition, Edge
 from .plan import Plan
 
 
-def add_capacity_waits(cluster: Cluster, plan: Plan) -> Addition:
+def add_capacity_waits(cluster: Cluster, placement: Placement, plan: Plan) -> Addition:
     if cluster.options.placement_strategy == "default":
         return Addition()
-    users = [(step, step.node) for step in plan.inputs if step.node and step.resource and step.resource.utilization]
+    parts = (part for rsc in placement.resources for part in primitives_below(rsc) if part.utilization)
+    users = [(step, step.node) for part in parts for step in plan.steps.of(part) if step.node and plan.is_taken(step)]
     vacancies: dict[Node, Step] = {}
     edges = []
     for step, node in users:

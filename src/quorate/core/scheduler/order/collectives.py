@@ -101,7 +101,7 @@ def _enclose_members(policy: Policy, steps: StepIndex, rsc: Resource, task: str)
     (begin,), (end,) = steps.of(rsc, task), ends_of(steps, rsc, task)
     opening = (PRECEDES, ENABLES) if task in ASCENTS else (PRECEDES,)
     yield from link([begin], [end], *opening)
-    yield Edge(end, FORCES, begin)
+    yield from link(_list_bundle_starts(steps, rsc) if rsc.kind is BUNDLE and task == "start" else [end], [begin], FORCES)
     yield from link([end], steps.of(rsc, confirmation_task(task)), PRECEDES, ENABLES, FORCES)
     members = members_of(rsc, task)
     for member in members if _depends_on_members(policy, task) else ():
@@ -115,6 +115,13 @@ def _enclose_members(policy: Policy, steps: StepIndex, rsc: Resource, task: str)
     if rsc.bundle is not None and (clone := rsc.bundle.child) is not None:
         yield from link([begin], steps.of(clone, task), PRECEDES)
         yield from link(confirmations_of(steps, clone, task), [end], PRECEDES, FORCES)
+
+
+def _list_bundle_starts(steps: StepIndex, bundle: Resource) -> Iterator[Step]:
+    """Yield the starts that begin the bundle's phase. A service that merely follows its container begins nothing."""
+    for replica in replicas_of(bundle):
+        yield from steps.of(replica.container, "start")
+        yield from (start for start in steps.of(replica.child, "start") if not start.is_latent)
 
 
 def _queue_instances(plan: Plan, instances: Sequence[Resource], task: str) -> Iterator[Edge]:

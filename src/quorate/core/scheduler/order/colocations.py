@@ -22,7 +22,7 @@ def list_colocation_edges(constraints: Constraints, steps: StepIndex) -> Iterato
             continue
         if colocation.score < 0:
             yield from _separate(steps, colocation)
-        elif colocation.primary.parent is None or colocation.primary.replica is not None:
+        elif colocation.primary.parent is None:
             needed_task = "promote" if colocation.primary_role is Role.PROMOTED else "start"
             task = "promote" if colocation.dependent_role is Role.PROMOTED else "start"
             followers.setdefault((colocation.primary, needed_task), []).extend(

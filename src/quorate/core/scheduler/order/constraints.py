@@ -72,7 +72,8 @@ class _Expansion:
                     first = partner if order.first_task == "start" else role_bearing_resource(partner)
                     then = role_bearing_resource(instance) if order.then_task in ROLE_CHANGES else instance
                     yield from () if self._is_unawaited(order.first) else self._sequence(order, first, then)
-                    yield from self._bind(order, first, then)
+                    for provider in dict.fromkeys((first, role_bearing_resource(first))):
+                        yield from self._bind(order, provider, then)
         elif order.first is not order.then or order.first_task != order.then_task:
             yield from self._bind(order, order.first, order.then)
 

@@ -77,7 +77,7 @@ class _Planner:
         cluster, constraints, placement = self.cluster, self.constraints, self.placement
         plan = extend(plan, add_monitors(cluster, placement, self.outlook, self.changes, plan))
         plan = extend(plan, add_remaining_steps(cluster, self.reliances, plan))
-        plan = extend(plan, add_capacity_waits(cluster, plan))
+        plan = extend(plan, add_capacity_waits(cluster, placement, plan))
         plan = extend(plan, add_surplus_stops(routes, self.reliances, plan))
         plan = adopt_in_flight(cluster, routes, plan)
         plan = extend(plan, add_notifications(cluster, constraints, placement, self.outlook, plan))

@@ -33,7 +33,7 @@ def list_lifecycle_steps(given: Circumstances, rsc: Resource, route: Route) -> I
     yield from _list_stops(given, rsc, route)
     source, target = route.migration_source, route.target
     if target is None:
-        yield Step("start", rsc, route.lost_node, is_latent=route.lost_node is None, obstacle=NO_NODE)
+        yield Step("start", rsc, route.lost_node, is_latent=not (route.lost_node or (rsc.start_pending and route.managed)), obstacle=NO_NODE)
         return
     if source is not None:
         meta = migration_meta(source, target)
