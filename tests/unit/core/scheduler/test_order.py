@@ -7,7 +7,7 @@ import pytest
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.order import planner
 from quorate.core.scheduler.order.solver import solve
-from tests.build import NOW, clone, meta, parameters, primitive
+from tests.build import NOW, clone, meta, monitored, op, parameters, primitive
 from tests.unit.core.scheduler.stepping_helpers import SteppedCluster, location, on_top_of
 
 GUEST = primitive("vm", meta("vm", allow_migrate="true"))
@@ -87,3 +87,29 @@ def test_instances_that_share_a_node_follow_their_interleaved_provider():
 def test_the_number_of_edges_grows_linearly(build):
     small, large = (len(decide(SteppedCluster(build(size))).plan.edges) for size in (10, 100))
     assert large < 12 * small
+
+
+def test_an_interleaved_instance_starts_only_beside_the_promotion_that_it_follows():
+    resources = clone("dbs", primitive("db"), promotable="true") + clone("apps", primitive("app"), interleave="true")
+    cluster = SteppedCluster(resources, order("dbs", "apps", 'first-action="promote" then-action="start"'))
+    cluster.set_on_node("n2", "master-db", 10)
+    assert [call for call in cluster.run() if call.startswith("app")] == ["app start n2"]
+
+
+def test_a_restart_passes_through_an_unmanaged_member():
+    cluster = SteppedCluster(
+        f'{primitive("db")}<group id="web">{primitive("ip")}{primitive("app")}</group>', on_top_of("db", "web")
+    )
+    cluster.run()
+    cluster.add("primitive[@id='ip']", meta("ip", is_managed="false"))
+    cluster.add("primitive[@id='db']", parameters("db", mode="new"))
+    assert cluster.run() == ["app stop n1", "db stop n1", "db start n1", "app start n1"]
+
+
+def test_the_failure_of_an_unmanaged_provider_restarts_nothing():
+    cluster = SteppedCluster(f'<group id="web">{monitored("ip")}{primitive("app")}</group>')
+    cluster.run()
+    cluster.add("primitive[@id='ip']", meta("ip", is_managed="false"))
+    cluster.add("primitive[@id='ip']/operations", op("ip", interval="20s"))
+    cluster.fail("ip_monitor_20000", "n1")
+    assert cluster.run() == []

@@ -5,20 +5,21 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from ..cluster import Cluster, Node
+from ..cluster.queries import primitives_below
 from ..cycles import find_cycles, list_reachable
 from ..placement import Placement
-from ..cluster.queries import primitives_below
+from ..steps.routes import Routes
 from ..steps.terms import Step
 from .edges import PRECEDES, Addition, Edge
 from .plan import Plan
 
 
-def add_capacity_waits(cluster: Cluster, placement: Placement, plan: Plan) -> Addition:
+def add_capacity_waits(cluster: Cluster, placement: Placement, routes: Routes, plan: Plan) -> Addition:
     if cluster.options.placement_strategy == "default":
         return Addition()
-    parts = (part for rsc in placement.resources for part in primitives_below(rsc) if part.utilization)
+    parts = [part for rsc in placement.resources for part in primitives_below(rsc) if part.utilization]
     users = [(step, step.node) for part in parts for step in plan.steps.of(part) if step.node and plan.is_taken(step)]
-    vacancies: dict[Node, Step] = {}
+    vacancies: dict[Node | None, Step] = {}
     edges = []
     for step, node in users:
         if step.task == "stop":
@@ -28,10 +29,10 @@ def add_capacity_waits(cluster: Cluster, placement: Placement, plan: Plan) -> Ad
         Edge(vacancies[node], PRECEDES, step) for step, node in users if step.task == "start" and node in vacancies
     ]
     departures = {
-        step: vacancy
-        for step, _ in users
-        if step.task == "migrate_to" and plan.steps.find(step.resource, "migrate_to") is step
-        if (vacancy := vacancies.get(cluster.node_by_name[step.meta["migrate_target"]])) is not None
+        step: vacancies[route.target]
+        for part in parts
+        if (route := routes[part]).migration_source is not None and route.target in vacancies
+        for step in plan.taken(part, "migrate_to", route.migration_source)
     }
     return Addition(list(vacancies.values()), edges + _list_feasible_waits(plan, edges, departures))
 

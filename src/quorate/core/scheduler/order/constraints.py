@@ -60,25 +60,33 @@ class _Expansion:
         self._renewals: dict[tuple[Resource, str], dict[Node | None, Step]] = {}
 
     def expand(self, order: Order) -> Iterator[Edge]:
-        steps = self._steps
         yield from self._sequence(order, order.first, order.then)
         if is_order_interleaved(order):
-            if order.is_dependency:
-                yield from link(
-                    proofs_of(steps, order.first, order.first_task), steps.of(order.then, order.then_task), ENABLES
-                )
-            for partner, instance, _ in pair_instances(self._placement, order):
-                if partner is not None:
-                    first = partner if order.first_task == "start" else role_bearing_resource(partner)
-                    then = role_bearing_resource(instance) if order.then_task in ROLE_CHANGES else instance
-                    yield from () if self._is_unawaited(order.first) else self._sequence(order, first, then)
-                    for provider in dict.fromkeys((first, role_bearing_resource(first))):
-                        yield from self._bind(order, provider, then)
+            yield from self._interleave(order)
         elif order.first is not order.then or order.first_task != order.then_task:
             yield from self._bind(order, order.first, order.then)
 
+    def _interleave(self, order: Order) -> Iterator[Edge]:
+        """Relate the instances on each node. That of a bundle is a container, and the service in it."""
+        if order.is_dependency:
+            yield from self._enable(order, order.first, order.then)
+        for partner, instance, _ in pair_instances(self._placement, order):
+            if partner is None:
+                continue
+            service = role_bearing_resource(partner)
+            first = partner if order.first_task == "start" else service
+            then = role_bearing_resource(instance) if order.then_task in ROLE_CHANGES else instance
+            if not self._is_unawaited(order.first):
+                yield from self._sequence(order, first, then)
+            for provider in dict.fromkeys((first, service)):
+                yield from self._bind(order, provider, then)
+
     def _sequence(self, order: Order, first: Resource, then: Resource) -> Iterator[Edge]:
-        if order.kind is OrderKind.OPTIONAL and order.first_task == "stop" and (self._is_migrating(first) or self._is_unawaited(first)):
+        if (
+            order.kind is OrderKind.OPTIONAL
+            and order.first_task == "stop"
+            and (self._is_migrating(first) or self._is_unawaited(first))
+        ):
             return
         steps, task = self._steps, order.then_task
         firsts = confirmations_of(steps, first, order.first_task)
@@ -99,13 +107,17 @@ class _Expansion:
                 yield from require_when_needed(proofs, step)
             return
         if order.is_dependency:
-            thens = steps.of(then, order.then_task) if order.then_task in ASCENTS else self._work_of(then, order.then_task)
-            yield from link(proofs_of(steps, first, task), thens, ENABLES)
+            yield from self._enable(order, first, then)
         elif task == "stop" and first.kind is PRIMITIVE and self._routes[first].blocked:
             if then.kind is PRIMITIVE or not self._policy.partial_stop:
                 yield from link(steps.of(first, task), steps.of(then, order.then_task), ENABLES)
         if not order.is_inverse and not self._is_migrating(first):
             yield from self._renew(first, task, then, self._work_of(then, order.then_task))
+
+    def _enable(self, order: Order, first: Resource, then: Resource) -> list[Edge]:
+        task = order.then_task
+        thens = self._steps.of(then, task) if task in ASCENTS else self._work_of(then, task)
+        return link(proofs_of(self._steps, first, order.first_task), thens, ENABLES)
 
     def _renew(self, first: Resource, task: str, then: Resource, thens: Sequence[Step]) -> Iterator[Edge]:
         """Let the steps be repeated with the phase of `first`. Of a clone, an uncloned dependent sees only its node."""

@@ -37,7 +37,9 @@ from .solver import extend, solve
 from .surplus import add_surplus_stops
 
 
-def make_plan(cluster: Cluster, constraints: Constraints, placement: Placement, outlook: Outlook, gaps: Sequence[Gap]) -> Plan:
+def make_plan(
+    cluster: Cluster, constraints: Constraints, placement: Placement, outlook: Outlook, gaps: Sequence[Gap]
+) -> Plan:
     planner = _Planner(cluster, constraints, placement, outlook)
     routes: Routes = find_routes(cluster, placement, outlook, planner.changes.restarts)
     lost = {part: routes[part]._replace(lost_node=gap.node) for gap in gaps for part in primitives_below(gap.instance)}
@@ -77,7 +79,7 @@ class _Planner:
         cluster, constraints, placement = self.cluster, self.constraints, self.placement
         plan = extend(plan, add_monitors(cluster, placement, self.outlook, self.changes, plan))
         plan = extend(plan, add_remaining_steps(cluster, self.reliances, plan))
-        plan = extend(plan, add_capacity_waits(cluster, placement, plan))
+        plan = extend(plan, add_capacity_waits(cluster, placement, routes, plan))
         plan = extend(plan, add_surplus_stops(routes, self.reliances, plan))
         plan = adopt_in_flight(cluster, routes, plan)
         plan = extend(plan, add_notifications(cluster, constraints, placement, self.outlook, plan))
