@@ -11,6 +11,7 @@ from quorate.core.scheduler.order.notifications import role_before
 from quorate.core.scheduler.order.phases import lineage_of
 from quorate.core.scheduler.order.plan import Plan
 from quorate.core.scheduler.pipeline import Schedule
+from quorate.core.scheduler.steps.connections import container_of
 from quorate.core.scheduler.steps.terms import Step
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
@@ -65,23 +66,20 @@ def format_summary(schedule: Schedule) -> list[str]:
 
 
 def fencing_messages(schedule: Schedule) -> list[Sentence]:
-    """Return a message for each fencing and unfencing that is needed."""
-    messages = []
-    for step in sorted(reversed(schedule.plan.steps.of(None, "stonith")), key=_fencing_rank):
-        if step in schedule.plan.needed and step.node is not None:
-            container = step.node.remote_resource.container if step.node.remote_resource else None
-            name = f"{step.node.name} (resource: {container.id})" if container else step.node.name
-            action = step.meta["stonith_action"]
-            if reason := step.reason or _explain(schedule.plan, step):
-                messages.append(say("reasons.fence-why", action=action, node=name, reason=reason))
-            else:
-                messages.append(say("reasons.fence", action=action, node=name))
-    return messages
+    """Return a message for each fencing and unfencing that is needed. Guest nodes come first, unfencings last."""
+    plan, nodes = schedule.plan, reversed(schedule.cluster.ordered_nodes)
+    fencings = [step for step in plan.steps.of(None, "stonith") if step in plan.needed]
+    targets = [(node, step) for node in nodes for step in fencings if step.node is node]
+    targets.sort(key=lambda target: (not target[0].is_guest, target[1].meta["stonith_action"] == "on"))
+    return [_describe_fencing(plan, node, step) for node, step in targets]
 
 
-def _fencing_rank(step: Step) -> tuple[bool, bool]:
-    """Guest nodes come first, and unfencings last."""
-    return not step.is_pseudo, step.meta["stonith_action"] == "on"
+def _describe_fencing(plan: Plan, node: Node, step: Step) -> Sentence:
+    container, action = container_of(node), step.meta["stonith_action"]
+    name = f"{node.name} (resource: {container.id})" if container else node.name
+    if reason := step.reason or _explain(plan, step):
+        return say("reasons.fence-why", action=action, node=name, reason=reason)
+    return say("reasons.fence", action=action, node=name)
 
 
 def resource_changes(schedule: Schedule) -> list[SummaryLine]:

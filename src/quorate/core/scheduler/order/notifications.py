@@ -10,6 +10,7 @@ from ..cluster import CLONE, Cluster, Discovery, Node, Resource, Role
 from ..cluster.queries import current_node, primitives_below
 from ..constraints import Constraints
 from ..placement import Placement
+from ..steps.connections import container_of
 from ..steps.fencing import Outlook
 from ..steps.terms import PHASE_ENDS, Step, confirmation_task
 from .edges import PRECEDES, Addition, Edge, link
@@ -31,14 +32,26 @@ class _Instance(NamedTuple):
     node: Node | None
 
 
+class _Phase(NamedTuple):
+    """What there is to say about one phase of a clone, and to whom."""
+
+    clone: Resource
+    task: str
+    steps: Sequence[Step]
+    before: Sequence[_Instance]  # The instances that run before the phase.
+    after: Sequence[_Instance]
+    variables: Mapping[str, str]
+
+
 def add_notifications(
     cluster: Cluster, constraints: Constraints, placement: Placement, outlook: Outlook, plan: Plan
 ) -> Addition:
     """Return the notifications of all clones, and the variables of the steps that they announce."""
     additions = [
-        _notify_clone(cluster, constraints, placement, outlook, plan, clone)
+        addition
         for clone in cluster.all_resources
         if clone.notify and clone.kind is CLONE and any(plan.taken(clone, phase) for phase in PHASE_ENDS)
+        for addition in _notify_clone(cluster, constraints, placement, outlook, plan, clone)
     ]
     return Addition(
         [step for addition in additions for step in addition.steps],
@@ -49,51 +62,60 @@ def add_notifications(
 
 def _notify_clone(
     cluster: Cluster, constraints: Constraints, placement: Placement, outlook: Outlook, plan: Plan, clone: Resource
-) -> Addition:
+) -> list[Addition]:
     members = list(primitives_below(clone))
     managed = _list_participants(placement, plan, members)
     announced = {phase: _list_announced_steps(cluster, plan, managed, phase) for phase in PHASE_ENDS}
     variables = _role_variables(plan, members) | _node_variables(cluster, constraints, placement, clone)
-    for phase, phase_steps in announced.items():
-        variables |= _step_variables(phase, phase_steps)
-    steps: list[Step] = []
-    edges: list[Edge] = []
+    for task, steps in announced.items():
+        variables |= _step_variables(task, steps)
+    rounds: list[Addition] = []
     confirmations: list[Step] = []
-    early_calls: list[Step] = []
-    for phase, (before, after) in _find_audiences(outlook, plan, managed).items():
-        if not announced[phase]:
-            confirmations += plan.taken(clone, confirmation_task(phase))
-            continue
-        if beginning := plan.taken(clone, phase):
-            is_in_flight = {step in plan.adopted for step in announced[phase] if plan.is_taken(step)} == {True}
-            calls = _build_calls(() if is_in_flight else before, "pre", phase, phase, variables)
-            opening, closing = (
-                _opening(clone, "pre", phase),
-                Step(f"confirmed-pre_notify_{phase}", clone, is_pseudo=True),
-            )
-            steps += [opening, *calls, closing]
-            edges += _chain(confirmations, [opening], calls, [closing], beginning)
-        if end := plan.taken(clone, PHASE_ENDS[phase]):
-            if implied_stops := [step for step in announced[phase] if step.is_pseudo and phase == "stop"]:
-                victim = _step_variables(phase, implied_stops[:1])
-                calls = _build_calls(after, "post", phase, "stonith", variables | victim)
-                early_calls = _build_calls(_list_bystanders(plan, before), "post", phase, "stonith", victim)
-                fencings = [fencing for stop in implied_stops for fencing in plan.taken(None, "stonith", stop.node)]
-                edges += link(fencings, calls + early_calls, PRECEDES)
-            else:
-                calls = _build_calls(after, "post", phase, PHASE_ENDS[phase], variables)
-            opening, confirmation = (
-                _opening(clone, "post", PHASE_ENDS[phase]),
-                plan.taken(clone, confirmation_task(phase)),
-            )
-            steps += [opening, *calls]
-            edges += _chain(end, [opening], calls, confirmation)
-            confirmations += confirmation
-    monitors = [step for rsc in members for step in plan.steps.of(rsc) if step.interval_ms and step.task != "cancel"]
-    edges += link(confirmations + early_calls, monitors, PRECEDES)
-    return Addition(
-        steps + early_calls, edges, marks={step: variables for phase in announced for step in announced[phase]}
-    )
+    for task, (before, after) in _find_audiences(outlook, plan, managed).items():
+        phase = _Phase(clone, task, announced[task], before, after, variables)
+        if phase.steps:
+            rounds += _notify_before(plan, phase, confirmations), _notify_after(plan, phase)
+        if phase.steps or task != "demote":
+            confirmations += plan.taken(clone, confirmation_task(task))
+    marks = {step: variables for steps in announced.values() for step in steps}
+    return [*rounds, Addition(edges=link(confirmations, _list_monitors(plan, members), PRECEDES), marks=marks)]
+
+
+def _notify_before(plan: Plan, phase: _Phase, confirmations: Sequence[Step]) -> Addition:
+    """Return the `pre` notifications, which follow the confirmations of the earlier phases."""
+    clone, task = phase.clone, phase.task
+    beginning = plan.taken(clone, task)
+    is_in_flight = {step in plan.adopted for step in phase.steps if plan.is_taken(step)} == {True}
+    if not beginning:
+        return Addition()
+    opening = _opening(clone, "pre", task)
+    calls = _build_calls(() if is_in_flight else phase.before, "pre", task, task, phase.variables)
+    closing = Step(f"confirmed-pre_notify_{task}", clone, is_pseudo=True)
+    return Addition([opening, *calls, closing], _chain(confirmations, [opening], calls, [closing], beginning))
+
+
+def _notify_after(plan: Plan, phase: _Phase) -> Addition:
+    """Return the `post` notifications."""
+    clone, task, end_task = phase.clone, phase.task, PHASE_ENDS[phase.task]
+    if not (end := plan.taken(clone, end_task)):
+        return Addition()
+    implied_stops = [step for step in phase.steps if step.is_pseudo and task == "stop"]
+    event, victim = ("stonith", _step_variables(task, implied_stops[:1])) if implied_stops else (end_task, {})
+    opening = _opening(clone, "post", end_task)
+    calls = _build_calls(phase.after, "post", task, event, {**phase.variables, **victim})
+    edges = _chain(end, [opening], calls, plan.taken(clone, confirmation_task(task)))
+    if implied_stops:
+        bystanders = [instance for instance in phase.before if _is_bystander(plan, instance.rsc)]
+        early_calls = _build_calls(bystanders, "post", task, event, victim)
+        calls += early_calls
+        fencings = [fencing for stop in implied_stops for fencing in plan.taken(None, "stonith", stop.node)]
+        edges += link(fencings, calls, PRECEDES)
+        edges += link(early_calls, _list_monitors(plan, [rsc for rsc, _ in (*phase.after, *bystanders)]), PRECEDES)
+    return Addition([opening, *calls], edges)
+
+
+def _list_monitors(plan: Plan, members: Sequence[Resource]) -> list[Step]:
+    return [step for rsc in members for step in plan.steps.of(rsc) if step.interval_ms and step.task != "cancel"]
 
 
 def _list_participants(placement: Placement, plan: Plan, members: Sequence[Resource]) -> Sequence[Resource]:
@@ -143,14 +165,10 @@ def _find_audiences(
     }
 
 
-def _list_bystanders(plan: Plan, active: Sequence[_Instance]) -> list[_Instance]:
-    """Return the instances that stop only because an order demands it."""
-    return [
-        _Instance(rsc, node)
-        for rsc, node in active
-        if plan.taken(rsc, "stop")
-        and all(step.is_latent for step in plan.steps.of(rsc) if step.task in ("stop", "start"))
-    ]
+def _is_bystander(plan: Plan, rsc: Resource) -> bool:
+    """Return whether the instance stops although neither its placement nor a failure demands that."""
+    tasks = ("stop", "start") if rsc.top.promotable else ("stop",)
+    return bool(plan.taken(rsc, "stop")) and all(step.is_latent for step in plan.steps.of(rsc) if step.task in tasks)
 
 
 def _opening(clone: Resource, when: str, event: str) -> Step:
@@ -221,7 +239,7 @@ def _node_variables(
 
 
 def _present_host(node: Node) -> Node:
-    container = node.remote_resource.container if node.remote_resource else None
+    container = container_of(node)
     return (current_node(container) if container else None) or node
 
 

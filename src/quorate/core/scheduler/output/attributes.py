@@ -16,6 +16,7 @@ from ..cluster.digests import needs_container_host_address
 from ..cluster.queries import current_node, operation_settings, parameters
 from ..order.plan import Plan
 from ..placement import Placement
+from ..steps.connections import container_of
 from ..steps.definitions import container_host
 from ..steps.terms import Step
 
@@ -105,7 +106,7 @@ def _relaxed_requirement(cluster: Cluster, rsc: Resource) -> str | None:
 
 def _host_meta(placement: Placement, step: Step, rsc: Resource, guest: Node) -> dict[str, str]:
     """Return the meta attributes that name the node on which the guest runs at the time of the step."""
-    container = guest.remote_resource.container if guest.remote_resource else None
+    container = container_of(guest)
     task = step.meta.get("notify_operation", step.task)
     if container is None or task not in ("demote", "stop", "start", "promote", "monitor"):
         return {}
