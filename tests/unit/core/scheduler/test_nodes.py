@@ -8,7 +8,7 @@ import pytest
 from lxml import etree
 
 from quorate.model.graph import ActionKind
-from tests.build import DUMMY, LOST, clone, history, live_cib, lrm_resource, meta, primitive
+from tests.build import DUMMY, LOST, clone, history, live_cib, lrm_resource, meta, op, operations, primitive
 from tests.unit.core.scheduler.colocated_clones_helpers import colocated, ordered, promotion
 from tests.unit.core.scheduler.guests_helpers import FENCER, FENCING, remote_state
 from tests.unit.core.scheduler.under_way_helpers import Plan
@@ -46,7 +46,9 @@ def waits_of(root: etree._Element) -> dict[str, set[str]]:
         for action in plan.actions
         if action.kind is not ActionKind.PSEUDO and "CRM_meta_interval" not in action.attributes
     }
-    return {name: {other for other in actions if plan.waits(action, actions[other])} for name, action in actions.items()}
+    return {
+        name: {other for other in actions if plan.waits(action, actions[other])} for name, action in actions.items()
+    }
 
 
 @pytest.mark.parametrize(("discovery", "nodes"), [("always", "n1 n2 n3"), ("never", "n1 n3"), ("exclusive", "n2")])
@@ -181,3 +183,22 @@ def test_a_moving_guest_restarts_its_resources_unless_it_migrates(is_live):
     waits = waits_of(root)
     assert "r stop n1" in waits["vm stop n1"]
     assert waits["r stop n1"] == (set() if is_live else {"a stop r"})
+
+
+def test_a_stop_is_not_routed_through_a_lost_host():
+    assert Plan(exchange_on_remote("", states={2: LOST})).get("a_stop_0").router_node == "n1"
+
+
+def test_a_probe_that_needs_an_unfencing_does_not_hold_up_the_stop_before_it():
+    """Pacemaker's graph has a cycle here."""
+    resources = primitive("f", meta("f", provides="unfencing"), AGENTS["f"]) + primitive("a") + primitive("b")
+    root = live_cib(resources, ordered("a", "b"), options=FENCING, nodes=1, status={1: known(running="a")})
+    assert waits_of(root)["b monitor n1"] == {"a stop n1", "stonith-n1-on"}
+
+
+def test_nothing_leaves_a_failed_guest_whose_container_cannot_stop():
+    machine = primitive("vm", meta("vm", remote_node="r") + operations(op("vm", "stop", "0", on_fail="block")))
+    status = {1: known(running="f", stuck="vm", failed="r", stopped="a")}
+    root = live_cib(FENCER + machine + primitive("a"), located("a", "n1"), options=FENCING, nodes=1, status=status)
+    root.find("status").append(etree.fromstring(remote_state("r", known(running="a"))))
+    assert "a start n1" not in waits_of(root)

@@ -45,12 +45,14 @@ def add_unfencings(
     for step in steps:
         if (rsc := step.resource) and needs_unfencing(rsc) and not (rsc.is_fencing_device and step.task == "stop"):
             affected.setdefault((step.node, step.task), []).append(step)
+    dependents = [rsc for rsc in placement.assignments if rsc.managed and rsc.requires is Requires.UNFENCING]
     unfencings, edges = [], []
     for node in cluster.ordered_nodes:
         if node not in outlook.reachable or node in outlook.unclean or is_leaving(placement, node):
             continue
         probes, starts, stops = (affected.get((node, task), []) for task in ("monitor", "start", "stop"))
-        if unfencing := create_unfencing(cluster, node, probes + starts, changes):
+        is_used = bool(probes or starts) or any(node in placement.scores_of(rsc) for rsc in dependents)
+        if is_used and (unfencing := create_unfencing(cluster, node, probes + starts, changes)):
             unfencings.append(unfencing)
             edges += link(stops, [unfencing], PRECEDES)
             edges += link([unfencing], probes + starts, PRECEDES)

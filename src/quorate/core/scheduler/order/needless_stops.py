@@ -6,6 +6,7 @@ See rule 3 of "What waits for a probe" in docs/dev/scheduler/nodes.md, and `refr
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import pairwise
 from typing import NamedTuple
@@ -102,6 +103,7 @@ class _Rules:
         self, cluster: Cluster, constraints: Constraints, placement: Placement, outlook: Outlook, plan: Plan
     ) -> None:
         self._policy, self._placement, self._plan = cluster.policy, placement, plan
+        self._loads = Counter(assignment.node for assignment in placement.assignments.values())
         self._dependents: dict[tuple[Resource, str], list[tuple[Resource, str]]] = {}
         for first, then in (*_list_restarts(cluster, constraints, placement, outlook), *_list_reliances(constraints)):
             self._dependents.setdefault(first, []).append(then)
@@ -110,8 +112,7 @@ class _Rules:
         rsc, node = probe.resource, probe.node
         assert rsc is not None and node is not None
         clone = rsc.enclosing_clone
-        instance = rsc.parent if clone is not None and rsc.parent is not None and rsc.parent is not clone else rsc
-        origin = next(iter(self._placement.nodes_of(instance)), None)
+        origin = self._placement.node_of(rsc)
         for task in ("start", "promote") if self._policy.promotion_awaits_probe else ("start",):
             own = _Effect(clone or rsc, task, origin)
             if clone is rsc.parent:
@@ -130,7 +131,7 @@ class _Rules:
         if members and rsc.kind is not GROUP:
             members = [member for member in members if not _stops_anyway(self._placement, member)]
             if is_interleaved(rsc):
-                node = origin or min(self._placement.nodes_of(rsc), key=lambda node: node.name, default=None)
+                node = origin or min(self._placement.nodes_of(rsc), key=self._rank_by_load, default=None)
                 members = [member for member in members if node in self._placement.nodes_of(member)]
         yield from (_Effect(member, kind, origin) for member in members)
 
@@ -139,9 +140,8 @@ class _Rules:
         taken = self._plan.taken
         if kind not in _UNDOING_TASK:
             node = origin if kind == "here" else None
-            stops = [
-                s for part in primitives_below(rsc) for task in ("demote", "stop") for s in taken(part, task, node)
-            ]
+            parts = primitives_below(rsc)
+            stops = [step for part in parts for task in ("demote", "stop") for step in taken(part, task, node)]
         elif rsc.kind is PRIMITIVE:
             stops = taken(rsc, _UNDOING_TASK[kind])
             if self._policy.promotion_awaits_probe:
@@ -149,6 +149,10 @@ class _Rules:
         else:
             return []
         return [stop for stop in stops if not stop.is_pseudo]
+
+    def _rank_by_load(self, node: Node) -> tuple[bool, int, str]:
+        """Return a key by which the likeliest node for a resource without one sorts first."""
+        return node.maintenance, self._loads[node], node.name
 
     def _list_dependents(self, effect: _Effect) -> list[_Effect]:
         dependents = self._dependents.get((effect.rsc, effect.kind), ())
@@ -173,7 +177,7 @@ def _list_restarts(
         if order.is_dependency and not order.firsts_min and order.then_task in _UNDOING_TASK and not stops_anyway:
             yield (order.first, order.first_task), (order.then, order.then_task)
     for rsc in cluster.all_resources:
-        pairs = [(rsc, inner) for inner in list_contents(rsc)]
+        pairs = [(rsc, inner) for inner in list_contents(rsc) if not _stops_anyway(placement, inner)]
         if rsc.kind is GROUP and is_ordered(rsc):
             pairs += pairwise(rsc.children)
         elif rsc.kind is PRIMITIVE and (node := placement.node_of(rsc)) and (container := container_of(node)):
@@ -182,12 +186,8 @@ def _list_restarts(
 
 
 def _list_reliances(constraints: Constraints) -> Iterator[_Consequence]:
-    sequences = [
-        (first, order.then)
-        for order in constraints.orders
-        if order.then_task in _UNDOING_TASK
-        for first in order.firsts
-    ]
+    orders = (order for order in constraints.orders if order.then_task in _UNDOING_TASK and not order.firsts_min)
+    sequences = [(order.first, order.then) for order in orders]
     for colocation in constraints.colocations:
         primary, dependent = colocation.primary, colocation.dependent
         if colocation.score > 0:

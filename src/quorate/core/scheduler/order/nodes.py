@@ -62,7 +62,11 @@ def finish_node_steps(
     edges = list(_link_without_cycles(plan, pairs))
     messages = [*warn_of_unfenced(cluster, placement, outlook), *warn_of_blocked_shutdowns(cluster, placement, plan)]
     unseen_steps, recheck_at = resolve_unseen(cluster)
-    new_steps = [step for step in unseen_steps if not plan.taken(step.resource, step.task, step.node)]
+    new_steps = [
+        step
+        for step in unseen_steps
+        if not any(other.key == step.key for other in plan.taken(step.resource, step.task, step.node))
+    ]
     return Addition(new_steps, edges, messages, recheck_at)
 
 

@@ -8,7 +8,7 @@ from itertools import combinations, pairwise, product
 from quorate.model.values import INFINITY
 
 from ..cluster import CLONE, GROUP, Cluster, Resource, Role
-from ..cluster.queries import is_ordered
+from ..cluster.queries import instances_of, is_ordered, replicas_of
 from ..constraints import Constraints
 from ..placement import Placement
 from ..steps.fencing import Outlook
@@ -32,14 +32,14 @@ def list_probe_waits(
     pairs = list(find_suspect_stops(cluster, constraints, placement, outlook, plan, probes))
     for rsc, follower, task in _list_stop_followers(cluster, constraints, placement, outlook):
         if rsc in by_resource:
-            pairs += [(probe, then) for then in _list_beginnings(plan, follower, task) for probe in by_resource[rsc]]
+            pairs += product(by_resource[rsc], _list_beginnings(plan, follower, task))
     for rsc, rival, task in _list_rivals(constraints):
         for then in _list_beginnings(plan, rival, task) if rsc in by_resource else ():
             pairs += [(probe, then) for probe in by_resource[rsc] if then.node in (None, probe.node)]
-    for edge in plan.edges:
-        if edge.first.task == "stop" and _releases_node(edge.first, edge.then) and plan.is_taken(edge.then):
-            thens = [edge.then, *plan.taken(edge.then.resource, "migrate_to")]
-            pairs += product(by_resource.get(edge.first.resource, ()), thens)
+    for edge in plan.edges if cluster.have_remote_nodes else ():
+        stop, connection = edge.first, edge.then.resource
+        if stop.task == "stop" and stop.node and connection and connection is stop.node.remote_resource:
+            pairs += product(by_resource.get(stop.resource, ()), _list_beginnings(plan, connection, "stop"))
     for step in plan.inputs:
         if step.task in ("reload", "reload-agent", "migrate_to") and step not in plan.adopted:
             pairs += [(probe, step) for probe in by_resource.get(step.resource, ())]
@@ -67,7 +67,8 @@ def _list_stop_followers(
             yield later, earlier, "stop"
             if later.running_on and not earlier.running_on:
                 yield later, earlier, "start"
-        for replica in rsc.bundle.replicas if rsc.bundle is not None else ():
+        yield from ((inner, rsc, "migrate_to") for inner in rsc.contained_resources)
+        for replica in replicas_of(rsc):
             yield replica.container, rsc, "stopped"
             if replica.ip is not None:
                 yield replica.container, replica.ip, "stop"
@@ -85,13 +86,6 @@ def _list_rivals(constraints: Constraints) -> Iterator[tuple[Resource, Resource,
                         yield rsc, rival, "demote"
 
 
-def _releases_node(stop: Step, then: Step) -> bool:
-    """Return whether a step waits for a stop because it needs the capacity or closes the connection of its node."""
-    if then.resource is None:
-        return then.task.startswith("load_stopped")
-    return stop.node is not None and then.resource is stop.node.remote_resource
-
-
 def _list_beginnings(plan: Plan, rsc: Resource, task: str) -> list[Step]:
     """Return the taken steps with this task, and the live migration that does its work."""
     return plan.taken(rsc, task) + (plan.taken(rsc, "migrate_to") if task in ("start", "stop") else [])
@@ -104,7 +98,8 @@ def _pair_members(constraints: Constraints, plan: Plan, probes: Sequence[Step]) 
         rsc, node = probe.resource, probe.node
         if rsc is not None and node is not None and not plan.inputs[probe]:
             top = rsc.top_with_bundle
-            if is_refreshed(rsc, node) or (top.kind >= CLONE and rsc.parent is top and not top.running_on):
+            is_idle_clone = top.kind >= CLONE and not top.running_on and not top.notify
+            if is_refreshed(rsc, node) or (is_idle_clone and rsc in instances_of(top)):
                 by_collective.setdefault(top, []).append(probe)
     for order in constraints.orders:
         for probe in by_collective.get(order.first, ()) if order.first_task == "stop" else ():

@@ -68,9 +68,11 @@ class RemoteRules(NamedTuple):
 
     def _needs_session(self, connection: Resource, step: Step) -> bool:
         is_guest = connection.container is not None
-        if step.is_pseudo and step.task in DOWNWARD_TASKS:  # A fencing does its work.
-            return not is_guest and (not connection.failed or is_wanted(self.placement, connection))
-        return step.task != "lrm_delete" and not (step.task == "cancel" and is_guest)
+        if step.task not in DOWNWARD_TASKS:
+            return step.task != "lrm_delete"
+        if is_guest:
+            return not step.is_pseudo and step.task != "cancel"
+        return not connection.failed or is_wanted(self.placement, connection)
 
     def _awaits_start(self, connection: Resource, step: Step) -> bool:
         if step.task == "monitor" and connection.container is not None and not self.cluster.policy.usable_connection:

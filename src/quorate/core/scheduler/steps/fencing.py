@@ -115,7 +115,9 @@ def _find_remote_danger(
     if node.online:
         code = "reasons.remote-active" if node.running_resources else "reasons.remote-unknown"
         return say(code) if is_broken and (node.running_resources or unknown) else None
-    is_suspect = (is_broken and not node.remote_was_fenced) or (unknown and cluster.fencing_enabled)
+    is_empty = node.remote_was_fenced and (cluster.policy.fenced_remote or connection.remote_reconnect_ms)
+    is_unexplored = is_broken and cluster.options.enable_startup_probes and not is_empty
+    is_suspect = is_unexplored or (unknown and cluster.fencing_enabled)
     return say("reasons.connection-lost") if is_suspect else None
 
 
