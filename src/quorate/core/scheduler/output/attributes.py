@@ -30,16 +30,15 @@ class AttributeWriter:
         self._cluster, self._placement, self._marks = cluster, placement, plan.marks
         self._variable_name = cache(lambda name: META_PREFIX + name.replace("-", "_"))
         self._resource_parts: dict[Resource, Mapping[str, str]] = {}
-        self._operation_parts: dict[tuple[Resource, Node | None, str, int], dict[str, str]] = {}
-        self._node_parts = {
+        self.node_parts = {
             node: self._as_variables({"on_node": node.name, "on_node_uuid": node.id}) for node in cluster.nodes
         }
 
     def attributes_of(self, step: Step) -> dict[str, str]:
         rsc, node = step.resource, step.node
-        attributes = {} if rsc is None else self._operation_part(step, rsc).copy()
+        attributes = {} if rsc is None else self._operation_part(step, rsc)
         if node is not None and (not step.is_pseudo or step.task == "stonith"):
-            attributes |= self._node_parts[node]
+            attributes |= self.node_parts[node]
             if rsc is not None and node.is_guest:
                 attributes |= self._as_variables(_host_meta(self._placement, step, rsc, node))
             elif rsc is not None and rsc.lock_node is node and step.task == "stop":
@@ -53,12 +52,9 @@ class AttributeWriter:
     def _operation_part(self, step: Step, rsc: Resource) -> dict[str, str]:
         """Return the attributes that follow from the configuration of the resource and its operation."""
         task = step.meta["operation"] if step.task == "cancel" else step.task
-        key = (rsc, step.node if rsc.parameters_vary else None, task, step.interval_ms)
-        if (part := self._operation_parts.get(key)) is not None:
-            return part
         if rsc not in self._resource_parts:
             self._resource_parts[rsc] = self._as_variables(_resource_meta(self._cluster, rsc))
-        part = self._operation_parts[key] = {}
+        part: dict[str, str] = {}
         if rsc.kind is PRIMITIVE:
             settings = operation_settings(rsc, step.node, task, step.interval_ms)
             part |= parameters(rsc, step.node)

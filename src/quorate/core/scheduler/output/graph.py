@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from msgspec.structs import replace
+
 from quorate.model.graph import Action, ActionKind, Graph, Synapse
 from quorate.model.values import INFINITY
 
@@ -23,12 +25,11 @@ def build_graph(cluster: Cluster, placement: Placement, plan: Plan, recheck_at: 
     """Return the graph with one synapse for each step that is taken."""
     steps = _sort_steps(placement, plan)
     action_ids = {step: number for number, step in enumerate(steps, 1)}
-    writer = AttributeWriter(cluster, placement, plan)
     synapses = []
-    for step, action_id in action_ids.items():
-        action = _build_action(placement, plan, step, action_id, writer.attributes_of(step))
-        inputs = tuple(sorted(set(map(action_ids.__getitem__, plan.inputs[step]))))
-        synapses.append(Synapse(id=action_id - 1, actions=(action,), inputs=inputs, priority=action.priority))
+    for step, action in zip(steps, _build_actions(cluster, placement, plan, steps), strict=True):
+        firsts = plan.inputs[step]
+        inputs = tuple(sorted(map(action_ids.__getitem__, firsts))) if firsts else ()
+        synapses.append(Synapse(id=action.id - 1, actions=(action,), inputs=inputs, priority=action.priority))
     options = cluster.options
     return Graph(
         synapses=tuple(synapses),
@@ -74,6 +75,24 @@ def _list_owners(resources: Sequence[Resource]) -> Iterator[Resource]:
             yield from _list_owners(rsc.children)
         if rsc.kind is CLONE:
             yield rsc
+
+
+def _build_actions(cluster: Cluster, placement: Placement, plan: Plan, steps: Sequence[Step]) -> list[Action]:
+    """Return the action of each step. Most steps of a large plan are probes that differ only in their node."""
+    writer = AttributeWriter(cluster, placement, plan)
+    actions: list[Action] = []
+    previous_likeness = None
+    for action_id, step in enumerate(steps, 1):
+        rsc, node, likeness = step.resource, step.node, None
+        if step.task == "monitor" and rsc and node and not (rsc.parameters_vary or node.is_remote_or_guest):
+            likeness = rsc, step.interval_ms, step.meta, step.is_pseudo, plan.marks.get(step), plan.adopted.get(step)
+        if node and likeness and likeness == previous_likeness and not step.is_pseudo:
+            attributes = actions[-1].attributes | writer.node_parts[node]
+            actions.append(replace(actions[-1], id=action_id, node=node.name, node_uuid=node.id, attributes=attributes))
+        else:
+            actions.append(_build_action(placement, plan, step, action_id, writer.attributes_of(step)))
+        previous_likeness = likeness
+    return actions
 
 
 def _build_action(placement: Placement, plan: Plan, step: Step, action_id: int, attributes: dict[str, str]) -> Action:
