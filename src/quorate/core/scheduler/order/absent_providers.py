@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 
 from ..cluster import BUNDLE, CLONE, Cluster, Node, Resource, Role
-from ..cluster.queries import strip_instance_number
+from ..cluster.queries import lineage_of, strip_instance_number
 from ..constraints import Constraints
 from ..constraints.orders import Order
 from ..constraints.values import NODE_NAME_ATTRIBUTE
 from ..steps.terms import Step, StepIndex
 from .edges import BLOCKS, ENABLES, SUPPORTS, Edge, link, require_when_needed
-from .phases import lineage_of, milestone, work_of
+from .phases import milestone, work_of
 
 
 def list_absence_edges(

@@ -10,10 +10,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
 
 from ..cluster import BegunMigration, Cluster, Requires
+from ..cluster.queries import lineage_of
 from ..steps.lifecycle import migration_meta
 from ..steps.terms import Step
 from .edges import PRECEDES, Addition, Edge, link
-from .phases import ends_of, lineage_of
+from .phases import ends_of
 from .plan import Plan
 from .providers import Reliance
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ..cluster import Resource, Role
-from ..cluster.queries import primitives_below
+from ..cluster.queries import is_blocked, primitives_below
 from ..constraints import Colocation, Constraints
 from ..steps.terms import Step, StepIndex
 from .edges import ENABLES, PRECEDES, SUPPORTS, Edge, link
@@ -28,8 +28,10 @@ def list_colocation_edges(constraints: Constraints, steps: StepIndex) -> Iterato
             followers.setdefault((colocation.primary, needed_task), []).extend(
                 step for part in primitives_below(colocation.dependent) for step in work_of(steps, part, task)
             )
+    providers = {order.first for order in constraints.orders if order.first_task == "start"}
     for (primary, task), thens in followers.items():
-        if supporters := work_of(steps, primary, task):
+        supporters = work_of(steps, primary, task)
+        if supporters or (is_blocked(primary) and (primary.children or primary in providers)):
             presence = milestone(primary, task, supporters_min=1)
             yield from link(supporters, [presence], SUPPORTS)
             yield from link([presence], thens, ENABLES)

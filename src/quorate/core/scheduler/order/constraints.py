@@ -26,14 +26,14 @@ def expand_orders(
     edges: list[Edge] = []
     quotas, messages = [], []
     for order in orders:
-        if _precedes_own_container(steps, order):
+        if inside := _list_steps_inside(steps, order):
             text = say("warnings.guest-ordering", resource=order.first.id, guest=order.then.id)
             messages.append(Message("guest-ordering", text, order.then.id))
-        elif order.firsts_min:
+        if order.firsts_min:
             quotas.append(milestone(None, "one-or-more", order.firsts_min, name=f"one-or-more:{order.id}"))
             edges += _list_quota_edges(steps, order, quotas[-1])
         else:
-            edges += expansion.expand(order)
+            edges += (edge for edge in expansion.expand(order) if edge.first not in inside)
     return Addition(quotas, edges, messages)
 
 
@@ -45,10 +45,11 @@ def _list_quota_edges(steps: StepIndex, order: Order, quota: Step) -> Iterator[E
     yield from link([quota], steps.of(order.then, order.then_task), *kinds)
 
 
-def _precedes_own_container(steps: StepIndex, order: Order) -> bool:
+def _list_steps_inside(steps: StepIndex, order: Order) -> list[Step]:
+    """Return the steps of `first` on the guest node that `then` provides."""
     contents = order.then.contained_resources
     firsts = steps.of(order.first, order.first_task) if contents and steps.of(order.then, order.then_task) else ()
-    return any(step.node is not None and step.node.remote_resource in contents for step in firsts)
+    return [step for step in firsts if step.node is not None and step.node.remote_resource in contents]
 
 
 class _Expansion:

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from ..cluster import CLONE, Node, Requires, Resource
 from ..cluster.queries import is_descendant_of, primitives_below
+from ..constraints.orders import Order
 from ..cycles import find_cycles, list_reachable
 from ..policy import Policy
 from ..steps.routes import Routes
@@ -28,7 +29,7 @@ class _Shift(NamedTuple):
 
 
 def find_cold_moves(
-    policy: Policy, guests: Routes, reliances: Sequence[Reliance], routes: Routes, plan: Plan
+    policy: Policy, guests: Routes, orders: Sequence[Order], reliances: Sequence[Reliance], routes: Routes, plan: Plan
 ) -> list[Resource]:
     """Return the migrating guests that have to stop and start instead."""
     cold = [rsc for rsc in guests for step in plan.steps.of(rsc) if step in plan.impossible and step.task != "monitor"]
@@ -36,6 +37,7 @@ def find_cold_moves(
         cache(partial(_is_interrupted, routes, plan)),
         cache(partial(_find_shift, policy, plan)),
     )
+    cold += [order.first for order in orders if order.first in guests and _loses_promotion(plan, order)]
     followers: dict[Resource, list[Resource]] = {}
     for dependent, provider, is_mandatory in reliances:
         for guest in primitives_below(dependent) if is_mandatory else ():
@@ -51,6 +53,7 @@ def find_cold_moves(
     if policy.migration_deadlock and not cold:
         entangled = {step for cycle in find_cycles(plan.inputs) for step in cycle}
         cold = [guest for guest in guests if plan.steps.find(guest, "migrate_from") in entangled]
+        cold = [guest for guest in cold if not guest.is_remote_connection] or cold
     return list_reachable(followers, cold)
 
 
@@ -99,6 +102,12 @@ def _is_interrupted(routes: Routes, plan: Plan, provider: Resource) -> bool:
     if provider.kind is CLONE:
         return any(routes[part].is_interrupted and plan.taken(part, "start") for part in primitives_below(provider))
     return any(step in plan.needed for step in plan.steps.of(provider, "stop"))
+
+
+def _loses_promotion(plan: Plan, order: Order) -> bool:
+    """Return whether the order makes its first resource stop for a demotion that is needed."""
+    is_binding = order.is_mandatory and order.is_inverse and (order.first_task, order.then_task) == ("stop", "demote")
+    return is_binding and any(step in plan.needed for step in plan.steps.of(order.then, "demote"))
 
 
 def _is_inserted(routes: Routes, provider: Resource, guest: Resource) -> bool:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 
 from ..cluster import BUNDLE, PRIMITIVE, Node, Resource
 from ..cluster.queries import instances_of, role_bearing_resource
@@ -46,13 +46,6 @@ def work_of(steps: StepIndex, rsc: Resource, task: str) -> list[Step]:
 
 def sole_node(nodes: Sequence[Node]) -> Node | None:
     return nodes[0] if len(nodes) == 1 else None
-
-
-def lineage_of(rsc: Resource | None) -> Iterator[Resource]:
-    """Yield the resource and its ancestors."""
-    while rsc is not None:
-        yield rsc
-        rsc = rsc.parent
 
 
 def milestone(rsc: Resource | None, task: str, supporters_min: int = 0, name: str | None = None) -> Step:

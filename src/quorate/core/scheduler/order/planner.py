@@ -68,7 +68,7 @@ class _Planner:
         plan = self._solve(routes)
         while guests := {rsc: route for rsc, route in routes.items() if route.migration_source is not None}:
             plan = extend(plan, add_migration_waits(self.cluster.policy, guests, self.reliances, plan))
-            if not (cold := find_cold_moves(self.cluster.policy, guests, self.reliances, routes, plan)):
+            if not (cold := find_cold_moves(self.cluster.policy, guests, self.orders, self.reliances, routes, plan)):
                 break
             routes = {**routes, **{guest: call_off(self.cluster, guest, routes[guest]) for guest in cold}}
             plan = self._solve(routes)

@@ -9,11 +9,10 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from ..cluster import GROUP, Cluster, Node, Resource
-from ..cluster.queries import primitives_below, replicas_of
+from ..cluster.queries import lineage_of, primitives_below, replicas_of
 from ..constraints import Constraints
 from ..constraints.orders import Order
 from .collectives import list_member_pairs
-from .phases import lineage_of
 
 
 class Reliance(NamedTuple):

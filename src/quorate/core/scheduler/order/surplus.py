@@ -9,19 +9,25 @@ from collections.abc import Sequence
 
 from quorate.model.cib.overlap import SURVIVOR_META
 
-from ..cluster import Cluster, Node, Resource
+from ..cluster import Node, Resource
 from ..cluster.queries import primitives_below
+from ..steps.lifecycle import MULTIPLY_ACTIVE
 from ..steps.routes import Routes
 from ..steps.terms import Step
 from .edges import PRECEDES, Addition, link
 from .plan import Plan
 from .providers import Reliance
 
+_LOCK_HELD = "another node holding the lock"
+
 
 def add_surplus_stops(routes: Routes, reliances: Sequence[Reliance], plan: Plan) -> Addition:
     """Stop each surplus copy after its dependents on the same node, and before any start there."""
     stops = {
-        (rsc, node): _stop_copy(rsc, node) for rsc, route in routes.items() if route.managed for node in rsc.surplus_nodes
+        (rsc, node): _stop_copy(rsc, node)
+        for rsc, route in routes.items()
+        if route.managed
+        for node in rsc.surplus_nodes
     }
     dependents: dict[Resource, list[Resource]] = {}
     for reliance in reliances if stops else ():
@@ -48,6 +54,6 @@ def add_surplus_stops(routes: Routes, reliances: Sequence[Reliance], plan: Plan)
 
 def _stop_copy(rsc: Resource, node: Node) -> Step:
     if not rsc.is_harmless:
-        return Step("stop", rsc, node, reason="another node holding the lock")
+        return Step("stop", rsc, node, reason=_LOCK_HELD)
     meta = {SURVIVOR_META: rsc.running_on[0].name} if rsc.running_on else {}
-    return Step("stop", rsc, node, reason="being multiply active", meta=meta)
+    return Step("stop", rsc, node, reason=MULTIPLY_ACTIVE, meta=meta)

@@ -14,6 +14,7 @@ from .routes import Route, lacks_quorum
 from .terms import Step
 
 NO_NODE = "node availability"
+MULTIPLY_ACTIVE = "being multiply active"
 UNMANAGED = "being unmanaged"
 
 
@@ -33,7 +34,13 @@ def list_lifecycle_steps(given: Circumstances, rsc: Resource, route: Route) -> I
     yield from _list_stops(given, rsc, route)
     source, target = route.migration_source, route.target
     if target is None:
-        yield Step("start", rsc, route.lost_node, is_latent=not (route.lost_node or (rsc.start_pending and route.managed)), obstacle=NO_NODE)
+        yield Step(
+            "start",
+            rsc,
+            route.lost_node,
+            is_latent=not (route.lost_node or (rsc.start_pending and route.managed)),
+            obstacle=NO_NODE,
+        )
         return
     if source is not None:
         meta = migration_meta(source, target)
@@ -94,7 +101,7 @@ def _list_stops(given: Circumstances, rsc: Resource, route: Route) -> Iterator[S
 
 def _descent(given: Circumstances, rsc: Resource, route: Route, task: str, node: Node, is_needed: bool) -> Step:
     """Return a stop or a demotion."""
-    reason = NO_NODE if route.target is None else "being multiply active" if route.spared_node else None
+    reason = NO_NODE if route.target is None else MULTIPLY_ACTIVE if route.spared_node else None
     if given.outlook.is_implied(task, node):
         return Step(task, rsc, node, is_latent=not route.managed, is_pseudo=True, reason=reason)
     if not route.managed:

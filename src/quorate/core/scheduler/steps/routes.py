@@ -80,7 +80,8 @@ def _find_route(
             route = route._replace(spared_node=target)
     if source is target:
         is_role_outdated = rsc.role > Role.STARTED and (is_changed or not rsc.top.promotable)
-        is_restarted = rsc.stop_on_failure or is_stopping or is_role_outdated or not is_single
+        has_failed = rsc.stop_on_failure or bool(rsc.contained_resources and rsc.must_stop_on)
+        is_restarted = has_failed or is_stopping or is_role_outdated or not is_single
         return route._replace(is_interrupted=True) if is_restarted else route
     is_stale = is_changed and cluster.assumed_arrival(rsc) is not None
     if is_single and not is_stale and source and target and _can_migrate(outlook, rsc, source, target):
