@@ -10,11 +10,13 @@ from quorate.model.values import INFINITY
 from ..cluster import CLONE, GROUP, Cluster, Resource, Role
 from ..cluster.queries import instances_of, is_ordered, replicas_of
 from ..constraints import Constraints
+from ..cycles import list_reachable
 from ..placement import Placement
 from ..steps.fencing import Outlook
 from ..steps.probes import is_refreshed
 from ..steps.terms import Step
 from .needless_stops import find_suspect_stops
+from .phases import ASCENTS, work_of
 from .plan import Plan
 from .probes import list_stand_ins
 
@@ -92,7 +94,7 @@ def _list_beginnings(plan: Plan, rsc: Resource, task: str) -> list[Step]:
 
 
 def _pair_members(constraints: Constraints, plan: Plan, probes: Sequence[Step]) -> Iterator[tuple[Step, Step]]:
-    """Yield the probe of each member with what is ordered after the stop of its collective."""
+    """Yield the probes in a refreshed collective or an idle clone with what is ordered after its stop."""
     by_collective: dict[Resource, list[Step]] = {}
     for probe in probes:
         rsc, node = probe.resource, probe.node
@@ -101,6 +103,17 @@ def _pair_members(constraints: Constraints, plan: Plan, probes: Sequence[Step]) 
             is_idle_clone = top.kind >= CLONE and not top.running_on and not top.notify
             if is_refreshed(rsc, node) or (is_idle_clone and rsc in instances_of(top)):
                 by_collective.setdefault(top, []).append(probe)
-    for order in constraints.orders:
-        for probe in by_collective.get(order.first, ()) if order.first_task == "stop" else ():
-            yield from ((probe, then) for then in plan.taken(order.then, order.then_task))
+    followers: dict[tuple[Resource, str], list[tuple[Resource, str]]] = {}
+    for order in constraints.orders if by_collective else ():
+        followers.setdefault((order.first, order.first_task), []).append((order.then, order.then_task))
+        if order.then_task == "demote":
+            followers.setdefault((order.then, "demote"), []).append((order.then, "stop"))
+    # A clone with nothing to demote or stop passes the wait on.
+    relays = {
+        (rsc, task): phases
+        for (rsc, task), phases in followers.items()
+        if rsc.kind >= CLONE and not rsc.notify and task not in ASCENTS and not work_of(plan.steps, rsc, task)
+    }
+    for top, own_probes in by_collective.items():
+        for then, task in list_reachable(relays, followers.get((top, "stop"), ())):
+            yield from product(own_probes, plan.taken(then, task))

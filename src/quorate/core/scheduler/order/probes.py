@@ -70,7 +70,7 @@ def _order_after_containers(
         if steps.find(container, "migrate_to") is None:
             yield from link(evidence, steps.of(top, "start"), PRECEDES)
     for node in cluster.nodes if cluster.policy.promotion_awaits_probe else ():
-        if node.is_guest_interrupted and (machine := container_of(node)) is not None:
+        if node.is_guest_interrupted and (machine := container_of(node)) is not None and not machine.running_on:
             for top in dict.fromkeys(rsc.top for rsc in (*node.running_resources, *outlook.unknown.get(node, ()))):
                 yield from link(probes.get(machine, ()), steps.of(top, "promote"), PRECEDES)
 
