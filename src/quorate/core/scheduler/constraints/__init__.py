@@ -43,9 +43,8 @@ def read_constraints(cluster: Cluster) -> Constraints:
     return Constraints(
         locations=_index(locations, lambda location: location.rsc),
         colocations=colocations,
-        # Of two colocations between the same resources, the later one ranks first.
-        by_dependent=_index(sorted(colocations[::-1], key=primary_rank), lambda colocation: colocation.dependent),
-        by_primary=_index(sorted(colocations[::-1], key=dependent_rank), lambda colocation: colocation.primary),
+        by_dependent=_index(sorted(colocations, key=primary_rank), lambda colocation: colocation.dependent),
+        by_primary=_index(sorted(colocations, key=dependent_rank), lambda colocation: colocation.primary),
         orders=orders,
         tickets=_index(tickets, lambda need: need.rsc),
         refused=find_refused(cluster, orders, colocations),

@@ -53,7 +53,9 @@ def rank_instance(decisions: Decisions, dependents: Influence, instance: Resourc
     node = current_node(instance)
     number = instance.replica.offset if instance.replica else instance.instance_number
     is_banned = node is not None and decisions.scores[instance].by_node.get(node, -1) < 0
-    basics = is_banned, max(1, len(instance.running_on)), -priority, node is None
+    # An inactive instance can overtake active ones only by its promotion score.
+    copy_count = len(instance.running_on) or (1 if priority > instance.priority else INFINITY)
+    basics = is_banned, copy_count, -priority, node is None
     if node is None or is_banned or instance.parent is None:
         return InstanceRank(*basics, number=number)
     has_failed = any(part.failed for part in primitives_below(instance))
