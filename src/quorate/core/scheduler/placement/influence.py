@@ -74,16 +74,18 @@ class Influence:
         A bundle node in `hosts` is rated like its host.
         """
         total = table
+        protected = () if may_ban else [node for node, score in table.items() if score >= 0]
         path: dict[Resource, None] = {}
         pending = [(start, 1.0, 0)]
         while pending:
             link, weight, depth = pending.pop()
             while len(path) > depth:
                 path.popitem()
+                total = _reopen(total, protected)
             if link.speaker in path or link.speaker is origin:
                 continue
             summary = self._summarize(decisions, link.speaker) if weight == 1 and _is_plain(link) else None
-            if summary and not hosts and (result := _add_sum(total, summary.terms, may_ban)):
+            if summary and not hosts and (result := _add_sum(total, summary.terms, protected)):
                 onward = summary.rest
             else:
                 weight *= link.colocation.score / INFINITY
@@ -94,7 +96,7 @@ class Influence:
                     continue
             total, path[link.speaker] = result, None
             pending += [(other, weight, depth + 1) for other in reversed(onward)]
-        return total if may_ban else {node: 1 if score < 0 <= table[node] else score for node, score in total.items()}
+        return _reopen(total, protected)
 
     def _summarize(self, decisions: Decisions, root: Resource) -> _Summary | None:
         summaries = self._summaries
@@ -153,14 +155,19 @@ def _is_inner(link: Link) -> bool:
     return colocation.explicit and speaker is colocation.dependent and follows_first_member(speaker)
 
 
-def _add_sum(table: ScoreTable, terms: ScoreTable, may_ban: bool) -> ScoreTable | None:
+def _reopen(table: ScoreTable, nodes: Sequence[Node]) -> ScoreTable:
+    """Give the lowest positive score to those of the nodes that a finished branch has overruled."""
+    return {**table, **{node: 1 for node in nodes if table[node] < 0}} if nodes else table
+
+
+def _add_sum(table: ScoreTable, terms: ScoreTable, protected: Sequence[Node]) -> ScoreTable | None:
     """Add a plain sum at once. Return None unless that is the same as adding its parts one by one."""
     total = dict.fromkeys(table, -INFINITY)
     has_open_node = False
     for node, score in table.items():
         if score >= 0 and node in terms:
             total[node], has_open_node = min(score + terms[node], INFINITY), True
-        elif -INFINITY < score < 0 or (score == 0 and not may_ban):
+        elif -INFINITY < score < 0 or node in protected:
             return None
     return total if has_open_node else None
 
@@ -170,7 +177,7 @@ def _add_terms(table: ScoreTable, terms: ScoreTable, may_ban: bool) -> ScoreTabl
     for node, term in terms.items():
         total[node] = add_scores(table[node], term)
         if total[node] < 0 <= table[node] and not may_ban:
-            # A score of 0 stays. A positive one that is overruled gains nothing from the remaining links.
+            # A score of 0 stays. A positive one that is overruled gains nothing from the rest of its branch.
             total[node] = -INFINITY if table[node] else 0
     return total
 

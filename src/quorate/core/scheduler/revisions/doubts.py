@@ -141,6 +141,7 @@ def _may_fence(cluster: Cluster, doubt: UnseenResource) -> bool:
         is_fencing_configured
         and doubt.cannot_stop
         and doubt.was_managed
+        and node.online
         and not node.maintenance
         and can_fence(cluster, node)
     )
