@@ -96,7 +96,10 @@ def _adjust_monitors(
     changes: Sequence[Change],
     route: Sequence[Step],
 ) -> Iterator[_Insertion]:
-    """Yield the steps that give the resource the recurring operations of the role that it will have on the node."""
+    """Yield the steps that give the resource the recurring operations of the role that it will have on the node.
+
+    `route` has the steps that lead to that role, and any reload.
+    """
     active = _list_active(rsc, node)
     outdated = [change.op for change in changes if change.remedy is Remedy.RENEW]
     is_new_run = any(
@@ -126,7 +129,7 @@ def _adjust_monitors(
 def _renew_on_former_guests(plan: Plan, rsc: Resource, target: Node) -> Iterator[_Insertion]:
     """Start the monitors anew on a reconnected guest node that the resource leaves. Pacemaker's plans have these."""
     for node in rsc.running_on:
-        if node.is_guest and node is not target and _is_reconnected(plan, node):
+        if node.is_guest and node.online and node is not target and _is_reconnected(plan, node):
             for task, interval_ms in dict.fromkeys((op.task, op.interval_ms) for op in _list_active(rsc, node)):
                 yield _Insertion(Step(task, rsc, node, interval_ms))
 
@@ -134,7 +137,9 @@ def _renew_on_former_guests(plan: Plan, rsc: Resource, target: Node) -> Iterator
 def _list_active(rsc: Resource, node: Node) -> list[Operation]:
     """Return the entries of the recurring operations that are active on the node."""
     return [
-        op for op in current_run(rsc, node) if op.interval_ms and op.status != OP_STATUS_CANCELLED and not op.expired
+        op
+        for op in current_run(rsc, node)
+        if op.interval_ms and op.task not in _ONE_TIME_TASKS and op.status != OP_STATUS_CANCELLED and not op.expired
     ]
 
 
@@ -179,10 +184,5 @@ def _list_remedies(plan: Plan, rsc: Resource, wanted: Assignment, changes: Seque
             case Remedy.RELOAD if wanted.managed and not (rsc.failed or stops or plan.taken(rsc, "demote")):
                 insertions.append(_Insertion(Step("reload-agent", rsc, node)))
             case Remedy.CLEAR if wanted.managed and not plan.taken(rsc, "clear_failcount", node):
-                clearing = Step("clear_failcount", rsc, node, meta={"op_no_wait": "true"})
-                insertions.append(
-                    _Insertion(
-                        clearing,
-                    )
-                )
+                insertions.append(_Insertion(Step("clear_failcount", rsc, node, meta={"op_no_wait": "true"})))
     return list({(insertion.step.key, insertion.step.node): insertion for insertion in insertions}.values())

@@ -74,7 +74,7 @@ def _notify_clone(
     for task, (before, after) in _find_audiences(outlook, plan, managed).items():
         phase = _Phase(clone, task, announced[task], before, after, variables)
         if phase.steps:
-            rounds += _notify_before(plan, phase, confirmations), _notify_after(plan, phase)
+            rounds += _notify_before(plan, phase, confirmations), _notify_after(outlook, plan, phase)
         if phase.steps or task != "demote":
             confirmations += plan.taken(clone, confirmation_task(task))
     marks = {step: variables for steps in announced.values() for step in steps}
@@ -94,7 +94,7 @@ def _notify_before(plan: Plan, phase: _Phase, confirmations: Sequence[Step]) -> 
     return Addition([opening, *calls, closing], _chain(confirmations, [opening], calls, [closing], beginning))
 
 
-def _notify_after(plan: Plan, phase: _Phase) -> Addition:
+def _notify_after(outlook: Outlook, plan: Plan, phase: _Phase) -> Addition:
     """Return the `post` notifications."""
     clone, task, end_task = phase.clone, phase.task, PHASE_ENDS[phase.task]
     if not (end := plan.taken(clone, end_task)):
@@ -108,7 +108,7 @@ def _notify_after(plan: Plan, phase: _Phase) -> Addition:
         bystanders = [instance for instance in phase.before if _is_bystander(plan, instance.rsc)]
         early_calls = _build_calls(bystanders, "post", task, event, victim)
         calls += early_calls
-        fencings = [fencing for stop in implied_stops for fencing in plan.taken(None, "stonith", stop.node)]
+        fencings = [outlook.fenced[stop.node] for stop in implied_stops if stop.node in outlook.fenced]
         edges += link(fencings, calls, PRECEDES)
         edges += link(early_calls, _list_monitors(plan, [rsc for rsc, _ in (*phase.after, *bystanders)]), PRECEDES)
     return Addition([opening, *calls], edges)

@@ -85,7 +85,7 @@ def _list_changes(cluster: Cluster, placement: Placement, rsc: Resource) -> Iter
             remedy = _choose_remedy(cluster, placement, rsc, node, op)
             if remedy is not None and (arrival is None or remedy is Remedy.RESTART):
                 yield rsc, Change(remedy, node, op)
-                if remedy in PARAMETER_REMEDIES and fail_count(rsc, node, with_contained=False).count:
+                if fail_count(rsc, node, with_contained=False).count:
                     yield rsc, Change(Remedy.CLEAR, node, op)
     # The state has cleared the other outdated failures. These depend on the placement.
     for op in rsc.failures if needs_container_host_address(rsc) else ():
