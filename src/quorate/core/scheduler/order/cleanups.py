@@ -7,7 +7,6 @@ from collections.abc import Iterator
 from ..cluster import Cleanup, Cluster, Node, Resource
 from ..cluster.queries import fail_count
 from ..placement import Placement
-from ..steps.connections import is_healthy, is_leaving
 from ..steps.fencing import Outlook
 from ..steps.lifecycle import UNMANAGED
 from ..steps.probes import is_refreshed
@@ -33,16 +32,17 @@ def add_clearings(cluster: Cluster, placement: Placement, outlook: Outlook, step
     return Addition(clearings, edges)
 
 
-def add_deletions(cluster: Cluster, placement: Placement, steps: StepIndex) -> Addition:
+def add_deletions(cluster: Cluster, placement: Placement, outlook: Outlook, steps: StepIndex) -> Addition:
     """Return the steps that delete histories."""
     deletions, edges = [Step("lrm_delete", rsc, node) for rsc, node in cluster.expired_locks], []
+    healthy_nodes = [node for node in cluster.ordered_nodes if node.online and node not in outlook.unclean]
     is_tidy = cluster.options.remove_after_stop
     for rsc, assignment in placement.assignments.items():
         if not (rsc.removed or is_tidy) or rsc.failed or not assignment.managed:
             continue
         stops = steps.of(rsc, "stop")
-        for node in filter(is_healthy, cluster.ordered_nodes):
-            is_obsolete = _is_history_obsolete(rsc, node) and not is_leaving(placement, node)
+        for node in healthy_nodes:
+            is_obsolete = _is_history_obsolete(rsc, node)
             if is_obsolete or (is_tidy and node in rsc.running_on):
                 deletions.append(deletion := Step("delete", rsc, node, is_latent=not is_obsolete))
                 edges += link(stops, [deletion], PRECEDES, FORCES) + link([deletion], steps.of(rsc, "start"), PRECEDES)
@@ -66,4 +66,4 @@ def _list_removed_failures(cluster: Cluster, outlook: Outlook) -> Iterator[Clean
 def _is_history_obsolete(rsc: Resource, node: Node) -> bool:
     is_own = rsc.parent is None or rsc.unique  # The instances of an anonymous clone share their history.
     has_history = any(op.node is node for op in rsc.operations) and not is_refreshed(rsc, node)
-    return rsc.removed and is_own and has_history and (node.maintenance or not node.standby)
+    return rsc.removed and is_own and has_history and (node.maintenance or not (node.standby or node.shutdown))

@@ -180,6 +180,7 @@ def _list_restarts(
         pairs = [(rsc, inner) for inner in list_contents(rsc) if not _stops_anyway(placement, inner)]
         if rsc.kind is GROUP and is_ordered(rsc):
             pairs += pairwise(rsc.children)
+            yield from (((first, "promote"), (then, "promote")) for first, then in pairwise(rsc.children))
         elif rsc.kind is PRIMITIVE and (node := placement.node_of(rsc)) and (container := container_of(node)):
             pairs.append((container, rsc))
         yield from (((first, "start"), (then, "start")) for first, then in pairs)

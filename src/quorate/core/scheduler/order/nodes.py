@@ -37,7 +37,7 @@ def add_node_steps(
         add_fencings(cluster, placement, outlook, steps),
         add_unfencings(cluster, placement, outlook, changes, (*steps, *probes.steps)),
         add_clearings(cluster, placement, outlook, steps),
-        add_deletions(cluster, placement, steps),
+        add_deletions(cluster, placement, outlook, steps),
         add_maintenance_notice(cluster),
         probes,
         add_shutdowns(cluster, placement, outlook, steps),

@@ -168,7 +168,7 @@ class Assembly:
             health=sum_health(cluster.options, settings.attributes),
             priority=tally.priority,
             histories=histories,
-            sought_ids=tally.sought_ids,
+            sought_ids=frozenset(tally.sought_ids),
             dismissed_ids=[
                 name for name in tally.sought_ids if tally.elements[name].get(SOUGHT_ATTRIBUTE) == DISMISSED
             ],

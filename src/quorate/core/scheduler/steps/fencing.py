@@ -111,12 +111,14 @@ def _find_remote_danger(
     connection = node.remote_resource
     if connection is None or not connection.managed or is_wanted(placement, connection):
         return None
+    if connection.removed and "container" in connection.meta:
+        return None  # It was a guest node, for which there is no fence device.
     is_broken = connection.failed or any(host.unclean for host in connection.running_on)
     if node.online:
         code = "reasons.remote-active" if node.running_resources else "reasons.remote-unknown"
         return say(code) if is_broken and (node.running_resources or unknown) else None
-    is_empty = node.remote_was_fenced and (cluster.policy.fenced_remote or connection.remote_reconnect_ms)
-    is_unexplored = is_broken and cluster.options.enable_startup_probes and not is_empty
+    awaits_retry = node.remote_was_fenced and connection.remote_reconnect_ms
+    is_unexplored = is_broken and cluster.options.enable_startup_probes and not awaits_retry
     is_suspect = is_unexplored or (unknown and cluster.fencing_enabled)
     return say("reasons.connection-lost") if is_suspect else None
 
