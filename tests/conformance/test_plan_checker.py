@@ -31,18 +31,8 @@ WRONG_PLANS = {
     "bundle-order-startup-clone-2": (12, "A clone does not wait for the promotion of redis in a bundle."),
     "cancel-behind-moving-remote": (1, "An address does not wait for the promotion in a bundle."),
 }
-# quorate's known faults, mostly those above. In addition, a live cluster restarts Pacemaker's containers once. That breaks
-# more orders after bundles, also in bundle-order-stop-clone.
-WRONG_LIVE_PLANS = {
-    "group-dependents": 8,
-    "clone-require-all-no-interleave-3": 4,
-    "cloned_start_two": 2,
-    "bundle-order-partial-start": 2,
-    "bundle-order-partial-start-2": 2,
-    "bundle-order-startup-clone-2": 12,
-    "bundle-order-stop-clone": 8,
-    "cancel-behind-moving-remote": 1,
-}
+# The faults above that a live cluster shares.
+WRONG_LIVE_PLANS = {"group-dependents": 8, "clone-require-all-no-interleave-3": 4, "cloned_start_two": 2}
 JUDGED_MIN = {Rule.PROGRESS: 8519, Rule.NEEDS: 9683, Rule.DEPENDENTS: 2673, Rule.EXCLUSIVE: 3181, Rule.CAUSE: 931}
 EXCEPTIONS_MAX = {
     Exemption.BLOCKED_BY_DEPENDENT: 5,

@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import cached_property
+from functools import cached_property, partial
+from itertools import product
 from typing import NamedTuple
+from unittest.mock import patch
 
 from lxml import etree
+from msgspec.structs import replace
 
 from quorate.campaigns.plan_checker import Violation, check_plan, parse_graph
-from quorate.core.scheduler import schedule
+from quorate.core.scheduler import policy, schedule
+from quorate.core.scheduler.cluster import Role
 from quorate.core.scheduler.output.scores import list_score_lines
-from quorate.core.scheduler.policy import PACEMAKER
 from tests.machines.previous_scheduler import plan_with_previous
 from tests.property.drawn.plans import PacemakerCrashError, run_pacemaker, without_live_marks
 from tests.property.previous.facts import Fact, find_changes, list_facts
@@ -50,7 +53,7 @@ def _explain_by_checker(comparison: Comparison) -> set[Fact]:
 def _explain_by_pacemaker(comparison: Comparison) -> set[Fact]:
     """A change must also occur without the live marks. Otherwise the loss of a deliberate difference would pass."""
     cib = without_live_marks(comparison.cib)
-    unmarked = comparison if comparison.result.cluster.policy is PACEMAKER else Comparison(cib, comparison.now)
+    unmarked = comparison if comparison.result.cluster.policy is policy.PACEMAKER else Comparison(cib, comparison.now)
     try:
         graph, scores = run_pacemaker(etree.tostring(cib), comparison.now)
     except PacemakerCrashError:
@@ -66,9 +69,43 @@ def _explain_by_pacemaker(comparison: Comparison) -> set[Fact]:
     return set(filter(is_answered, unmarked.changes)) - (theirs ^ comparison.facts)
 
 
+def _explain_by_rule(field: str, comparison: Comparison) -> set[Fact]:
+    """Return the changes that vanish without a rule of the policy that the previous scheduler lacked."""
+    with patch.object(policy, "QUORATE", replace(policy.QUORATE, **{field: False})):
+        return comparison.changes - Comparison(comparison.cib, comparison.now).changes
+
+
+def _explain_repeated_promotion(comparison: Comparison) -> set[Fact]:
+    """Return the further orders that lead through the promotion of a bundled instance that was promoted before."""
+    facts = comparison.facts
+    promotions = [
+        f"promote:{rsc.history_id}_promote_0@{node.name}"
+        for rsc in comparison.result.placement.assignments
+        if rsc.is_bundled and rsc.role is Role.PROMOTED
+        for node in rsc.running_on
+    ]
+    return {
+        fact
+        for fact, promotion in product(comparison.changes & facts, promotions)
+        if fact.kind == "order"
+        and Fact("order", promotion, fact.detail) in facts
+        and (fact.subject == promotion or Fact("order", fact.subject, promotion) in facts)
+    }
+
+
 CORRECTIONS = (
     Correction("checker", "The previous plan breaks a rule that the present one keeps.", _explain_by_checker),
     Correction("pacemaker", "Pacemaker 3 agrees with the present plan on this point.", _explain_by_pacemaker),
+    Correction(
+        "notifying-bundle",
+        "An order waits for a bundle's work even if the bundle itself has notify.",
+        partial(_explain_by_rule, "notifying_bundle"),
+    ),
+    Correction(
+        "repeated-promotion",
+        "A promotion in a bundle waits for the same actions after a restart as at first.",
+        _explain_repeated_promotion,
+    ),
 )
 
 
