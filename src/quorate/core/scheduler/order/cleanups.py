@@ -27,7 +27,7 @@ def add_clearings(cluster: Cluster, placement: Placement, outlook: Outlook, step
         if rsc.removed and fail_count(rsc, node).count:
             edges += link([clearing], steps.of(rsc, "stop"), PRECEDES)
         # The failure is the only record of why the remote node must be fenced.
-        if rsc.remote_reconnect_ms and (remote := cluster.node_by_name.get(rsc.id)) in outlook.fenced:
+        if rsc.remote_reconnect_ms and (remote := cluster.node_by_name.get(rsc.id)) and remote in outlook.fenced:
             edges.append(Edge(outlook.fenced[remote], PRECEDES, clearing))
     return Addition(clearings, edges)
 

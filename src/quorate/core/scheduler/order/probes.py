@@ -24,16 +24,18 @@ def add_probes(cluster: Cluster, placement: Placement, outlook: Outlook, steps: 
             all_probes.append(probe := create_probe(rsc, node, obstacle))
             by_resource.setdefault(rsc, []).append(probe)
     edges: list[Edge] = []
+    impossible: dict[Resource, Step] = {}  # One such probe is enough for a whole clone.
     for rsc, probes in by_resource.items():
         scope = rsc.enclosing_clone or rsc
         edges += link(probes, steps.of(scope, "start"), PRECEDES)
         if cluster.policy.promotion_awaits_probe:
             edges += link(probes, steps.of(scope, "promote"), PRECEDES)
-        if impossible := [probe for probe in probes if probe.obstacle is not None]:
-            edges += link(impossible, list(_list_new_roles(cluster, steps, scope)), ENABLES)
+        impossible.update((scope, probe) for probe in probes if probe.obstacle is not None)
         for inner in list_contents(rsc):
             edges += link(probes, steps.of(inner, "stop"), PRECEDES)
         edges += _order_in_bundle(cluster, steps, rsc, probes)
+    for scope, probe in impossible.items():
+        edges += link([probe], list(_list_new_roles(cluster, steps, scope)), ENABLES)
     edges += _order_after_containers(cluster, placement, outlook, steps, by_resource)
     return Addition(all_probes, edges)
 
