@@ -16,6 +16,7 @@ import pytest
 from quorate.console.proving.task import Task
 from quorate.console.proving.worker import TaskUnpickler
 from quorate.model.settings import Settings
+from tests import build
 
 from .late_imports_helpers import LAST, NEWER, OF_THE_COURIER, OLD, RELEASED, TOP, modules_of, output_of
 
@@ -202,3 +203,34 @@ except work.CommandFailed as failure:
     print(failure.message)
 """
     assert b"run `quorate reload` first" in output_of(script, modules_of(RELEASED, tmp_path), str(TOP / "src"), TOML)
+
+
+def test_release_0_3_checks_readiness_with_its_own_scheduler_until_the_reload(tmp_path: Path) -> None:
+    """The new files lack most modules of that scheduler, so the release must have loaded them all."""
+    script = """
+import pkgutil, sys
+from unittest.mock import MagicMock
+old, new, toml, cib = sys.argv[1:]
+sys.path.insert(0, old)
+from quorate.supervisor import preloading
+for name in preloading._SHARED_MODULES:
+    __import__(name)
+from quorate.core import scheduler
+from quorate.model.settings import Settings
+
+loaded = set(sys.modules)
+late = {module.name for module in pkgutil.walk_packages(scheduler.__path__, "quorate.core.scheduler.")} - loaded
+assert not late, late
+for name, module in list(sys.modules.items()):  # the upgrade
+    if name.partition(".")[0] == "quorate" and hasattr(module, "__path__"):
+        module.__path__[:] = [place.replace(old, new) for place in module.__path__]
+from quorate.peer_requests import proposals, readiness
+
+assert readiness.__file__.startswith(new)
+readiness.Connection, readiness._run_check = MagicMock(), lambda look: print(*look.virtual_ips)
+readiness.Connection().__enter__().ask().cib = cib.encode()
+request = readiness.CouldStart(services=(), salt=b"", also=("fact",))
+readiness.could_start(request, Settings.parse(toml, "quorate.toml"), None)
+"""
+    cib = build.cib_xml(build.primitive("vip", build.parameters("vip", ip="192.0.2.10"), "ocf:heartbeat:IPaddr2"))
+    assert output_of(script, modules_of("25be449b0", tmp_path), str(TOP / "src"), TOML, cib) == b"192.0.2.10\n"

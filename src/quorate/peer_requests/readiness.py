@@ -18,14 +18,13 @@ import time
 from collections.abc import Mapping
 from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import msgspec
 
 from quorate.base.checks import programs
 from quorate.core import effects as fx
-from quorate.core.scheduler import Cluster, unpack
-from quorate.core.scheduler.cluster import Resource
-from quorate.core.scheduler.cluster.queries import parameters
+from quorate.core.scheduler import unpack
 from quorate.core.scheduler.outcome import primitives
 from quorate.host.agents.environment import ocf_environment, shared_environment
 from quorate.host.agents.plans import find
@@ -42,6 +41,9 @@ from quorate.model.settings import Settings
 from quorate.tools.client import Connection
 from quorate.tools.commands.agents import metadata
 from quorate.tools.failure import CommandFailed, Exit
+
+if TYPE_CHECKING:  # Until its reload, an earlier release runs this file with its own scheduler.
+    from quorate.core.scheduler.cluster import Cluster, Resource
 
 CHECK_TIMEOUT_SECONDS = 240.0
 _FILESYSTEM_AGENTS = ("Filesystem",)
@@ -133,8 +135,7 @@ def _describe_primitive(
     # A process of 0.1.0 must be able to load this file, and cannot load that one.
     from quorate.model.masking.agent_output import collect_secrets
 
-    node = cluster.node_by_name.get(node_name)
-    values = {**parameters(rsc, node), **(changes or {})}
+    values = {**_read_parameters(cluster, rsc, node_name), **(changes or {})}
     params, missing_secret_reason = {name: value for name, value in values.items() if value is not None}, ""
     try:
         params = with_secrets(store, rsc.history_id, params)
@@ -178,6 +179,12 @@ def _describe_primitive(
     )
 
 
+def _read_parameters(cluster: Cluster, rsc: Resource, node_name: str) -> dict[str, str]:
+    """Return the parameters on a node, in a way that the scheduler of 0.3.0 supports too."""
+    node = cluster.node_by_name.get(node_name)
+    return rsc.definition.parameters_for(None if node is None else node.attributes)
+
+
 def _clone_meta(rsc: Resource) -> dict[str, str]:
     """Return the meta attributes that a primitive inherits from its clone. Some agents fail without them."""
     clone = rsc.enclosing_clone
@@ -215,7 +222,7 @@ def _mount_points(cluster: Cluster, node_name: str) -> dict[str, bool]:
     for top_resource in cluster.resources:
         for rsc in primitives(top_resource):
             directory = (
-                parameters(rsc, cluster.node_by_name.get(node_name)).get("directory", "")
+                _read_parameters(cluster, rsc, node_name).get("directory", "")
                 if rsc.agent_type in _FILESYSTEM_AGENTS
                 else ""
             )
@@ -232,7 +239,7 @@ def _virtual_ips(cluster: Cluster, node_name: str) -> tuple[str, ...]:
     for top_resource in cluster.resources:
         for rsc in primitives(top_resource):
             if name := _VIRTUAL_IP_PARAMETERS.get(rsc.agent_type):
-                text = parameters(rsc, cluster.node_by_name.get(node_name)).get(name, "")
+                text = _read_parameters(cluster, rsc, node_name).get(name, "")
                 with contextlib.suppress(ValueError):  # The agent's own validation reports a malformed address.
                     addresses.append(str(ipaddress.ip_address(text.partition("/")[0])))
     return tuple(dict.fromkeys(addresses))
