@@ -26,9 +26,9 @@ from .revisions.doubts import list_doubt_fencings, tighten_holds
 from .revisions.failed_disks import avoid_failed_disks
 from .revisions.futility import ban_futile_instances, keep_providers
 from .revisions.waived_bans import waive_last_bans
-from .steps.fencing import assess_nodes
 from .state import unpack
 from .state.overlaps import assigned_survivors, preferred_survivors
+from .steps.fencing import assess_nodes
 
 if TYPE_CHECKING:
     from lxml import etree
@@ -105,7 +105,12 @@ class _Passes:
         outlook = assess_nodes(cluster, constraints, placement)
         placement, gaps = withdraw_unsupported(constraints.orders, placement)
         return Draft(
-            cluster, constraints, restrictions, placement, make_plan(cluster, constraints, placement, outlook, gaps), gaps
+            cluster,
+            constraints,
+            restrictions,
+            placement,
+            make_plan(cluster, constraints, placement, outlook, gaps),
+            gaps,
         )
 
     def _read(self, assumptions: Assumptions) -> tuple[Cluster, Constraints]:

@@ -65,40 +65,47 @@ class _Side(NamedTuple):
     requires_all: bool = True
 
 
+class _Terms(NamedTuple):
+    """The options of a constraint. A set can override them for its own members."""
+
+    id: str
+    kind: OrderKind
+    is_symmetric: bool
+
+
 def read_orders(reader: ConstraintReader, element: etree._Element) -> Iterator[Order]:
     """Yield the orders of an `rsc_order` element."""
-    name, kind = element.get("id", ""), _read_kind(reader, element)
-    is_symmetric = is_true(element.get("symmetrical"), kind is not OrderKind.SERIALIZE)
-    if is_symmetric and kind is OrderKind.SERIALIZE:
-        is_symmetric = False
-        reader.warn("order-symmetrical", say("warnings.order-symmetrical", name=name), name)
+    kind = OrderKind.MANDATORY if parse_score(element.get("score"), 1) else OrderKind.OPTIONAL
+    terms = _read_terms(reader, element, _Terms(element.get("id", ""), kind, True))
     sets = reader.read_sets(element)
     sides = _read_sets(reader, element, sets) if sets else _read_ends(reader, element)
-    has_inverse = is_symmetric and all(side.task in OPPOSITE_TASKS for side in sides)
-    if is_symmetric and not has_inverse:
-        reader.warn("order-inverse", say("warnings.order-inverse", name=name), name)
-    for earlier, later in _list_neighbours(sides, kind):
-        lasts = earlier.members[-1:] if earlier.is_sequential else earlier.members
-        heads = later.members[:1] if later.is_sequential else later.members
-        for then in () if earlier.requires_all or not lasts else later.members:
-            yield Order(name, earlier.members, earlier.task, then, later.task, kind, is_symmetric, firsts_min=1)
-        for first, then in product(lasts, heads):
-            if earlier.requires_all:
-                count = 0 if sets else _instances_min(element, first)
-                firsts = first.children if count else (first,)
-                yield Order(name, firsts, earlier.task, then, later.task, kind, is_symmetric, firsts_min=count)
-            if has_inverse:
-                yield Order(
-                    name, (then,), OPPOSITE_TASKS[later.task], first, OPPOSITE_TASKS[earlier.task], kind, True, True
-                )
+    if terms.is_symmetric and any(side.task not in OPPOSITE_TASKS for side in sides):
+        reader.warn("order-inverse", say("warnings.order-inverse", name=terms.id), terms.id)
+    for xml, side in zip(sets, sides, strict=False):
+        own_terms = _read_terms(reader, xml, terms)
+        members = [_Side((member,), side.task) for member in side.members]
+        neighbours = pairwise(members) if side.is_sequential else ()
+        for earlier, later in combinations(members, 2) if own_terms.kind is OrderKind.SERIALIZE else neighbours:
+            yield from _relate(own_terms, earlier, later)
+    for earlier, later in pairwise(sides):
+        yield from _relate(terms, earlier, later, None if sets else element)
 
 
-def _list_neighbours(sides: Sequence[_Side], kind: OrderKind) -> Iterator[tuple[_Side, _Side]]:
-    """Yield the members of each set that follow one another, and then the sets that do."""
-    for side in sides:
-        members = [_Side((member,), side.task) for member in side.members if side.is_sequential]
-        yield from combinations(members, 2) if kind is OrderKind.SERIALIZE else pairwise(members)
-    yield from pairwise(sides)
+def _relate(terms: _Terms, earlier: _Side, later: _Side, element: etree._Element | None = None) -> Iterator[Order]:
+    """Yield the orders between two sides. `clone-min` counts only if the `element` of a plain constraint is given."""
+    name, kind, is_symmetric = terms
+    lasts = earlier.members[-1:] if earlier.is_sequential else earlier.members
+    heads = later.members[:1] if later.is_sequential else later.members
+    for then in () if earlier.requires_all or not lasts else later.members:
+        yield Order(name, earlier.members, earlier.task, then, later.task, kind, is_symmetric, firsts_min=1)
+    for first, then in product(lasts, heads):
+        if earlier.requires_all:
+            count = 0 if element is None else _instances_min(element, first)
+            firsts = first.children if count else (first,)
+            yield Order(name, firsts, earlier.task, then, later.task, kind, is_symmetric, firsts_min=count)
+        if is_symmetric and earlier.task in OPPOSITE_TASKS and later.task in OPPOSITE_TASKS:
+            first_task, then_task = OPPOSITE_TASKS[later.task], OPPOSITE_TASKS[earlier.task]
+            yield Order(name, (then,), first_task, first, then_task, kind, is_symmetric, is_inverse=True)
 
 
 def _instances_min(element: etree._Element, first: Resource) -> int:
@@ -107,13 +114,16 @@ def _instances_min(element: etree._Element, first: Resource) -> int:
     return first.clone.clone_min or int(not is_true(element.get("require-all"), True))
 
 
-def _read_kind(reader: ConstraintReader, element: etree._Element) -> OrderKind:
-    name, text = element.get("id", ""), element.get("kind")
-    if text is None:
-        return OrderKind.MANDATORY if parse_score(element.get("score"), 1) else OrderKind.OPTIONAL
+def _read_terms(reader: ConstraintReader, element: etree._Element, defaults: _Terms) -> _Terms:
+    name, text = defaults.id, element.get("kind", defaults.kind.name)
     if text.upper() not in OrderKind.__members__:
         reader.warn("order-kind", say("warnings.order-kind", name=name, kind=text), name, "error")
-    return OrderKind.__members__.get(text.upper(), OrderKind.MANDATORY)
+    kind = OrderKind.__members__.get(text.upper(), OrderKind.MANDATORY)
+    if kind is OrderKind.SERIALIZE and is_true(element.get("symmetrical")):
+        reader.warn("order-symmetrical", say("warnings.order-symmetrical", name=name), name)
+    return _Terms(
+        name, kind, kind is not OrderKind.SERIALIZE and is_true(element.get("symmetrical"), defaults.is_symmetric)
+    )
 
 
 def _read_sets(reader: ConstraintReader, element: etree._Element, sets: Sequence[etree._Element]) -> list[_Side]:

@@ -102,7 +102,7 @@ def _list_stops(given: Circumstances, rsc: Resource, route: Route) -> Iterator[S
 def _descent(given: Circumstances, rsc: Resource, route: Route, task: str, node: Node, is_needed: bool) -> Step:
     """Return a stop or a demotion."""
     reason = NO_NODE if route.target is None else MULTIPLY_ACTIVE if route.spared_node else None
-    if given.outlook.is_implied(task, node):
+    if given.outlook.is_implied(task, node) and (route.managed or not node.is_holding):
         return Step(task, rsc, node, is_latent=not route.managed, is_pseudo=True, reason=reason)
     if not route.managed:
         return Step(task, rsc, node, is_latent=True, obstacle=UNMANAGED)
