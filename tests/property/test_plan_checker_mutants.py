@@ -1,4 +1,4 @@
-"""The plan checker alone finds each mutant of the scheduler in drawn inputs."""
+"""The plan checker alone finds each mutant of the scheduler."""
 
 from contextlib import ExitStack
 from functools import cache
@@ -8,13 +8,16 @@ import pytest
 from quorate.campaigns import scheduler_mutants
 from quorate.campaigns.plan_checker import Rule, check_plan
 from quorate.core.scheduler import schedule
+from tests.build import clone, primitive
 from tests.property.drawn.inputs import NOW, draw_input
+from tests.unit.core.scheduler.colocated_clones_helpers import ordered
+from tests.unit.core.scheduler.policy_helpers import build
+from tests.unit.core.scheduler.stepping_helpers import location, on_top_of
 
 cached_input = cache(draw_input)
 
 
-def find_broken_rules(seed, patches=()):
-    cib = cached_input(seed).cib
+def find_broken_rules(cib, patches=()):
     with ExitStack() as stack:
         for patch in patches:
             stack.enter_context(patch)
@@ -34,10 +37,18 @@ def find_broken_rules(seed, patches=()):
         (scheduler_mutants.primaries_not_followed, Rule.NEEDS),
         (scheduler_mutants.quorum_not_required, Rule.PROGRESS),
         (scheduler_mutants.inputs_lost, Rule.NEEDS),
-        (scheduler_mutants.drafts_not_revised, Rule.NEEDS),
     ],
 )
 def test_the_checker_finds_the_mutant(mutant, rule):
-    seed = next((seed for seed in range(1, 1000) if rule in find_broken_rules(seed, mutant())), None)
+    seed = next((seed for seed in range(1, 1000) if rule in find_broken_rules(cached_input(seed).cib, mutant())), None)
     assert seed is not None
-    assert find_broken_rules(seed) == set()
+    assert find_broken_rules(cached_input(seed).cib) == set()
+
+
+def test_the_checker_finds_a_draft_that_was_not_revised():
+    """Few drawn inputs need a revision. In this one, the first draft places a service beside a stuck instance."""
+    resources = clone("disks", primitive("disk")) + clone("mounts", primitive("mount"), interleave="true")
+    constraints = ordered("disks", "mounts") + on_top_of("mounts", "web") + location("disks", "n1", "-INFINITY")
+    cib = build(resources + primitive("web"), constraints + location("web", "n1", 5))
+    assert find_broken_rules(cib, scheduler_mutants.drafts_not_revised())
+    assert not find_broken_rules(cib)

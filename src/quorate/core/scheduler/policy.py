@@ -27,7 +27,7 @@ class Policy(msgspec.Struct, frozen=True, kw_only=True):
     begun_migration: bool  # A live migration between healthy nodes finishes before anything else happens to its guest.
     possible_arrival: bool  # Without quorum, a guest is stopped on the node to which it may have migrated.
     disconnected_guest: bool  # A guest node is not fenced while it is only probed or migrated.
-    unmanaged_guest: bool  # A guest node whose container is unmanaged can be fenced only through its host.
+    unmanaged_guest: bool  # A failure on a guest node blocks the resource if the container is unmanaged.
     fenced_remote: bool  # A fenced remote node counts as offline until it is connected again.
     unreachable_remote: bool  # A remote node is not assumed to be off just because it cannot be reached.
     bundle_daemon: bool  # Containers run quorate's remote daemon, and connections name their guest nodes.
@@ -36,11 +36,11 @@ class Policy(msgspec.Struct, frozen=True, kw_only=True):
     fence_device_retry: bool  # A fence device's failed start is tried again.
     frozen_partition: bool  # A frozen partition starts nothing that the other partition may run too.
     kept_promotion: bool  # A promoted instance that cannot be demoted counts towards promoted-max.
+    needless_restart: bool  # An anonymous instance is not replaced by a new one on the same node.
     stuck_instance: bool  # Nothing is placed in reliance on a clone instance that can never start.
 
     # Steps and their order
     promoted_again: bool  # An instance that an order restarts is promoted again in the same transition.
-    needless_restart: bool  # A clone instance without a node restarts nothing, and nothing waits for it.
     blocked_dependent: bool  # What a blocked resource needs keeps running on its node.
     absent_provider: bool  # A provider on a lost node, or one that cannot start yet, lets nothing start.
     migration_deadlock: bool  # A migration whose orders form a cycle is freed from them, or called off.
