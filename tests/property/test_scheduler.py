@@ -146,7 +146,7 @@ def check_the_end(root: etree._Element) -> None:
 def placement(root: etree._Element) -> dict[str, str]:
     """Return the next role of each primitive, keyed by "primitive node"."""
     return {
-        f"{rsc.id.split(':')[0]} {assignment.node.name}": assignment.role.text
+        f"{rsc.id.split(':')[0]} {assignment.node.name}": assignment.role.name
         for rsc, assignment in schedule(root, NOW).placement.assignments.items()
         if assignment.node is not None and assignment.role > Role.STOPPED
     }

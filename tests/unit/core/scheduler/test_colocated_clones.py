@@ -242,7 +242,7 @@ def promotable(name: str, inner: str) -> str:
 
 
 def chances(root: etree._Element) -> dict[str, int]:
-    return {rsc.id: rsc.promotion_rank for rsc in settled(root).all_resources if rsc.instance_number >= 0}
+    return {rsc.id: score for rsc, score in settled(root).placement.promotion_scores.items()}
 
 
 def test_a_role_colocation_counts_once() -> None:
