@@ -156,3 +156,18 @@ def test_a_promotion_stays_at_equal_scores_and_follows_its_dependent(score, node
     root = build(resources, constraints, n1=ran("a", STARTED), n2=ran("a", PROMOTED))
     placed = Placed(add_attributes(add_attributes(root, "n1", {"master-a": 10}), "n2", {"master-a": 10}))
     assert (placed.promoted, placed.nodes["b"]) == ({node}, node)
+
+
+def test_managed_instances_of_an_unmanaged_clone_obey_promoted_max():
+    resources = clone("as", primitive("a", meta("a", is_managed="true")), promotable="true", is_managed="false")
+    root = build(resources, n1=ran("a", STARTED), n2=ran("a", PROMOTED))
+    assert Placed(add_attributes(add_attributes(root, "n1", {"master-a": 5}), "n2", {"master-a": 5})).promoted == {"n2"}
+
+
+@pytest.mark.parametrize("granted, promoted", [("true", {"box-0"}), ("false", set())])
+def test_a_bundle_is_promoted_only_with_its_ticket(granted, promoted):
+    inner = primitive("a", meta("a", container_attribute_target="host"))
+    bundle = f'<bundle id="box"><podman image="i" promoted-max="1"/><network control-port="3121"/>{inner}</bundle>'
+    root = build(bundle, '<rsc_ticket id="need" ticket="site" rsc="box" rsc-role="Promoted" loss-policy="demote"/>')
+    etree.SubElement(etree.SubElement(root.find("status"), "tickets"), "ticket_state", id="site", granted=granted)
+    assert Placed(add_attributes(root, "n1", {"master-a": 5})).promoted == promoted

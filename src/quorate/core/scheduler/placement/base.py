@@ -17,6 +17,7 @@ from ..cluster.queries import (
     guest_connection_in,
     hard_error_scope,
     is_colocated,
+    primitives_below,
 )
 from ..configuration.options import health_score
 from ..constraints import Constraints, Location
@@ -48,6 +49,11 @@ def base_scores(cluster: Cluster, constraints: Constraints, restrictions: Restri
             scores[rsc] = _add_inertia(cluster, rsc, scores[rsc])
             if rsc.managed and cluster.have_remote_nodes:
                 scores[rsc] = _ban_unsuitable_nodes(cluster, rsc, scores[rsc])
+        elif rsc.children and not rsc.managed:  # It is tied to a node even if its first member there is managed.
+            leaders = {node: part for part in reversed([*primitives_below(rsc)]) for node in part.running_on}
+            terms = {node: INFINITY for node, leader in leaders.items() if leader.managed}
+            for part in list_reachable([rsc], lambda rsc: rsc.children):
+                scores[part] = scores[part].add(terms, Cause.UNMANAGED)
     for ban in (
         *_list_state_bans(cluster, constraints),
         *_list_threshold_bans(cluster, restrictions),

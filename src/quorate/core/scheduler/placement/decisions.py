@@ -71,7 +71,7 @@ class Decisions(msgspec.Struct, eq=False):
         return rsc.role_limit if choice is None else choice.role
 
     def instances_of(self, collective: Resource) -> Sequence[Resource]:
-        return instances_of(collective) if collective.bundle else self.rankings[collective]
+        return instances_of(collective) if collective.bundle else self.rankings.get(collective, ())
 
     def is_decided(self, rsc: Resource) -> bool:
         """Return whether all primitives in the resource have their choice."""

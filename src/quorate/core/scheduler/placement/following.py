@@ -7,12 +7,7 @@ from collections.abc import Sequence
 from quorate.model.values import INFINITY, add_scores
 
 from ..cluster import BUNDLE, CLONE, GROUP, Node, Resource, Role
-from ..cluster.queries import (
-    is_colocated,
-    is_interleaved,
-    primitives_below,
-    role_bearing_resource,
-)
+from ..cluster.queries import is_colocated, is_interleaved, primitives_below, role_bearing_resource
 from ..constraints import Colocation
 from ..constraints.values import NODE_NAME_ATTRIBUTE
 from .decisions import Decisions

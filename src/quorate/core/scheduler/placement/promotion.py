@@ -11,12 +11,7 @@ from quorate.model.cib.status_marks import STILL_SOUGHT_ATTRIBUTE
 from quorate.model.values import INFINITY, add_scores, score_or_zero
 
 from ..cluster import CLONE, Cause, Cluster, Node, Resource, Role
-from ..cluster.queries import (
-    current_node,
-    current_role,
-    instances_of,
-    primitives_below,
-)
+from ..cluster.queries import current_node, current_role, instances_of, primitives_below
 from ..constraints import Colocation
 from .base import is_frozen
 from .decisions import Decisions, Problem
@@ -120,7 +115,7 @@ def _rate_nodes(decisions: Decisions, clone: Resource, claims: Mapping[Resource,
                 decisions, table, link_to_dependent(colocation), origin=clone, may_ban=False, hosts=hosts
             )
     scores = scores.replace(table, Cause.PROMOTION)
-    for need in problem.constraints.tickets.get(clone, ()):
+    for need in problem.constraints.tickets.get(owner, ()):
         if need.role is Role.PROMOTED and not need.is_met:
             scores = scores.ban(problem.cluster.nodes, Cause.PROMOTION, need.id)
     return scores
@@ -141,8 +136,9 @@ def _select_promoted(decisions: Decisions, clone: Resource, candidates: Sequence
     promoted: list[Resource] = []
     for instance in _drop_held(problem, clone, candidates):
         node = decisions.node_of(instance)
+        is_left_alone = not any(rsc.managed for rsc in (clone, *primitives_below(instance)))
         if (
-            (instance in holders or len(holders) < clone.clone.promoted_max or not clone.managed)
+            (instance in holders or len(holders) < clone.clone.promoted_max or is_left_alone)
             and sum(decisions.node_of(other) is node for other in promoted) < clone.clone.promoted_node_max
             and all(_is_promotable(decisions, part) for part in (instance, *instance.children))
         ):
