@@ -12,7 +12,7 @@ import re
 import tomllib
 from collections import Counter
 from functools import cache
-from itertools import takewhile
+from itertools import groupby
 from pathlib import Path
 
 import pytest
@@ -29,8 +29,10 @@ DIFFERENCES = tomllib.loads(Path(__file__).with_name("scheduler_differences.toml
 LISTED_LEVELS = {name: levels for entry in DIFFERENCES.values() for name, levels in entry["cases"].items()}
 REWORDED = {
     'Schema validation of configuration is disabled (support for validate-with set to "none" is deprecated and will be '
-    "removed in a future release)": 'warning: this CIB has validate-with="none"; name a schema there, such as pacemaker-3.9'
+    "removed in a future release)": 'warning: this CIB has validate-with="none"; name a schema there, such as pacemaker-3.9',
+    "Device definition changed": "the definition of fencing changed",
 }
+UNORDERED_LINES = ("  * Fence ", "  * Fencing ", "  * Resource action:", "  * Cluster action:")
 REASON = re.compile(r" +due to .*?(?= \(blocked\)$|$)")
 
 load_judge = cache(judge)
@@ -46,15 +48,14 @@ def simulate(args: list[str]) -> str:
 
 
 def reduce_summary(text: str) -> list[str]:
-    """Remove reasons and pseudo-actions. The executed actions are sorted, because pseudo-actions affect their sequence."""
+    """Remove reasons and pseudo-actions. Fencings and executed actions are sorted: the graph decides their order."""
     lines = [
         REASON.sub("", line).replace(" (blocked)", "  blocked")
         for line in load_judge("judge").text_lines(text)
         if "* Pseudo action:" not in line
     ]
-    start = lines.index("Executing Cluster Transition:") + 1
-    executed = list(takewhile(lambda line: line.startswith("  * "), lines[start:]))
-    return lines[:start] + sorted(executed) + lines[start + len(executed) :]
+    runs = groupby(lines, key=lambda line: line.startswith(UNORDERED_LINES))
+    return [line for is_unordered, run in runs for line in (sorted(run) if is_unordered else run)]
 
 
 def has_recorded_scores(text: str, recording: str) -> bool:
