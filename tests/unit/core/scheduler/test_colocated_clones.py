@@ -59,15 +59,15 @@ def summary(root: etree._Element) -> list[str]:
 def test_a_stop_tells_the_start_that_cannot_be() -> None:
     status = {1: history("a", ("start", 0, 0)) + history("b", ("start", 0, 0))}
     root = live_cib(primitive("a", STOPPED.format("a")) + primitive("b"), ordered("a", "b"), nodes=1, status=status)
-    assert reasons(root)["Stop b"] in ("required a start", "unrunnable a start")
+    assert reasons(root)["Stop b"] == "unrunnable a start"
 
 
 def test_a_required_stop_does_not_ask_for_the_stop_of_what_is_unmanaged() -> None:
-    """A new member comes before unmanaged ones. Their stop stays optional, so the group has nothing to stop."""
+    """A new member comes before unmanaged ones. They are not stopped, so it cannot start."""
     held = meta("b", is_managed="false")
     status = {1: history("b", ("start", 0, 0))}
     root = live_cib(f'<group id="g">{primitive("a")}{primitive("b", held)}</group>', nodes=1, status=status)
-    assert ("g_stop_0", None) not in actions(root)
+    assert [key for key, node in actions(root) if node is not None] == ["a_monitor_0"]
     assert reasons(root)["Start a"] == "unrunnable b stop (blocked)"
 
 
@@ -129,7 +129,7 @@ def test_a_resource_colocated_with_a_blocked_start_stops() -> None:
         status=status,
     )
     assert ("b_stop_0", "n1") in actions(root)
-    assert "colocation with a" in reasons(root)["Stop b"]
+    assert reasons(root)["Stop b"] == "unrunnable a start"
 
 
 def test_a_cloned_group_that_cannot_start_keeps_the_next_from_starting() -> None:

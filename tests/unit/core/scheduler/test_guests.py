@@ -155,7 +155,8 @@ def test_lost_ticket_fences_only_where_the_role_needs_it() -> None:
 def test_frozen_ticket_leaves_the_unpromoted_instance_managed() -> None:
     result = schedule(promotable("freeze", 'granted="false"'), NOW)
     managed = {
-        rsc.role: result.placement.assignments[rsc].managed for rsc in result.cluster.resource_by_id["c"].children
+        result.placement.role_of(rsc): result.placement.assignments[rsc].managed
+        for rsc in result.cluster.resource_by_id["c"].children
     }
     assert managed == {Role.PROMOTED: False, Role.UNPROMOTED: True}
 

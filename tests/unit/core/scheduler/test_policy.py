@@ -216,6 +216,25 @@ def test_a_dependent_that_has_outlived_the_promotion_stops_before_the_instances(
     assert Calls(root).in_order("web stop n1", "db stop n1")
 
 
+def test_an_order_that_needs_one_of_a_set_waits_for_a_whole_group():
+    first = '<resource_set id="s1" sequential="false" require-all="false"><resource_ref id="g"/></resource_set>'
+    order = f'<rsc_order id="o">{first}<resource_set id="s2"><resource_ref id="web"/></resource_set></rsc_order>'
+    calls = Calls(build(f'<group id="g">{primitive("a")}{primitive("b")}</group>{WEB}', order))
+    assert calls.in_order("b start n1", "web start n2")
+
+
+def test_the_failure_of_an_unmanaged_provider_restarts_nothing():
+    histories = {"n1": ran("db", STARTED, MONITORED | FAILED), "n2": ran("web", STARTED)}
+    root = build(monitored("db", meta("db", is_managed="false")) + WEB, ordered("db", "web"), **histories)
+    assert not Calls(root).changes
+
+
+def test_a_resource_whose_copies_are_all_unexpected_is_started_on_its_new_node():
+    web, running = primitive("web", meta("web", multiple_active="stop_unexpected")), ran("web", STARTED)
+    calls = Calls(build(web, location("web", "n3", 5), n1=running, n2=running, n3=""))
+    assert calls.changes == {"web stop n1", "web stop n2", "web start n3"}
+
+
 def test_a_migration_waits_for_fencing():
     root = build(POWER + VM, location("vm", "n2", 5), n1=ran("vm", STARTED), n3="", states={3: LOST}, **FENCING)
     assert Calls(root).in_order("reboot n3", "vm migrate_to n1")
