@@ -5,7 +5,7 @@ It reads only the result of one run. `quorate explain` gives the full account, a
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from quorate.model.graph import PlacementProblem
 from quorate.model.values import INFINITY
@@ -14,9 +14,10 @@ from .cluster import Cause, Cluster, Node, Reason, Resource, ResourceVariant, Ro
 from .cluster.healing import can_heal
 from .cluster.queries import hard_error_scope, lineage_of
 from .constraints.inheritance import as_dependent
+from .constraints.values import NODE_NAME_ATTRIBUTE
 from .outcome import find_unclean_nodes, is_about_node, primitives, will_run
 from .pipeline import Schedule
-from .waits import find_awaited_service, find_unmet_orders
+from .waits import find_awaited_service
 
 _NODES_MAX = 6
 _PROBLEMS_MAX = 200
@@ -36,10 +37,12 @@ def find_placement_problems(result: Schedule) -> list[PlacementProblem]:
         node = cluster.nodes[reason.node]
         why = f"{_format_ban(reason)}. {_format_remedy(cluster, rsc, node)}"
         problems[rsc.history_id, node.index] = PlacementProblem(resource=rsc.history_id, node=node.name, why=why)
-    if not cluster.stop_all and not all(node.shutdown for node in cluster.nodes if node.online):
+    members = (node for node in cluster.nodes if node.online and not node.is_remote_or_guest)
+    if not cluster.stop_all and not all(node.shutdown for node in members):
+        missing = _find_missing_prerequisites(result)
         for top in cluster.resources:
-            if len(problems) < _PROBLEMS_MAX and (member := _find_unplaced(result, top)) is not None:
-                why = _explain_unplaced(result, member)
+            if len(problems) < _PROBLEMS_MAX and (member := _find_unplaced(result, top, missing)) is not None:
+                why = _explain_unplaced(result, member, missing.get(member))
                 problems[member.history_id, -1] = PlacementProblem(resource=member.history_id, why=why)
     return list(problems.values())[:_PROBLEMS_MAX]
 
@@ -62,11 +65,15 @@ def _format_remedy(cluster: Cluster, rsc: Resource, node: Node) -> str:
     return f"Fix the cause, then run {command}"
 
 
-def _find_unplaced(result: Schedule, top: Resource) -> Resource | None:
+def _find_unplaced(result: Schedule, top: Resource, missing: Mapping[Resource, Resource]) -> Resource | None:
     """Return the primitive that keeps a service down: one that has failed, or else the first without an instance."""
     members = list(primitives(top))
     # A start that waits for a probe or a connection is planned by a later run.
-    placed_ids = {rsc.definition.id for rsc in members if will_run(result, rsc) or _is_start_deferred(result, rsc)}
+    placed_ids = {
+        rsc.definition.id
+        for rsc in members
+        if will_run(result, rsc) or _is_start_deferred(result, rsc, missing.get(rsc))
+    }
     unplaced: list[Resource] = []
     for rsc in members:
         if rsc.definition.id in placed_ids:
@@ -79,7 +86,7 @@ def _find_unplaced(result: Schedule, top: Resource) -> Resource | None:
     return max(unplaced, key=lambda rsc: bool(rsc.failures), default=None)
 
 
-def _is_start_deferred(result: Schedule, rsc: Resource) -> bool:
+def _is_start_deferred(result: Schedule, rsc: Resource, prerequisite: Resource | None) -> bool:
     node = result.placement.node_of(rsc)
     if find_awaited_service(result, rsc) is not None:
         return True
@@ -87,17 +94,14 @@ def _is_start_deferred(result: Schedule, rsc: Resource) -> bool:
         return False
     if node.is_bundle_node and node.remote_resource is not None and not node.online:
         return will_run(result, node.remote_resource)
-    return not node.online or _find_missing_prerequisite(result, rsc) is None
+    return not node.online or prerequisite is None
 
 
 def _is_left_stopped(result: Schedule, rsc: Resource) -> bool:
-    if rsc.removed or rsc.maintenance or result.cluster.maintenance_mode:
+    cluster = result.cluster
+    if rsc.removed or rsc.maintenance or cluster.maintenance_mode:
         return True
-    if (
-        not rsc.managed
-        and not rsc.blocked
-        and (result.cluster.have_fencing_device or not result.cluster.fencing_enabled)
-    ):
+    if not rsc.managed and not rsc.blocked and (cluster.have_fencing_device or not cluster.fencing_enabled):
         return True
     return any(
         owner.target_role is Role.STOPPED
@@ -106,13 +110,10 @@ def _is_left_stopped(result: Schedule, rsc: Resource) -> bool:
     )
 
 
-def _explain_unplaced(result: Schedule, rsc: Resource) -> str:
+def _explain_unplaced(result: Schedule, rsc: Resource, prerequisite: Resource | None) -> str:
     if obstacle := _find_cluster_obstacle(result, rsc):
         return obstacle
-    if (
-        result.placement.node_of(rsc) is not None
-        and (prerequisite := _find_missing_prerequisite(result, rsc)) is not None
-    ):
+    if prerequisite is not None:
         return f"it must start after {prerequisite.history_id}, which does not run"
     reasons = [reason for owner in lineage_of(rsc) for reason in result.placement.reasons_of(owner)]
     if rsc.parent is not None and rsc.parent.kind is ResourceVariant.GROUP:
@@ -131,23 +132,26 @@ def _explain_unplaced(result: Schedule, rsc: Resource) -> str:
 
 
 def _find_cluster_obstacle(result: Schedule, rsc: Resource) -> str:
-    if not result.cluster.has_quorum and result.cluster.quorum_policy.value != "ignore" and not rsc.is_harmless:
+    cluster = result.cluster
+    if not cluster.has_quorum and cluster.quorum_policy.value != "ignore" and not rsc.is_harmless:
         return "this partition has no quorum"
-    if result.cluster.fencing_enabled and not result.cluster.have_fencing_device and not rsc.skips_fencing:
+    if cluster.fencing_enabled and not cluster.have_fencing_device and not rsc.skips_fencing:
         return "fencing is enabled, but no fence device is configured"
     if rsc in result.constraints.refused:
         return "without fencing or an arbiter, it could run on two nodes at once"
     return ""
 
 
-def _find_missing_prerequisite(result: Schedule, rsc: Resource) -> Resource | None:
-    """Return a resource that is ordered before this one and has no node."""
-    if rsc.container is not None and not result.placement.nodes_of(rsc.container):
-        return rsc.container
-    firsts = (
-        first for order, first in find_unmet_orders(result, rsc) if order.then_task == "start" and not order.firsts_min
-    )
-    return next((first for first in firsts if not result.placement.nodes_of(first)), None)
+def _find_missing_prerequisites(result: Schedule) -> dict[Resource, Resource]:
+    """Map each primitive that has a node to a resource that must start before it, and has none."""
+    pairs = [(rsc.container, rsc) for rsc in result.cluster.all_resources if rsc.container is not None]
+    pairs += [
+        (order.first, order.then)
+        for order in result.constraints.orders
+        if order.is_mandatory and order.first_task == order.then_task == "start" and not order.firsts_min
+    ]
+    nodes_of = result.placement.nodes_of
+    return {part: first for first, then in pairs if not nodes_of(first) for part in primitives(then) if nodes_of(part)}
 
 
 def _explain_node(result: Schedule, rsc: Resource, node: Node, reasons: list[Reason]) -> str:
@@ -168,7 +172,9 @@ def _explain_node(result: Schedule, rsc: Resource, node: Node, reasons: list[Rea
         return "it has failed, and has on-fail=stop"
     for colocation in as_dependent(result.constraints, rsc):
         is_there = node in result.placement.nodes_of(colocation.primary)
-        if colocation.mandatory and is_there != (colocation.score > 0):
+        is_plain = colocation.node_attribute == NODE_NAME_ATTRIBUTE and colocation.dependent_role is Role.UNKNOWN
+        is_certain = is_plain and (colocation.primary_role is Role.UNKNOWN or not is_there)
+        if colocation.mandatory and is_certain and is_there != (colocation.score > 0):
             return f"it must {'not ' * is_there}run with {colocation.primary.history_id}"
     return "excluded by its constraints" + (
         " or by utilization" if result.cluster.options.placement_strategy != "default" else ""
