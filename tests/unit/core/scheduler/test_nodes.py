@@ -202,3 +202,12 @@ def test_nothing_leaves_a_failed_guest_whose_container_cannot_stop():
     root = live_cib(FENCER + machine + primitive("a"), located("a", "n1"), options=FENCING, nodes=1, status=status)
     root.find("status").append(etree.fromstring(remote_state("r", known(running="a"))))
     assert "a start n1" not in waits_of(root)
+
+
+def test_a_refreshed_resource_stays_stopped_while_its_remote_node_cannot_be_connected():
+    blocker = primitive("b", meta("b", target_role="Stopped"))
+    resources = FENCER + primitive("r", agent=REMOTE) + primitive("a") + blocker
+    status = {1: known(running="f", stopped="r a b")}
+    root = live_cib(resources, ordered("b", "r") + located("a", "n1"), options=FENCING, nodes=1, status=status)
+    root.find("status").append(etree.fromstring(remote_state("r", history("a").replace(">", ' sought="true">', 1))))
+    assert "a start n1" not in waits_of(root)

@@ -24,12 +24,7 @@ _LATE_TASKS = ("reload", "reload-agent", "delete", "clear_failcount")  # Changed
 
 
 def add_node_steps(
-    cluster: Cluster,
-    constraints: Constraints,
-    placement: Placement,
-    outlook: Outlook,
-    changes: Changes,
-    steps: StepIndex,
+    cluster: Cluster, placement: Placement, outlook: Outlook, changes: Changes, steps: StepIndex
 ) -> Addition:
     """Return what the solver has to know. `steps` are those that change the roles of resources."""
     probes = add_probes(cluster, placement, outlook, steps)

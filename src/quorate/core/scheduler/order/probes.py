@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from ..cluster import Cluster, Resource, Role
+from ..cluster import Cluster, Node, Resource, Role
 from ..cluster.queries import instances_of, primitives_below
 from ..placement import Placement
 from ..steps.connections import container_of
 from ..steps.fencing import Outlook
-from ..steps.probes import create_probe, is_guest_unsettled
+from ..steps.probes import create_probe, is_guest_unsettled, is_refreshed
 from ..steps.terms import Step, StepIndex
 from .edges import ENABLES, PRECEDES, Addition, Edge, link
 from .remotes import list_contents
@@ -24,17 +24,17 @@ def add_probes(cluster: Cluster, placement: Placement, outlook: Outlook, steps: 
             all_probes.append(probe := create_probe(rsc, node, obstacle))
             by_resource.setdefault(rsc, []).append(probe)
     edges: list[Edge] = []
-    impossible: dict[Resource, Step] = {}  # One such probe is enough for a whole clone.
+    vital: dict[tuple[Resource, Node | None], Step] = {}  # One probe on each node is enough for a whole clone.
     for rsc, probes in by_resource.items():
         scope = rsc.enclosing_clone or rsc
         edges += link(probes, steps.of(scope, "start"), PRECEDES)
         if cluster.policy.promotion_awaits_probe:
             edges += link(probes, steps.of(scope, "promote"), PRECEDES)
-        impossible.update((scope, probe) for probe in probes if probe.obstacle is not None)
+        vital.update(((scope, probe.node), probe) for probe in probes if _is_vital(rsc, probe))
         for inner in list_contents(rsc):
             edges += link(probes, steps.of(inner, "stop"), PRECEDES)
         edges += _order_in_bundle(cluster, steps, rsc, probes)
-    for scope, probe in impossible.items():
+    for (scope, _), probe in vital.items():
         edges += link([probe], list(_list_new_roles(cluster, steps, scope)), ENABLES)
     edges += _order_after_containers(cluster, placement, outlook, steps, by_resource)
     return Addition(all_probes, edges)
@@ -75,6 +75,12 @@ def _order_after_containers(
         if node.is_guest_interrupted and (machine := container_of(node)) is not None and not machine.running_on:
             for top in dict.fromkeys(rsc.top for rsc in (*node.running_resources, *outlook.unknown.get(node, ()))):
                 yield from link(probes.get(machine, ()), steps.of(top, "promote"), PRECEDES)
+
+
+def _is_vital(rsc: Resource, probe: Step) -> bool:
+    """Return whether the probe may turn out to be impossible, although the resource may be running there."""
+    node = probe.node
+    return probe.obstacle is not None or (node is not None and node.is_remote_or_guest and is_refreshed(rsc, node))
 
 
 def _list_new_roles(cluster: Cluster, steps: StepIndex, rsc: Resource) -> Iterator[Step]:
