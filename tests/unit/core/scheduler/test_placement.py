@@ -158,6 +158,13 @@ def test_a_promotion_stays_at_equal_scores_and_follows_its_dependent(score, node
     assert (placed.promoted, placed.nodes["b"]) == ({node}, node)
 
 
+def test_no_instance_stays_promoted_without_quorum_if_the_policy_is_demote():
+    resources = clone("as", primitive("a"), promotable="true")
+    root = build(resources, n1=ran("a", PROMOTED), quorum=False, no_quorum_policy="demote")
+    placed = Placed(add_attributes(root, "n1", {"master-a": 5}))
+    assert (placed.nodes["a:0"], placed.promoted) == ("n1", set())
+
+
 def test_managed_instances_of_an_unmanaged_clone_obey_promoted_max():
     resources = clone("as", primitive("a", meta("a", is_managed="true")), promotable="true", is_managed="false")
     root = build(resources, n1=ran("a", STARTED), n2=ran("a", PROMOTED))

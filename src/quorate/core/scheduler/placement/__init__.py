@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from quorate.model.values import parse_integer
 
-from ..cluster import PRIMITIVE, Cluster, Resource, Role
+from ..cluster import PRIMITIVE, Cluster, QuorumPolicy, Requires, Resource, Role
 from ..constraints import Colocation, Constraints
 from ..constraints.inheritance import as_dependent, as_primary
 from ..constraints.tickets import list_ticket_losses
@@ -80,7 +80,9 @@ def _has_say(colocation: Colocation, primary: Resource) -> bool:
 
 def _conclude(decisions: Decisions, rsc: Resource) -> Assignment:
     node, role, reported = decisions.choices[rsc] or NOWHERE
-    problem = decisions.problem
+    problem, cluster = decisions.problem, decisions.problem.cluster
+    if not cluster.has_quorum and cluster.quorum_policy is QuorumPolicy.DEMOTE and rsc.requires >= Requires.QUORUM:
+        role = min(role, Role.UNPROMOTED)
     return Assignment(
         node,
         role or Role.STARTED,

@@ -89,6 +89,8 @@ class Influence:
                 onward = summary.rest
             else:
                 weight *= link.colocation.score / INFINITY
+                if not weight:  # It has underflowed in a long chain.
+                    continue
                 result = _add_terms(total, _weigh(decisions, total, hosts, link, weight), may_ban)
                 onward = self._links[link.speaker]
                 if not decisions.open_nodes(result):
