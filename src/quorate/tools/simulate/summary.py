@@ -6,9 +6,8 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from quorate.core.scheduler.cluster import PRIMITIVE, ROLE_TEXT, Node, Resource, Role
-from quorate.core.scheduler.cluster.queries import current_node
+from quorate.core.scheduler.cluster.queries import current_node, lineage_of
 from quorate.core.scheduler.order.notifications import role_before
-from quorate.core.scheduler.order.phases import lineage_of
 from quorate.core.scheduler.order.plan import Plan
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.core.scheduler.steps.connections import container_of

@@ -12,6 +12,7 @@ from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_PROMOTED, OP_STATUS_
 from quorate.model.sentences import say
 
 from ..cluster import Cluster, ConfiguredOperation, Message, Node, Operation, Resource, Role
+from ..cluster.queries import fail_count
 from ..placement import Assignment, Placement
 from ..steps.connections import is_healthy
 from ..steps.definitions import Change, Changes, Remedy, current_run
@@ -176,13 +177,16 @@ def _list_remedies(plan: Plan, rsc: Resource, wanted: Assignment, changes: Seque
     stops, starts = plan.taken(rsc, "stop"), plan.taken(rsc, "start")
     insertions = []
     for remedy, node, op in changes:
-        match remedy if is_healthy(node) else None:
+        if not is_healthy(node):
+            continue
+        match remedy:
             case Remedy.CANCEL if wanted.node is not None and (node.is_guest or _stays_connected(plan, node)):
                 insertions.append(_Insertion(_cancellation(rsc, op, call_id=str(op.call_id)), stops))
             case Remedy.DELETE if wanted.managed:
                 insertions.append(_Insertion(Step("delete", rsc, node), stops, starts))
             case Remedy.RELOAD if wanted.managed and not (rsc.failed or stops or plan.taken(rsc, "demote")):
                 insertions.append(_Insertion(Step("reload-agent", rsc, node)))
-            case Remedy.CLEAR if wanted.managed and not plan.taken(rsc, "clear_failcount", node):
-                insertions.append(_Insertion(Step("clear_failcount", rsc, node, meta={"op_no_wait": "true"})))
+        has_failed = remedy is not Remedy.DELETE and fail_count(rsc, node, with_contained=False).count > 0
+        if (has_failed or remedy is Remedy.CLEAR) and wanted.managed and not plan.taken(rsc, "clear_failcount", node):
+            insertions.append(_Insertion(Step("clear_failcount", rsc, node, meta={"op_no_wait": "true"})))
     return list({(insertion.step.key, insertion.step.node): insertion for insertion in insertions}.values())

@@ -6,7 +6,6 @@ from collections.abc import Sequence
 
 from ..cluster import BUNDLE, PRIMITIVE, Node, Resource
 from ..cluster.queries import instances_of, role_bearing_resource
-from ..cluster.queries import lineage_of as lineage_of
 from ..steps.lifecycle import NO_NODE
 from ..steps.terms import PHASE_ENDS, Step, StepIndex, confirmation_task
 

@@ -163,6 +163,9 @@ def _place_uncalled(entries: Sequence[Entry]) -> list[Entry]:
     return ordered
 
 
-def _read_transition(entry: Entry) -> tuple[str, int]:
+def _read_transition(entry: Entry) -> tuple[str, float]:
+    """Return the DC and the number of the entry's transition. A simulated one has the number -1, and is the latest."""
     parts = entry.xml.get("transition-magic", "").partition(";")[2].split(":", 3)
-    return (parts[3], _parse_number(parts[1])) if len(parts) == 4 else ("", 0)
+    if len(parts) != 4:
+        return "", 0
+    return parts[3], float("inf") if parts[1] == "-1" else _parse_number(parts[1])

@@ -13,7 +13,7 @@ from quorate.model.values import add_scores, parse_integer, parse_score
 
 from ..cluster import Entry, FailCount, OnFail
 from ..cluster.digests import DigestMatch, compare_digests, needs_container_host_address
-from ..cluster.queries import find_configured_operation, is_masked_probe, operation_settings, strip_instance_number
+from ..cluster.queries import is_masked_probe, operation_settings, strip_instance_number
 from ..configuration.options import ms_to_seconds
 from .entries import DEGRADED_RCS, STATE_RCS, Result, classify, is_in_flight, is_last_failure
 from .tallies import NodeTally, ResourceTally, Tallies
@@ -116,11 +116,9 @@ def _is_retried(tallies: Tallies, rsc: ResourceTally) -> bool:
 
 
 def is_failure_outdated(rsc: ResourceTally, node: NodeTally, entry: Entry) -> bool:
-    """Return whether a start or monitor has failed with a definition that has been changed or removed since."""
+    """Return whether a start or monitor has failed with a definition that has been changed since."""
     if entry.task not in ("start", "monitor") or not is_last_failure(entry) or entry.status == OP_STATUS_NOT_INSTALLED:
         return False
-    if entry.interval_ms and find_configured_operation(rsc.settings, entry.task, entry.interval_ms) is None:
-        return node.fail_counts.get(count_name(rsc), _NO_FAILURES).count > 0
     if needs_container_host_address(rsc.settings):  # Its parameters depend on the placement.
         return False
     return compare_digests(rsc.settings, node.settings, entry) not in (DigestMatch.MATCH, DigestMatch.UNKNOWN)

@@ -10,7 +10,7 @@ import msgspec
 
 from ..cluster import Cluster, Node, Operation, Resource
 from ..cluster.digests import DigestMatch, compare_digests, needs_container_host_address
-from ..cluster.queries import current_node, entries_since_stop, fail_count, find_configured_operation
+from ..cluster.queries import current_node, entries_since_stop, find_configured_operation
 from ..placement import Placement
 from .connections import is_leaving
 
@@ -26,9 +26,6 @@ class Remedy(enum.Enum):
     RENEW = enum.auto()  # The recurring operation is started anew.
     CANCEL = enum.auto()
     CLEAR = enum.auto()  # The failures no longer count.
-
-
-PARAMETER_REMEDIES = (Remedy.RESTART, Remedy.RELOAD, Remedy.RENEW)
 
 
 class Change(NamedTuple):
@@ -85,8 +82,6 @@ def _list_changes(cluster: Cluster, placement: Placement, rsc: Resource) -> Iter
             remedy = _choose_remedy(cluster, placement, rsc, node, op)
             if remedy is not None and (arrival is None or remedy is Remedy.RESTART):
                 yield rsc, Change(remedy, node, op)
-                if fail_count(rsc, node, with_contained=False).count:
-                    yield rsc, Change(Remedy.CLEAR, node, op)
     # The state has cleared the other outdated failures. These depend on the placement.
     for op in rsc.failures if needs_container_host_address(rsc) else ():
         match = compare_digests(rsc, op.node, op, container_host(placement, rsc))
