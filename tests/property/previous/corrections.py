@@ -11,7 +11,7 @@ from unittest.mock import patch
 from lxml import etree
 from msgspec.structs import replace
 
-from quorate.campaigns.plan_checker import Violation, check_plan, parse_graph
+from quorate.campaigns.plan_checker import Violation, check_plan, parse_graph, read_configuration
 from quorate.core.scheduler import policy, schedule
 from quorate.core.scheduler.cluster import Role
 from quorate.core.scheduler.output.scores import list_score_lines
@@ -50,10 +50,9 @@ def _explain_by_checker(comparison: Comparison) -> set[Fact]:
     return comparison.changes if comparison.violations < comparison.previous_violations else set()
 
 
-def _explain_by_pacemaker(comparison: Comparison) -> set[Fact]:
-    """A change must also occur without the live marks. Otherwise the loss of a deliberate difference would pass."""
+def _find_confirmed_changes(comparison: Comparison) -> set[Fact]:
+    """Return the changes in which Pacemaker 3 sides with the present plan."""
     cib = without_live_marks(comparison.cib)
-    unmarked = comparison if comparison.result.cluster.policy is policy.PACEMAKER else Comparison(cib, comparison.now)
     try:
         graph, scores = run_pacemaker(etree.tostring(cib), comparison.now)
     except PacemakerCrashError:
@@ -66,7 +65,26 @@ def _explain_by_pacemaker(comparison: Comparison) -> set[Fact]:
             return {fact.subject, fact.detail} <= actions
         return fact.subject in actions and fact.detail[0] != "." if fact.kind == "parameter" else fact.kind != "option"
 
-    return set(filter(is_answered, unmarked.changes)) - (theirs ^ comparison.facts)
+    return set(filter(is_answered, comparison.changes)) - (theirs ^ comparison.facts)
+
+
+def _explain_by_pacemaker(comparison: Comparison) -> set[Fact]:
+    """A change must also occur without the live marks. Otherwise the loss of a deliberate difference would pass."""
+    unmarked = Comparison(without_live_marks(comparison.cib), comparison.now)
+    return _find_confirmed_changes(comparison) & unmarked.changes
+
+
+def _explain_stopped_provider(comparison: Comparison) -> set[Fact]:
+    """Return the lost waits for the stop of a resource that is ordered after a clone that runs nowhere."""
+    configuration = read_configuration(comparison.cib, comparison.now)
+    stops = tuple(
+        f"stop:{later}_stop_0@"
+        for rsc in comparison.result.placement.assignments
+        if rsc.top.clone is not None and not rsc.top.running_on
+        for later in configuration.later_ids(configuration.resource_id(rsc.id))
+    )
+    lost = _find_confirmed_changes(comparison) - comparison.facts
+    return {fact for fact in lost if fact.kind == "order" and fact.detail.startswith(stops)}
 
 
 def _explain_by_rule(field: str, comparison: Comparison) -> set[Fact]:
@@ -96,6 +114,11 @@ def _explain_repeated_promotion(comparison: Comparison) -> set[Fact]:
 CORRECTIONS = (
     Correction("checker", "The previous plan breaks a rule that the present one keeps.", _explain_by_checker),
     Correction("pacemaker", "Pacemaker 3 agrees with the present plan on this point.", _explain_by_pacemaker),
+    Correction(
+        "stopped-provider",
+        "As in Pacemaker 3, no order of stops passes through a clone that runs nowhere.",
+        _explain_stopped_provider,
+    ),
     Correction(
         "notifying-bundle",
         "An order waits for a bundle's work even if the bundle itself has notify.",
