@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from functools import cached_property, partial
 from itertools import product
@@ -53,6 +54,9 @@ def _explain_by_checker(comparison: Comparison) -> set[Fact]:
 def _find_confirmed_changes(comparison: Comparison) -> set[Fact]:
     """Return the changes in which Pacemaker 3 sides with the present plan."""
     cib = without_live_marks(comparison.cib)
+    cib.set("validate-with", "none")  # The corpus has older syntax than Pacemaker 3.0.0, and newer names of options.
+    for option in cib.iterfind("configuration/crm_config/*/nvpair[@name]"):
+        option.set("name", re.sub("^fencing-", "stonith-", option.get("name")))
     try:
         graph, scores = run_pacemaker(etree.tostring(cib), comparison.now)
     except PacemakerCrashError:
