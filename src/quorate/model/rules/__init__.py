@@ -9,19 +9,18 @@ Source: Pacemaker Explained, "Rules".
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING
 
 import msgspec
 
 from quorate.model.dates.time import Duration, add_duration, parse_interval_ms, parse_moment, parse_moment_with_zone
-from quorate.model.dates.zones import UTC, LocalTime, Zone, zone_of
+from quorate.model.dates.zones import UTC, Zone, zone_of
 from quorate.model.sentences import LocalizedText, say
-from quorate.model.text.patterns import lazy_pattern
-from quorate.model.values import INTEGER_MAX, parse_digits, parse_score
+from quorate.model.values import parse_score
 from quorate.model.words import LocalizedError, error_message
 
+from .comparisons import OPERATIONS, true_operations
 from .date_spec import evaluate_spec
 
 if TYPE_CHECKING:
@@ -118,85 +117,20 @@ def _evaluate_operation(condition: etree._Element, context: RuleInput) -> bool:
     return interval is None or parse_interval_ms(interval, -1) == context.operation_interval_ms
 
 
-_NUMBER = lazy_pattern(r"^[+-]?(\d+\.?\d*([eE][+-]?\d+)?|\.\d+([eE][+-]?\d+)?)")
-
-
-def _as_number(text: str) -> float | None:
-    match = _NUMBER.match(text.strip())
-    return None if match is None else float(match[0])
-
-
-def _as_integer(text: str) -> int | None:
-    number = _as_number(text)
-    return None if number is None else int(max(-INTEGER_MAX, min(INTEGER_MAX, number)))  # "1e999" is infinite
-
-
-def _version_key(text: str) -> list[int]:
-    return [parse_digits(part) for part in re.findall(r"\d+", text)]
-
-
-def _compare_values(left: str | None, right: str | None, value_type: str) -> int:
-    """Return -1, 0 or 1. If a value is not of the type `value_type`, the two are compared as strings."""
-    if left is None or right is None:
-        return (left is not None) - (right is not None)
-    if value_type in ("integer", "number"):
-        convert = _as_integer if value_type == "integer" else _as_number
-        first, second = convert(left), convert(right)
-        if first is not None and second is not None:
-            return (first > second) - (first < second)
-    elif value_type == "version":
-        left_version, right_version = _version_key(left), _version_key(right)
-        width = max(len(left_version), len(right_version))
-        left_version += [0] * (width - len(left_version))
-        right_version += [0] * (width - len(right_version))
-        return (left_version > right_version) - (left_version < right_version)
-    left_lower, right_lower = left.lower(), right.lower()
-    return (left_lower > right_lower) - (left_lower < right_lower)
-
-
 def _evaluate_expression(condition: etree._Element, context: RuleInput) -> bool:
     if context.node_attributes is None:
         return False
-    name = condition.get("attribute")
-    operation = condition.get("operation")
+    name, operation = condition.get("attribute"), condition.get("operation")
     if name is None or operation is None:
         context.problems.append(say("rules.incomplete", id=_condition_id(condition)))
         return False
-    if context.pattern_match is not None:
-        name = context.pattern_match.expand(name)
-    actual = context.node_attributes.get(name)
-    if operation == "defined":
-        return actual is not None
-    if operation == "not_defined":
-        return actual is None
-    expected = condition.get("value")
-    source = condition.get("value-source", "literal")
-    if expected is not None and source == "param":
-        expected = context.parameters.get(expected)
-    elif expected is not None and source == "meta":
-        expected = context.meta_attributes.get(expected)
-    value_type = condition.get("type")
-    if value_type is None:
-        value_type = "string"
-        if operation in ("lt", "lte", "gt", "gte"):
-            value_type = "number" if "." in (actual or "") or "." in (expected or "") else "integer"
-    order = _compare_values(actual, expected, value_type)
-    if operation == "eq":
-        return order == 0
-    if operation == "ne":
-        return order != 0
-    if actual is None or expected is None:
-        return False
-    if operation == "lt":
-        return order < 0
-    if operation == "lte":
-        return order <= 0
-    if operation == "gt":
-        return order > 0
-    if operation == "gte":
-        return order >= 0
-    context.problems.append(say("rules.unknown-operation", id=_condition_id(condition), operation=operation))
-    return False
+    actual = context.node_attributes.get(name if context.pattern_match is None else context.pattern_match.expand(name))
+    value = condition.get("value")
+    source = {"param": context.parameters, "meta": context.meta_attributes}.get(condition.get("value-source", ""))
+    reference = value if source is None or value is None else source.get(value)
+    if operation not in OPERATIONS and None not in (actual, reference):
+        context.problems.append(say("rules.unknown-operation", id=_condition_id(condition), operation=operation))
+    return operation in true_operations(actual, reference, condition.get("type"))
 
 
 def _duration_of(element: etree._Element) -> Duration:
@@ -224,10 +158,13 @@ def _evaluate_date(condition: etree._Element, context: RuleInput) -> bool:
     if context.assumed_date_result is not None:
         return context.assumed_date_result
     try:
-        return _is_date_satisfied(condition, context)
+        is_satisfied, next_change = _date_result(condition, context.now, context.zone)
     except ValueError as error:
         context.problems.append(say("rules.date", id=_condition_id(condition), problem=error_message(error)))
         return False
+    if next_change is not None:
+        context.note_change_at(next_change)
+    return is_satisfied
 
 
 def date_limits(condition: etree._Element, now: int, zone: Zone = UTC) -> tuple[int | None, int | None]:
@@ -249,47 +186,24 @@ def date_limits(condition: etree._Element, now: int, zone: Zone = UTC) -> tuple[
     return start, end
 
 
-def _is_date_satisfied(condition: etree._Element, context: RuleInput) -> bool:
-    now = context.now
-    operation = condition.get("operation", "in_range")
-    start, end = date_limits(condition, now, context.zone)
-    if operation == "date_spec":
-        spec = condition.find("date_spec")
-        if spec is None:
-            raise LocalizedError(say("rules.no-spec"))
-        clock = now.display_zone if isinstance(now, LocalTime) else context.zone
-        is_satisfied, next_change = evaluate_spec(
-            tuple((str(name), str(text)) for name, text in spec.attrib.items()), now, clock
-        )
-        if next_change is not None:
-            context.note_change_at(next_change)
-        return is_satisfied
-    if operation == "gt":
-        if start is None:
-            raise LocalizedError(say("rules.no-start"))
-        if now > start:
-            return True
-        context.note_change_at(start + 1)
-        return False
-    if operation == "lt":
-        if end is None:
-            raise LocalizedError(say("rules.no-end"))
-        if now < end:
-            context.note_change_at(end)
-            return True
-        return False
-    if operation != "in_range":
-        raise LocalizedError(say("rules.date-operation", operation=operation))
-    if start is None and end is None:
-        raise LocalizedError(say("rules.no-limits"))
-    if start is not None and now < start:
-        context.note_change_at(start)
-        return False
-    if end is not None:
-        if now > end:
-            return False
-        context.note_change_at(end + 1)
-    return True
+def _date_result(condition: etree._Element, now: int, zone: Zone) -> tuple[bool, int | None]:
+    """Return whether a <date_expression> holds, and when that may change next (None: never). Raises ValueError."""
+    start, end = date_limits(condition, now, zone)
+    operation, spec = condition.get("operation", "in_range"), condition.find("date_spec")
+    if operation == "date_spec" and spec is not None:
+        return evaluate_spec(tuple(spec.items()), now, zone)
+    # Anything else is a period. Each row has its first second, the first second after it, and the error without either.
+    periods = {
+        "in_range": (start, None if end is None else end + 1, say("rules.no-limits")),
+        "gt": (None if start is None else start + 1, None, say("rules.no-start")),
+        "lt": (None, end, say("rules.no-end")),
+        "date_spec": (None, None, say("rules.no-spec")),
+    }
+    opens, closes, error = periods.get(operation) or (None, None, say("rules.date-operation", operation=operation))
+    if opens is None and closes is None:
+        raise LocalizedError(error)
+    upcoming = (moment for moment in (opens, closes) if moment is not None and moment > now)
+    return (opens is None or opens <= now) and (closes is None or now < closes), next(upcoming, None)
 
 
 # Validation: find the parts of a rule that are invalid for any node and time, so that the author is warned before the
