@@ -12,8 +12,9 @@ import time
 from lxml import etree
 
 from quorate.core.scheduler.cluster import Node, Resource, ResourceVariant
+from quorate.core.scheduler.cluster.queries import is_active_now
 from quorate.model.values import parse_score
-from quorate.tools.monitor.resources import bundle_parts, display_id, is_active, shown_state
+from quorate.tools.monitor.resources import Activity, activity_of, bundle_parts, display_id, shown_state
 from quorate.tools.monitor.status import (
     ClusterStatus,
     constrained_resources,
@@ -73,7 +74,7 @@ def add_samples(samples: MetricSamples, status: ClusterStatus) -> None:
     for node in sorted_nodes(cluster):
         _add_node_samples(samples, node, dc)
     for rsc in cluster.resources:
-        if not rsc.removed or is_active(rsc, fully=True):
+        if not rsc.removed or activity_of(rsc) is Activity.FULL:
             _add_resource_samples(samples, rsc)
     _add_fail_count_samples(samples, status)
     for location in status.cib.iterfind("configuration/constraints/rsc_location"):
@@ -119,7 +120,7 @@ def _add_resource_samples(samples: MetricSamples, rsc: Resource, group: str = ""
 
 def _add_primitive_samples(samples: MetricSamples, rsc: Resource, group: str, clone: str) -> None:
     states = {
-        "active": is_active(rsc, fully=True),
+        "active": is_active_now(rsc),
         "orphaned": rsc.removed,
         "blocked": rsc.blocked,
         "failed": rsc.failed,

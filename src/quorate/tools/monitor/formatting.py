@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterable, Sequence
+from typing import NamedTuple
 
 from quorate.model.agents.results import RC_TEXT as RC_TEXT
 from quorate.model.agents.results import result_message as result_message
@@ -66,6 +67,20 @@ def format_count(count: int, noun: str) -> str:
 # Nested lists as text: `* item`, indented by two spaces per level, in titled sections separated by an empty line.
 
 
+class Item(NamedTuple):
+    """An entry of a nested list. One without a text only indents its children."""
+
+    text: str
+    children: Sequence[Item] = ()
+
+
+def name_lists(labels: Iterable[str], entries: Iterable[tuple[str, str]]) -> list[Item]:
+    """Return `LABEL: [ NAME ... ]` for each of the labels that has names. An entry is a label and a name."""
+    distinct = dict.fromkeys(entries)
+    names = {label: [name for key, name in distinct if key == label] for label in labels}
+    return [Item(f"{label}: [ {' '.join(names[label])} ]") for label in names if names[label]]
+
+
 class ListWriter:
     """A builder for the lines of a nested list. Each text becomes exactly one line, whatever characters it contains."""
 
@@ -91,16 +106,20 @@ class ListWriter:
     def add_item(self, text: str) -> None:
         self.add_line(f"{'  ' * self._indent_level}* {text}")
 
+    def add_items(self, items: Iterable[Item]) -> None:
+        for text, children in items:
+            if text:
+                self.add_item(text)
+            self._indent_level += 1
+            self.add_items(children)
+            self._indent_level -= 1
+
     def add_line(self, text: str) -> None:
         self.lines.append(escape_one_line(text))
 
     def begin_list(self, title: str) -> None:
         """Begin a nested list under the item `title`."""
         self.add_item(title)
-        self._indent_level += 1
-
-    def begin_untitled_list(self) -> None:
-        """Begin a nested list without a title."""
         self._indent_level += 1
 
     def end_list(self) -> None:

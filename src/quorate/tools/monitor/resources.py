@@ -12,13 +12,25 @@ Terms:
 
 from __future__ import annotations
 
+import enum
 from collections.abc import Iterator
 
 from lxml import etree
 
 from quorate.core.scheduler.cluster import ROLE_TEXT, BundleReplica, Cluster, Node, Resource, ResourceVariant, Role
+from quorate.core.scheduler.cluster.queries import is_active_now
 from quorate.model.reports import exit_description
 from quorate.model.return_codes import OCF_INVALID_PARAMETER, OCF_NOT_INSTALLED, OP_STATUS_NOT_INSTALLED
+
+MONITORING = "Monitoring"  # The only pending task that changes no role.
+
+
+class Activity(enum.Enum):
+    """How many of the primitives in a resource are active."""
+
+    NONE = enum.auto()
+    PARTIAL = enum.auto()
+    FULL = enum.auto()
 
 
 def display_id(rsc: Resource) -> str:
@@ -26,20 +38,17 @@ def display_id(rsc: Resource) -> str:
     return rsc.id if rsc.unique else rsc.xml.get("id") or rsc.history_id
 
 
-def is_active(rsc: Resource, *, fully: bool) -> bool:
-    """Return whether a resource is active.
+def tree_of(rsc: Resource) -> Iterator[Resource]:
+    """Yield the resource and everything in it."""
+    yield rsc
+    for member in rsc.children:
+        yield from tree_of(member)
 
-    With `fully`, every part of a collective must be active; otherwise one active part is enough.
-    """
-    if rsc.kind is ResourceVariant.PRIMITIVE:
-        return any(node.unclean or node.online or not rsc.managed for node in rsc.running_on)
-    if rsc.kind is ResourceVariant.BUNDLE:
-        parts = [is_active(part, fully=fully) for part in bundle_parts(rsc)]
-        return all(parts) if fully else any(parts)
-    children = [is_active(child, fully=fully) for child in rsc.children]
-    if not any(children):
-        return False
-    return all(children) if fully else True
+
+def activity_of(rsc: Resource) -> Activity:
+    """Return how much of the resource is active. An empty collective counts as an inactive primitive."""
+    leaves = [is_active_now(part) for part in tree_of(rsc) if not part.children]
+    return Activity.NONE if not any(leaves) else Activity.FULL if all(leaves) else Activity.PARTIAL
 
 
 def is_bundle_connection(rsc: Resource) -> bool:
@@ -60,13 +69,6 @@ def replica_parts(replica: BundleReplica) -> list[Resource]:
     return [part for part in (replica.ip, replica.child, replica.container, replica.remote) if part is not None]
 
 
-def current_role(rsc: Resource) -> Role:
-    if rsc.kind is ResourceVariant.PRIMITIVE:
-        return rsc.role
-    roles = [current_role(child) for child in rsc.children]
-    return max(roles, default=Role.UNKNOWN)
-
-
 def active_nodes_of(rsc: Resource) -> list[Node]:
     """Return the nodes on which the resource or any part of it is active, without duplicates."""
     if rsc.kind is ResourceVariant.PRIMITIVE:
@@ -77,11 +79,6 @@ def active_nodes_of(rsc: Resource) -> list[Node]:
         for node in active_nodes_of(part):
             nodes_by_index.setdefault(node.index, node)
     return list(nodes_by_index.values())
-
-
-def runs_on_any(rsc: Resource, node_names: frozenset[str] | None) -> bool:
-    """Return whether the resource is active on one of the named nodes. None means no filter."""
-    return node_names is None or any(node.name in node_names for node in active_nodes_of(rsc))
 
 
 def current_node(rsc: Resource) -> Node | None:
@@ -100,15 +97,6 @@ def current_node(rsc: Resource) -> Node | None:
     return best_node
 
 
-def target_role_text(rsc: Resource) -> str | None:
-    """Return the target role as written in the configuration, or None if it is not set.
-
-    The value may be the resource's own, inherited, a default, or that of a collective's first child.
-    """
-    own_role = rsc.meta.get("target-role")
-    return rsc.children[0].meta.get("target-role") if own_role is None and rsc.children else own_role
-
-
 def is_disabled(rsc: Resource) -> bool:
     """Return whether the target role keeps the resource from running or from being promoted."""
     if rsc.target_role is Role.STOPPED:
@@ -116,23 +104,14 @@ def is_disabled(rsc: Resource) -> bool:
     return rsc.target_role is Role.UNPROMOTED and rsc.top.promotable
 
 
-def shown_role(rsc: Resource) -> str:
-    role = rsc.role
-    if role is Role.STARTED and rsc.top.promotable:
-        role = Role.UNPROMOTED
-    return ROLE_TEXT[role]
+def is_changing_role(rsc: Resource) -> bool:
+    return rsc.pending_task not in (None, MONITORING)
 
 
 def shown_state(rsc: Resource) -> str:
-    """Return the action in flight (such as "Starting"), or else the role."""
-    if rsc.pending_task in ("Starting", "Stopping", "Migrating", "Promoting", "Demoting"):
-        return rsc.pending_task
-    return shown_role(rsc)
-
-
-def pending_monitor_text(rsc: Resource) -> str | None:
-    """Return the pending action that `shown_state` does not show: the first run of a recurring monitor."""
-    return "Monitoring" if rsc.pending_task == "Monitoring" else None
+    """Return the word for a primitive's state: the change that is under way, such as "Starting", or else its role."""
+    word = str(rsc.pending_task) if is_changing_role(rsc) else ROLE_TEXT[rsc.role]
+    return "Unpromoted" if word == "Started" and rsc.top.promotable else word
 
 
 def masked_probe_exit_code(op: etree._Element) -> int | None:
@@ -160,30 +139,10 @@ def failed_probe_exit_code(cluster: Cluster, rsc: Resource, node: str | None) ->
     return next((code for code in codes if code is not None), None)
 
 
-def primitive_remarks(rsc: Resource, node: Node | None) -> list[str]:
-    """Return the remarks that are shown in parentheses after a primitive's state."""
-    labels: list[str] = []
-    if node is not None and not node.online and node.unclean:
-        labels.append("UNCLEAN")
-    # `lock_node` is the node to which a shutdown lock ties the resource
-    if node is not None and rsc.lock_node is not None and node is rsc.lock_node:
-        labels.append("LOCKED")
-    pending = pending_monitor_text(rsc)
-    if pending is not None:
-        labels.append(pending)
-    if rsc.target_role is Role.STOPPED:
-        labels.append("disabled")
-    elif rsc.target_role is Role.UNPROMOTED and rsc.top.promotable:
-        labels.append(f"target-role:{target_role_text(rsc) or 'Unpromoted'}")
-    if rsc.blocked:
-        labels.append("blocked")
-    elif rsc.maintenance:
-        labels.append("maintenance")
-    elif not rsc.managed:
-        labels.append("unmanaged")
-    if rsc.failure_ignored:
-        labels.append("failure ignored")
-    return labels
+def format_remarks(*remarks: str | None) -> str:
+    """Return those remarks that are not empty in one pair of parentheses, or "" if there are none."""
+    text = ", ".join(filter(None, remarks))
+    return f" ({text})" if text else ""
 
 
 def format_primitive(
@@ -195,66 +154,44 @@ def format_primitive(
     with_node: bool = True,
     with_description: bool = False,
 ) -> str:
-    """Return a primitive's status line: `name (agent): State node (remarks) (description)`, with tabs around the agent.
-
-    The description is included if `with_description` is set, if the node is omitted, or if the resource is active on
-    several nodes.
-    """
-    if len(rsc.running_on) > 1:
-        node = None  # all the nodes are listed together at the end of the line
-    text = f"{name}\t({rsc.agent}):\t"
-    if rsc.removed:
-        text += " ORPHANED"
-    if rsc.role > Role.UNPROMOTED and rsc.failed:
-        text += f" FAILED {ROLE_TEXT[rsc.role]}"
-    elif rsc.failed:
-        text += " FAILED"
-    else:
-        text += f" {shown_state(rsc)}"
-    if node is not None and with_node:
-        text += f" {node.name}"
-    probe_exit_code = (
-        failed_probe_exit_code(cluster, rsc, node.name if node else None) if rsc.role is Role.STOPPED else None
+    """Return a primitive's line. If the primitive runs on several nodes, they are listed in place of `node`."""
+    hosts = " ".join(host.name for host in rsc.running_on) if len(rsc.running_on) > 1 else ""
+    place = None if hosts else node
+    place_name = place.name if place else None
+    probe_code = failed_probe_exit_code(cluster, rsc, place_name) if rsc.role is Role.STOPPED else None
+    # Each row is a piece of text, and whether it is printed.
+    remarks = (
+        ("UNCLEAN", place and place.unclean and not place.online),
+        ("LOCKED", place and place is rsc.lock_node),
+        (MONITORING, rsc.pending_task == MONITORING),
+        ("disabled", rsc.target_role is Role.STOPPED),
+        (f"target-role:{rsc.meta.get('target-role')}", rsc.target_role is Role.UNPROMOTED and is_disabled(rsc)),
+        ("blocked" if rsc.blocked else _management_remark(rsc), True),
+        ("failure ignored", rsc.failure_ignored),
     )
-    if probe_exit_code is not None:
-        text += f" ({exit_description(probe_exit_code)}) "
-    labels = primitive_remarks(rsc, node)
-    if labels:
-        text += f" ({', '.join(labels)})"
-    if with_description or not with_node or len(rsc.running_on) > 1:
-        text += description_text(rsc)
-    if with_node and len(rsc.running_on) > 1:
-        text += f" [ {' '.join(n.name for n in rsc.running_on)} ]"
-    return text
+    pieces = (
+        (" ORPHANED", rsc.removed),
+        (f" {shown_state(rsc)}", not rsc.failed),
+        (" FAILED", rsc.failed),
+        (" Promoted", rsc.failed and rsc.role is Role.PROMOTED),
+        (f" {place_name}", with_node and place),
+        (f" ({probe_code and exit_description(probe_code)}) ", probe_code),
+        (format_remarks(*(text for text, is_printed in remarks if is_printed)), True),
+        (description_text(rsc), with_description or hosts or not with_node),
+        (f" [ {hosts} ]", with_node and hosts),
+    )
+    return f"{name}\t({rsc.agent}):\t" + "".join(text for text, is_printed in pieces if is_printed)
 
 
 def description_text(rsc: Resource) -> str:
     """Return the configured description in parentheses, or "" if there is none."""
-    description = rsc.xml.get("description")
-    return f" ({description})" if description else ""
+    return format_remarks(rsc.xml.get("description"))
 
 
-def collective_remarks(rsc: Resource) -> list[str]:
-    labels: list[str] = []
-    # for a bundle, "disabled" is shown on each replica instead
-    if rsc.kind is not ResourceVariant.BUNDLE and is_disabled(rsc):
-        labels.append("disabled")
-    if rsc.maintenance:
-        labels.append("maintenance")
-    elif not rsc.managed:
-        labels.append("unmanaged")
-    return labels
+def collective_remarks(rsc: Resource) -> tuple[str, str]:
+    """Return the remarks of a heading, of which either may be empty. A bundle leaves "disabled" to its replicas."""
+    return "disabled" if rsc.bundle is None and is_disabled(rsc) else "", _management_remark(rsc)
 
 
-def has_flag_in_tree(rsc: Resource, flag: str) -> bool:
-    """Return whether the boolean attribute named `flag` is set on the resource or on any descendant."""
-    return bool(getattr(rsc, flag)) or any(has_flag_in_tree(child, flag) for child in rsc.children)
-
-
-def is_fully_managed(rsc: Resource) -> bool:
-    return rsc.managed and all(is_fully_managed(child) for child in rsc.children)
-
-
-def only_active_node(rsc: Resource) -> Node | None:
-    nodes = active_nodes_of(rsc)
-    return nodes[0] if len(nodes) == 1 else None
+def _management_remark(rsc: Resource) -> str:
+    return "maintenance" if rsc.maintenance else "" if rsc.managed else "unmanaged"

@@ -28,6 +28,7 @@ from .formatting import newest_first
 from .headlines import headlines, is_service_down, top_lines
 from .options import DisplayOptions
 from .resources import bundle_parts, display_id, masked_probe_exit_code
+from .selection import Selection
 
 PER_OPERATION_FEATURE_SET = [3, 0, 13]  # the first CRM feature set that counts failures per operation
 HIDDEN_ATTRIBUTE_PREFIXES = ("fail-count-", "last-failure-", "shutdown", "terminate", "standby", "#")
@@ -49,8 +50,12 @@ class ClusterStatus(msgspec.Struct, kw_only=True):
     def cib(self) -> etree._Element:
         return self.cluster.cib
 
+    @property
+    def selection(self) -> Selection:
+        return Selection(self.node_names, self.resource_names)
+
     def shows_node(self, name: str) -> bool:
-        return self.node_names is None or name in self.node_names
+        return self.selection.has_node(name)
 
     def shows_any_part_of(self, rsc: Resource) -> bool:
         """Return whether the resource or any of its descendants passes the resource filter."""

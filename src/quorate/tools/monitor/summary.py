@@ -6,11 +6,11 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.core.scheduler.cluster import Node, Resource, ResourceVariant, Role
+from quorate.core.scheduler.cluster import Cluster, Node, Resource, ResourceVariant, Role
 from quorate.model.cib.options import STACK
 from quorate.model.values import is_true
 
-from .resources import bundle_parts, is_disabled
+from .resources import is_disabled, tree_of
 from .status import ClusterStatus, is_mixed_version
 
 
@@ -40,9 +40,7 @@ def summarize_cluster(status: ClusterStatus) -> ClusterSummary:
     if status.reply is not None:
         dc = cluster.node_by_name.get(status.reply.dc or "")
     has_quorum = status.reply.quorate if status.reply is not None else is_true(root.get("have-quorum"))
-    counts = _InstanceCounts(blocked_by_ticket=status.blocked_by_ticket)
-    for rsc in cluster.resources:
-        counts.add(rsc)
+    instances = counted_instances(cluster)
     return ClusterSummary(
         stack=STACK if is_live else cluster.options.cluster_infrastructure or "unknown",
         pacemaker_running=is_live,
@@ -55,28 +53,16 @@ def summarize_cluster(status: ClusterStatus) -> ClusterSummary:
         change_client=root.get("update-client", ""),
         change_origin=root.get("update-origin", ""),
         node_count=len(cluster.nodes),
-        instance_count=counts.instances,
-        disabled_count=counts.disabled,
-        blocked_count=counts.blocked,
+        instance_count=len(instances),
+        disabled_count=sum(map(is_disabled, instances)),
+        blocked_count=sum(rsc.blocked and rsc.id not in status.blocked_by_ticket for rsc in instances),
     )
 
 
-class _InstanceCounts(msgspec.Struct):
-    blocked_by_ticket: frozenset[str]  # ids of resources blocked by a lost ticket, which are not counted as blocked
-    instances: int = 0
-    disabled: int = 0
-    blocked: int = 0
-
-    def add(self, rsc: Resource) -> None:
-        """Count the primitives in `rsc`, except orphans that are not active."""
-        parts = list(bundle_parts(rsc)) if rsc.kind is ResourceVariant.BUNDLE else rsc.children
-        if rsc.kind is not ResourceVariant.PRIMITIVE:
-            for part in parts:
-                self.add(part)
-        elif not rsc.removed or rsc.role > Role.STOPPED:
-            self.instances += 1
-            self.disabled += is_disabled(rsc)
-            self.blocked += rsc.blocked and rsc.id not in self.blocked_by_ticket
+def counted_instances(cluster: Cluster) -> list[Resource]:
+    """Return the "resource instances" of the summary: the primitives that are configured, or have yet to stop."""
+    primitives = (rsc for top in cluster.resources for rsc in tree_of(top) if rsc.kind is ResourceVariant.PRIMITIVE)
+    return [rsc for rsc in primitives if not rsc.removed or rsc.role > Role.STOPPED]
 
 
 def _dc_version(status: ClusterStatus) -> str:

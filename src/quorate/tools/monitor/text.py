@@ -23,11 +23,12 @@ from .formatting import (
     format_interval,
     format_iso_time,
     format_resolved_suffix,
+    name_lists,
     newest_first,
     rc_text,
     status_text,
 )
-from .resource_text import ResourceListWriter
+from .resource_text import ResourceOutline, agent_counts_on_node
 from .resources import display_id, format_primitive, is_bundle_connection
 from .status import (
     ClusterStatus,
@@ -51,6 +52,16 @@ from .summary import summarize_cluster
 BANNER_PREFIX = "!!"
 RECENT_FENCING_S = 24 * 3600  # how long a fencing caused by a failed resource is shown by default
 
+# The list that names a node of this kind and state, if there is no more to say about it. Offline guests are in none.
+_NODE_LISTS = {
+    ("Node", "online"): "Online",
+    ("Node", "OFFLINE"): "OFFLINE",
+    ("RemoteNode", "online"): "RemoteOnline",
+    ("RemoteNode", "OFFLINE"): "RemoteOFFLINE",
+    ("GuestNode", "online"): "GuestOnline",
+    ("GuestNode", "OFFLINE"): "",
+}
+
 
 def render(status: ClusterStatus) -> str:
     """Return the status as text: the banners first, then the sections in crm_mon's order."""
@@ -63,7 +74,7 @@ def render(status: ClusterStatus) -> str:
     if options.has_section("nodes"):
         _write_nodes(status, writer)
     if options.has_section("resources"):
-        _resource_writer(status, writer).write_list()
+        ResourceOutline(status.cluster, options).write_section(writer, status.selection)
         resource_text.write_storage_sets(status, writer)
     if options.has_section("attributes"):
         _write_attributes(status, writer)
@@ -93,12 +104,6 @@ def render(status: ClusterStatus) -> str:
     ):
         _write_fencing(status, writer, "Fencing History", successful_fencings)
     return writer.text
-
-
-def _resource_writer(status: ClusterStatus, writer: ListWriter) -> ResourceListWriter:
-    return ResourceListWriter(
-        status.cluster, writer, status.options, only_nodes=status.node_names, only_resources=status.resource_names
-    )
 
 
 def _write_summary(status: ClusterStatus, writer: ListWriter) -> None:
@@ -175,20 +180,16 @@ def _write_maintenance_notice(status: ClusterStatus, writer: ListWriter) -> None
 
 
 def format_node_state(node: Node) -> str:
-    if node.unclean:
-        state = "online" if node.online else ("pending" if node.pending else "offline")
-        return f"UNCLEAN ({state})"
-    if node.pending:
-        return "pending"
-    if node.standby_onfail and node.online:
-        return "standby (on-fail)"
-    if node.standby:
-        if not node.online:
-            return "OFFLINE (standby)"
-        return "standby (with active resources)" if node.running_resources else "standby"
-    if node.maintenance:
-        return "maintenance" if node.online else "OFFLINE (maintenance)"
-    return "online" if node.online else "OFFLINE"
+    # The first condition that holds gives the texts for an online and an offline node.
+    rows = (
+        (node.unclean, "UNCLEAN (online)", "UNCLEAN (pending)" if node.pending else "UNCLEAN (offline)"),
+        (node.pending, "pending", "pending"),
+        (node.standby_onfail and node.online, "standby (on-fail)", ""),
+        (node.standby, "standby (with active resources)" if node.running_resources else "standby", "OFFLINE (standby)"),
+        (node.maintenance, "maintenance", "OFFLINE (maintenance)"),
+        (True, "online", "OFFLINE"),
+    )
+    return next(online if node.online else offline for holds, online, offline in rows if holds)
 
 
 def node_health(cluster: Cluster, node: Node) -> str:
@@ -211,34 +212,17 @@ def node_kind(node: Node) -> str:
 
 
 def _write_nodes(status: ClusterStatus, writer: ListWriter) -> None:
-    options = status.options
-    names_by_state: dict[str, list[str]] = {}
-    nodes = shown_nodes(status)
-    if not nodes:
+    health = {node: node_health(status.cluster, node) for node in shown_nodes(status)}
+    if not health:
         return
+    lists = {} if status.options.by_node or status.options.detail else _NODE_LISTS
+    states = {node: (node_kind(node), format_node_state(node)) for node in health if health[node] == "green"}
+    entries = {node: (lists[state], node.name) for node, state in states.items() if state in lists}
     writer.begin_section("Node List")
-    for node in nodes:
-        health = node_health(status.cluster, node)
-        needs_own_line = (
-            node.unclean
-            or node.pending
-            or (node.standby_onfail and node.online)
-            or node.standby
-            or node.maintenance
-            or options.by_node
-            or options.detail
-            or health != "green"
-        )
-        if needs_own_line:
-            _write_node(status, writer, node, health)
-        elif node.online:
-            key = "GuestOnline" if node.is_guest else "RemoteOnline" if node.is_remote else "Online"
-            names_by_state.setdefault(key, []).append(node.name)
-        elif not node.is_guest:
-            names_by_state.setdefault("RemoteOFFLINE" if node.is_remote else "OFFLINE", []).append(node.name)
-    for key in ("Online", "OFFLINE", "RemoteOnline", "RemoteOFFLINE", "GuestOnline"):
-        if key in names_by_state:
-            writer.add_item(f"{key}: [ {' '.join(names_by_state[key])} ]")
+    for node in health:
+        if node not in entries:
+            _write_node(status, writer, node, health[node])
+    writer.add_items(name_lists(filter(None, lists.values()), entries.values()))
     writer.end_section()
 
 
@@ -259,7 +243,7 @@ def _write_node(status: ClusterStatus, writer: ListWriter, node: Node, health: s
     writer.begin_list(f"{text}:")
     writer.begin_list("Resources:")
     if options.brief:
-        _resource_writer(status, writer).write_brief(running_resources, by_node=True)
+        writer.add_items(agent_counts_on_node(running_resources))
     else:
         for rsc in (r for r in running_resources if not is_bundle_connection(r)):
             writer.add_item(format_primitive(status.cluster, rsc, display_id(rsc), None, with_node=False))

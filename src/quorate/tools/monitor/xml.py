@@ -9,21 +9,14 @@ from __future__ import annotations
 from lxml import etree
 
 from quorate.core.scheduler.cluster import BundleReplica, Node, Resource, ResourceVariant
+from quorate.core.scheduler.cluster.queries import is_active_now
 from quorate.model.cib.failures import failed_resource
 from quorate.model.messages import protocol
 
 from .formatting import format_ctime, format_iso_time, rc_text, status_text
 from .output_schema import FENCING_VERSION, MAINTENANCE_VERSION, REMOVED_VERSION, installed_schema_supports
-from .resources import (
-    display_id,
-    is_active,
-    is_disabled,
-    pending_monitor_text,
-    replica_parts,
-    runs_on_any,
-    shown_state,
-    target_role_text,
-)
+from .resources import MONITORING, display_id, is_disabled, replica_parts, shown_state
+from .selection import EVERYTHING, Selection, listed_resources
 from .status import (
     ClusterStatus,
     all_tickets,
@@ -177,60 +170,29 @@ def _add_node(parent: Element, status: ClusterStatus, node: Node) -> Element:
     return element
 
 
-def add_resources(root: Element, status: ClusterStatus) -> Element | None:
-    """Add the resource list to `root`. With `by_node`, list only what is not already shown under the nodes."""
-    options, cluster = status.options, status.cluster
-    if options.by_node and not options.inactive:
-        return None
-    section = etree.Element("resources")
-    any_listed = False
-    for rsc in cluster.resources:
-        is_fully_active, is_partly_active = is_active(rsc, fully=True), is_active(rsc, fully=False)
-        if rsc.removed and not is_fully_active:
-            continue
-        if options.by_node and is_fully_active:
-            continue
-        if not options.by_node and not is_partly_active and not options.inactive:
-            continue
-        if not options.by_node and is_partly_active and not runs_on_any(rsc, status.node_names):
-            continue
-        any_listed = True
-        add_resource_element(
-            section, rsc, status.resource_names, status.node_names, with_description=options.show_descriptions
-        )
-    if any_listed:  # even if the resource filter has left the list empty
-        root.append(section)
-    return section
-
-
-def _matches_filter(rsc: Resource, name_filter: frozenset[str] | None) -> bool:
-    if name_filter is None or {rsc.id, rsc.history_id, display_id(rsc)} & name_filter:
-        return True
-    return any(_matches_filter(child, name_filter) for child in rsc.children)
+def add_resources(root: Element, status: ClusterStatus) -> None:
+    if resources := listed_resources(status.cluster, status.options, status.selection):
+        section = _add_child(root, "resources")
+        for rsc in resources:
+            add_resource_element(section, rsc, status.selection, with_description=status.options.show_descriptions)
 
 
 def add_resource_element(
-    parent: Element,
-    rsc: Resource,
-    name_filter: frozenset[str] | None,
-    node_filter: frozenset[str] | None = None,
-    *,
-    with_description: bool = False,
+    parent: Element, rsc: Resource, selection: Selection = EVERYTHING, *, with_description: bool = False
 ) -> None:
     """Add the element of a resource to `parent`.
 
-    `name_filter` holds the resource names to show, and `node_filter` the node names; None means all. Clone instances
-    and bundle replicas that run only on other nodes are left out. `with_description` adds the description from the
-    configuration.
+    Clone instances and bundle replicas that run only on nodes outside the selection are left out. `with_description`
+    adds the description from the configuration.
     """
-    if not _matches_filter(rsc, name_filter):
+    if not selection.has_part_of(rsc):
         return
     if rsc.kind is ResourceVariant.PRIMITIVE:
         _add_primitive(parent, rsc, with_description=with_description)
         return
-    child_filter = None if name_filter is not None and {rsc.id, display_id(rsc)} & name_filter else name_filter
+    selection = selection.inside(rsc)
     if rsc.kind is ResourceVariant.BUNDLE:
-        _add_bundle(parent, rsc, child_filter, node_filter, with_description=with_description)
+        _add_bundle(parent, rsc, selection, with_description=with_description)
         return
     if rsc.kind is ResourceVariant.GROUP:
         element = _add_child(parent, "group", id=rsc.id, number_resources=str(len(rsc.children)))
@@ -248,18 +210,14 @@ def add_resource_element(
         element.set("disabled", _format_bool(is_disabled(rsc)))
         element.set("failed", _format_bool(rsc.failed))
         element.set("failure_ignored", _format_bool(rsc.failure_ignored))
-        target_role = target_role_text(rsc)
-        if target_role is not None:
-            element.set("target_role", target_role)
+        _set_target_role(element, rsc, *rsc.children[:1])
     _set_description(element, rsc, with_description)
     for child in rsc.children:
         if rsc.kind is ResourceVariant.GROUP:
-            add_resource_element(element, child, child_filter, node_filter, with_description=with_description)
-        elif _matches_filter(child, child_filter) and (
-            not is_active(child, fully=False) or runs_on_any(child, node_filter)
-        ):
+            add_resource_element(element, child, selection, with_description=with_description)
+        elif selection.has_part_of(child) and not selection.is_elsewhere(child):
             # an instance is shown with all its parts
-            add_resource_element(element, child, None, node_filter, with_description=with_description)
+            add_resource_element(element, child, with_description=with_description)
 
 
 def _set_managed(element: Element, rsc: Resource) -> None:
@@ -273,20 +231,19 @@ def _set_managed(element: Element, rsc: Resource) -> None:
     element.set("managed", _format_bool(rsc.managed))
 
 
+def _set_target_role(element: Element, *sources: Resource) -> None:
+    """Set `target_role` as it is spelt in the first of the resources that has one."""
+    if texts := [rsc.meta["target-role"] for rsc in sources if "target-role" in rsc.meta]:
+        element.set("target_role", texts[0])
+
+
 def _set_description(element: Element, rsc: Resource, with_description: bool) -> None:
     description = rsc.xml.get("description")
     if with_description and description is not None:
         element.set("description", description)
 
 
-def _add_bundle(
-    parent: Element,
-    rsc: Resource,
-    name_filter: frozenset[str] | None,
-    node_filter: frozenset[str] | None,
-    *,
-    with_description: bool,
-) -> None:
+def _add_bundle(parent: Element, rsc: Resource, selection: Selection, *, with_description: bool) -> None:
     assert rsc.bundle is not None
     element = _add_child(
         parent,
@@ -300,26 +257,22 @@ def _add_bundle(
     element.set("failed", _format_bool(rsc.failed))
     _set_description(element, rsc, with_description)
     for replica in rsc.bundle.replicas:
-        if not is_active(replica.container, fully=False) or runs_on_any(replica.container, node_filter):
-            _add_replica(element, replica, name_filter, with_description)
+        if not selection.is_elsewhere(replica.container):
+            _add_replica(element, replica, selection, with_description)
 
 
-def _add_replica(
-    parent: Element, replica: BundleReplica, name_filter: frozenset[str] | None, with_description: bool
-) -> None:
-    parts = [part for part in replica_parts(replica) if _matches_filter(part, name_filter)]
+def _add_replica(parent: Element, replica: BundleReplica, selection: Selection, with_description: bool) -> None:
+    parts = [part for part in replica_parts(replica) if selection.has_part_of(part)]
     if parts:
         element = _add_child(parent, "replica", id=str(replica.offset))
         for part in parts:
-            add_resource_element(element, part, name_filter, with_description=with_description)
+            add_resource_element(element, part, selection, with_description=with_description)
 
 
 def _add_primitive(parent: Element, rsc: Resource, *, with_description: bool) -> None:
     element = _add_child(parent, "resource", id=display_id(rsc), resource_agent=rsc.agent, role=shown_state(rsc))
-    target_role = target_role_text(rsc)
-    if target_role is not None:
-        element.set("target_role", target_role)
-    element.set("active", _format_bool(is_active(rsc, fully=True)))
+    _set_target_role(element, rsc)
+    element.set("active", _format_bool(is_active_now(rsc)))
     element.set("orphaned", _format_bool(rsc.removed))
     if installed_schema_supports(REMOVED_VERSION):
         element.set("removed", _format_bool(rsc.removed))
@@ -328,9 +281,8 @@ def _add_primitive(parent: Element, rsc: Resource, *, with_description: bool) ->
     element.set("failed", _format_bool(rsc.failed))
     element.set("failure_ignored", _format_bool(rsc.failure_ignored))
     element.set("nodes_running_on", str(len(rsc.running_on)))
-    pending = pending_monitor_text(rsc)
-    if pending is not None:
-        element.set("pending", pending)
+    if rsc.pending_task == MONITORING:
+        element.set("pending", MONITORING)
     _set_description(element, rsc, with_description)
     for node in rsc.running_on:
         _add_child(element, "node", name=node.name, id=node.id, cached=_format_bool(node.online))

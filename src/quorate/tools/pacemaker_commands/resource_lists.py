@@ -8,7 +8,7 @@ from lxml import etree
 
 from quorate.core.scheduler import Cluster
 from quorate.core.scheduler.cluster import Requires, Resource, ResourceVariant, Role
-from quorate.core.scheduler.cluster.queries import replicas_of
+from quorate.core.scheduler.cluster.queries import is_active_now, replicas_of
 from quorate.core.scheduler.outcome import resources_refused_without_protection
 from quorate.model.cib import parse_fragment
 from quorate.model.options.cluster import REFUSED, TWO_NODE_DEFENCE_OPTION
@@ -21,16 +21,15 @@ from ..commands import constraints, resources
 from ..commands.constraints import ColocationLink, ConstraintTree
 from ..failure import NotFound
 from ..monitor.options import DisplayOptions
-from ..monitor.resource_text import ResourceListWriter
+from ..monitor.resource_text import ResourceOutline
 from ..monitor.resources import (
     active_nodes_of,
     current_node,
     display_id,
     format_primitive,
-    is_active,
     is_bundle_connection,
     is_disabled,
-    is_fully_managed,
+    tree_of,
 )
 from ..monitor.status import ClusterStatus
 from ..monitor.xml import add_resource_element, add_resources
@@ -46,7 +45,7 @@ def show_resource_list(output: CommandOutput, cluster: Cluster) -> int:
         add_resources(output.root, _status(cluster))
         return 0
     writer = ListWriter()
-    ResourceListWriter(cluster, writer, DisplayOptions(inactive=True), with_nodes=False).write_list()
+    ResourceOutline(cluster, DisplayOptions(inactive=True), with_nodes=False).write_section(writer)
     output.call.out.write(writer.text)
     return 0
 
@@ -180,10 +179,10 @@ def show_xml(output: CommandOutput, cluster: Cluster, backend: Backend, name: st
     text = serialize(element_copy)
     if output.root is not None:
         parent = output.add_element("resource_config")
-        add_resource_element(parent, rsc, None)
+        add_resource_element(parent, rsc)
         if rsc.kind is ResourceVariant.GROUP:  # list only the active members, and omit the group if it has none
             for member, member_element in zip(rsc.children, list(parent[0]), strict=True):
-                if not is_active(member, fully=False):
+                if not is_active_now(member):
                     parent[0].remove(member_element)
             if not len(parent[0]):
                 parent.remove(parent[0])
@@ -191,8 +190,7 @@ def show_xml(output: CommandOutput, cluster: Cluster, backend: Backend, name: st
         xml.text = etree.CDATA(text)
         return 0
     lines = ListWriter()
-    writer = ResourceListWriter(cluster, lines, DisplayOptions(inactive=False))
-    writer.write_resource(rsc, None)
+    lines.add_items(ResourceOutline(cluster, DisplayOptions(inactive=False)).items([rsc]))
     for line in lines.lines:
         if not line.endswith(":"):  # skip the heading lines of collective resources
             output.print_line(line.lstrip().removeprefix("* "))
@@ -429,7 +427,7 @@ def _state_reasons(cluster: Cluster, rsc: Resource, node: str | None) -> list[tu
             if is_stopped
             else ("unpromotable", f"The target-role of '{rsc.id}' keeps it unpromoted")
         )
-    if not is_fully_managed(rsc):
+    if not all(part.managed for part in tree_of(rsc)):
         reasons.append(("unmanaged", f"'{rsc.id}' is unmanaged, so the cluster leaves it as it is"))
     strategy = cluster.options.node_health_strategy
     if strategy in ("migrate-on-red", "only-green") and not is_true(rsc.meta.get("allow-unhealthy-nodes")):

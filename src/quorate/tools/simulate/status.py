@@ -8,12 +8,15 @@ from collections.abc import Iterator
 
 from lxml import etree
 
-from quorate.core.scheduler.cluster import Cluster, Resource, ResourceVariant, Role
+from quorate.core.scheduler.cluster import Cluster
 from quorate.tools.monitor import xml as monitor_xml
 from quorate.tools.monitor.formatting import ListWriter
 from quorate.tools.monitor.options import DisplayOptions
+from quorate.tools.monitor.resource_text import ResourceOutline
+from quorate.tools.monitor.resources import is_disabled
 from quorate.tools.monitor.status import ClusterStatus
-from quorate.tools.monitor.text import _resource_writer, _write_attributes, _write_histories, _write_nodes
+from quorate.tools.monitor.summary import counted_instances
+from quorate.tools.monitor.text import _write_attributes, _write_histories, _write_nodes
 
 
 def _display_options(sections: set[str]) -> DisplayOptions:
@@ -48,7 +51,7 @@ def format_status(cluster: Cluster, now: int, sections: set[str], title: str, *,
         if section == "nodes":
             _write_nodes(status, output)
         elif section == "resources":
-            _resource_writer(status, output).write_list()
+            ResourceOutline(cluster, status.options).write_section(output)
         elif section == "attributes":
             _write_attributes(status, output)
         else:
@@ -63,33 +66,13 @@ def format_status(cluster: Cluster, now: int, sections: set[str], title: str, *,
 
 
 def _format_notices(cluster: Cluster) -> Iterator[str]:
-    counts = [_count_instances(rsc) for rsc in cluster.resources]
-    instances, disabled, blocked = (sum(count[column] for count in counts) for column in range(3))
+    instances = counted_instances(cluster)
+    disabled, blocked = sum(map(is_disabled, instances)), sum(rsc.blocked for rsc in instances)
     if cluster.maintenance_mode:
         yield ""
         yield "              *** Resource management is DISABLED ***"
         yield "  The cluster will not attempt to start, stop or recover services"
         yield ""
     if disabled or blocked:
-        yield f"{disabled} of {instances} resource instances DISABLED and {blocked} BLOCKED from further action due to failure"
+        yield f"{disabled} of {len(instances)} resource instances DISABLED and {blocked} BLOCKED from further action due to failure"
         yield ""
-
-
-def _count_instances(rsc: Resource) -> tuple[int, int, int]:
-    """Return the number of primitive instances in a resource as (total, disabled, blocked)."""
-    if rsc.kind is ResourceVariant.BUNDLE and rsc.bundle is not None:
-        parts = [
-            part
-            for replica in rsc.bundle.replicas
-            for part in (replica.ip, replica.child, replica.container, replica.remote)
-            if part is not None
-        ]
-        counts = [_count_instances(part) for part in parts]
-    elif rsc.children:
-        counts = [_count_instances(child) for child in rsc.children]
-    elif rsc.removed and rsc.role <= Role.STOPPED:
-        return 0, 0, 0
-    else:
-        disabled = rsc.target_role is Role.STOPPED or rsc.target_role is Role.UNPROMOTED and rsc.top.promotable
-        return 1, int(disabled), int(rsc.blocked)
-    return sum(count[0] for count in counts), sum(count[1] for count in counts), sum(count[2] for count in counts)
