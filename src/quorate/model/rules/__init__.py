@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from quorate.model.dates.time import Duration, add_duration, parse_interval_ms, parse_moment, parse_moment_with_zone
-from quorate.model.dates.zones import UTC, Zone, zone_of
+from quorate.model.dates.zones import UTC, LocalTime, Zone, zone_of
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.values import parse_score
 from quorate.model.words import LocalizedError, error_message
@@ -191,7 +191,7 @@ def _date_result(condition: etree._Element, now: int, zone: Zone) -> tuple[bool,
     start, end = date_limits(condition, now, zone)
     operation, spec = condition.get("operation", "in_range"), condition.find("date_spec")
     if operation == "date_spec" and spec is not None:
-        return evaluate_spec(tuple(spec.items()), now, zone)
+        return evaluate_spec(tuple(spec.items()), now, now.display_zone if isinstance(now, LocalTime) else zone)
     # Anything else is a period. Each row has its first second, the first second after it, and the error without either.
     periods = {
         "in_range": (start, None if end is None else end + 1, say("rules.no-limits")),

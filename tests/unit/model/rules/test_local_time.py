@@ -11,7 +11,7 @@ import pytest
 from lxml import etree
 
 from quorate.model.dates.time import parse_moment, parse_moment_with_zone
-from quorate.model.dates.zones import DAY, UTC, Zone, find_zone, fixed_zone
+from quorate.model.dates.zones import DAY, UTC, LocalTime, Zone, find_zone, fixed_zone
 from quorate.model.rules import RuleInput, evaluate_rule
 
 
@@ -164,3 +164,8 @@ def test_a_day_lasts_until_the_same_hour_of_the_next_also_when_the_clock_is_chan
 def test_no_zone_is_utc() -> None:
     assert (UTC.offset(0), UTC.moment(5), fixed_zone(0)) == (0, 5, UTC)
     assert [fixed_zone(offset).offset(10**9) for offset in (3600, -12_600)] == [3600, -12_600]
+
+
+def test_calendar_fields_are_read_in_the_zone_in_which_the_time_was_given() -> None:
+    now = LocalTime(utc("2030-01-01 09:00"), UTC, fixed_zone(5 * 3600))
+    assert evaluate_rule(spec(hours="14"), RuleInput(now=now))
