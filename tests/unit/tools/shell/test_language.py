@@ -63,6 +63,7 @@ def shown(line: str) -> str:
         "location l { a b } inf: node1",
         "location l a rule 100: #uname eq node1 or pingd number:lte 0",
         "location l a rule -inf: not_defined pingd rule pingd: defined pingd",
+        "location l a rule -inf: site ne param{site} or size number:lt meta{least-size}",
         "location l a rule $role=Master date spec hours=9-16 weekdays=1-5",
         "location l a rule date in start=2030-01-01 end=2031-01-01 and date gt 2030-01-01",
         "location l a rule date in start=2030-01-01 months=3",
@@ -278,3 +279,27 @@ def test_an_id_that_loading_makes_again_is_not_shown() -> None:
     assert "$d-instance_attributes-state:state=1 fake=2" in render(
         config_object, RenderOptions(referenced_ids=referenced), single_line=True
     )
+
+
+@pytest.mark.parametrize(
+    ("text", "source", "value"),
+    [
+        ("param{site}", "param", "site"),
+        ("meta{a-b}", "meta", "a-b"),
+        ("literal{x}", "literal", "x"),
+        ('"param{a b}"', "param", "a b"),
+        ('"other{x}"', None, "other{x}"),
+    ],
+)
+def test_an_expression_may_name_the_source_of_its_value(text: str, source: str | None, value: str) -> None:
+    line = f"location l a rule -inf: site ne {text}"
+    (expression,) = element_of(line).iter("expression")
+    assert (expression.get("value-source"), expression.get("value")) == (source, value)
+    assert shown(line) == line
+
+
+def test_a_stored_literal_that_looks_like_a_source_is_shown_as_xml() -> None:
+    element = element_of("location l a rule -inf: site ne x")
+    element[0][0].set("value", "param{x}")
+    location = ConfigObject(kind=KIND_BY_KEYWORD["location"], id="l", element=element)
+    assert render(location, RenderOptions(nodes=[]), single_line=True).startswith("xml ")

@@ -121,7 +121,9 @@ def _format_expression(element: Element) -> str:
         return f"{operation} {attribute}"
     kind = element.get("type")
     comparison = operation if kind in (None, "string") else f"{kind}:{operation}"
-    return f"{attribute} {comparison} {quote_value(element.get('value') or '')}"
+    value, source = element.get("value", ""), element.get("value-source")
+    operand = quote_if_needed(f"{source}{{{value}}}") if source else quote_value(value)
+    return f"{attribute} {comparison} {operand}"
 
 
 def _format_date_expression(element: Element) -> str:

@@ -19,6 +19,7 @@ from quorate.model.text.patterns import lazy_pattern
 from .kinds import Element
 from .lexer import LanguageError, TokenCursor
 
+_SOURCED_VALUE = lazy_pattern(r"(literal|param|meta)\{(.+)\}")
 _PAIR = lazy_pattern(r"([^=@$][^=]*)=(.*)", re.DOTALL)
 _PAIR_WITH_ID = lazy_pattern(r"\$([^:=]+)(?::([^=]+))?=(.*)", re.DOTALL)
 _REFERENCE = lazy_pattern(r"\$id-ref=(.*)")
@@ -230,7 +231,9 @@ def _parse_expression(cursor: TokenCursor) -> Element:
     element.set("attribute", attribute)
     if match[1]:
         element.set("type", match[1].lower())
-    element.set("value", cursor.take("the value to compare with"))
+    value = cursor.take("the value to compare with")
+    sourced = _SOURCED_VALUE.fullmatch(value)
+    element.attrib.update({"value": sourced[2], "value-source": sourced[1]} if sourced else {"value": value})
     return element
 
 
