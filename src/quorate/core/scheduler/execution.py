@@ -13,7 +13,7 @@ from lxml import etree
 from quorate.model.cib.digests import parameters_digest
 from quorate.model.cib.holdings import ARRIVING_FROM_ATTRIBUTE
 from quorate.model.graph import Action, ActionKind, Graph, Synapse
-from quorate.model.values import add_scores, format_score, parse_digits, parse_integer, parse_score
+from quorate.model.values import INFINITY, add_scores, format_score, parse_digits, parse_integer, parse_score
 
 from .cluster import Cluster
 from .cluster.queries import strip_instance_number
@@ -271,7 +271,9 @@ class TransitionSimulator:
             self._count_failure(state, node, name, task, interval)
 
     def _count_failure(self, state: etree._Element, node: str, name: str, task: str, interval: int) -> None:
-        """Increment the fail count of an operation, and set the time of its last failure."""
+        """Raise the fail count of an operation, and set the time of its last failure."""
+        is_fatal = task == "stop" or (task == "start" and self.cluster.options.start_failure_is_fatal)
+        increment = INFINITY if is_fatal else 1
         transient_attributes = state.find("transient_attributes")
         if transient_attributes is None:
             transient_attributes = etree.SubElement(state, "transient_attributes", {"id": state.get("id") or ""})
@@ -286,7 +288,11 @@ class TransitionSimulator:
             pair = next((pair for pair in attributes if pair.get("name") == key), None)
             if pair is None:
                 pair = etree.SubElement(attributes, "nvpair", {"id": f"status-{state.get('id')}-{key}", "name": key})
-            value = format_score(add_scores(parse_score(pair.get("value"), 0) or 0, 1)) if is_counter else str(self.now)
+            value = (
+                format_score(add_scores(parse_score(pair.get("value"), 0) or 0, increment))
+                if is_counter
+                else str(self.now)
+            )
             pair.set("value", value)
             self._report_event(
                 "inject_attr",

@@ -97,10 +97,12 @@ def test_a_new_node_joins_an_empty_cluster(tmp_path: Path) -> None:
 def test_a_failed_action_stops_what_waits_for_it_and_is_counted(tmp_path: Path) -> None:
     text = run(tmp_path, "-S", "-F", "a_start_0@n1=1", "-O", "out.xml")
     number = text.split("Pretending action ")[1].split()[0]
-    assert f"Pretending action {number} failed with rc=1\n  * Injecting attribute fail-count-a#start_0=1" in text
+    assert f"Pretending action {number} failed with rc=1\n  * Injecting attribute fail-count-a#start_0=INFINITY" in text
     assert "monitor=10000 on n1" not in text
     root = etree.parse(str(tmp_path / "out.xml"))
-    assert [pair.get("value") for pair in root.iter("nvpair") if pair.get("name") == "fail-count-a#start_0"] == ["1"]
+    assert [pair.get("value") for pair in root.iter("nvpair") if pair.get("name") == "fail-count-a#start_0"] == [
+        "INFINITY"
+    ]
     assert {op.get("id") for op in root.iter("lrm_rsc_op") if op.get("rc-code") == "1"} == {
         "a_last_failure_0",
         "a_last_0",
@@ -215,3 +217,19 @@ def test_profile_times_the_files_of_a_directory(tmp_path: Path) -> None:
 )
 def test_invalid_requests_are_reported(tmp_path: Path, args: tuple[str, ...], code: int, told: str) -> None:
     assert told in run(tmp_path, *args, code=code)
+
+
+@pytest.mark.parametrize(
+    ("task", "is_fatal", "count"),
+    [("start", "true", "INFINITY"), ("start", "false", "1"), ("stop", "false", "INFINITY"), ("promote", "true", "1")],
+)
+def test_an_injected_failure_counts_as_in_a_cluster(tmp_path: Path, task: str, is_fatal: str, count: str) -> None:
+    option = f'<nvpair id="fatal" name="start-failure-is-fatal" value="{is_fatal}"/>'
+    (tmp_path / "cib.xml").write_text(CIB.replace("</cluster_property_set>", f"{option}</cluster_property_set>"))
+    assert f"fail-count-m#{task}_0={count} " in run(tmp_path, "-S", "-i", f"m_{task}_0@n1=1")
+
+
+def test_a_clone_without_instances_is_not_counted(tmp_path: Path) -> None:
+    pairs = 'name="clone-max" value="0"/><nvpair id="ct" name="target-role" value="Stopped"'
+    (tmp_path / "cib.xml").write_text(CIB.replace('name="promotable" value="true"', pairs))
+    assert "DISABLED" not in run(tmp_path, "-R")
