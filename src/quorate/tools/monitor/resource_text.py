@@ -14,7 +14,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
 
-from quorate.core.scheduler.cluster import Cluster, Node, Resource, ResourceVariant, Role
+from quorate.core.scheduler.cluster import Cluster, Node, Resource, ResourceVariant, Role, parse_role
 from quorate.core.scheduler.cluster.queries import current_role, is_active_now
 from quorate.model.reports import exit_description
 
@@ -33,6 +33,7 @@ from .resources import (
     format_remarks,
     is_changing_role,
     replica_parts,
+    shown_target_role,
     tree_of,
 )
 from .selection import EVERYTHING, Selection, listed_resources, section_for
@@ -115,22 +116,24 @@ class ResourceOutline(msgspec.Struct, frozen=True):
     def _node_lists(self, clone: Resource, hosts: Mapping[Resource, Node], selection: Selection) -> list[Item]:
         """Return the nodes by the clone's state there. `hosts` has the node of each untroubled instance."""
         assert clone.clone is not None
-        running = "Unpromoted" if clone.promotable else "Started"
+        target_role = parse_role(shown_target_role(clone))
+        unpromoted = "Unpromoted (target-role)" if target_role is Role.UNPROMOTED else "Unpromoted"
+        running = unpromoted if clone.promotable else "Started"
         entries = [
             ("Promoted" if current_role(rsc) is Role.PROMOTED else running, node.name) for rsc, node in hosts.items()
         ]
         if self.options.inactive and len(hosts) < clone.clone.clone_max:
             candidates = {self.cluster.nodes[index] for index in clone.base_scores or clone.known_on}
             vacant = candidates.difference(active_nodes_of(clone))
-            entries += [(self._stopped_label(clone, node), node.name) for node in vacant]
+            entries += [(self._stopped_label(clone, node, target_role), node.name) for node in vacant]
         entries.sort(key=lambda entry: (natural_sort_key(entry[1]), entry[1]))
         labels = ["Promoted", running, *sorted({label for label, _ in entries})]
         return name_lists(labels, ((label, name) for label, name in entries if selection.has_node(name)))
 
-    def _stopped_label(self, clone: Resource, node: Node) -> str:
+    def _stopped_label(self, clone: Resource, node: Node, target_role: Role) -> str:
         codes = (failed_probe_exit_code(self.cluster, instance, node.name) for instance in clone.children)
         reasons = map(exit_description, filter(None, codes))
-        return "Stopped" + format_remarks(next(reasons, "disabled" if clone.target_role is Role.STOPPED else ""))
+        return "Stopped" + format_remarks(next(reasons, "disabled" if target_role is Role.STOPPED else ""))
 
     def _bundle(self, bundle: Resource, selection: Selection) -> Item:
         assert bundle.bundle is not None

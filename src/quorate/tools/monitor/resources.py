@@ -97,6 +97,11 @@ def current_node(rsc: Resource) -> Node | None:
     return best_node
 
 
+def shown_target_role(rsc: Resource) -> str | None:
+    """Return the `target-role` of a primitive or clone as it is spelt. A clone without one shows that of its content."""
+    return next((part.meta["target-role"] for part in (rsc, *rsc.children) if "target-role" in part.meta), None)
+
+
 def is_disabled(rsc: Resource) -> bool:
     """Return whether the target role keeps the resource from running or from being promoted."""
     if rsc.target_role is Role.STOPPED:

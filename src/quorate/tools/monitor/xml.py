@@ -15,7 +15,7 @@ from quorate.model.messages import protocol
 
 from .formatting import format_ctime, format_iso_time, rc_text, status_text
 from .output_schema import FENCING_VERSION, MAINTENANCE_VERSION, REMOVED_VERSION, installed_schema_supports
-from .resources import MONITORING, display_id, is_disabled, replica_parts, shown_state
+from .resources import MONITORING, display_id, is_disabled, replica_parts, shown_state, shown_target_role
 from .selection import EVERYTHING, Selection, listed_resources
 from .status import (
     ClusterStatus,
@@ -210,7 +210,7 @@ def add_resource_element(
         element.set("disabled", _format_bool(is_disabled(rsc)))
         element.set("failed", _format_bool(rsc.failed))
         element.set("failure_ignored", _format_bool(rsc.failure_ignored))
-        _set_target_role(element, rsc, *rsc.children[:1])
+        _set_target_role(element, rsc)
     _set_description(element, rsc, with_description)
     for child in rsc.children:
         if rsc.kind is ResourceVariant.GROUP:
@@ -231,10 +231,9 @@ def _set_managed(element: Element, rsc: Resource) -> None:
     element.set("managed", _format_bool(rsc.managed))
 
 
-def _set_target_role(element: Element, *sources: Resource) -> None:
-    """Set `target_role` as it is spelt in the first of the resources that has one."""
-    if texts := [rsc.meta["target-role"] for rsc in sources if "target-role" in rsc.meta]:
-        element.set("target_role", texts[0])
+def _set_target_role(element: Element, rsc: Resource) -> None:
+    if (text := shown_target_role(rsc)) is not None:
+        element.set("target_role", text)
 
 
 def _set_description(element: Element, rsc: Resource, with_description: bool) -> None:

@@ -18,7 +18,7 @@ from quorate.tools.monitor import formatting, html, output_schema, text, xml
 from quorate.tools.monitor.options import DisplayOptions, apply_section_option
 from quorate.tools.monitor.status import build_status, natural_sort_key
 from quorate.tools.pacemaker_commands import crm_mon
-from tests.build import primitive
+from tests.build import nvpairs, primitive
 from tests.messages import has_message
 from tests.unit.tools.fake_manager import FakeManager
 
@@ -54,6 +54,25 @@ def test_a_group_says_how_many_members_are_inactive() -> None:
         data
     )
     assert "    * c\t(ocf:pacemaker:Dummy):\t Stopped\n" in show(data, inactive=True)
+
+
+@pytest.mark.parametrize(
+    ("outer", "inner", "line"),
+    [
+        ("Unpromoted", "#default", "Unpromoted (target-role): [ node1 ]"),
+        ("#default", "Slave", "Unpromoted (target-role): [ node1 ]"),
+        ("Started", "Unpromoted", "Unpromoted: [ node1 ]"),
+        ("#default", "Stopped", "Stopped (disabled): [ node2 ]"),
+    ],
+)
+def test_the_lists_of_a_clone_say_what_its_target_role_prevents(outer: str, inner: str, line: str) -> None:
+    clone = (
+        f'<clone id="c"><meta_attributes id="o">{nvpairs("o", {"promotable": "true", "target-role": outer})}'
+        '</meta_attributes><primitive id="a" class="ocf" provider="pacemaker" type="Dummy">'
+        f'<meta_attributes id="i">{nvpairs("i", {"target-role": inner})}</meta_attributes></primitive></clone>'
+    )
+    data = two_nodes(clone, states=state(1, lrm("1", ("a", history("a")))) + state(2))
+    assert f"    * {line}\n" in show(data, inactive=True)
 
 
 def test_a_bundle_names_each_remark_by_itself_and_leaves_disabled_to_its_replicas() -> None:
