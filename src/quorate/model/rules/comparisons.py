@@ -31,8 +31,8 @@ def true_operations(actual: str | None, reference: str | None, value_type: str |
     else:
         as_text = _relation(actual.lower(), reference.lower())
         default_type = "number" if "." in actual + reference else "integer"
-        key = _SORT_KEYS.get(default_type if value_type is None else value_type, lambda _: [])
-        left, right = key(actual), key(reference)
+        key = _SORT_KEYS.get(default_type if value_type is None else value_type)
+        left, right = (key(actual), key(reference)) if key else ([], [])
         comparisons = _relation(left, right) if left and right else as_text
         if value_type is None:  # Only the order is numeric then.
             comparisons = (comparisons - _EQUALITY_TESTS) | (as_text & _EQUALITY_TESTS)
