@@ -78,6 +78,16 @@ class Configuration:
 
         return reachable_ids(successors(id), successors)
 
+    def has_promotion_cycle(self, id: str) -> bool:
+        """Return whether orders put the resource's promotion before itself, or before the start that it needs."""
+        successors = {f"start {other}": [f"promote {other}"] for other in self.resources}
+        for ordering in self.constraints.orderings:
+            for first in ordering.first if ordering.kind != "Serialize" else ():
+                later = successors.setdefault(f"{ordering.first_operation} {first}", [])
+                later += [f"{ordering.then_operation} {then}" for then in ordering.then]
+        promotion = f"promote {id}"
+        return promotion in reachable_ids(successors.get(promotion, ()), lambda step: successors.get(step, ()))
+
     def has_colocation_cycle(self, id: str) -> bool:
         """Return whether the resource follows itself through colocations, unless they all just mean "together"."""
 

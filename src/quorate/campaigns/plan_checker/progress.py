@@ -61,6 +61,8 @@ def _waits_for_itself(cluster: Cluster, instance: Instance) -> bool:
     """Return whether the instance is ordered before itself, or before the bundle on whose node it is to run."""
     if instance.resource and cluster.nodes[instance.node].container == instance.resource:
         return True  # A location rule has put a container on its own node.
+    if cluster.configuration.has_promotion_cycle(instance.resource):
+        return True
     later_ids = cluster.configuration.later_ids(instance.resource)
     return any(id == instance.resource or instance.node in cluster.resources[id].bundle_nodes for id in later_ids)
 
@@ -204,17 +206,22 @@ def _find_doubt(plan: Plan, state: State, instance: Instance, role: Role) -> Fin
         return Exemption.BLOCKED_BY_DEPENDENT
     if any(cluster.has_failure(other) and is_frozen(cluster, other) for other in state.phases if other.resource in ids):
         return Unjudged.UNCLEAR_HISTORY
-    # A resource that waits for another may already have been given its room, and so may its followers.
-    stopped_ids = [id for id in cluster.resources if not state.active_nodes(id, Role.STARTED)]
-    competitors = reachable_ids(
-        (id for id in stopped_ids if configuration.needs[id]),
-        lambda id: (link.dependent for link in configuration.followers[id] if link.dependent in stopped_ids),
-    )
+    competitors = _list_waiting_ids(cluster, state)  # These may already have been given their room.
     if not has_room(cluster, state, instance.node, configuration.colocated_ids(resource.id)):
         return Unjudged.CAPACITY
     if demand_of(cluster, resource.id) and not has_room(cluster, state, instance.node, [resource.id, *competitors]):
         return Unjudged.CAPACITY
     return _find_avoidance(cluster, state, instance)
+
+
+def _list_waiting_ids(cluster: Cluster, state: State) -> list[str]:
+    """Return the stopped resources that may be waiting for another or for quorum, and their stopped followers."""
+    needs, followers = cluster.configuration.needs, cluster.configuration.followers
+    stopped = {id: resource for id, resource in cluster.resources.items() if not state.active_nodes(id, Role.STARTED)}
+    return reachable_ids(
+        (id for id, resource in stopped.items() if needs[id] or (resource.needs_quorum and not cluster.has_quorum)),
+        lambda id: (colocation.dependent for colocation in followers[id] if colocation.dependent in stopped),
+    )
 
 
 def _find_avoidance(cluster: Cluster, state: State, instance: Instance) -> Finding:

@@ -254,8 +254,25 @@ def test_the_follower_of_a_waiting_resource_may_hold_the_capacity() -> None:
     }
 
 
+def test_a_resource_that_waits_for_quorum_may_hold_the_capacity() -> None:
+    cpu = pairs("utilization", cpu=1)
+    free, settings = primitive("b", cpu, requires="nothing"), {"options": {"placement_strategy": "balanced"}, "n1": cpu}
+    assert not broken(build_cib(primitive("a", cpu) + free, has_quorum=False, **settings), "")
+    assert broken(build_cib(A + free, has_quorum=False, **settings), "") == {"PROGRESS b"}
+
+
 def test_a_start_inside_a_bundle_is_a_cause_for_what_follows_the_bundle() -> None:
     resources = f'<bundle id="box"><docker image="image"/><network control-port="3121"/>{A}</bundle>{B}'
     cib = build_cib(resources, order("box", "b"), "start:box-docker-0@n1 start:box-0@n1 start:b@n1")
     assert "CAUSE b" not in broken(cib, "stop:b@n1 start:a@box-0 start:b@n1")
     assert "CAUSE b" in broken(cib, "stop:b@n1 start:b@n1")
+
+
+def test_a_configured_cycle_of_promotions_is_not_judged() -> None:
+    resources, history = DATABASE + clone("log", promotable=True), "start:db@n1 start:log@n1"
+    plan = "promote:db@n1 promote:log@n1 promote:db@n1"
+    forward, back = (
+        order(*ids, 'first-action="promote"') for ids in (("db-clone", "log-clone"), ("log-clone", "db-clone"))
+    )
+    assert judge(build_cib(resources, forward + back, history), plan).unjudged == {Unjudged.CYCLE: 1}
+    assert broken(build_cib(resources, forward, history), plan) == {"PROGRESS db", "PROGRESS log"}
