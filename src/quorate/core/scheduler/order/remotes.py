@@ -83,6 +83,6 @@ class RemoteRules(NamedTuple):
     def _starts_of(self, rsc: Resource) -> Sequence[Step]:
         """Return the start of a connection or container, unless it is up and the cluster leaves it alone."""
         assignment = self.placement.assignments.get(rsc)
-        is_up = bool(rsc.running_on) and not rsc.start_pending
+        is_up = not rsc.failed and not rsc.start_pending and any(host.online for host in rsc.running_on)
         is_left_up = is_up and assignment is not None and not assignment.managed
         return () if is_left_up and self.cluster.policy.usable_connection else self.steps.of(rsc, "start")
