@@ -93,9 +93,11 @@ def _list_beginnings(plan: Plan, rsc: Resource, task: str) -> list[Step]:
     return plan.taken(rsc, task) + (plan.taken(rsc, "migrate_to") if task in ("start", "stop") else [])
 
 
-def _is_silent_clone(rsc: Resource) -> bool:
-    """Return whether this is a clone or bundle whose own phases do not end with a notification."""
-    return rsc.kind is BUNDLE or (rsc.kind is CLONE and not rsc.notify)
+def _is_plain_clone(rsc: Resource) -> bool:
+    """Return whether this is a bundle, or a clone of a primitive that sends no notifications."""
+    return rsc.kind is BUNDLE or (
+        rsc.kind is CLONE and not rsc.notify and not any(child.children for child in rsc.children[:1])
+    )
 
 
 def _pair_members(constraints: Constraints, plan: Plan, probes: Sequence[Step]) -> Iterator[tuple[Step, Step]]:
@@ -105,7 +107,7 @@ def _pair_members(constraints: Constraints, plan: Plan, probes: Sequence[Step]) 
         rsc, node = probe.resource, probe.node
         if rsc is not None and node is not None and not plan.inputs[probe]:
             top = rsc.top_with_bundle
-            is_idle_clone = _is_silent_clone(top) and not top.running_on
+            is_idle_clone = _is_plain_clone(top) and not top.running_on
             if is_refreshed(rsc, node) or (is_idle_clone and rsc in instances_of(top)):
                 by_collective.setdefault(top, []).append(probe)
     followers: dict[tuple[Resource, str], list[tuple[Resource, str]]] = {}
@@ -117,7 +119,7 @@ def _pair_members(constraints: Constraints, plan: Plan, probes: Sequence[Step]) 
     relays = {
         (rsc, task): phases
         for (rsc, task), phases in followers.items()
-        if _is_silent_clone(rsc) and task not in ASCENTS and not work_of(plan.steps, rsc, task)
+        if _is_plain_clone(rsc) and task not in ASCENTS and not work_of(plan.steps, rsc, task)
     }
     for top, own_probes in by_collective.items():
         for then, task in list_reachable(relays, followers.get((top, "stop"), ())):
