@@ -16,7 +16,7 @@ from ..steps.fencing import Outlook
 from ..steps.probes import is_refreshed
 from ..steps.terms import Step
 from .needless_stops import find_suspect_stops
-from .phases import ASCENTS, work_of
+from .phases import work_of
 from .plan import Plan
 from .probes import list_stand_ins
 
@@ -119,7 +119,7 @@ def _pair_members(constraints: Constraints, plan: Plan, probes: Sequence[Step]) 
     relays = {
         (rsc, task): phases
         for (rsc, task), phases in followers.items()
-        if _is_plain_clone(rsc) and task not in ASCENTS and not work_of(plan.steps, rsc, task)
+        if (task == "demote" or (task == "stop" and _is_plain_clone(rsc))) and not work_of(plan.steps, rsc, task)
     }
     for top, own_probes in by_collective.items():
         for then, task in list_reachable(relays, followers.get((top, "stop"), ())):
