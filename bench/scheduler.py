@@ -53,7 +53,10 @@ KINDS = ("cold", "lost")
 GROWTH_NODES, GROWTH_RESOURCES = 8, (100, 1000)
 GROWTH_BAR = 15  # The highest factor in time and memory for ten times the resources.
 _RUN_COMMAND = "import runpy; runpy.run_module('quorate.tools.pacemaker_commands', run_name='__main__')"
-_WRITE_CIB = "import sys; from bench import scheduler_cibs; sys.stdout.buffer.write(scheduler_cibs.{}({}, {}))"
+_WRITE_CIB = (
+    "import sys; sys.path.append(sys.argv[1]); from bench import scheduler_cibs; "
+    "sys.stdout.buffer.write(scheduler_cibs.{}({}, {}))"
+)
 
 
 class Runs(msgspec.Struct):
@@ -162,7 +165,8 @@ def _run_in_turns(
     with tempfile.TemporaryDirectory() as scratch:
         # This process must stay small, because a child's peak memory is at least that of its parent.
         with open(f"{scratch}/cib.xml", "wb") as file:
-            subprocess.run([sys.executable, "-c", _WRITE_CIB.format(kind, nodes, resources)], stdout=file, check=True)
+            script = _WRITE_CIB.format(kind, nodes, resources)
+            subprocess.run([sys.executable, "-EPc", script, Path(__file__).parents[1]], stdout=file, check=True)
         arguments = ["-x", file.name, "-R", "-Q", "-G", f"{scratch}/graph.xml"]
         for _ in range(options.repeat):
             for name, runs in runs_by_stack.items():

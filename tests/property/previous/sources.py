@@ -9,7 +9,7 @@ from functools import cache, partial
 from random import Random
 from tempfile import TemporaryFile
 from typing import NamedTuple
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 
 from lxml import etree
 
@@ -52,14 +52,14 @@ def _vary_case(seed: int) -> list[Input]:
 
 def _record_simulation(options: tuple[str, ...], seed: int) -> list[Input]:
     """Run one seed of `quorate simulate`, and return all that its scheduler was given."""
-    schedule = scheduler.schedule
     with TemporaryFile(buffering=0) as log:  # A campaign may fork.
 
         def record(cib: etree._Element, now: int) -> Schedule:
             log.write(b"%d %s\0" % (now, etree.tostring(cib)))
-            return schedule(cib, now)
+            return scheduler.schedule(cib, now)
 
-        with patch.object(scheduler, "schedule", record), redirect_stdout(io.StringIO()) as output:
+        recorder = Mock(wraps=scheduler, schedule=record)
+        with patch("quorate.simulation.node.scheduler", recorder), redirect_stdout(io.StringIO()) as output:
             try:
                 simulate([*options, "--seeds", "1", "--first", str(seed), "--jobs", "1"])
             except SystemExit as ending:
