@@ -89,6 +89,8 @@ def test_crm_mon_shows_an_invalid_value_at_the_top(tmp_path: Path) -> None:
         ("stonith-enabled", "false"),
         ("-t symmetric-cluster", "true"),
         ("-t maintenance-mode", "false"),
+        ("symmetric-cluster -t", "true"),
+        ("maintenance-mode --true", "false"),
         ("cluster-ipc-limit", "500"),
     ],
 )

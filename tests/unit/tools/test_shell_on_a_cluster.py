@@ -50,8 +50,9 @@ def test_running_resources_are_not_removed_as_a_side_effect(manager: FakeManager
     assert "web" not in resources(manager)
 
 
-def test_one_object_that_is_deleted_by_force(manager: FakeManager) -> None:
-    assert crm(manager, "configure", "delete", "--force", "web")[0] == 0
+@pytest.mark.parametrize("words", ["--force web", "-f web", "web -f"])
+def test_one_object_that_is_deleted_by_force(manager: FakeManager, words: str) -> None:
+    assert crm(manager, "configure", "delete", *words.split())[0] == 0
     assert "web" not in resources(manager)
 
 

@@ -8,7 +8,7 @@ from ..shell.levels import expand_level_name, is_level, top_levels
 from . import execute
 
 # These commands prompt or start an editor, so they need the terminal, which only the caller's own process has.
-_INTERACTIVE_COMMANDS = ("edit", "erase", "fence", "clearstate", "restart")
+_INTERACTIVE_COMMANDS = ("edit", "erase", "fence", "clearstate", "restart", "ticket")
 _INTERACTIVE_LEVELS = ("cluster", "corosync", "report", "history")
 # If forced, these may stop services and wait. Only the caller's process can undo that when it is interrupted.
 _REMOVING_WORDS = frozenset({"delete", "rm", "rename", "filter", "replace", "push"})
@@ -32,7 +32,7 @@ def needs_caller(args: list[str]) -> bool:
     words = [
         expand_level_name(word, top_levels()) or word for word in command_line.command_args[:1]
     ] + command_line.command_args[1:]
-    is_forced = command_line.options.force or "--force" in words
+    is_forced = command_line.options.force or "--force" in words or "-f" in words
     if is_forced and (command_line.file is not None or _REMOVING_WORDS.intersection(words[:3])):
         return True
     if command_line.options.wait or all(is_level(word) for word in words):

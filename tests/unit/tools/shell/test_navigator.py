@@ -138,6 +138,8 @@ def test_words_of_crmsh_that_are_not_here_name_who_does_it(shell: Shell, line: s
         (["-F", "configure", "load", "replace", "x"], True),
         (["-F", "configure", "load", "update", "x"], False),
         (["configure", "delete", "--force", "a"], True),
+        (["configure", "delete", "-f", "a"], True),
+        (["site", "ticket", "grant", "a"], True),
         (["configure", "delete", "a"], False),
         (["resource", "stop", "a"], False),
         (["resource", "restart", "a"], True),

@@ -107,8 +107,8 @@ def _modify_group(session: Session, args: list[str]) -> int:
 
 
 def _delete(session: Session, args: list[str]) -> int:
-    force = session.options.force or "--force" in args
-    names = [word for word in args if word != "--force"]
+    names = [word for word in args if word not in ("-f", "--force")]
+    force = session.options.force or names != args
     if not names:
         return 0
     staged = session.staged
@@ -303,7 +303,7 @@ LEVEL = Level(
         ),
         Command(
             name="delete",
-            usage="[--force] ID [ID ...]",
+            usage="[-f|--force] ID [ID ...]",
             summary="Delete objects, and what depends on them",
             example="configure delete web-home",
             run=_delete,

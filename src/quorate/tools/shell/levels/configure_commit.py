@@ -202,8 +202,8 @@ def _upgrade(session: Session, args: list[str]) -> int:
 
 
 def _get_property(session: Session, args: list[str]) -> int:
-    as_boolean = bool(args) and args[0] in ("-t", "--true")
-    names = args[1:] if as_boolean else args
+    names = [word for word in args if word not in ("-t", "--true")]
+    as_boolean = names != args
     if not names:
         for name in sorted(CLUSTER_OPTIONS_BY_NAME):
             session.print_text(name)

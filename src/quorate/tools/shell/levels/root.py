@@ -15,6 +15,7 @@ _STATUS_FLAGS = {  # The `crm_mon` flag for each keyword of `status`.
     "timing": "t",
     "failcounts": "f",
     "verbose": "V",
+    "quiet": "Q",
     "brief": "b",
     "tickets": "c",
     "noheaders": "D",
