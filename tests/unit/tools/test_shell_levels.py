@@ -144,20 +144,9 @@ def test_the_cluster_level_needs_one_that_runs_and_says_who_does_what_it_does_no
 
 
 def test_site_grants_and_shows_tickets(place: Place) -> None:
-    assert place.crm("-F", "site", "ticket", "grant", "t1")[0] == 0
+    assert place.crm("site", "ticket", "grant", "t1")[0] == 0
     assert "t1" in place.crm("site", "ticket", "show", "t1")[1]
     assert "did you mean grant?" in place.crm("site", "ticket", "gramt", "t1")[2]
-
-
-@pytest.mark.parametrize(("before", "action"), [("revoke", "grant"), ("grant", "revoke"), ("grant", "delete")])
-def test_a_script_needs_force_to_change_who_holds_a_ticket(place: Place, before: str, action: str) -> None:
-    cib = place.path / "cib.xml"
-    assert place.crm("-F", "site", "ticket", before, "t1")[0] == 0
-    unchanged = cib.read_text()
-    code, _, err = place.crm("site", "ticket", action, "t1")
-    assert code == 1 and f"crm -F site ticket {action} t1" in err and cib.read_text() == unchanged
-    assert place.crm("-F", "site", "ticket", action, "t1")[0] == 0
-    assert (' granted="true"' in cib.read_text()) == (action == "grant")
 
 
 def test_a_quiet_status_has_no_times(place: Place) -> None:

@@ -18,10 +18,10 @@ _OPTIONS_BY_ACTION = {
     "time": ("--get-attr", "last-granted"),
     "delete": ("--cleanup",),
 }
-_CONFIRMATIONS = {  # The warning that the user must confirm before each risky action.
-    "grant": "another site must not hold this ticket",
-    "revoke": "the resources that depend on this ticket will be stopped",
-    "delete": "the state of this ticket will be forgotten",
+_CONFIRMATIONS = {  # The question that the user must answer with yes before each risky action.
+    "grant": "another site must not hold this ticket; go on",
+    "revoke": "the resources that depend on this ticket will be stopped; go on",
+    "delete": "the state of this ticket will be forgotten; go on",
 }
 
 
@@ -34,10 +34,10 @@ def _ticket(session: Session, args: list[str]) -> int:
             f"there is no ticket action {action}{did_you_mean(action, _OPTIONS_BY_ACTION)}",
             remedy="one of " + ", ".join(_OPTIONS_BY_ACTION),
         )
-    warning = _CONFIRMATIONS.get(action)
-    if warning is not None and not session.confirm(f"{ticket}: {warning}; go on"):
-        return session.error(f"nothing was done: {warning}. To confirm, run `crm -F site ticket {action} {ticket}`")
-    force_option = ["--force"] if warning is not None else []  # The shell has already handled the confirmation.
+    question = _CONFIRMATIONS.get(action)
+    if question is not None and not session.confirm(f"{ticket}: {question}", default=True):
+        return session.error("nothing was done")
+    force_option = ["--force"] if question is not None else []  # The shell has already handled the confirmation.
     code = session.run("crm_ticket", "-t", ticket, *_OPTIONS_BY_ACTION[action], *force_option)
     session.has_pending_change = action not in ("show", "time")
     return code
@@ -66,7 +66,7 @@ LEVEL = Level(
             run=_ticket,
             complete=_complete_ticket,
             details="If two sites hold a ticket, both run the resources that depend on it. This command does not check the "
-            "other site. Without a terminal, grant, revoke and delete need `crm -F`.",
+            "other site.",
         ),
     ),
 )
