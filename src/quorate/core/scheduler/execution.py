@@ -13,6 +13,7 @@ from lxml import etree
 from quorate.model.cib.digests import parameters_digest
 from quorate.model.cib.holdings import ARRIVING_FROM_ATTRIBUTE
 from quorate.model.graph import Action, ActionKind, Graph, Synapse
+from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_OK
 from quorate.model.values import INFINITY, add_scores, format_score, parse_digits, parse_integer, parse_score
 
 from .cluster import Cluster
@@ -211,8 +212,8 @@ class TransitionSimulator:
         return element
 
     def record_result(self, node: str, action: Action, rc: int, target_rc: int, succeeded: bool, reason: str) -> None:
-        """Record the action's result in the operation history of `node`. A failure also gets a `last_failure` entry and
-        raises the fail count.
+        """Record the action's result in the operation history of `node`. A failure also gets a `last_failure` entry.
+        It raises the fail count unless its exit code is 0, or 7 from a one-time operation, as in Pacemaker's simulation.
         """
         task, interval = action.operation, int(action.attributes.get("CRM_meta_interval", "0") or 0)
         if not interval:
@@ -267,7 +268,7 @@ class TransitionSimulator:
                 value = action.attributes.get(f"CRM_meta_{attribute}")
                 if value is not None:
                     op.set(attribute, value)
-        if not succeeded:
+        if not succeeded and rc != OCF_OK and (interval or rc != OCF_NOT_RUNNING):
             self._count_failure(state, node, name, task, interval)
 
     def _count_failure(self, state: etree._Element, node: str, name: str, task: str, interval: int) -> None:

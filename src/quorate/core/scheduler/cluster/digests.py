@@ -15,6 +15,7 @@ from .queries import operation_settings, parameters
 from .settings import NodeSettings, ResourceSettings
 from .values import Entry
 
+FULL_DIGEST, RESTART_DIGEST = "op-digest", "op-restart-digest"
 _EXCLUDED_FROM_DIGEST = frozenset(("id", "crm_feature_set", "op-digest", "on_node", "on_node_uuid", "pcmk_external_ip"))
 
 
@@ -69,6 +70,32 @@ def compare_digests(
     if not entry.interval_ms and _own_parameters(rsc, task, 0):
         return DigestMatch.RESTART_PARAMETER_CHANGED
     return DigestMatch.ANY_PARAMETER_CHANGED
+
+
+def find_stale_digests(
+    rsc: ResourceSettings, node: NodeSettings, entry: Entry, host: NodeSettings | None = None
+) -> set[str]:
+    """Return the names of the entry's digests that no longer match the parameters that they cover."""
+    pairs, recorded = operation_parameters(rsc, node, entry.task, entry.interval_ms, host), entry.xml.get
+    fixed_names = recorded("op-force-restart")
+    fixed = pairs if fixed_names is None else {name: pairs[name] for name in fixed_names.split() if name in pairs}
+    stale = {
+        name
+        for name, covered in ((FULL_DIGEST, pairs), (RESTART_DIGEST, fixed))
+        if (digest := recorded(name)) is not None and digest != parameters_digest(covered)
+    }
+    secrets = recorded("op-secure-params", "").split()
+    if stale and _do_public_parameters_match(entry, pairs, secrets):
+        if any(pairs.get(name) in ("****", MASKED) for name in secrets):  # It is a saved CIB.
+            stale.clear()
+        elif rsc.parameters_vary:
+            stale.discard(FULL_DIGEST)
+    return stale
+
+
+def is_reloadable(rsc: ResourceSettings, entry: Entry) -> bool:
+    """Return whether the agent can reload, and a reload gets all parameters of this one-time operation."""
+    return RESTART_DIGEST in entry.xml.attrib and not _own_parameters(rsc, entry.task, 0)
 
 
 def _own_parameters(rsc: ResourceSettings, task: str, interval_ms: int) -> dict[str, str]:

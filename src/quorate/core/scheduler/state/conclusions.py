@@ -50,10 +50,11 @@ def assume_fenced(tallies: Tallies, node: NodeTally, reason: LocalizedText) -> N
 
 
 def fence_for_impossible_stops(tallies: Tallies) -> None:
-    """Make an offline node unclean if a failed resource must stop there, so that nothing is placed on it."""
-    for node in tallies.nodes:
-        if not (node.online or node.unclean or node.container):
-            if any(rsc.settings.managed and node in rsc.must_stop_on for rsc in node.running):
+    """Make an offline node unclean if a stop is due there, after a failure or a migration."""
+    for rsc in tallies.resources:
+        failed_on = [node for node in rsc.must_stop_on if node in rsc.running_on]
+        for node in (*failed_on, *rsc.dangling_migration_nodes) if rsc.settings.managed else ():
+            if not (node.online or node.unclean or node.container):
                 demand_fencing(node, say("reasons.unrunnable"))
 
 

@@ -36,7 +36,7 @@ class Result(enum.IntEnum):
 
 
 STATE_RCS = (codes.OCF_OK, codes.OCF_NOT_RUNNING, codes.OCF_PROMOTED)  # With these, an agent reports a healthy state.
-_SIMULATED_TRANSITION = -1
+_SIMULATED_TRANSITION = float("inf")
 _DIGITS_MAX = 10  # A longer number may need to be limited.
 _NO_RC = str(codes.OCF_UNKNOWN)
 DEGRADED_RCS = (codes.OCF_DEGRADED, codes.OCF_DEGRADED_PROMOTED)
@@ -124,7 +124,8 @@ def classify(entry: Entry, is_managed: bool = True, is_bundled: bool = False) ->
         return _RESULT_BY_STATUS.get(entry.status, Result.VOID)
     rc = effective_rc(entry.rc)
     is_tolerated = rc == codes.OCF_NOT_RUNNING and not is_managed
-    if rc in STATE_RCS and (rc == max(entry.target_rc, codes.OCF_OK) or entry.is_probe or is_tolerated):
+    is_finding = entry.is_probe and (rc, entry.target_rc) != (codes.OCF_OK, codes.OCF_PROMOTED)
+    if rc in STATE_RCS and (rc == max(entry.target_rc, codes.OCF_OK) or is_finding or is_tolerated):
         return Result.SUCCESS
     return Result.SOFT if entry.interval_ms and rc == codes.OCF_UNIMPLEMENTED else _RESULT_BY_RC.get(rc, Result.SOFT)
 
@@ -168,4 +169,4 @@ def _read_transition(entry: Entry) -> tuple[str, float]:
     parts = entry.xml.get("transition-magic", "").partition(";")[2].split(":", 3)
     if len(parts) != 4:
         return "", 0
-    return parts[3], float("inf") if parts[1] == "-1" else _parse_number(parts[1])
+    return parts[3], _SIMULATED_TRANSITION if parts[1] == "-1" else _parse_number(parts[1])

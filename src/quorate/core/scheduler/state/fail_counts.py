@@ -12,7 +12,7 @@ from quorate.model.return_codes import OP_STATUS_NOT_INSTALLED
 from quorate.model.values import add_scores, parse_integer, parse_score
 
 from ..cluster import Entry, FailCount, OnFail
-from ..cluster.digests import DigestMatch, compare_digests, needs_container_host_address
+from ..cluster.digests import find_stale_digests, needs_container_host_address
 from ..cluster.queries import is_masked_probe, operation_settings, strip_instance_number
 from ..configuration.options import ms_to_seconds
 from .entries import DEGRADED_RCS, STATE_RCS, Result, classify, is_in_flight, is_last_failure
@@ -121,7 +121,7 @@ def is_failure_outdated(rsc: ResourceTally, node: NodeTally, entry: Entry) -> bo
         return False
     if needs_container_host_address(rsc.settings):  # Its parameters depend on the placement.
         return False
-    return compare_digests(rsc.settings, node.settings, entry) not in (DigestMatch.MATCH, DigestMatch.UNKNOWN)
+    return bool(find_stale_digests(rsc.settings, node.settings, entry))
 
 
 def _can_expire(entry: Entry, node: NodeTally) -> bool:

@@ -106,10 +106,10 @@ def _note_migration(tallies: Tallies, record: Record, history: History, result: 
         rsc.fail()
         rsc.override(migratable=False)
     elif peer is not None and progress in (Progress.HALFWAY, Progress.BOTH):
-        has_left = result is Result.SUCCESS  # After a failure, the copy there is only possible, and gives no role.
-        role = Role.STARTED if has_left else Role.STOPPED
-        add_copy(tallies, rsc, peer, role, has_failed=has_left and progress is Progress.BOTH)
-        if progress is Progress.HALFWAY:
+        is_halfway = progress is Progress.HALFWAY  # Otherwise the copy there is only possible, and gives no role.
+        role = Role.STARTED if is_halfway else Role.STOPPED
+        add_copy(tallies, rsc, peer, role, has_failed=result is Result.SUCCESS and not is_halfway)
+        if is_halfway:
             rsc.half_migration = node, peer
     if peer is not None and entry.task == "migrate_to" and progress not in (Progress.PAST, Progress.ARRIVED):
         tallies.departures.append((record, peer))

@@ -157,8 +157,9 @@ def find_failure_effect(entry: Entry, result: Result, circumstances: Circumstanc
         bans = (_STOP_FAILED._replace(covers_clone=True), *(ban for ban in bans if ban is _HARD_ERROR))
         return replace(STOPPED, bans=bans, is_listed=True, blocks=blocks)
     if not response or (is_stop and response is OnFail.RESTART_CONTAINER):
-        effect = _find_success(task, codes.OCF_PROMOTED if role is Role.PROMOTED else entry.target_rc)
-        effect = NOTHING if effect is _FOUND_STOPPED else effect  # A failure is no proof of absence.
+        effect = _find_success(task, codes.OCF_PROMOTED if role is Role.PROMOTED else codes.OCF_OK)
+        if entry.target_rc == codes.OCF_NOT_RUNNING and role is not Role.PROMOTED:
+            effect = NOTHING  # A failure is no proof of absence.
         return replace(effect, response=response, is_listed=True, is_ignored=True, blocks=blocks)
     if task == "demote" and response is OnFail.BLOCK:
         role, limit = Role.PROMOTED, Role.STOPPED
