@@ -125,3 +125,7 @@ def test_a_seed_gives_the_same_run_under_any_hash_seed():
         "print([run_seed(seed, run_crm).digest for seed in range(8)])"
     )
     assert len(hash_seeds.outputs(program)) == 1
+
+
+def test_a_guest_may_restart_after_its_source_has_lost_quorum_and_given_up_the_migration():
+    assert run_seed(6018, run_crm).violation == ""

@@ -14,6 +14,7 @@ from quorate.campaigns.plan_checker.causes import judge_migration
 from quorate.campaigns.plan_checker.definitions import has_changed_definition
 from quorate.campaigns.plan_checker.placement import broken_colocations, is_discouraged, promotion_score
 from quorate.campaigns.plan_checker.plan import Span
+from quorate.model.cib.holdings import ARRIVING_FROM_ATTRIBUTE
 
 from .tally import Exemption, Finding, Unjudged
 from .truth import Decision
@@ -78,11 +79,20 @@ class _CauseSearch:
                 yield None
             if history is not None and history.failure is not None:
                 yield Exemption.RECORDED_FAILURE
+        if self._is_abandoned_arrival(instance):
+            yield Exemption.ABANDONED_MIGRATION
         for rival in rival_instances(self._configuration, self._plan.initial_state, instance, role):
             history = cluster.histories.get(rival)
             records = [] if history is None else [failure.record for failure in history.failures]
             if any(record.is_probe or record.operation == "stop" for record in records):
                 yield Exemption.POSSIBLE_RIVAL
+
+    def _is_abandoned_arrival(self, instance: Instance) -> bool:
+        """Return whether the guest has had no `migrate_from` here, although it has been stopped on its source."""
+        histories = self._cluster.histories
+        source = histories[instance].xml.get(ARRIVING_FROM_ATTRIBUTE) if instance in histories else None
+        departure = None if source is None else histories.get(Instance(instance.resource, source))
+        return departure is not None and departure.last_change is not None and departure.last_change.operation == "stop"
 
     def _find_node_causes(self, instance: Instance) -> Iterator[Finding]:
         """Look at the node on which the instance runs, and at a guest node that runs inside it."""

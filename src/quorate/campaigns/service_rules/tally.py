@@ -20,6 +20,9 @@ class Exemption(enum.Enum):
     FENCING_DISABLED = "With `stonith-enabled=false`, a dependent on a lost node counts as stopped."
     POSSIBLE_RIVAL = "A probe or a stop has failed on another node, so the resource may be active there too."
     RECORDED_FAILURE = "The service runs, but one of its operations has failed or its result was lost."
+    ABANDONED_MIGRATION = (
+        "The source has stopped the guest before `migrate_from`, so its state on the target is unknown."
+    )
     PROVIDER_ARRIVES = "A service that is ordered after a clone restarts when that clone first starts on its node."
     NOT_INTERLEAVED = "Without `interleave`, a clone depends on every instance of the clone before it."
 
