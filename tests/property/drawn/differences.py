@@ -100,6 +100,11 @@ DIFFERENCES = (
         restatements.forbid_deadlocked_migrations,
     ),
     Difference(
+        "fencing-deadlock",
+        "Pacemaker's graph has a cycle if a failed guest node runs a resource that is ordered after its bundle.",
+        predicates.is_fencing_deadlock,
+    ),
+    Difference(
         "blocked-dependent",
         "A resource whose stop has failed may still use what is beneath it.",
         _any_of(
@@ -153,6 +158,12 @@ DIFFERENCES = (
         "instance-order",
         "The instances of an anonymous clone are equal, so any order of their nodes will do.",
         predicates.is_other_instance_order,
+        is_live_only=False,
+    ),
+    Difference(
+        "move-during-join",
+        "Pacemaker can count a cloned group that moves as a new instance, which has to wait for a joining node.",
+        predicates.is_move_during_join,
         is_live_only=False,
     ),
     Difference(

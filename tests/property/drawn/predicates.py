@@ -107,6 +107,16 @@ def is_migration_deadlock(case: Case, deviation: Deviation) -> bool:
     )
 
 
+def is_fencing_deadlock(case: Case, deviation: Deviation) -> bool:
+    """Accept that a step can begin, if Pacemaker's cycle holds up the stop of a fenced guest node's container."""
+    fenced = [fencing.node for fencing in case.result.plan.taken(None, "stonith")]
+    containers = {node.remote_resource.container.id for node in fenced if node.is_guest}
+    return deviation.step == deviation.first and any(
+        step.task == "stop" and step.resource in containers and step in earlier_steps
+        for step, earlier_steps in case.theirs.items()
+    )
+
+
 def is_beneath_blocked(case: Case, deviation: Deviation) -> bool:
     """Accept the lack of a stop beneath a resource whose own stop has failed, and of what prepares or follows it."""
     is_notified_instead = deviation.kind == "extra" and deviation.step.detail in _NOTIFICATIONS_WHILE_DOWN
@@ -245,6 +255,22 @@ def is_held_promotion(case: Case, deviation: Deviation) -> bool:
     return any(step.task == "promote" and step not in case.ours for step in steps)
 
 
+def is_move_during_join(case: Case, deviation: Deviation) -> bool:
+    """Accept the start that ends the move of a cloned group while a node joins, if Pacemaker plans only the stop."""
+    step = deviation.step
+    is_joining = any(node.pending for node in case.cluster.nodes)
+    if deviation.kind != "extra" or step.task not in ("start", "monitor") or not is_joining:
+        return False
+    return any(
+        source.name != step.node and _has_steps(case.theirs, step.resource, source.name, "stop")
+        for rsc in _list_instances(case, step)
+        if rsc.top.clone
+        and rsc.parent is not rsc.top
+        and case.assigned_node(rsc) is case.cluster.node_by_name[step.node]
+        for source in rsc.running_on
+    )
+
+
 def is_restart_before_fencing(case: Case, deviation: Deviation) -> bool:
     step, first = deviation.step, deviation.first
     if first is None or first.task != "stonith" or step.task not in ("start", "promote"):
@@ -286,9 +312,11 @@ def is_needless_wait(case: Case, deviation: Deviation) -> bool:
     step, first = deviation.step, deviation.first
     if first is None or first.task != "start" or first.node == step.node:
         return False
+    orderings = read_configuration(case.cluster.cib, case.cluster.now).constraints.orderings
+    earlier = [name for ordering in orderings if step.resource in ordering.then for name in ordering.first]
     return any(
         need.is_local and first.resource in need.providers and not _has_steps(case.theirs, name, first.node, "start")
-        for name in _list_providers(case, [step.resource])
+        for name in _list_providers(case, [step.resource, *earlier])
         if any(case.assigned_node(rsc) is None for rsc in _list_instances(case, first._replace(resource=name)))
         for need in _list_needs(case, name)
     )

@@ -11,6 +11,7 @@ from lxml import etree
 from quorate.core.scheduler import unpack
 from quorate.core.scheduler.cluster import Role
 from quorate.core.scheduler.cluster.digests import operation_parameters
+from quorate.core.scheduler.cluster.queries import replicas_of
 from quorate.model.cib.digests import parameters_digest
 from tests.property.drawn.plans import Case, Step, without_live_marks
 from tests.property.scheduler_helpers import NOW
@@ -202,6 +203,9 @@ def break_ties_alike(case: Case, cib: etree._Element) -> None:
         rsc = top.children[0] if top.children else top
         if top.clone is None and top.bundle is None and (node := case.assigned_node(rsc)) is not None:
             _add_constraint(cib, "rsc_location", {"rsc": top.id, "node": node.name, "score": "1"})
+        hosts = [case.assigned_node(replica.container) for replica in replicas_of(top)]
+        for points, host in enumerate(filter(None, reversed(hosts)), 1):  # The first replica takes the best node.
+            _add_constraint(cib, "rsc_location", {"rsc": top.id, "node": host.name, "score": str(points)})
 
 
 def show_arrivals_as_starts(case: Case, cib: etree._Element) -> None:

@@ -130,7 +130,7 @@ CORRECTIONS = (
     ),
     Correction(
         "repeated-promotion",
-        "A promotion in a bundle waits for the same actions after a restart as at first.",
+        "A promotion in a bundle waits after a restart as at first. It used to ignore optional and asymmetric orders.",
         _explain_repeated_promotion,
     ),
 )

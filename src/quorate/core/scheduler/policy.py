@@ -44,6 +44,7 @@ class Policy(msgspec.Struct, frozen=True, kw_only=True):
     blocked_dependent: bool  # What a blocked resource needs keeps running on its node.
     absent_provider: bool  # A provider on a lost node, or one that cannot start yet, lets nothing start.
     migration_deadlock: bool  # A migration whose orders form a cycle is freed from them, or called off.
+    fencing_deadlock: bool  # A stop does not wait for a guest node's fencing that waits for this stop.
     notifying_bundle: bool  # An order waits for the work of a bundle that has `notify` itself.
     partial_stop: bool  # The possible stops of a collective keep their order even if others are impossible.
 

@@ -7,10 +7,11 @@ plan does with such a guest, including a further migration, follows them.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from itertools import pairwise
+from itertools import pairwise, permutations
 
 from ..cluster import BegunMigration, Cluster, Requires
 from ..cluster.queries import lineage_of
+from ..constraints import Constraints
 from ..steps.lifecycle import migration_meta
 from ..steps.terms import Step
 from .edges import PRECEDES, Addition, Edge, link
@@ -24,19 +25,13 @@ def are_migrations_continued(cluster: Cluster, plan: Plan) -> bool:
     return all(plan.taken(begun.rsc, "migrate_from", begun.target) for begun in cluster.begun_migrations.values())
 
 
-def add_remaining_steps(cluster: Cluster, reliances: Sequence[Reliance], plan: Plan) -> Addition:
+def add_remaining_steps(
+    cluster: Cluster, constraints: Constraints, reliances: Sequence[Reliance], plan: Plan
+) -> Addition:
     """Add the remaining steps of each migration, and order them before all that depends on its guest."""
     if not cluster.assumptions.counts_guests_as_arrived:
         return Addition()
-    successors: dict[Step, list[Step]] = {}
-    loose = {pair[:2] for pair in reliances if not pair.is_mandatory} - {
-        pair[:2] for pair in reliances if pair.is_mandatory
-    }
-    for edge in plan.edges:
-        if edge.kind is PRECEDES and (
-            plan.is_taken(edge.first) or (edge.first.resource, edge.then.resource) not in loose
-        ):
-            successors.setdefault(edge.first, []).append(edge.then)
+    successors = _find_successors(constraints, reliances, plan)
     steps: list[Step] = []
     edges: list[Edge] = []
     for migration in cluster.begun_migrations.values():
@@ -52,6 +47,25 @@ def add_remaining_steps(cluster: Cluster, reliances: Sequence[Reliance], plan: P
             edges += link(_list_clearances(plan, migration), transfer[-1:], PRECEDES)
         edges += link([cleanup], list(_list_followers(plan, migration, final_stops, successors)), PRECEDES)
     return Addition(steps, edges)
+
+
+def _find_successors(constraints: Constraints, reliances: Sequence[Reliance], plan: Plan) -> dict[Step, list[Step]]:
+    """Return what waits for each step, wherever that takes place. A rival waits only for the step on its own node."""
+    ordered = {pair[:2] for pair in reliances}
+    loose = ordered - {pair[:2] for pair in reliances if pair.is_mandatory}
+    rivals = {
+        pair
+        for colocation in constraints.colocations
+        if colocation.mandatory and colocation.score < 0
+        for pair in permutations((colocation.dependent, colocation.primary))
+    } - {(first, order.then) for order in constraints.orders for first in order.firsts}
+    successors: dict[Step, list[Step]] = {}
+    for edge in plan.edges:
+        pair = edge.first.resource, edge.then.resource
+        is_local = pair in rivals and edge.then.node is not None and edge.then.node is edge.first.node
+        if edge.kind is PRECEDES and not is_local and (plan.is_taken(edge.first) or pair not in loose):
+            successors.setdefault(edge.first, []).append(edge.then)
+    return successors
 
 
 def _list_clearances(plan: Plan, migration: BegunMigration) -> Iterator[Step]:

@@ -8,7 +8,7 @@ from functools import cache, partial
 from quorate.model.sentences import say
 
 from ..cluster import BUNDLE, CLONE, PRIMITIVE, Message, Node, Resource
-from ..cluster.queries import role_bearing_resource
+from ..cluster.queries import is_blocked, role_bearing_resource
 from ..constraints.orders import Order, OrderKind
 from ..placement import Placement
 from ..policy import Policy
@@ -81,6 +81,8 @@ class _Expansion:
                 yield from self._sequence(order, first, then)
             for provider in dict.fromkeys((first, service)):
                 yield from self._bind(order, provider, then)
+            if order.is_dependency and is_blocked(then):  # It cannot restart, but its clone passes the wait on.
+                yield from self._renew(first, order.first_task, then, self._steps.of(then, order.then_task))
 
     def _sequence(self, order: Order, first: Resource, then: Resource) -> Iterator[Edge]:
         if (
@@ -121,12 +123,13 @@ class _Expansion:
         return link(proofs_of(self._steps, first, order.first_task), thens, ENABLES)
 
     def _renew(self, first: Resource, task: str, then: Resource, thens: Sequence[Step]) -> Iterator[Edge]:
-        """Let the steps be repeated with the phase of `first`. Of a clone, an uncloned dependent sees only its node."""
+        """Let the steps be repeated with the phase of `first`. An uncloned dependent sees only its node's instances."""
         if first.kind < CLONE:
             yield from link(confirmations_of(self._steps, first, task), thens, FORCES)
             return
         renewals = self._renewals.setdefault((first, task), {})
-        node = sole_node(self._placement.nodes_of(then)) if then.kind < CLONE and first.kind is CLONE else None
+        is_local = then.kind < CLONE and (first.kind is CLONE or task not in ROLE_CHANGES)
+        node = sole_node(self._placement.nodes_of(then)) if is_local else None
         if node not in renewals:
             renewals[node] = milestone(first, PHASE_ENDS.get(task, task))
             causes = (step for step in self._work_of(first, task) if node is None or step.node is node)

@@ -38,6 +38,7 @@ def find_cold_moves(
         cache(partial(_find_shift, policy, plan)),
     )
     cold += [order.first for order in orders if order.first in guests and _loses_promotion(plan, order)]
+    cold += [guest for guest, route in guests.items() if _is_disconnected(routes, route.migration_source)]
     followers: dict[Resource, list[Resource]] = {}
     for dependent, provider, is_mandatory in reliances:
         for guest in primitives_below(dependent) if is_mandatory else ():
@@ -72,13 +73,13 @@ def add_migration_waits(policy: Policy, guests: Routes, reliances: Sequence[Reli
             if first.task in _DESCENT_TASKS and first.resource not in guests:
                 edges += link([first], beginnings, PRECEDES)
         for first in _list_outside_inputs(plan, guest, "start"):
+            if _connects(first, route.target):
+                continue
             if first.task == "stonith":
                 edges += link([first], beginnings if guest.requires >= Requires.FENCING else (), PRECEDES)
             elif first.task == "start" and first.resource in guests:
                 edges += link(plan.steps.of(first.resource, "migrate_from"), departures, PRECEDES)
-            elif not (
-                first.task in _DESCENT_TASKS or (guest, first.resource) in exempt or _connects(first, route.target)
-            ):
+            elif first.task not in _DESCENT_TASKS and (guest, first.resource) not in exempt:
                 edges += link([first], departures, PRECEDES)
     return Addition(edges=edges)
 
@@ -87,6 +88,12 @@ def _connects(step: Step, target: Node | None) -> bool:
     """Return whether the step belongs to the healthy connection to the target, which only the arrival needs."""
     rsc = step.resource
     return rsc is not None and target is not None and rsc is target.remote_resource and not rsc.failed
+
+
+def _is_disconnected(routes: Routes, node: Node | None) -> bool:
+    """Return whether this is a remote node whose connection ends for good."""
+    connection = node.remote_resource if node is not None and node.is_remote else None
+    return connection is not None and routes[connection].is_interrupted and routes[connection].target is None
 
 
 def _list_outside_inputs(plan: Plan, guest: Resource, task: str) -> Iterator[Step]:

@@ -4,12 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from quorate.model.sentences import say
-
-from ..cluster import PRIMITIVE, Cluster, Message
+from ..cluster import PRIMITIVE, Cluster
 from ..cluster.queries import primitives_below
 from ..constraints import Constraints
-from ..cycles import find_cycles
 from ..placement import Placement
 from ..steps.definitions import find_changes
 from ..steps.fencing import Outlook
@@ -22,7 +19,8 @@ from .capacity import add_capacity_waits
 from .collectives import add_instance_waits, list_collective_edges, list_member_edges, list_milestones
 from .colocations import list_colocation_edges
 from .constraints import expand_orders
-from .edges import Addition, Edge
+from .deadlocks import resolve_cycles
+from .edges import Edge
 from .healing import mark_healing_steps
 from .in_flight import adopt_in_flight, list_lasting
 from .interleaving import Gap, narrow_order
@@ -78,14 +76,14 @@ class _Planner:
         """Add the steps and waits that make nothing else needed or impossible."""
         cluster, constraints, placement = self.cluster, self.constraints, self.placement
         plan = extend(plan, add_monitors(cluster, placement, self.outlook, self.changes, plan))
-        plan = extend(plan, add_remaining_steps(cluster, self.reliances, plan))
+        plan = extend(plan, add_remaining_steps(cluster, constraints, self.reliances, plan))
         plan = extend(plan, add_capacity_waits(cluster, placement, routes, plan))
         plan = extend(plan, add_surplus_stops(routes, self.reliances, plan))
         plan = adopt_in_flight(cluster, routes, plan)
         plan = extend(plan, add_notifications(cluster, constraints, placement, self.outlook, plan))
         plan = extend(plan, finish_node_steps(cluster, constraints, placement, self.outlook, plan))
         plan = extend(plan, mark_healing_steps(cluster, constraints, placement, plan))
-        return extend(plan, _report_cycles(plan))
+        return resolve_cycles(cluster.policy, self.outlook, plan)
 
     def _solve(self, routes: Routes) -> Plan:
         cluster, constraints, placement = self.cluster, self.constraints, self.placement
@@ -108,8 +106,3 @@ class _Planner:
             [*orders.messages, *nodes.messages],
         )
         return extend(plan, add_instance_waits(cluster, plan))
-
-
-def _report_cycles(plan: Plan) -> Addition:
-    cycles = sorted(tuple(sorted({step.key for step in cycle})) for cycle in find_cycles(plan.inputs))
-    return Addition(messages=[Message("plan-cycle", say("warnings.plan-cycle", actions=keys)) for keys in cycles])

@@ -1,0 +1,115 @@
+"""Orders around bundles, cloned groups, blocked instances and migrations. See docs/dev/scheduler/order.md."""
+
+import pytest
+
+from tests.build import clone, meta, primitive
+
+from .policy_helpers import (
+    ABSENT,
+    CONNECTION,
+    FAILED,
+    MONITORED,
+    OUTDATED,
+    PROMOTED,
+    STARTED,
+    STOPPED,
+    Calls,
+    add_attributes,
+    add_remote,
+    build,
+    connected,
+    message_codes,
+    migrated,
+    ran,
+)
+from .stepping_helpers import location
+
+VM = primitive("vm", meta("vm", allow_migrate="true"))
+
+
+def order(first, then, attributes=""):
+    return f'<rsc_order id="{then}-after-{first}" first="{first}" then="{then}" {attributes}/>'
+
+
+def colocation(dependent, primary, score):
+    return f'<rsc_colocation id="{dependent}-{primary}" rsc="{dependent}" with-rsc="{primary}" score="{score}"/>'
+
+
+def bundle(options="", network='control-port="3121"'):
+    return f'<bundle id="b"><podman image="x" {options}/><network {network}/>{primitive("web")}</bundle>'
+
+
+def replica(number, *entries):
+    container = ran(f"b-podman-{number}", *(entries or [STARTED]), agent="ocf:heartbeat:podman")
+    return container + connected(f"b-{number}", STARTED)
+
+
+@pytest.mark.parametrize("node", ["n1", "n2"])
+def test_a_dependent_restarts_only_with_the_container_on_its_node(node):
+    histories = {"n1": replica(0, STARTED, MONITORED | FAILED), "n2": replica(1)}
+    histories[node] += ran("app", STARTED)
+    root = build(bundle('replicas="2"') + primitive("app"), order("b", "app") + location("app", node, 9), **histories)
+    for guest in ("b-0", "b-1"):
+        add_remote(root, guest, ran("web", STARTED))
+    calls = Calls(root)
+    assert "b-podman-0 start n1" in calls
+    assert (f"app stop {node}" in calls) == (node == "n1")
+
+
+def test_a_failed_container_is_recovered_although_a_dependent_runs_in_it():
+    resources = bundle() + clone("apps", primitive("app")) + primitive("disk", meta("disk", target_role="Stopped"))
+    histories = replica(0, STARTED, MONITORED | FAILED) + ran("app", STARTED) + ran("disk", STARTED)
+    root = build(resources, order("b", "apps") + order("disk", "apps"), n1=histories)
+    add_remote(root, "b-0", ran("web", STARTED) + ran("app", STARTED))
+    assert "plan-cycle" not in message_codes(root)
+    assert Calls(root).in_order("app stop n1", "b-podman-0 stop n1", "disk stop n1")
+
+
+@pytest.mark.parametrize("kind", ['symmetrical="false"', 'kind="Optional"'])
+def test_a_promotion_after_the_restart_of_its_container_obeys_its_order(kind):
+    resources = bundle('promoted-max="1"') + primitive("ip")
+    root = build(
+        resources,
+        order("ip", "b", f'then-action="promote" {kind}') + location("ip", "n2", 9),
+        n1=replica(0, STARTED | OUTDATED),
+    )
+    add_attributes(add_remote(root, "b-0", ran("web", PROMOTED)), "b-0", {"master-web": 10})
+    assert Calls(root).in_order("ip start n2", "web promote b-0")
+
+
+def test_the_address_of_a_bundle_is_enough_for_a_colocation():
+    resources = primitive("disk", meta("disk", target_role="Stopped")) + bundle(network='ip-range-start="192.0.2.1"')
+    calls = Calls(build(resources + primitive("app"), order("disk", "b") + colocation("app", "b", "INFINITY")))
+    assert calls.changes == {"b-ip-192.0.2.1 start n1", "app start n1"}
+
+
+def test_a_partly_promoted_group_is_demoted_before_another_is_promoted():
+    resources = clone("dbs", f'<group id="both">{primitive("db")}{primitive("log")}</group>', promotable="true")
+    root = build(resources, n1=ran("db", PROMOTED), n2=ran("db", STARTED) + ran("log", STARTED))
+    add_attributes(root, "n2", {"master-db": 100, "master-log": 100})
+    assert Calls(root).in_order("db demote n1", "db promote n2")
+
+
+def test_a_blocked_instance_passes_on_the_wait_for_its_provider():
+    names = ("disk", "lock", "mount")
+    layers = "".join(clone(f"{name}s", primitive(name), interleave="true") for name in names)
+    orders = order("disks", "locks") + order("locks", "mounts") + order("mounts", "app", 'kind="Optional"')
+    broken = ran("disk", STARTED, MONITORED | FAILED) + ran("lock", STARTED) + ran("mount", STOPPED | FAILED)
+    healthy = "".join(ran(name, STARTED) for name in names)
+    calls = Calls(build(layers + primitive("app"), orders + location("app", "n2", 9), n1=broken, n2=healthy))
+    assert calls.in_order("lock start n1", "app start n2")
+
+
+def test_a_guest_does_not_migrate_off_a_node_whose_connection_ends():
+    far = primitive("far", meta("far", target_role="Stopped"), CONNECTION)
+    root = add_remote(build(far + VM, n1=connected("far", STARTED)), "far", ran("vm", STARTED))
+    assert Calls(root).changes == {"vm stop far", "far stop n1", "vm start n1"}
+
+
+def test_a_rival_waits_only_for_the_stop_on_the_target_of_a_begun_migration():
+    guest = primitive("vm", meta("vm", allow_migrate="true", target_role="Stopped"))
+    constraints = colocation("vm", "app", "-INFINITY") + location("app", "n2", 9)
+    source, target = ran("vm", STARTED, migrated("migrate_to", "n1", "n2")), ran("vm", ABSENT, arriving_from="n1")
+    calls = Calls(build(guest + primitive("app"), constraints, n1=source, n2=target))
+    assert calls.in_order("vm stop n2", "vm stop n1") and calls.in_order("vm stop n2", "app start n2")
+    assert not calls.in_order("vm stop n1", "app start n2")
