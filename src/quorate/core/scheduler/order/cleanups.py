@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from ..cluster import Cleanup, Cluster, Node, Resource
 from ..cluster.queries import fail_count
 from ..placement import Placement
+from ..steps.connections import is_leaving
 from ..steps.fencing import Outlook
 from ..steps.lifecycle import UNMANAGED
 from ..steps.probes import is_refreshed
@@ -42,7 +43,7 @@ def add_deletions(cluster: Cluster, placement: Placement, outlook: Outlook, step
             continue
         stops = steps.of(rsc, "stop")
         for node in healthy_nodes:
-            is_obsolete = _is_history_obsolete(rsc, node)
+            is_obsolete = _is_history_obsolete(rsc, node) and not (node.is_guest and is_leaving(placement, node))
             if is_obsolete or (is_tidy and node in rsc.running_on):
                 deletions.append(deletion := Step("delete", rsc, node, is_latent=not is_obsolete))
                 edges += link(stops, [deletion], PRECEDES, FORCES) + link([deletion], steps.of(rsc, "start"), PRECEDES)

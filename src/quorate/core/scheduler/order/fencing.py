@@ -10,7 +10,7 @@ from quorate.model.return_codes import OP_STATUS_COMPLETE
 from quorate.model.sentences import say
 
 from ..cluster import Cluster, Message, Node, Requires, Resource, Role
-from ..cluster.queries import fail_count_name, strip_instance_number
+from ..cluster.queries import fail_count_name, guest_connection_in, strip_instance_number
 from ..constraints.orders import OPPOSITE_TASKS
 from ..placement import Placement
 from ..placement.doubts import has_unstoppable_resource_in_doubt
@@ -125,7 +125,7 @@ def _order_implied_steps(outlook: Outlook, steps: StepIndex) -> Iterator[Edge]:
         if not rsc.is_bundled:  # A bundle demotes before it stops the container, which is the fencing.
             yield Edge(fencing, PRECEDES, step)
         if step.task == "stop" and not step.is_latent:
-            *_, last_node = dict.fromkeys((*rsc.must_stop_on, *rsc.running_on, node))
+            *_, last_node = node, *dict.fromkeys((*rsc.must_stop_on, *rsc.running_on))
             wholes = [stop for stop in steps.of(rsc.top, "stop") if stop.node in (None, last_node)]
             yield from link([fencing], wholes, PRECEDES)
 
@@ -141,10 +141,12 @@ def _order_doomed_migrations(cluster: Cluster, outlook: Outlook, steps: StepInde
 
 def _order_new_roles(cluster: Cluster, placement: Placement, outlook: Outlook, steps: StepIndex) -> Iterator[Edge]:
     suspects = {*outlook.unclean, *outlook.fenced}
-    stopped = _find_stopped_on_all(suspects) if cluster.policy.restart_before_fencing else set()
+    stopped_on = {node: _find_stopped(node) for node in suspects if cluster.policy.restart_before_fencing}
     for rsc in placement.assignments:
+        name, is_host = fail_count_name(rsc), guest_connection_in(rsc) is not None
+        is_absent = stopped_on and all(name in names or (is_host and node.is_guest) for node, names in stopped_on.items())
         for step in (*steps.of(rsc, "start"), *steps.of(rsc, "promote")):
-            if not (fail_count_name(rsc) in stopped and _restores_role(steps, rsc, step)):
+            if not (is_absent and _restores_role(steps, rsc, step)):
                 yield from link(_list_awaited_fencings(placement, outlook, rsc, step), [step], PRECEDES)
 
 
@@ -172,14 +174,11 @@ def _restores_role(steps: StepIndex, rsc: Resource, step: Step) -> bool:
     return stays and has_role and is_repeated and rsc.requires is Requires.FENCING
 
 
-def _find_stopped_on_all(nodes: Iterable[Node]) -> set[str]:
-    """Return the names of the resources that each node's history shows as stopped, under every instance number."""
-    stopped_by_node = []
-    for node in nodes:
-        verdicts: dict[str, bool] = {}
-        for history_id, history in node.histories.items():
-            element = history[0].xml.getparent() if history and history[-1].status == OP_STATUS_COMPLETE else None
-            for name in {history_id, strip_instance_number(history_id)}:
-                verdicts[name] = verdicts.get(name, True) and element is not None and not may_be_running(element)
-        stopped_by_node.append({name for name, is_stopped in verdicts.items() if is_stopped})
-    return set.intersection(*stopped_by_node) if stopped_by_node else set()
+def _find_stopped(node: Node) -> set[str]:
+    """Return the names of the resources that the node's history shows as stopped, under every instance number."""
+    verdicts: dict[str, bool] = {}
+    for history_id, history in node.histories.items():
+        element = history[0].xml.getparent() if history and history[-1].status == OP_STATUS_COMPLETE else None
+        for name in {history_id, strip_instance_number(history_id)}:
+            verdicts[name] = verdicts.get(name, True) and element is not None and not may_be_running(element)
+    return {name for name, is_stopped in verdicts.items() if is_stopped}

@@ -56,7 +56,7 @@ def add_monitors(cluster: Cluster, placement: Placement, outlook: Outlook, chang
                 if not node.maintenance and outlook.obstacle("monitor", node) is None:
                     route = [*_list_steps_to_role(plan, rsc, node, role, wanted.managed), *reloads]
                     insertions += _adjust_monitors(plan, rsc, node, role, recurring, own_changes, route)
-            if cluster.have_remote_nodes and wanted.node is not None:
+            if wanted.node is not None and not cluster.policy.stray_monitor:
                 insertions += _renew_on_former_guests(plan, rsc, wanted.node)
     edges = [Edge(first, PRECEDES, step) for step, follows, _ in insertions for first in follows]
     edges += [Edge(step, PRECEDES, then) for step, _, precedes in insertions for then in precedes]
@@ -120,10 +120,10 @@ def _adjust_monitors(
             continue
         elif op.role is Role.STOPPED:
             yield _Insertion(_cancellation(rsc, entries[0]), precedes=plan.steps.of(rsc, "start"))
-        elif is_current and role is not Role.STOPPED:
+        elif is_current and role > Role.STARTED:
             if rsc.role is Role.PROMOTED:
                 yield _Insertion(_cancellation(rsc, entries[0]), precedes=plan.steps.of(rsc, "demote"))
-            elif all(start.is_latent for start in plan.steps.of(rsc, "start")):  # Otherwise the stop ends it in time.
+            elif all(start.is_latent or start.obstacle for start in plan.steps.of(rsc, "start")):  # Otherwise the stop ends it in time.
                 yield _Insertion(_cancellation(rsc, entries[0]), precedes=plan.steps.of(rsc, "promote"))
 
 

@@ -21,6 +21,7 @@ from ..steps.connections import container_of, is_wanted
 from ..steps.fencing import Outlook
 from ..steps.probes import is_refreshed
 from ..steps.terms import Step
+from .phases import work_of
 from .plan import Plan
 from .probes import list_rival_containers, list_stand_ins
 from .remotes import list_contents
@@ -48,7 +49,7 @@ def find_suspect_stops(
     probes: Sequence[Step],
 ) -> Iterator[tuple[Step, Step]]:
     """Yield pairs of a probe and a stop or demotion that has to wait for it."""
-    if not any(step.task in _UNDOING_TASK.values() and not step.is_pseudo for step in plan.inputs):
+    if not any(step.task in _UNDOING_TASK.values() and step.node is not None for step in plan.inputs):
         return
     rules = _Rules(cluster, constraints, placement, outlook, plan)
     # A set of probes is a number, whose bits are the positions in `probes`.
@@ -105,7 +106,8 @@ class _Rules:
         self._policy, self._placement, self._plan = cluster.policy, placement, plan
         self._loads = Counter(assignment.node for assignment in placement.assignments.values())
         self._dependents: dict[tuple[Resource, str], list[tuple[Resource, str]]] = {}
-        for first, then in (*_list_restarts(cluster, constraints, placement, outlook), *_list_reliances(constraints)):
+        restarts = _list_restarts(cluster, constraints, placement, outlook)
+        for first, then in (*restarts, *_list_reliances(constraints), *_list_hosted(placement)):
             self._dependents.setdefault(first, []).append(then)
 
     def list_first_effects(self, probe: Step) -> Iterator[_Effect]:
@@ -122,17 +124,17 @@ class _Rules:
         for other in list_rival_containers(rsc):
             yield _Effect(other, "start", origin)
         if self._policy.refresh_awaits_probe and is_refreshed(rsc, node):
-            yield _Effect(rsc.top, "here", node)
+            yield _Effect(rsc.top_with_bundle, "here", node)
 
     def list_next_effects(self, effect: _Effect) -> Iterator[_Effect]:
         yield from self._list_dependents(effect)
         rsc, kind, origin = effect
         members = instances_of(rsc) if kind in _UNDOING_TASK else ()
         if members and rsc.kind is not GROUP:
-            members = [member for member in members if not _stops_anyway(self._placement, member)]
+            members = [member for member in members if member.children or self._list_targets(member)]
             if is_interleaved(rsc):
-                node = origin or min(self._placement.nodes_of(rsc), key=self._rank_by_load, default=None)
-                members = [member for member in members if node in self._placement.nodes_of(member)]
+                node = origin or min(self._list_targets(rsc), key=self._rank_by_load, default=None)
+                members = [member for member in members if node in self._list_targets(member)]
         yield from (_Effect(member, kind, origin) for member in members)
 
     def list_stops(self, effect: _Effect) -> list[Step]:
@@ -141,14 +143,17 @@ class _Rules:
         if kind not in _UNDOING_TASK:
             node = origin if kind == "here" else None
             parts = primitives_below(rsc)
-            stops = [step for part in parts for task in ("demote", "stop") for step in taken(part, task, node)]
-        elif rsc.kind is PRIMITIVE:
-            stops = taken(rsc, _UNDOING_TASK[kind])
-            if self._policy.promotion_awaits_probe:
-                stops += taken(rsc, "demote")
-        else:
-            return []
+            return [step for part in parts for task in ("demote", "stop") for step in taken(part, task, node)]
+        stops = taken(rsc, _UNDOING_TASK[kind])
+        if self._policy.promotion_awaits_probe:
+            stops += taken(rsc, "demote")
         return [stop for stop in stops if not stop.is_pseudo]
+
+    def _list_targets(self, rsc: Resource) -> Sequence[Node]:
+        """Return the resource's next nodes, or else those that it has lost for lack of an interleaved provider."""
+        return self._placement.nodes_of(rsc) or [
+            start.node for start in work_of(self._plan.steps, rsc, "start") if start.node
+        ]
 
     def _rank_by_load(self, node: Node) -> tuple[bool, int, str]:
         """Return a key by which the likeliest node for a resource without one sorts first."""
@@ -184,6 +189,18 @@ def _list_restarts(
         elif rsc.kind is PRIMITIVE and (node := placement.node_of(rsc)) and (container := container_of(node)):
             pairs.append((container, rsc))
         yield from (((first, "start"), (then, "start")) for first, then in pairs)
+
+
+def _list_hosted(placement: Placement) -> Iterator[_Consequence]:
+    """Yield what relies on a connection, a container or a bundle's address, without any constraint."""
+    for rsc, assignment in placement.assignments.items():
+        if assignment.node is None:
+            continue
+        address = rsc.replica.ip if rsc.replica is not None and rsc.replica.container is rsc else None
+        for host in filter(None, (assignment.node.remote_resource, rsc.container, address)):
+            for kind in _REFRESH_KINDS:
+                yield (host.top_with_bundle, kind), (rsc, "anywhere")
+                yield (host.top_with_bundle, kind), (rsc.top, "here")
 
 
 def _list_reliances(constraints: Constraints) -> Iterator[_Consequence]:

@@ -65,17 +65,19 @@ def _notify_clone(
 ) -> list[Addition]:
     members = list(primitives_below(clone))
     managed = _list_participants(placement, plan, members)
-    announced = {phase: _list_announced_steps(cluster, plan, managed, phase) for phase in PHASE_ENDS}
+    announced = {phase: _list_announced_steps(plan, managed, phase) for phase in PHASE_ENDS}
     variables = _role_variables(plan, members) | _node_variables(cluster, constraints, placement, clone)
     for task, steps in announced.items():
         variables |= _step_variables(task, steps)
+    if cluster.policy.empty_notification and not any(map(plan.is_taken, announced["stop"])):
+        announced["stop"] = []
     rounds: list[Addition] = []
     confirmations: list[Step] = []
     for task, (before, after) in _find_audiences(outlook, plan, managed).items():
         phase = _Phase(clone, task, announced[task], before, after, variables)
         if phase.steps:
             rounds += _notify_before(plan, phase, confirmations), _notify_after(outlook, plan, phase)
-        if phase.steps or task != "demote":
+        if phase.steps or task in ("stop", "promote"):
             confirmations += plan.taken(clone, confirmation_task(task))
     marks = {step: variables for steps in announced.values() for step in steps}
     return [*rounds, Addition(edges=link(confirmations, _list_monitors(plan, members), PRECEDES), marks=marks)]
@@ -126,11 +128,10 @@ def _list_participants(placement: Placement, plan: Plan, members: Sequence[Resou
     return [rsc for rsc in members if rsc not in unmanaged]
 
 
-def _list_announced_steps(cluster: Cluster, plan: Plan, members: Sequence[Resource], phase: str) -> list[Step]:
+def _list_announced_steps(plan: Plan, members: Sequence[Resource], phase: str) -> list[Step]:
     """Return the steps that are taken. Impossible stops outside guest nodes are listed too."""
     needed = [step for rsc in members for step in plan.steps.of(rsc, phase) if step in plan.needed]
-    has_blocked = phase == "stop" and (any(map(plan.is_taken, needed)) or not cluster.policy.empty_notification)
-    return [step for step in needed if step.node and (plan.is_taken(step) or (has_blocked and not step.node.is_guest))]
+    return [step for step in needed if step.node and (plan.is_taken(step) or (phase == "stop" and not step.node.is_guest))]
 
 
 def role_before(plan: Plan, rsc: Resource) -> Role:

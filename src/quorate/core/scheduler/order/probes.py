@@ -18,9 +18,10 @@ from .remotes import list_contents
 def add_probes(cluster: Cluster, placement: Placement, outlook: Outlook, steps: StepIndex) -> Addition:
     all_probes = []
     by_resource: dict[Resource, list[Step]] = {}
+    starting = {pending.rsc for pending in cluster.pending_operations if pending.op.task == "start"}
     for node, resources in outlook.unknown.items():
         obstacle = outlook.obstacle("monitor", node)
-        for rsc in () if is_guest_unsettled(placement, node) else resources:
+        for rsc in () if is_guest_unsettled(placement, node) or container_of(node) in starting else resources:
             all_probes.append(probe := create_probe(rsc, node, obstacle))
             by_resource.setdefault(rsc, []).append(probe)
     edges: list[Edge] = []
