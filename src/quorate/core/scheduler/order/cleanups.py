@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ..cluster import Cleanup, Cluster, Node, Resource
+from ..cluster.digests import find_stale_digests, needs_container_host_address
 from ..cluster.queries import fail_count
 from ..placement import Placement
-from ..steps.connections import is_leaving
+from ..steps.connections import is_healthy, is_leaving
+from ..steps.definitions import Changes, container_host, is_in_service
 from ..steps.fencing import Outlook
 from ..steps.lifecycle import UNMANAGED
 from ..steps.probes import is_refreshed
@@ -15,11 +17,10 @@ from ..steps.terms import Step, StepIndex
 from .edges import FORCES, PRECEDES, Addition, Edge, link
 
 
-def add_clearings(cluster: Cluster, placement: Placement, outlook: Outlook, steps: StepIndex) -> Addition:
+def add_clearings(cluster: Cluster, placement: Placement, outlook: Outlook, changes: Changes, steps: StepIndex) -> Addition:
     """Return the steps that clear fail counts."""
-    reasons = {
-        (rsc, node): reason for rsc, node, reason in (*_list_removed_failures(cluster, outlook), *cluster.cleanups)
-    }
+    cleanups = (*_list_void_counts(cluster, placement, changes), *cluster.cleanups)
+    reasons = {(rsc, node): reason for rsc, node, reason in cleanups}
     clearings, edges = [], []
     for (rsc, node), reason in reasons.items():
         obstacle = outlook.obstacle("clear_failcount", node) if placement.assignments[rsc].managed else UNMANAGED
@@ -27,26 +28,24 @@ def add_clearings(cluster: Cluster, placement: Placement, outlook: Outlook, step
         clearings.append(clearing)
         if rsc.removed and fail_count(rsc, node).count:
             edges += link([clearing], steps.of(rsc, "stop"), PRECEDES)
+        if rsc.is_remote_connection:
+            edges += link([clearing], steps.of(rsc, "start"), PRECEDES)
         # The failure is the only record of why the remote node must be fenced.
         if rsc.remote_reconnect_ms and (remote := cluster.node_by_name.get(rsc.id)) and remote in outlook.fenced:
             edges.append(Edge(outlook.fenced[remote], PRECEDES, clearing))
     return Addition(clearings, edges)
 
 
-def add_deletions(cluster: Cluster, placement: Placement, outlook: Outlook, steps: StepIndex) -> Addition:
+def add_deletions(cluster: Cluster, placement: Placement, outlook: Outlook, changes: Changes, steps: StepIndex) -> Addition:
     """Return the steps that delete histories."""
     deletions, edges = [Step("lrm_delete", rsc, node) for rsc, node in cluster.expired_locks], []
-    healthy_nodes = [node for node in cluster.ordered_nodes if node.online and node not in outlook.unclean]
-    is_tidy = cluster.options.remove_after_stop
-    for rsc, assignment in placement.assignments.items():
-        if not (rsc.removed or is_tidy) or rsc.failed or not assignment.managed:
-            continue
-        stops = steps.of(rsc, "stop")
-        for node in healthy_nodes:
-            is_obsolete = _is_history_obsolete(rsc, node) and not (node.is_guest and is_leaving(placement, node))
-            if is_obsolete or (is_tidy and node in rsc.running_on):
-                deletions.append(deletion := Step("delete", rsc, node, is_latent=not is_obsolete))
-                edges += link(stops, [deletion], PRECEDES, FORCES) + link([deletion], steps.of(rsc, "start"), PRECEDES)
+    obsolete = dict.fromkeys((*changes.foreign_histories, *_list_abandoned_histories(placement)))
+    tidied = placement.assignments if cluster.options.remove_after_stop else ()
+    for rsc, node in obsolete | dict.fromkeys((rsc, node) for rsc in tidied for node in rsc.running_on):
+        if placement.assignments[rsc].managed and not rsc.failed and node.online and node not in outlook.unclean:
+            deletions.append(deletion := Step("delete", rsc, node, is_latent=(rsc, node) not in obsolete))
+            edges += link(steps.of(rsc, "stop"), [deletion], PRECEDES, FORCES)
+            edges += link([deletion], steps.of(rsc, "start"), PRECEDES)
     return Addition(deletions, edges)
 
 
@@ -56,15 +55,24 @@ def add_maintenance_notice(cluster: Cluster) -> Addition:
     return Addition([Step("maintenance_nodes", is_pseudo=True)] if has_changed else [])
 
 
-def _list_removed_failures(cluster: Cluster, outlook: Outlook) -> Iterator[Cleanup]:
-    for rsc in cluster.resources if cluster.options.stop_orphan_resources else ():
-        for node in cluster.ordered_nodes if rsc.removed else ():
-            is_kept = node.remote_resource is None or not node.remote_resource.removed
-            if node in outlook.reachable and is_kept and fail_count(rsc, node, with_contained=False).count:
-                yield Cleanup(rsc, node, "it is removed")
+def _list_void_counts(cluster: Cluster, placement: Placement, changes: Changes) -> Iterator[Cleanup]:
+    """Yield the fail counts that were run up under a definition that is gone."""
+    for rsc in placement.assignments:
+        for node in (cluster.nodes[index] for index, own in rsc.fail_counts.items() if own.count and not own.is_expired):
+            if is_healthy(node) and any(drift.node is node for drift in changes.drifts.get(rsc, ())):
+                yield Cleanup(rsc, node, "its definition has changed")
+            elif rsc.removed and rsc.parent is None and cluster.options.stop_orphan_resources:
+                if node.remote_resource is None or not is_leaving(placement, node):
+                    yield Cleanup(rsc, node, "it is removed")
+        # The state has found the other outdated failures. These depend on the placement.
+        for op in rsc.failures if needs_container_host_address(rsc) else ():
+            if op.task in ("start", "monitor") and find_stale_digests(rsc, op.node, op, container_host(placement, rsc)):
+                yield Cleanup(rsc, op.node, "its address has changed")
 
 
-def _is_history_obsolete(rsc: Resource, node: Node) -> bool:
-    is_own = rsc.parent is None or rsc.unique  # The instances of an anonymous clone share their history.
-    has_history = any(op.node is node for op in rsc.operations) and not is_refreshed(rsc, node)
-    return rsc.removed and is_own and has_history and (node.maintenance or not (node.standby or node.shutdown))
+def _list_abandoned_histories(placement: Placement) -> Iterator[tuple[Resource, Node]]:
+    for rsc in placement.assignments:
+        is_own = rsc.parent is None or rsc.unique  # The instances of an anonymous clone share their history.
+        for node in dict.fromkeys(op.node for op in rsc.operations) if rsc.removed and is_own else ():
+            if is_in_service(node) and not is_refreshed(rsc, node) and not (node.is_guest and is_leaving(placement, node)):
+                yield rsc, node

@@ -12,10 +12,9 @@ from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_PROMOTED, OP_STATUS_
 from quorate.model.sentences import say
 
 from ..cluster import Cluster, ConfiguredOperation, Message, Node, Operation, Resource, Role
-from ..cluster.queries import fail_count
 from ..placement import Assignment, Placement
 from ..steps.connections import is_healthy
-from ..steps.definitions import Change, Changes, Remedy, current_run
+from ..steps.definitions import Changes, Drift, current_run
 from ..steps.fencing import Outlook
 from ..steps.terms import Step
 from .edges import PRECEDES, Addition, Edge
@@ -43,8 +42,8 @@ def add_monitors(cluster: Cluster, placement: Placement, outlook: Outlook, chang
     insertions: list[_Insertion] = []
     messages: list[Message] = []
     for rsc, wanted in placement.assignments.items():
-        own_changes = changes.by_resource.get(rsc, ())
-        remedies = _list_remedies(plan, rsc, wanted, own_changes) if own_changes else []
+        drifts = changes.drifts.get(rsc, ())
+        remedies = [each for drift in drifts for each in _list_remedies(plan, rsc, wanted, drift, rsc in changes.restarts)]
         insertions += remedies
         if wanted.blocked or rsc.maintenance:
             continue
@@ -55,7 +54,7 @@ def add_monitors(cluster: Cluster, placement: Placement, outlook: Outlook, chang
             for node, role in _find_watched_roles(cluster, rsc, wanted, recurring).items():
                 if not node.maintenance and outlook.obstacle("monitor", node) is None:
                     route = [*_list_steps_to_role(plan, rsc, node, role, wanted.managed), *reloads]
-                    insertions += _adjust_monitors(plan, rsc, node, role, recurring, own_changes, route)
+                    insertions += _adjust_monitors(plan, rsc, node, role, recurring, drifts, route)
             if wanted.node is not None and not cluster.policy.stray_monitor:
                 insertions += _renew_on_former_guests(plan, rsc, wanted.node)
     edges = [Edge(first, PRECEDES, step) for step, follows, _ in insertions for first in follows]
@@ -94,7 +93,7 @@ def _adjust_monitors(
     node: Node,
     role: Role,
     recurring: Sequence[ConfiguredOperation],
-    changes: Sequence[Change],
+    drifts: Sequence[Drift],
     route: Sequence[Step],
 ) -> Iterator[_Insertion]:
     """Yield the steps that give the resource the recurring operations of the role that it will have on the node.
@@ -102,7 +101,7 @@ def _adjust_monitors(
     `route` has the steps that lead to that role, and any reload.
     """
     active = _list_active(rsc, node)
-    outdated = [change.op for change in changes if change.remedy is Remedy.RENEW]
+    outdated = [op for drift in drifts for op in drift.stale]
     is_new_run = any(
         step.task == "reload-agent" or (step.task in ("start", "stop") and step in plan.needed) for step in route
     )
@@ -172,21 +171,14 @@ def _cancellation(rsc: Resource, op: Operation, **meta: str) -> Step:
     return Step("cancel", rsc, op.node, op.interval_ms, meta={"operation": op.task, **meta}, name=name)
 
 
-def _list_remedies(plan: Plan, rsc: Resource, wanted: Assignment, changes: Sequence[Change]) -> list[_Insertion]:
-    """Return the steps that a resource's changes demand besides a restart. Several entries may demand the same one."""
-    stops, starts = plan.taken(rsc, "stop"), plan.taken(rsc, "start")
-    insertions = []
-    for remedy, node, op in changes:
-        if not is_healthy(node):
-            continue
-        match remedy:
-            case Remedy.CANCEL if wanted.node is not None and (node.is_guest or _stays_connected(plan, node)):
-                insertions.append(_Insertion(_cancellation(rsc, op, call_id=str(op.call_id)), stops))
-            case Remedy.DELETE if wanted.managed:
-                insertions.append(_Insertion(Step("delete", rsc, node), stops, starts))
-            case Remedy.RELOAD if wanted.managed and not (rsc.failed or stops or plan.taken(rsc, "demote")):
-                insertions.append(_Insertion(Step("reload-agent", rsc, node)))
-        has_failed = remedy is not Remedy.DELETE and fail_count(rsc, node, with_contained=False).count > 0
-        if (has_failed or remedy is Remedy.CLEAR) and wanted.managed and not plan.taken(rsc, "clear_failcount", node):
-            insertions.append(_Insertion(Step("clear_failcount", rsc, node, meta={"op_no_wait": "true"})))
-    return list({(insertion.step.key, insertion.step.node): insertion for insertion in insertions}.values())
+def _list_remedies(plan: Plan, rsc: Resource, wanted: Assignment, drift: Drift, needs_restart: bool) -> Iterator[_Insertion]:
+    """Yield the cancellations of the unwanted operations, and the reload for stale parameters."""
+    node, stops = drift.node, plan.taken(rsc, "stop")
+    if not is_healthy(node):
+        return
+    if wanted.node is not None and (node.is_guest or _stays_connected(plan, node)):
+        for op in {(op.task, op.interval_ms): op for op in drift.unwanted}.values():
+            yield _Insertion(_cancellation(rsc, op, call_id=str(op.call_id)), stops)
+    keeps_role = not (needs_restart or rsc.failed or stops or plan.taken(rsc, "demote"))
+    if wanted.managed and keeps_role and not all(op.interval_ms for op in drift.stale):
+        yield _Insertion(Step("reload-agent", rsc, node))

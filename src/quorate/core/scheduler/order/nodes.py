@@ -20,8 +20,6 @@ from .probe_waits import list_probe_waits
 from .probes import add_probes
 from .remotes import RemoteRules, list_early_departures
 
-_LATE_TASKS = ("reload", "reload-agent", "delete", "clear_failcount")  # Changed definitions add these to a solved plan.
-
 
 def add_node_steps(
     cluster: Cluster, placement: Placement, outlook: Outlook, changes: Changes, steps: StepIndex
@@ -31,8 +29,8 @@ def add_node_steps(
     additions = (
         add_fencings(cluster, placement, outlook, steps),
         add_unfencings(cluster, placement, outlook, changes, (*steps, *probes.steps)),
-        add_clearings(cluster, placement, outlook, steps),
-        add_deletions(cluster, placement, outlook, steps),
+        add_clearings(cluster, placement, outlook, changes, steps),
+        add_deletions(cluster, placement, outlook, changes, steps),
         add_maintenance_notice(cluster),
         probes,
         add_shutdowns(cluster, placement, outlook, steps),
@@ -49,7 +47,7 @@ def finish_node_steps(
     cluster: Cluster, constraints: Constraints, placement: Placement, outlook: Outlook, plan: Plan
 ) -> Addition:
     """Return the waits and warnings that depend on the solved plan, and the steps that stand apart from it."""
-    late_steps = (step for step in plan.inputs if step.interval_ms or step.task in _LATE_TASKS)
+    late_steps = (step for step in plan.inputs if step.interval_ms or step.task == "reload-agent")
     remote_edges = RemoteRules(cluster, placement, plan.steps).order_steps(late_steps)
     pairs = [(edge.first, edge.then) for edge in remote_edges if edge.kind is PRECEDES and plan.is_taken(edge.first)]
     pairs += list_early_departures(placement, plan)

@@ -77,10 +77,11 @@ def _notify_clone(
         phase = _Phase(clone, task, announced[task], before, after, variables)
         if phase.steps:
             rounds += _notify_before(plan, phase, confirmations), _notify_after(outlook, plan, phase)
-        if phase.steps or task in ("stop", "promote"):
+        if phase.steps or task != "demote":
             confirmations += plan.taken(clone, confirmation_task(task))
     marks = {step: variables for steps in announced.values() for step in steps}
-    return [*rounds, Addition(edges=link(confirmations, _list_monitors(plan, members), PRECEDES), marks=marks)]
+    ends = [end for task, steps in announced.items() if steps for end in plan.taken(clone, confirmation_task(task))]
+    return [*rounds, Addition(edges=link(ends, _list_monitors(plan, members), PRECEDES), marks=marks)]
 
 
 def _notify_before(plan: Plan, phase: _Phase, confirmations: Sequence[Step]) -> Addition:

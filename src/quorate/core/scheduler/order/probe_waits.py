@@ -43,7 +43,7 @@ def list_probe_waits(
         if stop.task == "stop" and stop.node and connection and connection is stop.node.remote_resource:
             pairs += product(by_resource.get(stop.resource, ()), _list_beginnings(plan, connection, "stop"))
     for step in plan.inputs:
-        if step.task in ("reload", "reload-agent", "migrate_to") and step not in plan.adopted:
+        if step.task in ("reload-agent", "migrate_to") and step not in plan.adopted:
             pairs += [(probe, step) for probe in by_resource.get(step.resource, ())]
     if cluster.policy.refresh_awaits_probe:
         pairs += _pair_members(constraints, plan, probes)

@@ -52,8 +52,6 @@ class RemoteRules(NamedTuple):
             rsc, node = step.resource, step.node
             if rsc is None or node is None:
                 continue
-            if step.task == "clear_failcount" and rsc.is_remote_connection:
-                yield from link([step], self.steps.of(rsc, "start"), PRECEDES)
             if (connection := node.remote_resource) is None or not self._needs_session(connection, step):
                 continue
             if self._awaits_start(connection, step):

@@ -2,57 +2,57 @@
 
 from __future__ import annotations
 
-import enum
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence, Set
 from typing import NamedTuple
 
 import msgspec
 
+from quorate.model.return_codes import OCF_OK, OCF_PROMOTED
+
 from ..cluster import Cluster, Node, Operation, Resource
-from ..cluster.digests import DigestMatch, compare_digests, needs_container_host_address
-from ..cluster.queries import current_node, entries_since_stop, find_configured_operation
+from ..cluster.digests import RESTART_DIGEST, find_stale_digests, is_reloadable
+from ..cluster.queries import current_node, entries_since_stop
 from ..placement import Placement
 from .connections import is_leaving
 
 _DIGESTED_TASKS = frozenset({"start", "monitor", "promote", "demote", "migrate_from"})
 
 
-class Remedy(enum.Enum):
-    """What brings a history in line with the configuration."""
+class Drift(NamedTuple):
+    """How a resource's current run on one node differs from the configuration."""
 
-    DELETE = enum.auto()  # The history is that of another agent.
-    RESTART = enum.auto()
-    RELOAD = enum.auto()
-    RENEW = enum.auto()  # The recurring operation is started anew.
-    CANCEL = enum.auto()
-    CLEAR = enum.auto()  # The failures no longer count.
-
-
-class Change(NamedTuple):
-    remedy: Remedy
     node: Node
-    op: Operation  # The entry that shows the change.
+    unwanted: Sequence[Operation]  # The recurring operations that are no longer to run.
+    stale: Mapping[Operation, Set[str]]  # The other entries that were made with other parameters, and their digests.
 
 
 class Changes(msgspec.Struct, frozen=True):
-    by_resource: Mapping[Resource, Sequence[Change]]
+    drifts: Mapping[Resource, Sequence[Drift]]
+    foreign_histories: Sequence[tuple[Resource, Node]]  # Another agent has made them.
     restarts: Mapping[Resource, str]  # Each has its reason.
 
 
 def find_changes(cluster: Cluster, placement: Placement) -> Changes:
     """Return how the histories of all primitives differ from the configuration."""
-    by_resource: dict[Resource, list[Change]] = {}
-    for primitive in placement.assignments:
-        for rsc, change in _list_changes(cluster, placement, primitive) if primitive.operations else ():
-            if not rsc.removed:
-                by_resource.setdefault(rsc, []).append(change)
-    restarts = {
-        rsc: "resource definition change"
-        for rsc, changes in by_resource.items()
-        for remedy, node, _ in changes
-        if remedy is Remedy.RESTART or (remedy is Remedy.DELETE and node in rsc.running_on)
-    }
-    return Changes(by_resource, restarts)
+    nodes = set(filter(is_in_service, cluster.nodes))
+    drifts: dict[Resource, list[Drift]] = {}
+    for rsc in placement.assignments:
+        for node in rsc.running_on:
+            if node in nodes and not rsc.removed and (drift := _find_drift(cluster, placement, rsc, node)):
+                drifts.setdefault(rsc, []).append(drift)
+    foreign = [
+        (rsc, node)
+        for rsc, node in _list_foreign_histories(cluster, placement)
+        if node in nodes and not (rsc.removed or rsc.failed or is_leaving(placement, node))
+    ]
+    restarted = [rsc for rsc, own in drifts.items() if not all(_can_keep_running(rsc, drift) for drift in own)]
+    restarted += [rsc for rsc, node in foreign if node in rsc.running_on]
+    return Changes(drifts, foreign, dict.fromkeys(restarted, "resource definition change"))
+
+
+def is_in_service(node: Node) -> bool:
+    """Return whether the node keeps its resources, so that their histories are worth bringing up to date."""
+    return node.maintenance or (node.online and not (node.unclean or node.standby or node.shutdown))
 
 
 def current_run(rsc: Resource, node: Node) -> Sequence[Operation]:
@@ -69,51 +69,43 @@ def container_host(placement: Placement, rsc: Resource) -> Node | None:
     return None if container is None else next(iter(placement.nodes_of(container)), current_node(container))
 
 
-def _list_changes(cluster: Cluster, placement: Placement, rsc: Resource) -> Iterator[tuple[Resource, Change]]:
-    arrival = cluster.assumed_arrival(rsc)
-    for node, last_op in {op.node: op for op in rsc.operations}.items():
-        if _is_compared(node) and _has_other_agent(rsc, last_op):
-            # An inactive history of an anonymous clone belongs to the instance whose number it has.
-            owner = rsc if node in rsc.running_on else cluster.resource_by_id.get(last_op.history_id, rsc)
-            if not owner.failed and not is_leaving(placement, node):
-                yield owner, Change(Remedy.DELETE, node, last_op)
-    for node in filter(_is_compared, rsc.running_on):
-        for op in current_run(rsc, arrival.source if arrival else node):
-            remedy = _choose_remedy(cluster, placement, rsc, node, op)
-            if remedy is not None and (arrival is None or remedy is Remedy.RESTART):
-                yield rsc, Change(remedy, node, op)
-    # The state has cleared the other outdated failures. These depend on the placement.
-    for op in rsc.failures if needs_container_host_address(rsc) else ():
-        match = compare_digests(rsc, op.node, op, container_host(placement, rsc))
-        if op.task in ("start", "monitor") and match not in (DigestMatch.MATCH, DigestMatch.UNKNOWN):
-            yield rsc, Change(Remedy.CLEAR, op.node, op)
+def _find_drift(cluster: Cluster, placement: Placement, rsc: Resource, node: Node) -> Drift | None:
+    arrival, host = cluster.assumed_arrival(rsc), container_host(placement, rsc)
+    run = current_run(rsc, arrival.source if arrival else node)
+    if _is_late_failure(rsc, node, run):
+        return None
+    is_paused = rsc.maintenance or node.maintenance
+    wanted = {(op.name, op.interval_ms) for op in rsc.configured_operations if op.enabled and not is_paused}
+    unwanted = [op for op in run if op.interval_ms and (op.task, op.interval_ms) not in wanted]
+    compared = (op for op in run if op not in unwanted and (op.interval_ms or op.task in _DIGESTED_TASKS))
+    stale = {op: digests for op in compared if (digests := find_stale_digests(rsc, node, op, host))}
+    may_cancel = (is_paused or cluster.options.stop_orphan_actions) and arrival is None
+    drift = Drift(node, unwanted if may_cancel else (), stale)
+    if arrival is not None and _can_keep_running(rsc, drift):
+        return None  # The entries are those of the source.
+    return drift if drift.unwanted or drift.stale else None
 
 
-def _is_compared(node: Node) -> bool:
-    return node.maintenance or (node.online and not (node.unclean or node.standby or node.shutdown))
+def _is_late_failure(rsc: Resource, node: Node, run: Sequence[Operation]) -> bool:
+    """Return whether nothing but failures of recurring operations has been recorded since a stop."""
+    has_only_failures = all(op.interval_ms and op.rc not in (OCF_OK, OCF_PROMOTED) for op in run)
+    return has_only_failures and any(op.task == "stop" and op.node is node for op in rsc.operations)
 
 
-def _has_other_agent(rsc: Resource, op: Operation) -> bool:
-    history = op.xml.getparent()
-    assert history is not None
-    return (
-        history.get("type") != rsc.agent_type
-        or history.get("class") != rsc.agent_class
-        or history.get("provider") != rsc.agent_provider
+def _can_keep_running(rsc: Resource, drift: Drift) -> bool:
+    """Return whether a reload and new monitors would replace all stale entries."""
+    return all(
+        RESTART_DIGEST not in digests and (op.interval_ms or (is_reloadable(rsc, op) and not rsc.start_pending))
+        for op, digests in drift.stale.items()
     )
 
 
-def _choose_remedy(cluster: Cluster, placement: Placement, rsc: Resource, node: Node, op: Operation) -> Remedy | None:
-    if op.interval_ms:
-        if rsc.maintenance or node.maintenance:
-            return Remedy.CANCEL
-        if find_configured_operation(rsc, op.task, op.interval_ms) is None:
-            return Remedy.CANCEL if cluster.options.stop_orphan_actions else None
-    elif op.task not in _DIGESTED_TASKS:
-        return None
-    match = compare_digests(rsc, node, op, container_host(placement, rsc))
-    if match is DigestMatch.ANY_PARAMETER_CHANGED:
-        if op.interval_ms:
-            return Remedy.RENEW
-        return Remedy.RELOAD if "op-restart-digest" in op.xml.attrib and not rsc.start_pending else Remedy.RESTART
-    return Remedy.RESTART if match is DigestMatch.RESTART_PARAMETER_CHANGED else None
+def _list_foreign_histories(cluster: Cluster, placement: Placement) -> Iterator[tuple[Resource, Node]]:
+    for rsc in placement.assignments:
+        agent = rsc.agent_class, rsc.agent_provider, rsc.agent_type
+        for node, op in {op.node: op for op in rsc.operations}.items():
+            history = op.xml.getparent()
+            assert history is not None
+            if (history.get("class"), history.get("provider"), history.get("type")) != agent:
+                # An inactive history of an anonymous clone belongs to the instance whose number it has.
+                yield rsc if node in rsc.running_on else cluster.resource_by_id.get(op.history_id, rsc), node

@@ -8,7 +8,7 @@ from quorate.model.cib.digests import parameters_digest
 
 from ..cluster import Cluster, Node, Requires, Resource
 from ..cluster.queries import parameters
-from .definitions import Changes, Remedy
+from .definitions import Changes
 from .terms import Step
 
 _SECRET_PARAMETERS = frozenset({"passwd", "password", "user"})
@@ -54,11 +54,10 @@ def _may_have_been_fenced(cluster: Cluster) -> bool:
 
 
 def _find_changed_device(changes: Changes, node: Node) -> str | None:
-    for rsc, own_changes in changes.by_resource.items():
-        for change in own_changes if rsc.is_fencing_device else ():
-            if change.node is node and change.remedy is not Remedy.CANCEL and not change.op.expired:
-                return f"the definition of {rsc.id} changed"
-    return None
+    changed = [rsc for rsc, host in changes.foreign_histories if host is node]
+    for rsc, drifts in changes.drifts.items():
+        changed += [rsc for drift in drifts if drift.node is node and not all(op.expired for op in drift.stale)]
+    return next((f"the definition of {rsc.id} changed" for rsc in changed if rsc.is_fencing_device), None)
 
 
 def _find_outdated_digest(cluster: Cluster, node: Node) -> str | None:
