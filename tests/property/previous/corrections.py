@@ -18,6 +18,7 @@ from quorate.core.scheduler.cluster import Role
 from quorate.core.scheduler.output.scores import list_score_lines
 from tests.machines.previous_scheduler import plan_with_previous
 from tests.property.drawn.plans import PacemakerCrashError, run_pacemaker, without_live_marks
+from tests.property.previous import node_corrections
 from tests.property.previous.facts import Fact, find_changes, list_facts
 
 
@@ -30,7 +31,8 @@ class Comparison:
         score_lines = list_score_lines(self.result.cluster, self.result.placement)
         self.facts = list_facts(self.result.graph, (line.text for line in score_lines))
         self.previous_graph, previous_scores = plan_with_previous(etree.tostring(cib), now)
-        self.changes = find_changes(list_facts(self.previous_graph, previous_scores), self.facts)
+        self.previous_facts = list_facts(self.previous_graph, previous_scores)
+        self.changes = find_changes(self.previous_facts, self.facts)
 
     @cached_property
     def violations(self) -> set[Violation]:
@@ -118,6 +120,29 @@ def _explain_repeated_promotion(comparison: Comparison) -> set[Fact]:
 CORRECTIONS = (
     Correction("checker", "The previous plan breaks a rule that the present one keeps.", _explain_by_checker),
     Correction("pacemaker", "Pacemaker 3 agrees with the present plan on this point.", _explain_by_pacemaker),
+    Correction(
+        "stray-monitor",
+        "A reconnected guest node gets only the monitors of what runs there.",
+        node_corrections.explain_stray_monitor,
+    ),
+    Correction(
+        "lost-connection",
+        "No action is sent over a connection that is gone by then.",
+        node_corrections.explain_lost_connection,
+    ),
+    Correction(
+        "unmanaged-notification",
+        "No action of an unmanaged instance is announced.",
+        node_corrections.explain_unmanaged_notification,
+    ),
+    Correction(
+        "named-cancellation",
+        "The cancellation of a pending monitor names it, like any other.",
+        node_corrections.explain_named_cancellation,
+    ),
+    Correction(
+        "certain-stop", "A stop need not wait for a probe that cannot avert it.", node_corrections.explain_certain_stop
+    ),
     Correction(
         "stopped-provider",
         "As in Pacemaker 3, no order of stops passes through a clone that runs nowhere.",

@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import enum
 from collections.abc import Mapping
 
 from quorate.model.cib.digests import parameters_digest
@@ -17,13 +16,6 @@ from .values import Entry
 
 FULL_DIGEST, RESTART_DIGEST = "op-digest", "op-restart-digest"
 _EXCLUDED_FROM_DIGEST = frozenset(("id", "crm_feature_set", "op-digest", "on_node", "on_node_uuid", "pcmk_external_ip"))
-
-
-class DigestMatch(enum.Enum):
-    MATCH = 0
-    RESTART_PARAMETER_CHANGED = 1  # A parameter that requires a restart has changed.
-    ANY_PARAMETER_CHANGED = 2
-    UNKNOWN = 3  # The entry has no digest.
 
 
 def needs_container_host_address(rsc: ResourceSettings) -> bool:
@@ -44,32 +36,6 @@ def operation_parameters(
     if interval_ms:
         pairs["CRM_meta_timeout"] = str(operation_settings(rsc, node, task, interval_ms).timeout_ms)
     return _own_parameters(rsc, task, interval_ms) | pairs
-
-
-def compare_digests(
-    rsc: ResourceSettings, node: NodeSettings, entry: Entry, host: NodeSettings | None = None
-) -> DigestMatch:
-    """Compare the entry with the configuration of its operation."""
-    task, recorded = entry.task, entry.xml.get
-    pairs = operation_parameters(rsc, node, task, entry.interval_ms, host)
-    secrets = recorded("op-secure-params", "").split()
-    is_masked = bool(secrets) and any(pairs.get(name) in ("****", MASKED) for name in secrets)  # It is a saved CIB.
-    if is_masked and _do_public_parameters_match(entry, pairs, secrets):
-        return DigestMatch.MATCH
-    if (restart_digest := recorded("op-restart-digest")) is not None:
-        names = recorded("op-force-restart")
-        restart_pairs = {name: value for name, value in pairs.items() if names is None or f" {name} " in names}
-        if parameters_digest(restart_pairs) != restart_digest:
-            return DigestMatch.RESTART_PARAMETER_CHANGED
-    if (digest := recorded("op-digest")) is None:
-        return DigestMatch.UNKNOWN
-    if digest == parameters_digest(pairs) or (
-        rsc.parameters_vary and _do_public_parameters_match(entry, pairs, secrets)
-    ):
-        return DigestMatch.MATCH
-    if not entry.interval_ms and _own_parameters(rsc, task, 0):
-        return DigestMatch.RESTART_PARAMETER_CHANGED
-    return DigestMatch.ANY_PARAMETER_CHANGED
 
 
 def find_stale_digests(

@@ -17,7 +17,9 @@ from ..steps.terms import Step, StepIndex
 from .edges import FORCES, PRECEDES, Addition, Edge, link
 
 
-def add_clearings(cluster: Cluster, placement: Placement, outlook: Outlook, changes: Changes, steps: StepIndex) -> Addition:
+def add_clearings(
+    cluster: Cluster, placement: Placement, outlook: Outlook, changes: Changes, steps: StepIndex
+) -> Addition:
     """Return the steps that clear fail counts."""
     cleanups = (*_list_void_counts(cluster, placement, changes), *cluster.cleanups)
     reasons = {(rsc, node): reason for rsc, node, reason in cleanups}
@@ -36,12 +38,16 @@ def add_clearings(cluster: Cluster, placement: Placement, outlook: Outlook, chan
     return Addition(clearings, edges)
 
 
-def add_deletions(cluster: Cluster, placement: Placement, outlook: Outlook, changes: Changes, steps: StepIndex) -> Addition:
+def add_deletions(
+    cluster: Cluster, placement: Placement, outlook: Outlook, changes: Changes, steps: StepIndex
+) -> Addition:
     """Return the steps that delete histories."""
     deletions, edges = [Step("lrm_delete", rsc, node) for rsc, node in cluster.expired_locks], []
     obsolete = dict.fromkeys((*changes.foreign_histories, *_list_abandoned_histories(placement)))
-    tidied = placement.assignments if cluster.options.remove_after_stop else ()
-    for rsc, node in obsolete | dict.fromkeys((rsc, node) for rsc in tidied for node in rsc.running_on):
+    tidied = [
+        (rsc, node) for rsc in placement.assignments if cluster.options.remove_after_stop for node in rsc.running_on
+    ]
+    for rsc, node in obsolete | dict.fromkeys(tidied):
         if placement.assignments[rsc].managed and not rsc.failed and node.online and node not in outlook.unclean:
             deletions.append(deletion := Step("delete", rsc, node, is_latent=(rsc, node) not in obsolete))
             edges += link(steps.of(rsc, "stop"), [deletion], PRECEDES, FORCES)
@@ -58,7 +64,9 @@ def add_maintenance_notice(cluster: Cluster) -> Addition:
 def _list_void_counts(cluster: Cluster, placement: Placement, changes: Changes) -> Iterator[Cleanup]:
     """Yield the fail counts that were run up under a definition that is gone."""
     for rsc in placement.assignments:
-        for node in (cluster.nodes[index] for index, own in rsc.fail_counts.items() if own.count and not own.is_expired):
+        for node in (
+            cluster.nodes[index] for index, own in rsc.fail_counts.items() if own.count and not own.is_expired
+        ):
             if is_healthy(node) and any(drift.node is node for drift in changes.drifts.get(rsc, ())):
                 yield Cleanup(rsc, node, "its definition has changed")
             elif rsc.removed and rsc.parent is None and cluster.options.stop_orphan_resources:
@@ -74,5 +82,9 @@ def _list_abandoned_histories(placement: Placement) -> Iterator[tuple[Resource, 
     for rsc in placement.assignments:
         is_own = rsc.parent is None or rsc.unique  # The instances of an anonymous clone share their history.
         for node in dict.fromkeys(op.node for op in rsc.operations) if rsc.removed and is_own else ():
-            if is_in_service(node) and not is_refreshed(rsc, node) and not (node.is_guest and is_leaving(placement, node)):
+            if (
+                is_in_service(node)
+                and not is_refreshed(rsc, node)
+                and not (node.is_guest and is_leaving(placement, node))
+            ):
                 yield rsc, node

@@ -144,7 +144,9 @@ def _order_new_roles(cluster: Cluster, placement: Placement, outlook: Outlook, s
     stopped_on = {node: _find_stopped(node) for node in suspects if cluster.policy.restart_before_fencing}
     for rsc in placement.assignments:
         name, is_host = fail_count_name(rsc), guest_connection_in(rsc) is not None
-        is_absent = stopped_on and all(name in names or (is_host and node.is_guest) for node, names in stopped_on.items())
+        is_absent = stopped_on and all(
+            name in names or (is_host and node.is_guest) for node, names in stopped_on.items()
+        )
         for step in (*steps.of(rsc, "start"), *steps.of(rsc, "promote")):
             if not (is_absent and _restores_role(steps, rsc, step)):
                 yield from link(_list_awaited_fencings(placement, outlook, rsc, step), [step], PRECEDES)

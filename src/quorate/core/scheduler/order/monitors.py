@@ -43,7 +43,9 @@ def add_monitors(cluster: Cluster, placement: Placement, outlook: Outlook, chang
     messages: list[Message] = []
     for rsc, wanted in placement.assignments.items():
         drifts = changes.drifts.get(rsc, ())
-        remedies = [each for drift in drifts for each in _list_remedies(plan, rsc, wanted, drift, rsc in changes.restarts)]
+        remedies = [
+            each for drift in drifts for each in _list_remedies(plan, rsc, wanted, drift, rsc in changes.restarts)
+        ]
         insertions += remedies
         if wanted.blocked or rsc.maintenance:
             continue
@@ -122,7 +124,9 @@ def _adjust_monitors(
         elif is_current and role > Role.STARTED:
             if rsc.role is Role.PROMOTED:
                 yield _Insertion(_cancellation(rsc, entries[0]), precedes=plan.steps.of(rsc, "demote"))
-            elif all(start.is_latent or start.obstacle for start in plan.steps.of(rsc, "start")):  # Otherwise the stop ends it in time.
+            elif all(
+                start.is_latent or start.obstacle for start in plan.steps.of(rsc, "start")
+            ):  # Otherwise the stop ends it in time.
                 yield _Insertion(_cancellation(rsc, entries[0]), precedes=plan.steps.of(rsc, "promote"))
 
 
@@ -171,7 +175,9 @@ def _cancellation(rsc: Resource, op: Operation, **meta: str) -> Step:
     return Step("cancel", rsc, op.node, op.interval_ms, meta={"operation": op.task, **meta}, name=name)
 
 
-def _list_remedies(plan: Plan, rsc: Resource, wanted: Assignment, drift: Drift, needs_restart: bool) -> Iterator[_Insertion]:
+def _list_remedies(
+    plan: Plan, rsc: Resource, wanted: Assignment, drift: Drift, needs_restart: bool
+) -> Iterator[_Insertion]:
     """Yield the cancellations of the unwanted operations, and the reload for stale parameters."""
     node, stops = drift.node, plan.taken(rsc, "stop")
     if not is_healthy(node):

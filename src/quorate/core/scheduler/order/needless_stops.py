@@ -200,7 +200,8 @@ def _list_hosted(placement: Placement) -> Iterator[_Consequence]:
         for host in filter(None, (assignment.node.remote_resource, rsc.container, address)):
             for kind in _REFRESH_KINDS:
                 yield (host.top_with_bundle, kind), (rsc, "anywhere")
-                yield (host.top_with_bundle, kind), (rsc.top, "here")
+                if assignment.node not in rsc.running_on:
+                    yield (host.top_with_bundle, kind), (rsc.top, "here")
 
 
 def _list_reliances(constraints: Constraints) -> Iterator[_Consequence]:

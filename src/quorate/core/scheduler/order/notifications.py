@@ -132,7 +132,9 @@ def _list_participants(placement: Placement, plan: Plan, members: Sequence[Resou
 def _list_announced_steps(plan: Plan, members: Sequence[Resource], phase: str) -> list[Step]:
     """Return the steps that are taken. Impossible stops outside guest nodes are listed too."""
     needed = [step for rsc in members for step in plan.steps.of(rsc, phase) if step in plan.needed]
-    return [step for step in needed if step.node and (plan.is_taken(step) or (phase == "stop" and not step.node.is_guest))]
+    return [
+        step for step in needed if step.node and (plan.is_taken(step) or (phase == "stop" and not step.node.is_guest))
+    ]
 
 
 def role_before(plan: Plan, rsc: Resource) -> Role:

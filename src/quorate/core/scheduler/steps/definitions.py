@@ -81,7 +81,7 @@ def _find_drift(cluster: Cluster, placement: Placement, rsc: Resource, node: Nod
     stale = {op: digests for op in compared if (digests := find_stale_digests(rsc, node, op, host))}
     may_cancel = (is_paused or cluster.options.stop_orphan_actions) and arrival is None
     drift = Drift(node, unwanted if may_cancel else (), stale)
-    if arrival is not None and _can_keep_running(rsc, drift):
+    if arrival is not None and (_can_keep_running(rsc, drift) or not is_in_service(arrival.source)):
         return None  # The entries are those of the source.
     return drift if drift.unwanted or drift.stale else None
 

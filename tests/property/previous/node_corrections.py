@@ -1,0 +1,134 @@
+"""The predicates of those corrections that concern probes, connections, monitors and notifications."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, NamedTuple
+
+from quorate.campaigns.plan_checker import read_configuration
+from quorate.core.scheduler.cluster import Node, Resource
+from quorate.core.scheduler.cluster.queries import primitives_below
+from quorate.core.scheduler.steps.connections import is_healthy
+from quorate.core.scheduler.steps.probes import is_refreshed
+from quorate.model.graph import Action, ActionKind
+from tests.property.previous.facts import Fact
+
+if TYPE_CHECKING:
+    from tests.property.previous.corrections import Comparison
+
+
+class _Call(NamedTuple):
+    """An action of a resource in the previous plan."""
+
+    action: Action
+    rsc: Resource
+    node: Node
+
+
+def _read_calls(comparison: Comparison) -> dict[str, _Call]:
+    cluster, calls = comparison.result.cluster, {}
+    for action in (action for synapse in comparison.previous_graph.synapses for action in synapse.actions):
+        rsc = cluster.resource_by_id.get(action.resource_long_id or action.resource)
+        if action.kind is ActionKind.RESOURCE and rsc is not None:
+            calls[f"{action.operation}:{action.key}@{action.node}"] = _Call(
+                action, rsc, cluster.node_by_name[action.node]
+            )
+    return calls
+
+
+def _list_changes(comparison: Comparison, kind: str) -> Iterator[tuple[Fact, _Call]]:
+    """Yield the changes of one kind whose subject is in the previous plan."""
+    calls = _read_calls(comparison)
+    return ((fact, calls[fact.subject]) for fact in comparison.changes if fact.kind == kind and fact.subject in calls)
+
+
+def explain_stray_monitor(comparison: Comparison) -> set[Fact]:
+    """Return the lost monitors on a reconnected guest node that did not wait for their stopped resource to start there."""
+    plan, calls = comparison.result.plan, _read_calls(comparison)
+    starts = {(call.rsc, call.node): name for name, call in calls.items() if call.action.operation == "start"}
+    return {
+        fact
+        for fact, (action, rsc, node) in _list_changes(comparison, "action")
+        if action.operation == "monitor" and not action.key.endswith("_0")
+        if node.is_guest and plan.taken(node.remote_resource, "start") and plan.taken(rsc, "stop", node)
+        if Fact("order", fact.subject, starts.get((rsc, node), "")) not in comparison.previous_facts
+    }
+
+
+def explain_lost_connection(comparison: Comparison) -> set[Fact]:
+    """Return the lost cancellations on nodes without a connection, and the routers that follow a restarted one."""
+    plan, explained = comparison.result.plan, set()
+    for fact, (action, _, node) in _list_changes(comparison, "action"):
+        if action.operation == "cancel" and node.is_remote_or_guest and not is_healthy(node):
+            explained.add(fact)
+    for fact, (_, _, node) in _list_changes(comparison, "parameter"):
+        for start in plan.taken(node.remote_resource, "start") if fact.detail.startswith(".router_node=") else ():
+            wait = Fact("order", fact.subject, f"start:{start.key}@{start.node.name}")
+            if {wait, Fact("parameter", fact.subject, f".router_node={start.node.name}")} <= comparison.facts:
+                explained.add(fact)
+    return explained
+
+
+def explain_unmanaged_notification(comparison: Comparison) -> set[Fact]:
+    """Return what was announced only about unmanaged instances, which get no action."""
+    assignments, explained = comparison.result.placement.assignments, set()
+
+    def list_unmanaged(rsc: Resource) -> set[str]:
+        return {part.id for part in primitives_below(rsc.top) if not assignments[part].managed}
+
+    def list_announced(action: Action, task: str) -> list[str]:
+        return action.attributes.get(f"CRM_meta_notify_{task}_resource", "").split()
+
+    for fact, (action, rsc, _) in _list_changes(comparison, "action"):
+        task, unmanaged = action.attributes.get("CRM_meta_notify_operation"), list_unmanaged(rsc)
+        if task and unmanaged and unmanaged.issuperset(list_announced(action, task)):
+            explained.add(fact)
+    for fact, (action, rsc, _) in _list_changes(comparison, "parameter"):
+        if match := re.match("CRM_meta_notify_(start|stop|promote|demote)_", fact.detail):
+            announced = list_announced(action, match[1])
+            kept = [name for name in announced if name not in list_unmanaged(rsc)]
+            variable = Fact("parameter", fact.subject, f"{match[0]}resource={' '.join(kept) or ' '}")
+            if kept != announced and variable in comparison.facts:
+                explained.add(fact)
+    return explained
+
+
+def explain_named_cancellation(comparison: Comparison) -> set[Fact]:
+    return {
+        fact
+        for fact in comparison.changes & comparison.facts
+        if fact.subject.startswith("cancel:") and fact.detail == "CRM_meta_name=monitor"
+    }
+
+
+def explain_certain_stop(comparison: Comparison) -> set[Fact]:
+    """Return the lost waits of a final stop for a first probe that cannot avert it, and what has followed from them.
+
+    The probed resource is no dependent, and no provider that is to run for a resource that has a node.
+    """
+    result, calls = comparison.result, _read_calls(comparison)
+    configuration = read_configuration(comparison.cib, comparison.now)
+
+    def is_provider(first: Resource, then: Resource) -> bool:
+        return configuration.resource_id(then.id) in configuration.later_ids(configuration.resource_id(first.id))
+
+    def is_idle_wait(probe: _Call, stop: _Call) -> bool:
+        is_pair = probe.action.key.endswith("_monitor_0") and stop.action.operation == "stop"
+        if not is_pair or is_refreshed(probe.rsc, probe.node) or result.plan.taken(stop.rsc, "start"):
+            return False
+        if probe.rsc.top_with_bundle is stop.rsc.top_with_bundle or stop.rsc.is_remote_connection:
+            return False
+        are_wanted = all(result.placement.nodes_of(call.rsc.top) for call in (probe, stop))
+        return not is_provider(stop.rsc, probe.rsc) and not (are_wanted and is_provider(probe.rsc, stop.rsc))
+
+    lost = [fact for fact in comparison.changes - comparison.facts if {fact.subject, fact.detail} <= calls.keys()]
+    idle = {fact for fact in lost if is_idle_wait(calls[fact.detail], calls[fact.subject])}
+    return idle | {
+        fact
+        for fact in lost
+        for wait in idle
+        if fact.detail == wait.detail and Fact("order", fact.subject, wait.subject) in comparison.facts
+        if calls[fact.subject].rsc.top is not calls[fact.detail].rsc.top
+        if not is_provider(calls[fact.subject].rsc, calls[fact.detail].rsc)
+    }

@@ -1,0 +1,82 @@
+"""Tests for the rarer rules on probes, guest nodes and monitors in docs/dev/scheduler/{nodes,output}.md."""
+
+from tests.build import LOST, clone, meta, op, operations, primitive
+from tests.unit.core.scheduler.colocated_clones_helpers import ordered
+from tests.unit.core.scheduler.policy_helpers import (
+    ABSENT,
+    FAILED,
+    FAR,
+    FENCING,
+    IN_FLIGHT,
+    MONITORED,
+    OUTDATED,
+    POWER,
+    STARTED,
+    STOPPED,
+    Calls,
+    add_remote,
+    build,
+    connected,
+    ran,
+)
+
+MACHINE = primitive("vm", meta("vm", remote_node="guest"))
+RUNNING_GUEST = ran("vm", STARTED) + connected("guest", STARTED)
+NO_GUEST = ran("vm", ABSENT) + connected("guest", ABSENT)
+
+
+def banned(rsc, *nodes):
+    return "".join(f'<rsc_location id="{rsc}-{node}" rsc="{rsc}" node="{node}" score="-INFINITY"/>' for node in nodes)
+
+
+def test_the_recovery_from_a_lost_node_waits_for_the_probe_of_a_refreshed_provider():
+    histories = {"n1": ran("a", STARTED) + ran("b", ABSENT), "n2": ran("a", sought="true"), "n3": ran("b", STARTED)}
+    resources, constraints = POWER + primitive("a") + primitive("b"), ordered("a", "b") + banned("b", "n1")
+    calls = Calls(build(resources, constraints, **histories, states={3: LOST}, **FENCING))
+    assert calls.in_order("a probe n2", "b start n2")
+
+
+def test_a_restart_on_a_remote_node_waits_for_the_probe_of_its_refreshed_connection():
+    constraints = banned("a", "n1", "n2") + banned("far", "n2")
+    root = build(FAR + primitive("a"), constraints, n1=connected("far", STARTED), n2=connected("far", sought="true"))
+    assert Calls(add_remote(root, "far", ran("a", STARTED | OUTDATED))).in_order("far probe n2", "a stop far")
+
+
+def test_an_instance_without_its_interleaved_provider_stops_after_the_probe_of_that():
+    resources = clone("lower", primitive("a")) + clone("upper", primitive("b"), interleave="true")
+    constraints = ordered("lower", "upper") + banned("lower", "n1", "n2") + banned("upper", "n2")
+    assert Calls(build(resources, constraints, n1=ran("b", STARTED))).in_order("a probe n1", "b stop n1")
+
+
+def test_nothing_is_probed_on_a_guest_whose_start_is_in_flight():
+    root = build(MACHINE + primitive("a"), banned("vm", "n2"), n1=ran("vm", STARTED | IN_FLIGHT), n2=NO_GUEST)
+    assert "guest start n1" in Calls(root)
+    assert "a probe guest" not in Calls(root)
+
+
+def test_no_monitor_starts_on_a_guest_that_the_resource_leaves():
+    watched = primitive("a", operations(op("a", "monitor", "10s")))
+    root = build(MACHINE + watched, banned("vm", "n1") + banned("a", "guest", "n2"), n1=RUNNING_GUEST, n2=NO_GUEST)
+    calls = Calls(add_remote(root, "guest", ran("a", STARTED, MONITORED)))
+    assert calls.in_order("a stop guest", "guest start n2")
+    assert {name for name in calls.by_name if name.startswith("a monitor")} == {"a monitor n1"}
+
+
+def test_no_history_is_deleted_on_a_guest_that_stops():
+    root = build(MACHINE, banned("vm", "n1", "n2"), n1=RUNNING_GUEST, n2=NO_GUEST)
+    assert Calls(add_remote(root, "guest", ran("old", STARTED))).changes == {
+        "old stop guest",
+        "guest stop n1",
+        "vm stop n1",
+    }
+
+
+def test_a_failed_guest_restarts_in_place_without_waiting_for_an_unrelated_fencing():
+    failed = ran("vm", STARTED, MONITORED | FAILED) + connected("guest", STARTED)
+    root = build(POWER + MACHINE, banned("vm", "n2"), n1=failed, n2=NO_GUEST, n3=NO_GUEST, states={3: LOST}, **FENCING)
+    assert not Calls(add_remote(root, "guest")).in_order("reboot n3", "vm start n1")
+
+
+def test_a_monitor_that_a_stop_has_ended_is_not_cancelled():
+    assert "a cancel n1" in Calls(build(primitive("a"), n1=ran("a", STARTED, MONITORED | FAILED)))
+    assert "a cancel n1" not in Calls(build(primitive("a"), n1=ran("a", STOPPED, MONITORED | FAILED)))
