@@ -2,14 +2,16 @@
 
 import pytest
 
-from tests.build import clone, meta, primitive
+from tests.build import LOST, clone, meta, primitive
 
 from .policy_helpers import (
     ABSENT,
     CONNECTION,
     FAILED,
+    FENCING,
     MONITORED,
     OUTDATED,
+    POWER,
     PROMOTED,
     STARTED,
     STOPPED,
@@ -113,3 +115,9 @@ def test_a_rival_waits_only_for_the_stop_on_the_target_of_a_begun_migration():
     calls = Calls(build(guest + primitive("app"), constraints, n1=source, n2=target))
     assert calls.in_order("vm stop n2", "vm stop n1") and calls.in_order("vm stop n2", "app start n2")
     assert not calls.in_order("vm stop n1", "app start n2")
+
+
+def test_a_group_that_has_failed_over_does_not_restart_for_its_stops_on_the_lost_node():
+    group = f'<group id="web">{meta("web", requires="quorum")}{primitive("ip")}{primitive("app")}</group>'
+    histories = ran("ip", STARTED) + ran("app", STARTED)
+    assert Calls(build(POWER + group, n1=histories, n2=histories, states={2: LOST}, **FENCING)).changes == {"reboot n2"}

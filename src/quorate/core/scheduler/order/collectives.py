@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
-from itertools import combinations, pairwise, takewhile
+from itertools import combinations, pairwise, product, takewhile
 
 from ..cluster import BUNDLE, CLONE, GROUP, Cluster, Resource
 from ..cluster.queries import is_ordered, replicas_of
 from ..policy import Policy
-from ..steps.routes import Routes
+from ..steps.routes import Route, Routes
 from ..steps.terms import PHASE_ENDS, Step, StepIndex, confirmation_task
 from .edges import BLOCKS, ENABLES, FORCES, PRECEDES, SUPPORTS, Addition, Edge, link
 from .phases import ASCENTS, ROLE_CHANGES, confirmations_of, ends_of, members_of, milestone, proofs_of, work_of
@@ -76,7 +76,7 @@ def list_member_edges(
         yield from link(later_stops, stops, PRECEDES, hold)
         is_returning = cluster.assumptions.counts_guests_as_arrived and earlier.id in cluster.begun_migrations
         if renewal or not (is_returning and later.migratable):
-            yield from link(stops, later_stops, FORCES)
+            yield from _force_stops(routes[earlier], stops, later_stops)
         stops_beneath[later] = stops or stops_beneath.get(earlier, ())
         if not routes[earlier].sources:
             yield from link(later_stops, starts, PRECEDES, *(() if routes[earlier].awaited_task else (hold,)))
@@ -84,6 +84,13 @@ def list_member_edges(
         if earlier.top.promotable:
             yield from link(proofs_of(steps, earlier, "promote"), steps.of(later, "promote"), PRECEDES, ENABLES, FORCES)
             yield from link(steps.of(later, "demote"), steps.of(earlier, "demote"), PRECEDES)
+
+
+def _force_stops(route: Route, stops: Sequence[Step], later_stops: Sequence[Step]) -> Iterator[Edge]:
+    """If a member stays where it is, its stop on another node concerns only that node."""
+    for stop, later_stop in product(stops, later_stops):
+        if route.is_interrupted or stop.node in (route.target, later_stop.node):
+            yield Edge(stop, FORCES, later_stop)
 
 
 def _list_phases(rsc: Resource) -> Sequence[str]:
@@ -104,14 +111,14 @@ def _enclose_members(policy: Policy, steps: StepIndex, rsc: Resource, task: str)
     yield from link(_list_bundle_starts(steps, rsc) if rsc.kind is BUNDLE and task == "start" else [end], [begin], FORCES)
     yield from link([end], steps.of(rsc, confirmation_task(task)), PRECEDES, ENABLES, FORCES)
     members = members_of(rsc, task)
-    for member in members if _depends_on_members(policy, task) else ():
+    member_ends = [step for member in members for step in ends_of(steps, member, task)]
+    if _depends_on_members(policy, task):
         if rsc.kind is not GROUP:
-            yield from link(ends_of(steps, member, task), [end], SUPPORTS)
+            yield from link(member_ends, [end], SUPPORTS)
         elif task != "demote":
-            yield from link(proofs_of(steps, member, task), [end], ENABLES)
-    for member in members:
-        yield from link([begin], steps.of(member, task), *opening)
-        yield from link(ends_of(steps, member, task), [end], PRECEDES, FORCES)
+            yield from link([step for member in members for step in proofs_of(steps, member, task)], [end], ENABLES)
+    yield from link([begin], [step for member in members for step in steps.of(member, task)], *opening)
+    yield from link(member_ends, [end], PRECEDES, FORCES)
     if rsc.bundle is not None and (clone := rsc.bundle.child) is not None:
         yield from link([begin], steps.of(clone, task), PRECEDES)
         yield from link(confirmations_of(steps, clone, task), [end], PRECEDES, FORCES)

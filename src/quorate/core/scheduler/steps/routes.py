@@ -62,12 +62,6 @@ def _find_route(
         return _hold_route(rsc, route)
     if not sources:
         return route
-    if (
-        route.target_role is Role.PROMOTED
-        and lacks_quorum(cluster, rsc)
-        and cluster.quorum_policy is QuorumPolicy.DEMOTE
-    ):
-        route = route._replace(target_role=Role.UNPROMOTED)
     source = current_node(rsc)
     copies = [node for node in sources if rsc.requires >= Requires.FENCING or (node.online and not node.unclean)]
     if rsc.partial_migration_target is not None:
