@@ -25,6 +25,7 @@ class Policy(msgspec.Struct, frozen=True, kw_only=True):
     joining_node: bool  # A joining node's services keep running untouched, with or without fencing.
     unrecovered_failure: bool  # A monitor's failure does not expire before its recovery.
     begun_migration: bool  # A live migration between healthy nodes finishes before anything else happens to its guest.
+    outdated_migration: bool  # A wrong clock does not revive a migration that has been given up.
     possible_arrival: bool  # Without quorum, a guest is stopped on the node to which it may have migrated.
     disconnected_guest: bool  # A guest node is not fenced while it is only probed or migrated.
     unmanaged_guest: bool  # A failure on a guest node blocks the resource if the container is unmanaged.

@@ -30,7 +30,7 @@ def draw_conclusions(tallies: Tallies) -> None:
     for node in tallies.nodes:
         if node.connection is not None and node.shutdown:
             node.connection.limit = Role.STOPPED, "remote shutdown"
-        if node.connection is not None and node.connection.failed and node.unclean:
+        if node.connection is not None and node.connection.failed and node.connection.settings.managed and node.unclean:
             node.lacks_status_entry = False  # A new connection does not revoke the fencing.
     _stop_possible_arrivals(tallies)
     if tallies.cluster.policy.bundle_daemon:

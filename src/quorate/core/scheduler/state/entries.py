@@ -135,14 +135,16 @@ def is_in_flight(entry: Entry) -> bool:
     return entry.is_pending and not entry.interval_ms and entry.xml.get("crm-debug-origin") == PENDING_ORIGIN
 
 
-def is_later(entry: Entry, other: Entry) -> bool:
-    """Compare entries of different nodes, by their time. Within one second, the transitions of one DC decide."""
-    if entry.last_change and other.last_change and entry.last_change != other.last_change:
-        return entry.last_change > other.last_change
+def is_later(entry: Entry, other: Entry, trusts_clocks: bool) -> bool:
+    """Compare entries of different nodes, by their times and by the transitions of one DC."""
     (dc, number), (other_dc, other_number) = _read_transition(entry), _read_transition(other)
-    if dc == other_dc and (number != other_number or number == _SIMULATED_TRANSITION):
-        return number >= other_number
-    return entry.is_pending
+    times = entry.last_change or 0, other.last_change or 0
+    is_timed = all(times) and times[0] != times[1]
+    if dc == other_dc and number != other_number and not (is_timed and trusts_clocks):
+        return number > other_number
+    if is_timed:
+        return times[0] > times[1]
+    return entry.is_pending or number == other_number == _SIMULATED_TRANSITION
 
 
 def is_last_failure(entry: Entry) -> bool:

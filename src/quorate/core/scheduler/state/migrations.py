@@ -48,7 +48,7 @@ _PROGRESS = (
     ("outdated settled", "", Progress.PAST),
     ("arrived", "", Progress.ARRIVED),
     ("online", "known", Progress.HERE),
-    ("online reachable", "settled refused", Progress.HALFWAY),
+    ("online reachable", "settled refused restarted", Progress.HALFWAY),
     ("online", "settled", Progress.BOTH),
     ("outdated", "", Progress.HERE),
     ("", "", Progress.STRANDED),
@@ -74,10 +74,12 @@ def read_migration(tallies: Tallies, node: NodeTally, history: History, entry: E
     ]
     answer = answers[-1] if answers else None
     has_arrived = answer is not None and (answer.rc, answer.status) == (OCF_OK, OP_STATUS_COMPLETE)
+    trusts_clocks = not tallies.cluster.policy.outdated_migration
     if answer is None or (result >= Result.SOFT and not has_arrived):
-        later = [other for other in far_entries if is_later(other, entry)]
+        later = [other for other in far_entries if is_later(other, entry, trusts_clocks)]
     else:
         later = _list_later(far_entries, answer)
+    later_here = _list_later(history.entries, entry)
     signs = {
         "failed": result >= Result.SOFT,
         "departure": is_departure,
@@ -85,8 +87,9 @@ def read_migration(tallies: Tallies, node: NodeTally, history: History, entry: E
         "outdated": any(
             other.task in _MOVING_TASKS
             and not (has_arrived and result is Result.SUCCESS and other.task == "stop" and is_in_flight(other))
-            for other in _list_later(history.entries, entry)
+            for other in later_here
         ),
+        "restarted": not trusts_clocks and any(other.task == "start" for other in later_here),
         "online": peer is not None and peer.online,
         "known": is_known,
         "answered": answer is not None,
