@@ -108,7 +108,9 @@ def _enclose_members(policy: Policy, steps: StepIndex, rsc: Resource, task: str)
     (begin,), (end,) = steps.of(rsc, task), ends_of(steps, rsc, task)
     opening = (PRECEDES, ENABLES) if task in ASCENTS else (PRECEDES,)
     yield from link([begin], [end], *opening)
-    yield from link(_list_bundle_starts(steps, rsc) if rsc.kind is BUNDLE and task == "start" else [end], [begin], FORCES)
+    yield from link(
+        _list_bundle_starts(steps, rsc) if rsc.kind is BUNDLE and task == "start" else [end], [begin], FORCES
+    )
     yield from link([end], steps.of(rsc, confirmation_task(task)), PRECEDES, ENABLES, FORCES)
     members = members_of(rsc, task)
     member_ends = [step for member in members for step in ends_of(steps, member, task)]

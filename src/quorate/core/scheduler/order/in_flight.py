@@ -41,7 +41,14 @@ def adopt_in_flight(cluster: Cluster, routes: Routes, plan: Plan) -> Plan:
 
 def _is_lasting(pending: PendingOperation, route: Route, plan: Plan) -> bool:
     rsc, node, task = pending.rsc, pending.node, pending.op.task
-    if rsc.failed or node.unclean or node.pending or not node.online or list(route.sources) != [node] or route.target is not node:
+    if (
+        rsc.failed
+        or node.unclean
+        or node.pending
+        or not node.online
+        or list(route.sources) != [node]
+        or route.target is not node
+    ):
         return False
     if task == "promote" and route.target_role < Role.PROMOTED:
         return False

@@ -26,7 +26,10 @@ _EDGES: dict[tuple[str, str], tuple[EdgeKind, ...]] = {
 }
 _EDGES_WITHOUT_NEW_PROMOTION = _EDGES | {("demote", "promote"): (PRECEDES,)}
 # An unmanaged primitive passes a restart on to its dependents, and keeps running.
-_EDGES_WHILE_UNMANAGED = _EDGES_WITHOUT_NEW_PROMOTION | {("start", "stop"): (FORCES,), ("stop", "start"): (PRECEDES, FORCES)}
+_EDGES_WHILE_UNMANAGED = _EDGES_WITHOUT_NEW_PROMOTION | {
+    ("start", "stop"): (FORCES,),
+    ("stop", "start"): (PRECEDES, FORCES),
+}
 
 
 def list_primitive_edges(policy: Policy, route: Route, steps: Sequence[Step]) -> Iterator[Edge]:

@@ -80,4 +80,6 @@ def _has_dependent_on(draft: Draft, clone: Resource, node: Node) -> bool:
 
 
 def _has_spare_node(cluster: Cluster, collective: Resource) -> bool:
-    return len(instances_of(collective)) < len(cluster.nodes) * (collective.clone.clone_node_max if collective.clone else 1)
+    return len(instances_of(collective)) < len(cluster.nodes) * (
+        collective.clone.clone_node_max if collective.clone else 1
+    )

@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING
 from ..cluster import Assumptions, Cluster
 from ..configuration import read_configuration, review_agent_settings
 from .assembly import Assembly
-from .conclusions import assume_fenced, draw_conclusions, fence_for_impossible_stops, update_shutdown_locks
+from .conclusions import assume_fenced, draw_conclusions, fence_for_impossible_stops
 from .fail_counts import retry_failed_starts
+from .locks import settle_locks
 from .migrations import continue_migrations
 from .survey import Survey
 from .tallies import Tallies
@@ -32,12 +33,13 @@ def unpack(cib: etree._Element, now: int, assumptions: Assumptions | None = None
         retry_failed_starts(tallies)
     if assumptions is None:
         draw_conclusions(tallies)
+        settle_locks(tallies, is_planning=False)
         return Assembly(tallies, Assumptions()).build()
     for name, reason in assumptions.fenced.items():
         assume_fenced(tallies, tallies.node_by_name[name], reason)
     draw_conclusions(tallies)
     fence_for_impossible_stops(tallies)
-    update_shutdown_locks(tallies)
+    settle_locks(tallies, is_planning=True)
     continue_migrations(tallies, assumptions.counts_guests_as_arrived)
     for rsc in filter(None, map(tallies.find, assumptions.blocked)):
         rsc.block(is_serving=rsc.serves_while_blocked or not rsc.blocked)

@@ -6,14 +6,12 @@ Source: docs/dev/scheduler/state.md, "Conclusions".
 from __future__ import annotations
 
 from quorate.model.sentences import LocalizedText, say
-from quorate.model.values import parse_integer
 
 from ..cluster import BUNDLE, UNSUPPORTED_REASON, OnFail, Role
 from ..cluster.queries import operation_settings
-from ..configuration.options import ms_to_seconds
 from .consequences import apply_multiple_active
 from .nodes import demand_fencing
-from .tallies import NodeTally, Tallies
+from .tallies import NodeTally, ResourceTally, Tallies
 
 
 def draw_conclusions(tallies: Tallies) -> None:
@@ -28,10 +26,11 @@ def draw_conclusions(tallies: Tallies) -> None:
             tuple(container.running_on[:1]) if parent and parent.settings.kind is BUNDLE else (node,)
         )
     for node in tallies.nodes:
-        if node.connection is not None and node.shutdown:
-            node.connection.limit = Role.STOPPED, "remote shutdown"
-        if node.connection is not None and node.connection.failed and node.connection.settings.managed and node.unclean:
-            node.lacks_status_entry = False  # A new connection does not revoke the fencing.
+        if node.connection is not None:
+            _conclude_remote(node, node.connection)
+    for (rsc, node), role in tallies.sound_copies.items():
+        for host in (node, *(node.container.running_on if node.container else ())) if rsc.settings.priority else ():
+            host.priority += rsc.settings.priority + (role is Role.PROMOTED)
     _stop_possible_arrivals(tallies)
     if tallies.cluster.policy.bundle_daemon:
         _disable_unsupported_bundles(tallies)
@@ -58,21 +57,12 @@ def fence_for_impossible_stops(tallies: Tallies) -> None:
                 demand_fencing(node, say("reasons.unrunnable"))
 
 
-def update_shutdown_locks(tallies: Tallies) -> None:
-    """Lock each ordinary service to its node if that shuts down. The lock of one that runs anyway has ended."""
-    options, now = tallies.cluster.options, tallies.cluster.now
-    for rsc in tallies.resources if options.shutdown_lock else ():
-        settings, top = rsc.settings, rsc.slot.top
-        if top.parent or top.settings.clone or settings.is_fencing_device or settings.is_remote_connection:
-            rsc.lock = None
-        elif rsc.lock and rsc.running_on:
-            tallies.expired_locks.append((rsc, rsc.lock[0]))
-            rsc.lock = None
-        elif [node.shutdown and not node.unclean for node in rsc.running_on] == [True]:
-            node = rsc.running_on[0]
-            rsc.lock = node, parse_integer(node.settings.attributes.get("shutdown", "")) or now
-            if limit := ms_to_seconds(options.shutdown_lock_limit_ms):
-                tallies.reader.request_recheck(rsc.lock[1] + limit + 1)
+def _conclude_remote(node: NodeTally, connection: ResourceTally) -> None:
+    node.is_holding &= bool(node.running)
+    if node.shutdown:
+        connection.limit = Role.STOPPED, "its node is leaving"
+    if node.unclean and connection.failed and (connection.settings.managed or connection.must_stop_on):
+        node.lacks_status_entry = False  # The recovery of the connection does not revoke the fencing.
 
 
 def _stop_possible_arrivals(tallies: Tallies) -> None:

@@ -12,6 +12,7 @@ from quorate.model.return_codes import OP_STATUS_NOT_CONNECTED
 from quorate.model.sentences import say
 
 from ..cluster import MultipleActive, OnFail, QuorumPolicy, Requires, Role
+from .entries import DEGRADED_RCS
 from .migrations import find_target
 from .nodes import demand_fencing, is_guest_being_probed, is_guest_migrating
 from .tallies import NodeTally, Record, ResourceTally, Tallies
@@ -60,20 +61,19 @@ def apply_verdict(tallies: Tallies, rsc: ResourceTally, node: NodeTally, verdict
         _handle_absence(tallies, rsc, node, has_failed=has_failed)
     if has_failed and not node.unclean:  # Otherwise the fencing is the response.
         _meet_demands(tallies, rsc, node, _DEMANDS[verdict.response], is_active)
+    if is_active and not has_failed and node not in rsc.running_on:
+        tallies.sound_copies[rsc, node] = verdict.role
     if is_active:
-        add_copy(tallies, rsc, node, verdict.role, has_failed=has_failed)
+        add_copy(tallies, rsc, node, verdict.role)
 
 
-def add_copy(tallies: Tallies, rsc: ResourceTally, node: NodeTally, role: Role, *, has_failed: bool) -> None:
+def add_copy(tallies: Tallies, rsc: ResourceTally, node: NodeTally, role: Role) -> None:
     """Count the primitive as active on the node."""
     rsc.role = max(rsc.role, role)
     if node in rsc.running_on:
         return
     rsc.running_on.append(node)
     node.running.append(rsc)
-    if rsc.settings.priority and not has_failed:
-        for beneficiary in (node, *(node.container.running_on if node.container else ())):
-            beneficiary.priority += rsc.settings.priority + (role is Role.PROMOTED)
     if node.maintenance:
         rsc.override(managed=False, maintenance=True)
     if not rsc.settings.unique:
@@ -102,7 +102,7 @@ def apply_multiple_active(tallies: Tallies, rsc: ResourceTally) -> None:
 
 def _note_failure(tallies: Tallies, record: Record, effect: Effect) -> None:
     rsc, node, entry = record
-    if entry not in tallies.expired_warnings:
+    if not (entry.rc in DEGRADED_RCS and entry in tallies.old_entries):
         tallies.failures.append(record)
     rsc.failure_ignored |= effect.is_ignored
     if effect.blocks:

@@ -15,7 +15,7 @@ from ..cluster import Entry, FailCount, OnFail
 from ..cluster.digests import find_stale_digests, needs_container_host_address
 from ..cluster.queries import is_masked_probe, operation_settings, strip_instance_number
 from ..configuration.options import ms_to_seconds
-from .entries import DEGRADED_RCS, STATE_RCS, Result, classify, is_in_flight, is_last_failure
+from .entries import STATE_RCS, Result, classify, is_in_flight, is_last_failure
 from .tallies import NodeTally, ResourceTally, Tallies
 
 START_RETRY_DELAY_MS = 30_000
@@ -55,10 +55,10 @@ def count_name(rsc: ResourceTally) -> str:
 
 def drop_expired(tallies: Tallies, rsc: ResourceTally, node: NodeTally, entries: Sequence[Entry]) -> Sequence[Entry]:
     """Return the entries that still count, and request the cleanups for the others."""
-    now, total = tallies.cluster.now, count_failures(tallies, rsc, node)
-    if total.count and _has_blocking_failure(rsc, entries):
+    if node.fail_counts.get(count_name(rsc), _NO_FAILURES).count and _has_blocking_failure(rsc, entries):
         rsc.override(failure_timeout_ms=0)
         return entries
+    now, total = tallies.cluster.now, count_failures(tallies, rsc, node)
     timeout = ms_to_seconds(rsc.settings.failure_timeout_ms)
     expiries = {
         entry: entry.last_change + timeout
@@ -80,12 +80,12 @@ def drop_expired(tallies: Tallies, rsc: ResourceTally, node: NodeTally, entries:
         if time <= now and not (entry.interval_ms and _awaits_fencing(tallies, rsc))
     ]
     if old and total.count:
-        tallies.cleanups[rsc, node] = "it expired"
+        tallies.cleanups[rsc, node] = "failure-timeout has passed"
     elif rsc.settings.remote_reconnect_ms and any(map(is_last_failure, old)):
-        tallies.cleanups[rsc, node] = "reconnect interval is set"
+        tallies.cleanups[rsc, node] = "reconnect_interval has passed"
     expired = [entry for entry in unexpected if entry in old and _can_expire(entry, node)]
     tallies.expired_entries.update(expired)
-    tallies.expired_warnings.update(entry for entry in old if entry.rc in DEGRADED_RCS)
+    tallies.old_entries.update(old)
     # What came before a probe that found the resource unusable is no better than that probe.
     first = max((entries.index(entry) for entry in expired if is_masked_probe(entry)), default=0)
     return [entry for entry in entries[first:] if entry not in expired]
@@ -97,12 +97,17 @@ def retry_failed_starts(tallies: Tallies) -> None:
     for rsc in (rsc for rsc in tallies.resources if failing_nodes and _is_retried(tallies, rsc)):
         name = count_name(rsc)
         for node in failing_nodes:
-            attributes = node.settings.attributes
-            if f"fail-count-{name}#start_0" in attributes and f"fail-count-{name}#stop_0" not in attributes:
+            counted = _list_counted_operations(node, name) if name in node.fail_counts else ()
+            if "start_0" in counted and "stop_0" not in counted and (rsc, node) not in tallies.cleanups:
                 retry_at = node.fail_counts[name].last_failure + START_RETRY_DELAY_MS // 1000
                 tallies.reader.request_recheck(retry_at)
                 if retry_at <= tallies.cluster.now:
-                    tallies.cleanups.setdefault((rsc, node), "its start is tried again")
+                    tallies.cleanups[rsc, node] = "its start is tried again"
+
+
+def _list_counted_operations(node: NodeTally, name: str) -> list[str]:
+    parts = (attribute.partition("#") for attribute in node.settings.attributes)
+    return [operation for head, _, operation in parts if f"fail-count-{name}" in (head, strip_instance_number(head))]
 
 
 def _is_retried(tallies: Tallies, rsc: ResourceTally) -> bool:
@@ -112,12 +117,16 @@ def _is_retried(tallies: Tallies, rsc: ResourceTally) -> bool:
         return False
     may_block = any(op.xml.get("on-fail") == "block" for op in settings.configured_operations)
     has_own_rule = may_block or "failure-timeout" in settings.meta or not settings.migration_threshold
-    return not (has_own_rule or rsc.failure_ignored or rsc.slot.removed)
+    return not (has_own_rule or rsc.failure_ignored)
 
 
-def is_failure_outdated(rsc: ResourceTally, node: NodeTally, entry: Entry) -> bool:
+def is_failure_outdated(tallies: Tallies, rsc: ResourceTally, node: NodeTally, entry: Entry) -> bool:
     """Return whether a start or monitor has failed with a definition that has been changed since."""
-    if entry.task not in ("start", "monitor") or not is_last_failure(entry) or entry.status == OP_STATUS_NOT_INSTALLED:
+    if (
+        entry.task not in ("start", "monitor")
+        or entry.status == OP_STATUS_NOT_INSTALLED
+        or entry in tallies.old_entries
+    ):
         return False
     if needs_container_host_address(rsc.settings):  # Its parameters depend on the placement.
         return False

@@ -39,8 +39,8 @@ def judge_history(tallies: Tallies, rsc: ResourceTally, node: NodeTally, history
                 progress = _note_migration(tallies, Record(rsc, node, entry), history, result)
                 if result is Result.SUCCESS:
                     effects.append((entry, _DEPARTURE_EFFECTS.get(progress, Effect(Role.STARTED))))
-        if is_last_failure(entry) and is_failure_outdated(rsc, node, entry):
-            tallies.cleanups.setdefault((rsc, node), "resource parameters have changed")
+        if is_last_failure(entry) and is_failure_outdated(tallies, rsc, node, entry):
+            tallies.cleanups.setdefault((rsc, node), "it failed with another definition")
         effects.append((entry, effect))
     return fold(effects, rsc.settings, lowest_role(rsc))
 
@@ -108,7 +108,9 @@ def _note_migration(tallies: Tallies, record: Record, history: History, result: 
     elif peer is not None and progress in (Progress.HALFWAY, Progress.BOTH):
         is_halfway = progress is Progress.HALFWAY  # Otherwise the copy there is only possible, and gives no role.
         role = Role.STARTED if is_halfway else Role.STOPPED
-        add_copy(tallies, rsc, peer, role, has_failed=result is Result.SUCCESS and not is_halfway)
+        if (is_halfway or result is not Result.SUCCESS) and peer not in rsc.running_on:
+            tallies.sound_copies[rsc, peer] = role
+        add_copy(tallies, rsc, peer, role)
         if is_halfway:
             rsc.half_migration = node, peer
     if peer is not None and entry.task == "migrate_to" and progress not in (Progress.PAST, Progress.ARRIVED):

@@ -21,7 +21,6 @@ from quorate.model.values import parse_integer
 
 from ..cluster import LOCK_AGENT, PRIMITIVE, OnFail, Role
 from ..cluster.queries import operation_settings
-from ..configuration.options import ms_to_seconds
 from ..configuration.resources import Slot
 from . import nodes
 from .consequences import apply_verdict
@@ -163,13 +162,6 @@ class Survey:
         # An anonymous instance takes on the number in a history's name only to be able to stop that copy.
         if history.name != rsc.slot.id:
             rsc.history_id = rsc.slot.id if ":" in history.name and verdict.role <= Role.STOPPED else history.name
-        options = tallies.cluster.options
-        if options.shutdown_lock and (locked_at := parse_integer(history.xml.get(LOCK_ATTRIBUTE, ""))):
-            if 0 < (limit := ms_to_seconds(options.shutdown_lock_limit_ms)) < tallies.cluster.now - locked_at:
-                tallies.expired_locks.append((rsc, node))
-            else:
-                rsc.lock = node, locked_at
-                tallies.reader.request_recheck(locked_at + limit + 1 if limit else None)
         return verdict
 
     def _read_lock_start(self, node: NodeTally, history: History) -> None:

@@ -136,7 +136,7 @@ class Tallies:
         self.failures: list[Record] = []
         self.in_flight: list[Record] = []
         self.expired_entries: set[Entry] = set()
-        self.expired_warnings: set[Entry] = set()  # "Degraded" results that still count, but are no longer shown.
+        self.old_entries: set[Entry] = set()  # They are past the failure timeout, even if they still count.
         self.bans: list[tuple[Slot, NodeTally | None, str]] = []
         self.cleanups: dict[tuple[ResourceTally, NodeTally], str] = {}
         self.expired_locks: list[tuple[ResourceTally, NodeTally]] = []
@@ -144,6 +144,7 @@ class Tallies:
         self.begun_migrations: dict[ResourceTally, tuple[NodeTally, NodeTally, str]] = {}
         self.departures: list[tuple[Record, NodeTally]] = []  # Each unconfirmed `migrate_to`, with its target.
         self.failed_containers: list[tuple[ResourceTally, NodeTally]] = []  # Each with the node of the failure in it.
+        self.sound_copies: dict[tuple[ResourceTally, NodeTally], Role] = {}  # They give their nodes priority.
         self.busy_instances: set[Slot] = set()  # The anonymous instances that are active.
         self.instance_on: dict[tuple[Slot, NodeTally], Slot] = {}  # The same, by clone and node.
         self.data_free_ids = find_data_free_ids(inventory)
