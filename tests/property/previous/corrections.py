@@ -117,6 +117,31 @@ def _explain_repeated_promotion(comparison: Comparison) -> set[Fact]:
     }
 
 
+def _explain_possible_copy(comparison: Comparison) -> set[Fact]:
+    """Return the further stops on a node where only a broken migration suggests a copy."""
+    cluster, copies = comparison.result.cluster, []
+    for rsc in comparison.result.placement.assignments:
+        copies += [(rsc, node.name) for node in rsc.running_on if rsc.role is Role.STOPPED]
+    for rsc in cluster.all_resources:
+        doomed = (op for op in rsc.operations if op.task == "migrate_to" and op.is_pending and op.node.unclean)
+        copies += [(rsc, op.xml.get("migrate_target")) for op in doomed]
+    stops = {f"stop:{rsc.history_id}_stop_0@{name}" for rsc, name in copies}
+    return {fact for fact in comparison.changes & comparison.facts if fact.kind == "action" and fact.subject in stops}
+
+
+def _explain_unstopped_remote(comparison: Comparison) -> set[Fact]:
+    """Return the lost starts and monitors of what is still active on an unclean remote node that nothing fences."""
+    cluster = comparison.result.cluster
+    prefixes = tuple(
+        f"{task}:{rsc.history_id}_{task}_"
+        for node in cluster.nodes
+        if node.is_remote and node.unclean and not cluster.fencing_enabled
+        for rsc, task in product(node.running_resources, ("start", "monitor"))
+    )
+    lost = comparison.changes - comparison.facts
+    return {fact for fact in lost if fact.kind == "action" and fact.subject.startswith(prefixes)}
+
+
 CORRECTIONS = (
     Correction("checker", "The previous plan breaks a rule that the present one keeps.", _explain_by_checker),
     Correction("pacemaker", "Pacemaker 3 agrees with the present plan on this point.", _explain_by_pacemaker),
@@ -147,6 +172,21 @@ CORRECTIONS = (
         "stopped-provider",
         "As in Pacemaker 3, no order of stops passes through a clone that runs nowhere.",
         _explain_stopped_provider,
+    ),
+    Correction(
+        "outdated-migration",
+        "A wrong clock does not revive a migration that has been given up.",
+        partial(_explain_by_rule, "outdated_migration"),
+    ),
+    Correction(
+        "possible-copy",
+        "A guest is stopped where a broken migration may have left it, unless it is to run there.",
+        _explain_possible_copy,
+    ),
+    Correction(
+        "unstopped-remote",
+        "A service on a disconnected remote node does not start elsewhere without a stop or a fencing.",
+        _explain_unstopped_remote,
     ),
     Correction(
         "notifying-bundle",

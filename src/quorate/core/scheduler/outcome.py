@@ -13,7 +13,7 @@ from quorate.model.sentences import LocalizedText
 from quorate.model.values import is_true
 
 from . import unpack
-from .cluster import Cause, Node, Reason, Resource, ResourceVariant, Role
+from .cluster import Cause, Fault, Node, Reason, Resource, ResourceVariant, Role
 
 if TYPE_CHECKING:
     from lxml import etree
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 # These keep a resource stopped, or follow from the kind of the resource.
 _GENERAL_CAUSES = (Cause.TARGET_ROLE, Cause.TICKET, Cause.REMOVED, Cause.OPTION)
-_GENERAL_FAILURE_BANS = ("multiple-active", "on-fail=stop")
+_GENERAL_FAILURE_BANS = (Fault.SEVERAL_COPIES, Fault.MUST_STOP)
 
 
 def primitives(rsc: Resource) -> Iterator[Resource]:

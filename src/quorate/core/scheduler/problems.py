@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from quorate.model.graph import PlacementProblem
 from quorate.model.values import INFINITY
 
-from .cluster import Cause, Cluster, Node, Reason, Resource, ResourceVariant, Role
+from .cluster import Cause, Cluster, Fault, Node, Reason, Resource, ResourceVariant, Role
 from .cluster.healing import can_heal
 from .cluster.queries import hard_error_scope, lineage_of
 from .constraints.inheritance import as_dependent
@@ -21,11 +21,11 @@ from .waits import find_awaited_service
 
 _NODES_MAX = 6
 _PROBLEMS_MAX = 200
-_FAILURE_TEXTS = {
-    "hard-error": "the agent reported an error that a retry cannot fix",
-    "fatal-error": "the agent reported an invalid configuration",
-    "masked-probe-failure": "the probe found it not installed or misconfigured",
-    "__stop_fail__": "its stop failed",
+_FAILURE_TEXTS: dict[object, str] = {
+    Fault.NODE_ERROR: "the agent reported an error that a retry cannot fix",
+    Fault.CONFIGURATION_ERROR: "the agent reported an invalid configuration",
+    Fault.UNUSABLE: "the probe found it not installed or misconfigured",
+    Fault.FAILED_STOP: "its stop failed",
 }
 
 
@@ -52,7 +52,7 @@ def _list_failure_bans(result: Schedule) -> Iterator[tuple[Resource, Reason]]:
     suspects = (rsc for rsc in result.cluster.all_resources if rsc.fail_counts or rsc.contained_resources)
     for rsc in dict.fromkeys([*map(hard_error_scope, suspects), *(ban.rsc for ban in result.cluster.bans)]):
         # The failed stop of any other resource leads to a fencing or a block, and these are logged.
-        kinds = ("hard-error", "__stop_fail__") if rsc.skips_fencing else ("hard-error",)
+        kinds = (Fault.NODE_ERROR, Fault.FAILED_STOP) if rsc.skips_fencing else (Fault.NODE_ERROR,)
         for reason in result.placement.reasons_of(rsc):
             if reason.cause is Cause.FAIL_COUNT or (reason.cause is Cause.FAILURE and reason.subject in kinds):
                 yield rsc, reason
@@ -186,7 +186,7 @@ def _format_ban(reason: Reason) -> str:
         case Cause.FAIL_COUNT:
             return f"the fail count of {reason.subject} has reached its limit"
         case Cause.FAILURE:
-            return _FAILURE_TEXTS.get(str(reason.subject), "an operation has failed")
+            return _FAILURE_TEXTS.get(reason.subject, "an operation has failed")
         case Cause.LOCATION:
             return f"banned by {reason.subject}"
         case Cause.ADDRESS:

@@ -25,8 +25,8 @@ from quorate.model.values import INFINITY, is_true
 from . import drbd, explanation
 from .explanation import FAILURE, ExplainedCause, Explanation, cause_kind, fencing_cause
 
-# A failure can keep a resource stopped. This maps `role_limit_reason` to the setting that is responsible.
-_FAILURE_SETTING_BY_REASON = {"on-fail=stop": "on-fail=stop", "remote reset": "reconnect_interval"}
+# A failure can keep a resource stopped. Its `role_limit_reason` is then the setting that is responsible.
+_FAILURE_SETTINGS = ("on-fail=stop", "reconnect_interval")
 
 
 def disabling_resource(rsc: Resource) -> Resource | None:
@@ -120,7 +120,7 @@ def _failure_stop_cause(rsc: Resource) -> ExplainedCause | None:
     """Return the cause if a failure keeps the resource stopped: by on-fail=stop, or for a while by a remote node's
     reconnect_interval.
     """
-    setting = _FAILURE_SETTING_BY_REASON.get(rsc.role_limit_reason or "")
+    setting = rsc.role_limit_reason if rsc.role_limit_reason in _FAILURE_SETTINGS else None
     if setting is None:
         return None
     latest_failures = explanation.newest_failures(explanation.resources_sharing_failures(rsc), None)

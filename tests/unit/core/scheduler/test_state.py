@@ -2,18 +2,26 @@
 
 import pytest
 
-from quorate.core.scheduler.cluster import Assumptions, Role
+from quorate.core.scheduler.cluster import Assumptions, Fault, Role
 from quorate.core.scheduler.state import survey, unpack
-from tests.build import NOW, clone, device, history, live_cib, meta, primitive
+from tests.build import LOST, NOW, OFFLINE, clone, device, history, live_cib, meta, primitive
 
+LIVE = {"dc-version": "quorate-1"}
 FENCING = {"fencing-enabled": "true", "node-pending-timeout": "1min"}
 ABSENT, START, STOP, DIED = ("monitor", 0, 7), ("start", 0, 0), ("stop", 0, 0), ("monitor", 10_000, 7)
 LEFT, ARRIVED = ("migrate_to", 0, 0), ("migrate_from", 0, 0)
 
 
-def build(*histories, resource=None, **more):
+def build(*histories, resource=None, options=FENCING, **more):
     status = {number: history("a", *entries) for number, entries in enumerate(histories, 1)}
-    return live_cib((resource or primitive("a")) + device("power"), options=FENCING, status=status, **more)
+    return live_cib((resource or primitive("a")) + device("power"), options=options, status=status, **more)
+
+
+def build_migration(source, target, **more):
+    cib = build(source, target, resource=primitive("a", meta("a", allow_migrate="true")), **more)
+    for entry in cib.xpath("//lrm_rsc_op[starts-with(@operation, 'migrate')]"):
+        entry.attrib.update({"migrate_source": "n1", "migrate_target": "n2"})
+    return cib
 
 
 def names(nodes):
@@ -52,15 +60,15 @@ def test_a_node_is_not_fenced_for_what_it_holds_while_it_is_awaited(marks, is_fe
     "entries, role, has_failed, bans",
     [
         ([("monitor", 0, 0)], Role.STARTED, False, []),
-        ([("monitor", 0, 5)], Role.STOPPED, False, ["masked-probe-failure"]),
+        ([("monitor", 0, 5)], Role.STOPPED, False, [Fault.UNUSABLE]),
         ([("start", 0, 190)], Role.STARTED, False, []),
-        ([("start", 0, 4), STOP], Role.STOPPED, False, ["hard-error"]),
-        ([("start", 0, 6)], Role.STARTED, True, ["fatal-error"]),
+        ([("start", 0, 4), STOP], Role.STOPPED, False, [Fault.NODE_ERROR]),
+        ([("start", 0, 6)], Role.STARTED, True, [Fault.CONFIGURATION_ERROR]),
         ([START, ("monitor", 10_000, 3)], Role.STARTED, True, []),
         ([DIED, START], Role.STARTED, False, []),
         ([DIED, ("monitor", 10_000, 0)], Role.STARTED, False, []),
         ([DIED, ("monitor", 20_000, 0)], Role.STARTED, True, []),
-        ([("stop", 0, 1)], Role.STARTED, True, ["__stop_fail__"]),
+        ([("stop", 0, 1)], Role.STARTED, True, [Fault.FAILED_STOP]),
         ([("promote", 0, 1)], Role.PROMOTED, True, []),
     ],
 )
@@ -103,12 +111,54 @@ def test_a_response_makes_its_own_demand_and_a_stop_settles_only_the_mild_ones(o
     ],
 )
 def test_the_progress_of_a_migration(source, target, active, to_stop, can_go_on):
-    cib = build(source, target, resource=primitive("a", meta("a", allow_migrate="true")))
-    for entry in cib.xpath("//lrm_rsc_op[starts-with(@operation, 'migrate')]"):
-        entry.attrib.update({"migrate_source": "n1", "migrate_target": "n2"})
+    cib = build_migration(source, target)
     rsc = unpack(cib, NOW).resource_by_id["a"]
     assert (names(rsc.running_on), names(rsc.dangling_migration_nodes)) == (active, to_stop)
     assert (rsc.partial_migration_target is not None) == can_go_on
+
+
+@pytest.mark.parametrize(
+    "departure, stop, seconds_later, active",
+    [
+        ("-1:0:dc", "-1:0:dc", 0, "n1"),
+        ("5:0:dc", "6:0:dc", 0, "n1"),
+        ("5:0:dc", "6:0:dc", -60, "n1"),
+        ("5:0:dc", "4:0:dc", 60, "n1 n2"),
+        ("5:0:dc", "1:0:other", 1, "n1"),
+        ("5:0:dc", "9:0:other", 0, "n1 n2"),
+    ],
+)
+def test_a_migration_does_not_go_on_after_a_new_start_on_its_source(departure, stop, seconds_later, active):
+    cib = build_migration([LEFT, START], [STOP], options=FENCING | LIVE)
+    for task, transition, time in (("migrate_to", departure, NOW - 99), ("stop", stop, NOW - 99 + seconds_later)):
+        entry = cib.find(f".//lrm_rsc_op[@operation='{task}']")
+        entry.attrib.update({"transition-magic": f"0:0;1:{transition}", "last-rc-change": str(time)})
+    rsc = unpack(cib, NOW).resource_by_id["a"]
+    assert (names(rsc.running_on), rsc.partial_migration_target) == (active, None)
+
+
+def test_a_guest_that_has_only_possibly_arrived_needs_a_start():
+    rsc = unpack(build_migration([START, LEFT, STOP], [ABSENT], states={1: LOST}), NOW).resource_by_id["a"]
+    assert (names(rsc.running_on), rsc.role, rsc.start_pending) == ("n2", Role.STOPPED, True)
+
+
+@pytest.mark.parametrize("source, is_fenced", [([LEFT], True), ([LEFT, STOP], False)])
+def test_an_offline_source_that_owes_its_stop_is_fenced(source, is_fenced):
+    cib = build_migration(source, [ARRIVED], states={1: OFFLINE})
+    assert unpack(cib, NOW, Assumptions()).nodes[0].unclean == is_fenced
+
+
+def test_a_probe_that_misses_the_promoted_role_has_failed():
+    cib = build([("monitor", 0, 0)])
+    cib.find(".//lrm_rsc_op").set("transition-key", "1:1:8:u")
+    assert unpack(cib, NOW).resource_by_id["a"].failed
+
+
+@pytest.mark.parametrize("timeout, count", [("10s", 0), ("1h", 1)])
+def test_a_changed_definition_clears_nothing_for_a_finding_that_is_past_the_timeout(timeout, count):
+    cib = build([("monitor", 0, 0)], resource=primitive("a", meta("a", failure_timeout=timeout)))
+    cib.find(".//lrm_rsc_op").attrib.update({"id": "a_last_failure_0", "op-digest": "other"})
+    assert len(unpack(cib, NOW).cleanups) == count
 
 
 def test_anonymous_instances_are_numbered_as_they_are_found():
@@ -149,3 +199,14 @@ def test_a_disconnected_remote_node_on_which_a_failed_resource_must_stop_is_uncl
     cib = live_cib(primitive("a") + connection, status={1: history("r", START, DIED), 3: history("a", START, DIED)})
     cib.find("status")[2].attrib.update({"id": "r", "uname": "r", "remote_node": "true"})
     assert names(node for node in unpack(cib, NOW, Assumptions()).nodes if node.unclean) == "r"
+
+
+@pytest.mark.parametrize("entry, is_holding", [(START, True), (STOP, False)])
+def test_an_unreachable_remote_node_holds_only_if_something_is_active_there(entry, is_holding):
+    connection = '<primitive id="r" class="ocf" provider="pacemaker" type="remote"/>'
+    status = {1: history("r", STOP), 3: history("a", entry)}
+    cib = live_cib(
+        primitive("a") + connection, options=LIVE | {"have-watchdog": "true", "fencing-enabled": "false"}, status=status
+    )
+    cib.find("status")[2].attrib.update({"id": "r", "uname": "r", "remote_node": "true"})
+    assert unpack(cib, NOW).node_by_name["r"].is_holding == is_holding

@@ -109,6 +109,19 @@ def test_a_failed_action_stops_what_waits_for_it_and_is_counted(tmp_path: Path) 
     }
 
 
+@pytest.mark.parametrize(
+    "result, is_counted",
+    [
+        ("a_start_0@n1=7", False),
+        ("a_monitor_0@n1=0", False),
+        ("a_monitor_0@n1=8", True),
+        ("a_monitor_10000@n1=7", True),
+    ],
+)
+def test_an_injected_result_is_counted_as_in_pacemaker(tmp_path: Path, result: str, is_counted: bool) -> None:
+    assert ("fail-count-a" in run(tmp_path, "-S", "-i", result)) == is_counted
+
+
 def test_a_cancelled_monitor_has_a_result(tmp_path: Path) -> None:
     (tmp_path / "cib.xml").write_text(
         CIB.replace(

@@ -1,6 +1,6 @@
 """The frozen values that describe a cluster. `queries` and `healing` answer questions about them."""
 
-from .reasons import Cause, Message, Reason
+from .reasons import Cause, Fault, Message, Reason
 from .settings import (
     AgentSettings,
     CloneInfo,
@@ -66,6 +66,7 @@ __all__ = [
     "Discovery",
     "Entry",
     "FailCount",
+    "Fault",
     "GROUP",
     "Message",
     "MultipleActive",

@@ -51,6 +51,19 @@ class Cause(enum.IntEnum):
     SERVICE_UNSTABLE = 35  # The resource in `Reason.subject` has failed on the node, and has not proved itself since.
 
 
+class Fault(enum.StrEnum):
+    """What in a history bans a resource. It is the subject of a `Reason` with `Cause.FAILURE`."""
+
+    UNUSABLE = "unusable"  # A probe has found that it cannot run on the node.
+    NODE_ERROR = "node-error"
+    CONFIGURATION_ERROR = "configuration-error"
+    FAILED_STOP = "failed-stop"
+    MUST_MOVE = "on-fail=migrate"
+    MUST_STOP = "on-fail=stop"
+    SEVERAL_COPIES = "multiple-active"
+    UNSEEN = "never-seen"
+
+
 class Reason(NamedTuple):
     """One reason for a decision about a resource."""
 

@@ -18,7 +18,7 @@ from quorate.model.return_codes import OP_STATUS_PENDING
 from quorate.model.sentences import LocalizedText
 from quorate.model.values import parse_integer
 
-from .reasons import Message
+from .reasons import Fault, Message
 from .settings import ClusterSettings, NodeSettings, ResourceSettings
 from .terms import BUNDLE, CLONE, Discovery, Role
 
@@ -240,7 +240,7 @@ class Ban(NamedTuple):
 
     rsc: Resource
     node: Node | None
-    reason: str  # The subject of a `Reason` with `Cause.FAILURE`.
+    reason: Fault
 
 
 class Cleanup(NamedTuple):

@@ -11,7 +11,7 @@ from quorate.model.cib.holdings import RETURN_AWAITED_ATTRIBUTE
 from quorate.model.return_codes import OP_STATUS_NOT_CONNECTED
 from quorate.model.sentences import say
 
-from ..cluster import MultipleActive, OnFail, QuorumPolicy, Requires, Role
+from ..cluster import Fault, MultipleActive, OnFail, QuorumPolicy, Requires, Role
 from .entries import DEGRADED_RCS
 from .migrations import find_target
 from .nodes import demand_fencing, is_guest_being_probed, is_guest_migrating
@@ -91,7 +91,7 @@ def apply_multiple_active(tallies: Tallies, rsc: ResourceTally) -> None:
     if len(copies) < 2 or not settings.managed or settings.is_harmless or is_migrating:
         return
     if settings.multiple_active is MultipleActive.STOP_ONLY:
-        tallies.bans.append((rsc.slot, None, "multiple-active"))
+        tallies.bans.append((rsc.slot, None, Fault.SEVERAL_COPIES))
     elif settings.multiple_active is MultipleActive.BLOCK:
         is_shared = (
             parent is not None and not parent.settings.clone and parent.settings.multiple_active is MultipleActive.BLOCK
@@ -108,7 +108,8 @@ def _note_failure(tallies: Tallies, record: Record, effect: Effect) -> None:
     if effect.blocks:
         rsc.block()
     for reason, covers_clone, covers_all_nodes in effect.bans:
-        tallies.bans.append((rsc.error_scope if covers_clone else rsc.slot, None if covers_all_nodes else node, reason))
+        is_shared = covers_clone and not (reason is Fault.MUST_STOP and rsc.slot.top.parent is not None)
+        tallies.bans.append((rsc.error_scope if is_shared else rsc.slot, None if covers_all_nodes else node, reason))
     if entry.status == OP_STATUS_NOT_CONNECTED and node.connection is not None and node.connection.settings.managed:
         node.connection.fail()
 
@@ -165,9 +166,9 @@ def _meet_demands(tallies: Tallies, rsc: ResourceTally, node: NodeTally, demands
     if demands.blocks:
         rsc.block()
     if demands.bans:
-        tallies.bans.append((rsc.slot, node, "__action_migration_auto__"))
+        tallies.bans.append((rsc.slot, node, Fault.MUST_MOVE))
     if demands.stays_stopped or (demands.resets_remote and rsc.settings.remote_reconnect_ms):
-        rsc.limit = Role.STOPPED, "on-fail=stop" if demands.stays_stopped else "remote reset"
+        rsc.limit = Role.STOPPED, "on-fail=stop" if demands.stays_stopped else "reconnect_interval"
     if demands.restarts_container and rsc.container is not None:
         tallies.failed_containers.append((rsc.container, node))
     if demands.fences_node:

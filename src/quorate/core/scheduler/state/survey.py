@@ -19,7 +19,7 @@ from quorate.model.return_codes import OCF_OK
 from quorate.model.sentences import say
 from quorate.model.values import parse_integer
 
-from ..cluster import LOCK_AGENT, PRIMITIVE, OnFail, Role
+from ..cluster import LOCK_AGENT, PRIMITIVE, Fault, OnFail, Role
 from ..cluster.queries import operation_settings
 from ..configuration.resources import Slot
 from . import nodes
@@ -203,7 +203,7 @@ class Survey:
             if not is_served:
                 self._read(node, history)
                 continue
-            tallies.bans.append((rsc.error_scope, node, "never-seen"))
+            tallies.bans.append((rsc.error_scope, node, Fault.UNSEEN))
             tallies.failures += [Record(rsc, node, entry) for entry in history.entries if not entry.is_pending]
             if node.is_healthy:
                 rsc.known_on.append(node)

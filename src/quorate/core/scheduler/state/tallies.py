@@ -13,7 +13,7 @@ import msgspec
 from quorate.model.node_names import ByNodeName
 from quorate.model.sentences import LocalizedText
 
-from ..cluster import CLONE, Entry, FailCount, NodeSettings, ResourceSettings, Role
+from ..cluster import CLONE, Entry, FailCount, Fault, NodeSettings, ResourceSettings, Role
 from ..configuration.resources import Inventory, Slot
 from ..configuration.ties import find_data_free_ids
 from .entries import History, read_history
@@ -137,7 +137,7 @@ class Tallies:
         self.in_flight: list[Record] = []
         self.expired_entries: set[Entry] = set()
         self.old_entries: set[Entry] = set()  # They are past the failure timeout, even if they still count.
-        self.bans: list[tuple[Slot, NodeTally | None, str]] = []
+        self.bans: list[tuple[Slot, NodeTally | None, Fault]] = []
         self.cleanups: dict[tuple[ResourceTally, NodeTally], str] = {}
         self.expired_locks: list[tuple[ResourceTally, NodeTally]] = []
         self.unseen: list[tuple[ResourceTally, NodeTally, History, bool, bool]] = []

@@ -17,13 +17,13 @@ from quorate.model import return_codes as codes
 from quorate.model.cib.holdings import NEVER_STARTED_ATTRIBUTE
 from quorate.model.cib.status import effective_rc
 
-from ..cluster import Entry, NodeSettings, OnFail, OperationSettings, ResourceSettings, Role
+from ..cluster import Entry, Fault, NodeSettings, OnFail, OperationSettings, ResourceSettings, Role
 from ..cluster.queries import operation_settings
 from .entries import ANSWERED_STATUSES, DEGRADED_RCS, Result, classify, is_in_flight
 
 
 class BanKind(NamedTuple):
-    reason: str
+    reason: Fault
     covers_clone: bool = False  # It applies to all instances of an anonymous clone.
     covers_all_nodes: bool = False
 
@@ -72,10 +72,10 @@ class _Row(NamedTuple):
     in_flight: Effect  # quorate has requested it.
 
 
-_STOP_FAILED = BanKind("__stop_fail__")
-_HARD_ERROR = BanKind("hard-error", covers_clone=True)
-_FATAL_ERROR = BanKind("fatal-error", covers_clone=True, covers_all_nodes=True)
-_STAYS_STOPPED = BanKind("on-fail=stop", covers_clone=True, covers_all_nodes=True)
+_STOP_FAILED = BanKind(Fault.FAILED_STOP)
+_HARD_ERROR = BanKind(Fault.NODE_ERROR, covers_clone=True)
+_FATAL_ERROR = BanKind(Fault.CONFIGURATION_ERROR, covers_clone=True, covers_all_nodes=True)
+_STAYS_STOPPED = BanKind(Fault.MUST_STOP, covers_clone=True, covers_all_nodes=True)
 
 _ALL = frozenset(OnFail)
 # The responses that a recovery settles. The others last until the failure is cleaned up.
@@ -86,9 +86,7 @@ STOPPED, STARTED, _PROMOTED = (Effect(role, settles=_RECOVERY) for role in (Role
 _DEMOTED = Effect(Role.UNPROMOTED, settles=frozenset({OnFail.DEMOTE}))
 _FOUND_PROMOTED = Effect(Role.PROMOTED)
 _FOUND_STOPPED = Effect(Role.STOPPED, settles=_ALL)
-_UNUSABLE = Effect(
-    Role.STOPPED, settles=_ALL, bans=(BanKind("masked-probe-failure", covers_clone=True),), is_listed=True
-)
+_UNUSABLE = Effect(Role.STOPPED, settles=_ALL, bans=(BanKind(Fault.UNUSABLE, covers_clone=True),), is_listed=True)
 
 _OTHER_TASK = _Row(ACTIVE, None, NOTHING, ACTIVE)
 _TASKS = {
