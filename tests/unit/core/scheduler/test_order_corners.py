@@ -121,3 +121,18 @@ def test_a_group_that_has_failed_over_does_not_restart_for_its_stops_on_the_lost
     group = f'<group id="web">{meta("web", requires="quorum")}{primitive("ip")}{primitive("app")}</group>'
     histories = ran("ip", STARTED) + ran("app", STARTED)
     assert Calls(build(POWER + group, n1=histories, n2=histories, states={2: LOST}, **FENCING)).changes == {"reboot n2"}
+
+
+def test_a_further_promotion_in_a_bundle_restarts_no_uncloned_dependent():
+    resources = bundle('promoted-max="2"') + primitive("app")
+    constraints = order("b", "app", 'first-action="promote" then-action="start"') + location("app", "n2", 9)
+    root = build(resources, constraints, n1=replica(0), n2=replica(1) + ran("app", STARTED))
+    for guest, entry in (("b-0", PROMOTED), ("b-1", STARTED)):
+        add_attributes(add_remote(root, guest, ran("web", entry)), guest, {"master-web": 10})
+    assert Calls(root).changes == {"web promote b-1"}
+
+
+def test_a_guest_does_not_migrate_off_a_node_that_must_be_unfenced():
+    device = primitive("disk", meta("disk", provides="unfencing"), "stonith:fence_x")
+    calls = Calls(build(device + VM, location("vm", "n2", 9), n1=ran("vm", STARTED), n2=ran("vm", ABSENT), **FENCING))
+    assert calls.in_order("vm stop n1", "vm start n2")

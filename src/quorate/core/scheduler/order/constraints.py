@@ -128,8 +128,7 @@ class _Expansion:
             yield from link(confirmations_of(self._steps, first, task), thens, FORCES)
             return
         renewals = self._renewals.setdefault((first, task), {})
-        is_local = then.kind < CLONE and (first.kind is CLONE or task not in ROLE_CHANGES)
-        node = sole_node(self._placement.nodes_of(then)) if is_local else None
+        node = sole_node(self._placement.nodes_of(then)) if then.kind < CLONE else None
         if node not in renewals:
             renewals[node] = milestone(first, PHASE_ENDS.get(task, task))
             causes = (step for step in self._work_of(first, task) if node is None or step.node is node)
