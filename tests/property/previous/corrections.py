@@ -142,6 +142,19 @@ def _explain_unstopped_remote(comparison: Comparison) -> set[Fact]:
     return {fact for fact in lost if fact.kind == "action" and fact.subject.startswith(prefixes)}
 
 
+def _explain_partial_promotion(comparison: Comparison) -> set[Fact]:
+    """Return the further waits for a demotion in a cloned group whose last member is not promoted."""
+    demotions = {
+        f"demote:{rsc.history_id}_demote_0@{node.name}"
+        for rsc in comparison.result.placement.assignments
+        if rsc.top.promotable and rsc.parent is not rsc.top and rsc.parent.children[-1].role is not Role.PROMOTED
+        for node in rsc.running_on
+    }
+    return {
+        fact for fact in comparison.changes & comparison.facts if fact.kind == "order" and fact.subject in demotions
+    }
+
+
 CORRECTIONS = (
     Correction("checker", "The previous plan breaks a rule that the present one keeps.", _explain_by_checker),
     Correction("pacemaker", "Pacemaker 3 agrees with the present plan on this point.", _explain_by_pacemaker),
@@ -197,6 +210,11 @@ CORRECTIONS = (
         "repeated-promotion",
         "A promotion in a bundle waits after a restart as at first. It used to ignore optional and asymmetric orders.",
         _explain_repeated_promotion,
+    ),
+    Correction(
+        "partial-promotion",
+        "A clone waits for the demotion of a partly promoted group. It used to promote another instance beside it.",
+        _explain_partial_promotion,
     ),
 )
 
