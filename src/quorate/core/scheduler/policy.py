@@ -38,6 +38,7 @@ class Policy(msgspec.Struct, frozen=True, kw_only=True):
     frozen_partition: bool  # A frozen partition starts nothing that the other partition may run too.
     kept_promotion: bool  # A promoted instance that cannot be demoted counts towards promoted-max.
     needless_restart: bool  # An anonymous instance is not replaced by a new one on the same node.
+    blocked_instance: bool  # A blocked instance of a unique clone counts towards clone-node-max.
     stuck_instance: bool  # Nothing is placed in reliance on a clone instance that can never start.
 
     # Steps and their order

@@ -2,23 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from typing import TypeVar
 
 from ..cluster import Cluster, Resource
 from .colocations import list_implied_colocations, read_colocations
 from .defence import find_refused
-from .inheritance import dependent_rank, primary_rank
+from .inheritance import index_colocations
 from .locations import list_implied_locations, read_locations
 from .loops import find_loops
 from .orders import Order, read_orders
 from .references import ConstraintReader
 from .tickets import read_tickets
-from .values import Colocation, Constraints, Location, TicketConstraint
+from .values import Colocation, Constraints, End, Location, TicketConstraint
 
 __all__ = ["Colocation", "Constraints", "Location", "Order", "TicketConstraint", "read_constraints"]
 
-_ConstraintT = TypeVar("_ConstraintT")
+_ConstraintT = TypeVar("_ConstraintT", Location, TicketConstraint)
 
 
 def read_constraints(cluster: Cluster) -> Constraints:
@@ -40,23 +40,25 @@ def read_constraints(cluster: Cluster) -> Constraints:
                 tickets += read_tickets(reader, element)
     locations += list_implied_locations(cluster)
     colocations += list_implied_colocations(cluster)
+    by_dependent, followed = index_colocations(colocations, End.DEPENDENT)
+    by_primary, led = index_colocations(colocations, End.PRIMARY)
     return Constraints(
-        locations=_index(locations, lambda location: location.rsc),
+        locations=_index(locations),
         colocations=colocations,
-        by_dependent=_index(sorted(colocations, key=primary_rank), lambda colocation: colocation.dependent),
-        by_primary=_index(sorted(colocations, key=dependent_rank), lambda colocation: colocation.primary),
+        by_dependent=by_dependent,
+        by_primary=by_primary,
+        followed=followed,
+        led=led,
         orders=orders,
-        tickets=_index(tickets, lambda need: need.rsc),
+        tickets=_index(tickets),
         refused=find_refused(cluster, orders, colocations),
         messages=[*reader.messages, *find_loops(orders, colocations)],
         recheck_at=reader.recheck_at,
     )
 
 
-def _index(
-    constraints: Iterable[_ConstraintT], key: Callable[[_ConstraintT], Resource]
-) -> dict[Resource, list[_ConstraintT]]:
+def _index(constraints: Iterable[_ConstraintT]) -> dict[Resource, list[_ConstraintT]]:
     index: dict[Resource, list[_ConstraintT]] = {}
     for constraint in constraints:
-        index.setdefault(key(constraint), []).append(constraint)
+        index.setdefault(constraint.rsc, []).append(constraint)
     return index

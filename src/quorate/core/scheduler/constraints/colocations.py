@@ -65,7 +65,9 @@ def list_implied_colocations(cluster: Cluster) -> Iterator[Colocation]:
                 yield Colocation("#group-members", later, earlier, INFINITY, influence=later.critical, explicit=False)
         elif rsc.container is not None and rsc.managed and find_enclosing_node(cluster, rsc) is None:
             score = INFINITY if rsc.replica is None else _BUNDLE_CONNECTION_SCORE
-            yield Colocation("#resource-with-container", rsc, rsc.container, score, explicit=False)
+            # A bundle's connection can be made from any node, so it is no reason to move a working container.
+            influence = rsc.replica is None or rsc.container.failed or len(rsc.container.running_on) > 1
+            yield Colocation("#resource-with-container", rsc, rsc.container, score, influence=influence, explicit=False)
         elif rsc.replica is not None and rsc is rsc.replica.ip:
             yield Colocation("#ip-with-container", rsc, rsc.replica.container, INFINITY, explicit=False)
 

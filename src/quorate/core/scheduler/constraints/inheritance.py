@@ -2,64 +2,54 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from itertools import dropwhile
 
 from quorate.model.values import INFINITY
 
-from ..cluster import BUNDLE, GROUP, Resource
-from ..cluster.queries import is_colocated
-from .values import Colocation, Constraints
+from ..cluster import CLONE, GROUP, Resource
+from ..cluster.queries import instances_of, is_colocated
+from .values import Colocation, Constraints, End, Relation
+
+_SPEAKING_MEMBER = {End.DEPENDENT: slice(1), End.PRIMARY: slice(-1, None)}  # It stands for its group at that end.
+
+
+def index_colocations(colocations: Iterable[Colocation], end: End) -> tuple[Relation, Relation]:
+    """Return the ranked colocations by the resource that they name at this end, and by all who bear that end."""
+    named: dict[Resource, list[Colocation]] = {}
+    borne: dict[Resource, list[Colocation]] = {}
+    for tie in sorted(colocations, key=lambda tie: _rank(*tie.seen_from(end))):
+        rsc, _ = tie.seen_from(end)
+        named.setdefault(rsc, []).append(tie)
+        for bearer in {rsc, *_list_heirs(tie, end)}:
+            borne.setdefault(bearer, []).append(tie)
+    return named, borne
 
 
 def as_dependent(constraints: Constraints, rsc: Resource) -> Sequence[Colocation]:
     """Return the colocations whose primaries the resource follows, by rank."""
-    own = constraints.by_dependent.get(rsc, ())
-    parent = _find_source(rsc)
-    if parent is None:
-        return own
-    inherited = as_dependent(constraints, parent)
-    if parent.kind is GROUP and rsc is parent.children[0] and is_colocated(parent):
-        ties = (tie for member in parent.children[1:] for tie in constraints.by_dependent.get(member, ()))
-        own = [*own, *(tie for tie in ties if tie.primary.parent is not parent)]
-    elif parent.kind is GROUP and rsc is not parent.children[0]:
-        if (
-            not inherited
-            or parent.parent
-            or all(member.managed for member in parent.children[: parent.children.index(rsc)])
-        ):
-            return own
-        inherited = [colocation for colocation in inherited if colocation.score >= INFINITY]
-    return sorted([*inherited, *own], key=primary_rank) if own else inherited
+    return constraints.followed.get(rsc, ())
 
 
 def as_primary(constraints: Constraints, rsc: Resource) -> Sequence[Colocation]:
     """Return the colocations whose dependents follow the resource, by rank."""
-    own = constraints.by_primary.get(rsc, ())
-    parent = _find_source(rsc)
-    if parent is None or (parent.kind is GROUP and rsc is not parent.children[-1]):
-        return own
-    inherited = as_primary(constraints, parent)
-    if parent.kind is GROUP and is_colocated(parent):
-        ties = (tie for member in parent.children[:-1] for tie in constraints.by_primary.get(member, ()))
-        own = [*(tie for tie in ties if tie.dependent.parent is not parent), *own]
-    return sorted([*inherited, *own], key=dependent_rank) if own else inherited
+    return constraints.led.get(rsc, ())
 
 
-def primary_rank(colocation: Colocation) -> tuple[int, int, bool, str]:
-    return _rank(colocation.primary)
+def _list_heirs(tie: Colocation, end: End) -> Sequence[Resource]:
+    (rsc, other), speaker = tie.seen_from(end), _SPEAKING_MEMBER[end]
+    if rsc.kind >= CLONE:
+        return [heir for instance in instances_of(rsc) for heir in (instance, *instance.children[speaker])]
+    if rsc.kind is GROUP:
+        # An unmanaged member cannot move, so it does not lead the later ones to the primary.
+        is_needed = end is End.DEPENDENT and tie.score >= INFINITY and rsc.parent is None
+        unled = list(dropwhile(lambda member: member.managed, rsc.children))[1:] if is_needed else []
+        return [*rsc.children[speaker], *unled]
+    group = rsc.parent
+    if group is not None and group.kind is GROUP and other.parent is not group and is_colocated(group):
+        return group.children[speaker]
+    return ()
 
 
-def dependent_rank(colocation: Colocation) -> tuple[int, int, bool, str]:
-    return _rank(colocation.dependent)
-
-
-def _rank(rsc: Resource) -> tuple[int, int, bool, str]:
-    return -rsc.priority, -rsc.kind, not rsc.promotable, rsc.id
-
-
-def _find_source(rsc: Resource) -> Resource | None:
-    """Return the collective from which the resource may inherit. Of a bundle's parts, only the containers do."""
-    parent = rsc.parent
-    if parent is not None and parent.kind is BUNDLE and (rsc.replica is None or rsc is not rsc.replica.container):
-        return None
-    return parent
+def _rank(rsc: Resource, other: Resource) -> tuple[int, int, bool, str, int]:
+    return -other.priority, -other.kind, not other.promotable, other.id, rsc.index

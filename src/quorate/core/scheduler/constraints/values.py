@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import enum
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
@@ -27,6 +28,13 @@ class Location(msgspec.Struct, frozen=True, eq=False, kw_only=True):
     discovery: Discovery = Discovery.ALWAYS
 
 
+class End(enum.IntEnum):
+    """One side of a colocation."""
+
+    DEPENDENT = 0
+    PRIMARY = 1
+
+
 class Colocation(msgspec.Struct, frozen=True, eq=False):
     """The dependent runs with the primary, or away from it if the score is negative."""
 
@@ -43,6 +51,13 @@ class Colocation(msgspec.Struct, frozen=True, eq=False):
     @property
     def mandatory(self) -> bool:
         return abs(self.score) >= INFINITY
+
+    def seen_from(self, end: End) -> tuple[Resource, Resource]:
+        """Return the resource at this end, and the one at the other."""
+        return (self.primary, self.dependent) if end is End.PRIMARY else (self.dependent, self.primary)
+
+
+Relation = Mapping[Resource, Sequence[Colocation]]
 
 
 class TicketConstraint(msgspec.Struct, frozen=True, eq=False):
@@ -64,8 +79,10 @@ class Constraints(msgspec.Struct, frozen=True, eq=False, kw_only=True):
 
     locations: Mapping[Resource, Sequence[Location]]  # These include node health and a rolling update's preferences.
     colocations: Sequence[Colocation]  # The configured ones come before the implied ones.
-    by_dependent: Mapping[Resource, Sequence[Colocation]]
-    by_primary: Mapping[Resource, Sequence[Colocation]]
+    by_dependent: Relation
+    by_primary: Relation
+    followed: Relation  # Like `by_dependent`, with the inherited colocations.
+    led: Relation  # Like `by_primary`, with the inherited colocations.
     orders: Sequence[Order]
     tickets: Mapping[Resource, Sequence[TicketConstraint]]
     refused: frozenset[Resource]  # These primitives are neither started nor promoted. See `defence`.

@@ -6,7 +6,6 @@ from quorate.model.values import parse_integer
 
 from ..cluster import PRIMITIVE, Cluster, QuorumPolicy, Requires, Resource, Role
 from ..constraints import Colocation, Constraints
-from ..constraints.inheritance import as_dependent, as_primary
 from ..constraints.tickets import list_ticket_losses
 from ..state.overlaps import needs_no_fence_device
 from .agenda import build_agenda
@@ -38,7 +37,9 @@ def place(cluster: Cluster, constraints: Constraints, restrictions: Restrictions
     )
     placer = Placer(decisions)
     resources = rank_resources(decisions)
-    placer.apply(decisions, build_agenda(problem, sorted(resources, key=lambda rsc: not rsc.is_remote_connection)))
+    agenda = build_agenda(problem, sorted(resources, key=lambda rsc: not rsc.is_remote_connection))
+    # A bundle may place the connection to one of its hosts out of turn.
+    placer.apply(decisions, (entry for entry in agenda if decisions.choices.get(entry.rsc) is None))
     return Placement(
         resources=resources,
         assignments={rsc: _conclude(decisions, rsc) for rsc in decisions.sequence},
@@ -56,12 +57,13 @@ def _state_problem(cluster: Cluster, constraints: Constraints, restrictions: Res
     unmanaged = blocked.union(rsc for rsc in resources if not rsc.managed)
     if cluster.fencing_enabled and not cluster.have_fencing_device:
         unmanaged.update(rsc for rsc in resources if rsc.kind is PRIMITIVE and not needs_no_fence_device(cluster, rsc))
+    untied = dict.fromkeys(resources, ())
     return Problem(
         cluster=cluster,
         constraints=constraints,
         restrictions=restrictions,
-        followed={rsc: as_dependent(constraints, rsc) for rsc in resources},
-        heeded={rsc: [tie for tie in as_primary(constraints, rsc) if _has_say(tie, rsc)] for rsc in resources},
+        followed={**untied, **constraints.followed},
+        heeded=untied | {rsc: [tie for tie in ties if _has_say(tie, rsc)] for rsc, ties in constraints.led.items()},
         blocked=frozenset(blocked),
         unreliable=frozenset(
             owner for rsc in blocked if not rsc.serves_while_blocked for owner in (rsc, rsc.parent or rsc)
@@ -71,10 +73,7 @@ def _state_problem(cluster: Cluster, constraints: Constraints, restrictions: Res
 
 
 def _has_say(colocation: Colocation, primary: Resource) -> bool:
-    """Return whether the dependent's preferences count. A bundle's working connection never moves its container."""
-    rsc = colocation.dependent
-    if rsc.is_remote_connection and rsc.replica is not None and len(rsc.running_on) == 1 and not rsc.failed:
-        return False
+    """Return whether the dependent's preferences count."""
     return colocation.influence or not (primary.running_on or colocation.primary.running_on)
 
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from ..cluster import BUNDLE, GROUP, PRIMITIVE, Resource
+from ..cluster import GROUP, PRIMITIVE, Resource
 from ..constraints import Colocation
 from .decisions import Problem
 
@@ -31,6 +31,12 @@ class AwaitClones(msgspec.Struct, frozen=True):
     rsc: Resource
 
 
+class Nest(msgspec.Struct, frozen=True):
+    """If the container of a bundle's connection is on a remote node, the connection joins that node's."""
+
+    rsc: Resource
+
+
 class Choose(msgspec.Struct, frozen=True):
     """The primitive gets its node."""
 
@@ -44,7 +50,7 @@ class Rank(msgspec.Struct, frozen=True):
 
 
 class Distribute(msgspec.Struct, frozen=True):
-    """The instances of the clone, or the replicas of the bundle, get their nodes."""
+    """The instances of the clone, or the containers of the bundle, get their nodes."""
 
     rsc: Resource
 
@@ -55,7 +61,7 @@ class Promote(msgspec.Struct, frozen=True):
     rsc: Resource
 
 
-Entry = Follow | Heed | AwaitClones | Choose | Rank | Distribute | Promote
+Entry = Follow | Heed | AwaitClones | Nest | Choose | Rank | Distribute | Promote
 
 
 def build_agenda(problem: Problem, resources: Sequence[Resource]) -> list[Entry]:
@@ -75,7 +81,7 @@ def build_agenda(problem: Problem, resources: Sequence[Resource]) -> list[Entry]
 
 def list_entries(problem: Problem, primitive: Resource) -> list[Entry]:
     """Return the primitive's own entries."""
-    mandatory: list[Entry] = []
+    mandatory: list[Entry] = [Nest(primitive)] if primitive.is_remote_connection and primitive.replica else []
     optional: list[Entry] = []
     for colocation in problem.followed[primitive]:
         (mandatory if colocation.mandatory else optional).append(Follow(primitive, colocation))
@@ -94,11 +100,14 @@ def _expand(problem: Problem, rsc: Resource) -> Iterator[Entry | Resource]:
             if isinstance(entry, Follow):
                 yield from _list_prerequisites(entry.colocation)
             yield entry
-    elif rsc.kind is BUNDLE:
+    elif rsc.bundle is not None:
         yield Rank(rsc)
         for colocation in sorted(problem.followed[rsc], key=lambda colocation: not colocation.mandatory):
             yield from _list_prerequisites(colocation)
         yield Distribute(rsc)
+        for replica in rsc.bundle.replicas:
+            for part in filter(None, (replica.ip, replica.remote, replica.child)):
+                yield from list_entries(problem, part)
     else:
         for colocation in problem.followed[rsc]:
             yield from _list_prerequisites(colocation)

@@ -7,7 +7,7 @@ from itertools import dropwhile
 from typing import NamedTuple
 
 from quorate.model.cib.crash_loops import list_waivable_bans
-from quorate.model.values import INFINITY, score_or_zero
+from quorate.model.values import INFINITY, is_true, score_or_zero
 
 from ..cluster import GROUP, PRIMITIVE, Cause, Cluster, Discovery, MultipleActive, Node, QuorumPolicy, Resource
 from ..cluster.queries import (
@@ -27,7 +27,7 @@ from ..constraints.tickets import list_ticket_losses
 from .addresses import list_address_bans
 from .discovery import discovery_modes, is_in_effect, list_locations
 from .doubts import IN_DOUBT_BAN_REASON
-from .scores import Scores, is_node_available
+from .scores import Scores
 from .values import Restrictions
 
 
@@ -47,23 +47,28 @@ def base_scores(cluster: Cluster, constraints: Constraints, restrictions: Restri
     for rsc in cluster.all_resources:
         if rsc.kind is PRIMITIVE and rsc not in frozen:
             scores[rsc] = _add_inertia(cluster, rsc, scores[rsc])
-            if rsc.managed and cluster.have_remote_nodes:
+            if cluster.have_remote_nodes and (rsc.managed or (guest_connection_in(rsc) or rsc).managed):
                 scores[rsc] = _ban_unsuitable_nodes(cluster, rsc, scores[rsc])
         elif rsc.children and not rsc.managed:  # It is tied to a node even if its first member there is managed.
             leaders = {node: part for part in reversed([*primitives_below(rsc)]) for node in part.running_on}
             terms = {node: INFINITY for node, leader in leaders.items() if leader.managed}
             for part in list_reachable([rsc], lambda rsc: rsc.children):
                 scores[part] = scores[part].add(terms, Cause.UNMANAGED)
-    for ban in (
-        *_list_state_bans(cluster, constraints),
-        *_list_threshold_bans(cluster, restrictions),
-        *_list_revision_bans(cluster, restrictions),
-    ):
-        for rsc in list_reachable([ban.rsc], lambda rsc: rsc.children):
-            scores[rsc] = scores[rsc].ban(ban.nodes, ban.cause, ban.subject)
+    _apply_bans(scores, (*_list_state_bans(cluster, constraints), *_list_revision_bans(cluster, restrictions)))
+    for rsc in cluster.all_resources:
+        if rsc.replica is not None and rsc is rsc.replica.child:  # Only its threshold keeps it off its own node.
+            table = {node: INFINITY if node is rsc.replica.node else -INFINITY for node in scores[rsc].by_node}
+            scores[rsc] = scores[rsc].replace(table, Cause.OPTION, "container")
+    _apply_bans(scores, _list_threshold_bans(cluster, restrictions))
     for rsc, node, trouble in list_address_bans(cluster, constraints, scores):
         scores[rsc] = scores[rsc].ban([node], Cause.ADDRESS, trouble)
     return scores
+
+
+def _apply_bans(scores: dict[Resource, Scores], bans: Iterable[_Ban]) -> None:
+    for ban in bans:
+        for rsc in list_reachable([ban.rsc], lambda rsc: rsc.children):
+            scores[rsc] = scores[rsc].ban(ban.nodes, ban.cause, ban.subject)
 
 
 def _sum_locations(cluster: Cluster, constraints: Constraints, restrictions: Restrictions, rsc: Resource) -> Scores:
@@ -87,15 +92,25 @@ def _sum_locations(cluster: Cluster, constraints: Constraints, restrictions: Res
 
 
 def _add_inertia(cluster: Cluster, rsc: Resource, scores: Scores) -> Scores:
-    """Favour the nodes on which the primitive runs. For a blocked one, begin with the node that caused the block."""
+    """Favour the nodes on which the primitive runs."""
     if not rsc.managed and rsc.id not in cluster.assumptions.blocked:
-        is_doubled = rsc.multiple_active is MultipleActive.BLOCK and len(rsc.running_on) > 1
-        troubled = [] if is_doubled else [failure.node for failure in rsc.failures]
-        nodes = dropwhile(lambda node: rsc.blocked and node not in troubled and is_node_available(node), rsc.running_on)
-        return scores.add(dict.fromkeys(nodes, INFINITY), Cause.UNMANAGED)
+        return scores.add(dict.fromkeys(_list_pinning_nodes(rsc), INFINITY), Cause.UNMANAGED)
     if rsc.stickiness > 0 and len(rsc.running_on) == 1 and (cluster.symmetric or rsc.running_on[0] in scores.by_node):
         scores = scores.add({rsc.running_on[0]: rsc.stickiness}, Cause.STICKINESS)
     return scores
+
+
+def _list_pinning_nodes(rsc: Resource) -> Iterable[Node]:
+    """Return an unmanaged primitive's nodes. If one of them has made it unmanaged, begin with that one."""
+    culprits = [node for node in rsc.running_on if node.maintenance]
+    if rsc.blocked:
+        culprits += [node for node in rsc.running_on if node.pending or node.is_holding or not node.online]
+        is_doubled = any(len(part.running_on) > 1 for part in primitives_below(rsc.parent or rsc))
+        if not (is_doubled and rsc.multiple_active is MultipleActive.BLOCK):
+            culprits += [failure.node for failure in rsc.failures]
+    elif not culprits or not is_true(rsc.meta.get("is-managed"), True) or is_true(rsc.meta.get("maintenance")):
+        return rsc.running_on
+    return dropwhile(lambda node: node not in culprits, rsc.running_on)
 
 
 def follows_first_member(rsc: Resource) -> bool:

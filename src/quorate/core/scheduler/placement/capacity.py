@@ -1,20 +1,27 @@
-"""Keeps a primitive off the nodes that lack room for it. See "Choosing" in docs/dev/scheduler/placement.md."""
+"""Measures which nodes have room for a primitive. See "Choosing" in docs/dev/scheduler/placement.md."""
 
 from __future__ import annotations
 
+import enum
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 
 from quorate.model.values import INFINITY
 
-from ..cluster import CLONE, GROUP, Cause, Cluster, Node, Resource, Role
+from ..cluster import CLONE, GROUP, Cluster, Node, Resource, Role
 from ..cluster.queries import instances_of, is_colocated, list_departures, primitives_below
 from ..constraints import Colocation, Constraints
 from ..constraints.inheritance import as_dependent, as_primary
 from ..constraints.reach import list_reachable
 from .decisions import Decisions
-from .ranking import find_roomiest
-from .scores import Scores
+
+
+class Fit(enum.IntEnum):
+    """What a node has room for."""
+
+    NOTHING = 0
+    PRIMITIVE = 1
+    POOL = 2  # The primitive, and all that must run with it.
 
 
 def colocated_resources(constraints: Constraints, rsc: Resource) -> list[Resource]:
@@ -58,16 +65,14 @@ class Demands:
             if source is node
         ]
 
-    def ban_full_nodes(self, decisions: Decisions, rsc: Resource, scores: Scores) -> tuple[Scores, Node | None]:
-        """Return the primitive's new scores, and the roomiest node if none can take all that is tied to it."""
-        nodes = decisions.open_nodes(scores.by_node)
-        demand = (self._pools.get(rsc) or self._create_pool(decisions, rsc)).read_demand(decisions)
-        roomiest = None
-        full_nodes = [node for node in nodes if not self._has_room(decisions, rsc, node, demand)]
-        if nodes and full_nodes == nodes:
-            roomiest = find_roomiest(decisions, nodes)
-            full_nodes = [node for node in nodes if not self._has_room(decisions, rsc, node, rsc.utilization)]
-        return scores.ban(full_nodes, Cause.UTILIZATION), roomiest
+    def measure_fits(self, decisions: Decisions, rsc: Resource, nodes: Iterable[Node]) -> dict[Node, Fit]:
+        """Return the most that each of the nodes can take."""
+        pool = self._pools.get(rsc) or self._create_pool(decisions, rsc)
+        demands = {Fit.POOL: pool.read_demand(decisions), Fit.PRIMITIVE: rsc.utilization, Fit.NOTHING: {}}
+        return {
+            node: next(fit for fit, demand in demands.items() if self._has_room(decisions, rsc, node, demand))
+            for node in nodes
+        }
 
     def _has_room(self, decisions: Decisions, rsc: Resource, node: Node, demand: Mapping[str, int]) -> bool:
         guests = [guest for guest, target in self._arrivals if target == node.name and node not in rsc.running_on]

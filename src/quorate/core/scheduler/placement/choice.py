@@ -10,9 +10,9 @@ from ..constraints.inheritance import as_primary
 from ..constraints.values import NODE_NAME_ATTRIBUTE
 from .addresses import ban_less_fit_nodes
 from .base import is_frozen
-from .capacity import Demands
+from .capacity import Demands, Fit
 from .decisions import Choice, Decisions
-from .ranking import find_best_node, sort_nodes
+from .ranking import find_best_node, find_roomiest, sort_nodes
 from .readiness import ban_unready_nodes, is_placed_by_readiness
 from .scores import Scores, ScoreTable
 
@@ -29,8 +29,11 @@ def choose(decisions: Decisions, demands: Demands, rsc: Resource, favourite: Nod
     if cluster.stop_all:
         return nowhere, scores.note(Cause.OPTION, "stop-all-resources")
     if cluster.options.placement_strategy != "default":
-        scores, roomiest = demands.ban_full_nodes(decisions, rsc, scores)
-        favourite = favourite or roomiest
+        fits = demands.measure_fits(decisions, rsc, decisions.open_nodes(scores.by_node))
+        required = max([Fit.PRIMITIVE, *fits.values()])
+        scores = scores.ban([node for node, fit in fits.items() if fit < required], Cause.UTILIZATION)
+        if fits and required is not Fit.POOL:
+            favourite = favourite or find_roomiest(decisions, list(fits))
     if is_placed_by_readiness(cluster, rsc):
         scores = ban_less_fit_nodes(decisions, rsc, ban_unready_nodes(decisions, rsc, scores))
     node = _pick_node(decisions, rsc, scores.by_node, favourite)

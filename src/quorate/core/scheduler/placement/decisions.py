@@ -9,12 +9,11 @@ import msgspec
 
 from ..cluster import PRIMITIVE, Cluster, Node, Resource, Role
 from ..cluster.queries import instances_of, is_fenced_remote
-from ..constraints import Colocation, Constraints
+from ..constraints.values import Constraints, Relation
 from .scores import Scores, ScoreTable
 from .values import Restrictions
 
 _ValueT = TypeVar("_ValueT")
-Relation = Mapping[Resource, Sequence[Colocation]]
 
 
 class Problem(msgspec.Struct, frozen=True, eq=False, kw_only=True):

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
 
 from quorate.model.values import INFINITY, add_scores
 
@@ -15,28 +16,24 @@ from .ranking import find_best_node
 from .scores import ScoreTable
 
 
+class _Effect(NamedTuple):
+    """What a colocation adds to the scores of its dependent."""
+
+    by_site: Mapping[object, int]
+    elsewhere: int
+    is_strict: bool  # It applies even if it leaves no node open.
+
+
 def follow(decisions: Decisions, rsc: Resource, colocation: Colocation) -> ScoreTable:
     """Return the primitive's new scores."""
-    table, primary = decisions.scores[rsc].by_node, colocation.primary
-    if not decisions.is_decided(primary):
-        return table
-    if is_by_role(colocation) or (
-        primary.kind >= CLONE and colocation.score >= INFINITY and not is_pairwise(colocation)
-    ):
-        result = _follow_hosts(decisions, table, colocation)
-        # An instance that cannot be promoted may still run.
-        is_strict = colocation.mandatory and colocation.dependent_role is not Role.PROMOTED
-        return result if is_strict or decisions.open_nodes(result) else table
-    units = decisions.instances_of(primary) if primary.kind >= CLONE else [primary]
-    if is_pairwise(colocation):
-        hosts = find_hosts(decisions, colocation)
-        if (node := find_best_node(decisions, table, [node for node in hosts if node in table])) is None:
-            return dict.fromkeys(decisions.problem.cluster.nodes, -INFINITY) if colocation.score >= INFINITY else table
-        units = hosts[node][:1]
-    if has_role(decisions, rsc, colocation.dependent_role):
-        for partner in list_partners(decisions, colocation, units):
-            result = _shift(table, colocation, decisions.node_of(partner))
-            table = result if colocation.mandatory or decisions.open_nodes(result) else table
+    table = decisions.scores[rsc].by_node
+    effects = _list_effects(decisions, rsc, colocation) if decisions.is_decided(colocation.primary) else ()
+    if effects is None:
+        return dict.fromkeys(decisions.problem.cluster.nodes, -INFINITY)
+    for terms, elsewhere, is_strict in effects:
+        result = {node: add_scores(own, terms.get(site_of(node, colocation), elsewhere)) for node, own in table.items()}
+        if is_strict or decisions.open_nodes(result):
+            table = result
     return table
 
 
@@ -109,25 +106,33 @@ def site_of(node: Node, colocation: Colocation) -> Node | str | None:
     return value and value.lower()
 
 
-def _shift(table: ScoreTable, colocation: Colocation, host: Node | None) -> ScoreTable:
-    """Return the scores after the colocation with one primitive, which runs on the host or nowhere."""
-    score = colocation.score
+def _list_effects(decisions: Decisions, rsc: Resource, tie: Colocation) -> Sequence[_Effect] | None:
+    """Return the effects of a placed primary, or None if a mandatory counterpart is missing."""
+    table, primary, is_confined = decisions.scores[rsc].by_node, tie.primary, tie.score >= INFINITY
+    if is_by_role(tie) or (primary.kind >= CLONE and is_confined and not is_pairwise(tie)):
+        is_between_promoted = is_by_role(tie) and tie.dependent_role is tie.primary_role is Role.PROMOTED
+        return () if is_confined and is_between_promoted else [_rate_all_hosts(decisions, tie)]
+    units = decisions.instances_of(primary) if primary.kind >= CLONE else [primary]
+    if is_pairwise(tie):
+        hosts = find_hosts(decisions, tie)
+        if (node := find_best_node(decisions, table, [node for node in hosts if node in table])) is None:
+            return None if is_confined else ()
+        units = hosts[node][:1]
+    partners = list_partners(decisions, tie, units) if has_role(decisions, rsc, tie.dependent_role) else ()
+    return [_rate_host(tie, decisions.node_of(partner)) for partner in partners]
+
+
+def _rate_host(tie: Colocation, host: Node | None) -> _Effect:
+    """Return the effect of one primitive, which runs on the host or nowhere."""
     if host is None:
-        return {node: add_scores(own, -score) for node, own in table.items()} if score > 0 else table
-    if colocation.node_attribute == NODE_NAME_ATTRIBUTE:
-        site = [host] if host in table else []
-    else:
-        site = [node for node in table if site_of(node, colocation) == site_of(host, colocation)]
-    if score >= INFINITY:
-        return dict.fromkeys(table, -INFINITY) | {node: table[node] for node in site}
-    return {**table, **{node: add_scores(table[node], score) for node in site}}
+        return _Effect({}, -max(tie.score, 0), tie.mandatory)
+    there, elsewhere = (0, -INFINITY) if tie.score >= INFINITY else (tie.score, 0)
+    return _Effect({site_of(host, tie): there}, elsewhere, tie.mandatory)
 
 
-def _follow_hosts(decisions: Decisions, table: ScoreTable, colocation: Colocation) -> ScoreTable:
-    """Return the scores after the colocation with all hosts at once. A mandatory one by role passes their scores on."""
+def _rate_all_hosts(decisions: Decisions, colocation: Colocation) -> _Effect:
+    """Return the joint effect of a collective's instances. A mandatory colocation by role passes their scores on."""
     is_confined = colocation.score >= INFINITY
-    if is_confined and is_by_role(colocation) and colocation.dependent_role is colocation.primary_role is Role.PROMOTED:
-        return table
     terms: dict[object, int] = {}
     for node, instances in find_hosts(decisions, colocation).items():
         site = site_of(node, colocation)
@@ -137,5 +142,6 @@ def _follow_hosts(decisions: Decisions, table: ScoreTable, colocation: Colocatio
             lead = next(primitives_below(instances[0]))
             passes_score = is_by_role(colocation) and lead not in decisions.problem.unmanaged
             terms[site] = decisions.scores[lead].by_node[node] if passes_score else 0
-    default = -INFINITY if is_confined else 0
-    return {node: add_scores(score, terms.get(site_of(node, colocation), default)) for node, score in table.items()}
+    # An instance that cannot be promoted may still run.
+    is_strict = colocation.mandatory and colocation.dependent_role is not Role.PROMOTED
+    return _Effect(terms, -INFINITY if is_confined else 0, is_strict)

@@ -9,12 +9,12 @@ from typing import NamedTuple
 
 from quorate.model.values import INFINITY, add_scores
 
-from ..cluster import GROUP, Cause, Node, Resource
+from ..cluster import CLONE, GROUP, Cause, Node, Resource
 from ..cluster.queries import is_blocked
 from ..constraints import Colocation
-from ..constraints.values import NODE_NAME_ATTRIBUTE
+from ..constraints.values import NODE_NAME_ATTRIBUTE, Relation
 from .base import follows_first_member
-from .decisions import Decisions, Relation
+from .decisions import Decisions
 from .following import site_of
 from .scores import ScoreTable
 
@@ -203,6 +203,8 @@ def _rate_sites(decisions: Decisions, link: Link) -> Mapping[object, int]:
     for location in decisions.problem.constraints.locations.get(speaker.top, ()) if _is_inner(link) else ():
         scores = scores.add(location.scores, Cause.LOCATION)
     table = scores.by_node
+    if colocation.node_attribute == NODE_NAME_ATTRIBUTE:
+        return {node: score for node, score in table.items() if node in decisions.available}
     nodes = sorted(decisions.available.intersection(table), key=table.__getitem__)
     return {site_of(node, colocation): table[node] for node in nodes}
 
@@ -214,4 +216,5 @@ def _round(term: float, weight: float) -> int:
 
 def _is_cornered(decisions: Decisions, dependent: Resource) -> bool:
     """Return whether the dependent has one node left, which its rival should vacate."""
-    return not is_blocked(dependent) and sum(score >= 0 for score in decisions.scores[dependent].by_node.values()) == 1
+    is_stuck = dependent.kind < CLONE and is_blocked(dependent)
+    return not is_stuck and sum(score >= 0 for score in decisions.scores[dependent].by_node.values()) == 1

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from quorate.model.values import INFINITY
 
-from ..cluster import BundleReplica, Cause, Node, Resource
+from ..cluster import Cause, Node, Resource
 from ..cluster.queries import current_node, primitives_below
 from .decisions import Decisions
 from .following import instances_per_node
@@ -54,7 +54,7 @@ def spread(decisions: Decisions, collective: Resource, evaluate: Evaluator) -> I
         else:
             movers.append(instance)
     # A blocked instance will keep its node whatever its rank is, so no other may be started in its place.
-    is_kept = collective.unique and decisions.problem.cluster.policy.blocked_dependent
+    is_kept = collective.unique and decisions.problem.cluster.policy.blocked_instance
     for instance in sorted(movers, key=lambda rsc: not (is_kept and rsc in decisions.problem.unreliable)):
         node, branch = evaluate(instance, vacancies, None)
         vacancies = vacancies if node is None else vacancies.take(node)
@@ -68,15 +68,6 @@ def confine(decisions: Decisions, instance: Resource, vacancies: Vacancies) -> I
     for part in (instance, *instance.children):
         scores = decisions.scores[part]
         yield part, scores.replace({**scores.by_node, **bans}, Cause.CLONE_LIMIT, instance.top_with_bundle.id)
-
-
-def confine_to_replica(scores: Scores, replica: BundleReplica) -> Scores:
-    """Return the scores of a bundled primitive. Only its `migration-threshold` keeps it off its replica's node."""
-    exhausted = {reason.node for reason in scores.list_reasons() if reason.cause is Cause.FAIL_COUNT}
-    table = {
-        node: INFINITY if node is replica.node and node.index not in exhausted else -INFINITY for node in scores.by_node
-    }
-    return scores.replace(table, Cause.OPTION, "container")
 
 
 def list_needless_swaps(decisions: Decisions, clone: Resource) -> Iterator[tuple[Resource, Resource]]:

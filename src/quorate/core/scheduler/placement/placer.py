@@ -4,18 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from quorate.model.values import INFINITY
-
-from ..cluster import BundleInfo, Cause, Node, Resource, Role
+from ..cluster import Cause, Node, Resource, Role
 from ..cluster.queries import instances_of, primitives_below
-from ..constraints import Colocation
-from .agenda import AwaitClones, Choose, Distribute, Entry, Follow, Heed, Promote, Rank, list_entries
+from .agenda import AwaitClones, Choose, Distribute, Entry, Follow, Heed, Nest, Promote, Rank, list_entries
 from .capacity import Demands
 from .choice import choose
 from .decisions import NOWHERE, Decisions
 from .following import follow, lacks_counterpart
 from .influence import Influence, link_to_dependent
-from .instances import Outcome, Vacancies, confine, confine_to_replica, list_needless_swaps, spread
+from .instances import Outcome, Vacancies, confine, list_needless_swaps, spread
 from .precedence import rank_instance
 from .promotion import elect, read_promotion_scores
 from .readiness import ban_unstarted_nodes
@@ -49,6 +46,8 @@ class Placer:
                     self._rescore(decisions, rsc, scores.replace(table, Cause.COLOCATION, entry.colocation))
                 case AwaitClones():
                     self._rescore(decisions, rsc, ban_unstarted_nodes(decisions, rsc, scores))
+                case Nest():
+                    self._nest(rsc)
                 case Rank():
                     self._rank(rsc)
                 case Distribute():
@@ -95,28 +94,26 @@ class Placer:
         for branch in spread(decisions, collective, self._evaluate):
             decisions.adopt(branch)
         if collective.bundle is not None:
-            self._fill_replicas(collective.bundle)
+            for instance in collective.bundle.child.children if collective.bundle.child else ():
+                if instance.replica is None:  # Its replica has been removed.
+                    decisions.record(instance, NOWHERE)
             return
         choices, scores = decisions.choices, decisions.scores
         for old, new in list_needless_swaps(decisions, collective):
             choices[old], choices[new], scores[old], scores[new] = choices[new], choices[old], scores[new], scores[old]
 
-    def _fill_replicas(self, bundle: BundleInfo) -> None:
-        """Place the addresses, connections and primitives of a bundle whose containers have their nodes."""
+    def _nest(self, connection: Resource) -> None:
         decisions = self._decisions
-        for replica in bundle.replicas:
-            host, connection, child = decisions.node_of(replica.container), replica.remote, replica.child
-            if connection is not None and host is not None and host.remote_resource is not None:
-                # A container on a remote node is reached from the cluster node that reaches its host.
-                tie = Colocation("#connection-with-host", connection, host.remote_resource, INFINITY, explicit=False)
-                self.apply(decisions, [Follow(connection, tie)])
-            if child is not None:
-                self._rescore(decisions, child, confine_to_replica(decisions.scores[child], replica))
-            for part in filter(None, (replica.ip, connection, child)):
-                self.apply(decisions, list_entries(self._problem, part))
-        for instance in bundle.child.children if bundle.child is not None else ():
-            if not decisions.is_decided(instance):  # Its replica has been removed.
-                decisions.record(instance, NOWHERE)
+        host = decisions.host_of(connection)
+        if host is None or (uplink := host.remote_resource) is None:
+            return
+        primaries = (tie.primary for tie in self._problem.followed[uplink])
+        if host.is_remote and not decisions.is_decided(uplink) and all(map(decisions.is_decided, primaries)):
+            self.apply(decisions, list_entries(self._problem, uplink))
+        if decisions.is_decided(uplink):
+            scores = decisions.scores[connection]
+            others = [node for node in scores.by_node if node is not decisions.node_of(uplink)]
+            self._rescore(decisions, connection, scores.ban(others, Cause.COLOCATION, uplink))
 
     def _promote(self, clone: Resource) -> None:
         decisions = self._decisions

@@ -179,7 +179,7 @@ def _is_promotable(decisions: Decisions, part: Resource) -> bool:
     node = decisions.node_of(part)
     if node is None or part in decisions.problem.unmanaged or any(rsc.serves_while_blocked for rsc in part.children):
         return node is not None and current_role(part) is Role.PROMOTED
-    return node in decisions.available
+    return node in decisions.available and decisions.host_of(part) is not None
 
 
 def _list_colocation_terms(decisions: Decisions, colocation: Colocation, node: Node) -> Iterator[int]:
