@@ -202,6 +202,21 @@ CORRECTIONS = (
         _explain_unstopped_remote,
     ),
     Correction(
+        "blocked-instance",
+        "No instance starts beside a blocked one if that would exceed clone-node-max.",
+        partial(_explain_by_rule, "blocked_instance"),
+    ),
+    Correction(
+        "scattered-group",
+        "The members of a cloned group obey clone-node-max even if they are not colocated.",
+        partial(_explain_by_rule, "scattered_group"),
+    ),
+    Correction(
+        "needless-restart",
+        "An anonymous instance is not replaced by a new one on the same node.",
+        partial(_explain_by_rule, "needless_restart"),
+    ),
+    Correction(
         "notifying-bundle",
         "An order waits for a bundle's work even if the bundle itself has notify.",
         partial(_explain_by_rule, "notifying_bundle"),

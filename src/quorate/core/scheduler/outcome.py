@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 # These keep a resource stopped, or follow from the kind of the resource.
-_GENERAL_CAUSES = (Cause.TARGET_ROLE, Cause.TICKET, Cause.REMOVED, Cause.OPTION)
+_GENERAL_CAUSES = (Cause.TARGET_ROLE, Cause.TICKET, Cause.REMOVED)
 _GENERAL_FAILURE_BANS = (Fault.SEVERAL_COPIES, Fault.MUST_STOP)
 
 
@@ -44,6 +44,8 @@ def is_about_node(reason: Reason) -> bool:
     """Return whether a reason says something about its node. Reports give the others once, for the resource."""
     if reason.cause is Cause.FAILURE:
         return reason.subject not in _GENERAL_FAILURE_BANS
+    if reason.cause is Cause.OPTION:
+        return reason.subject == "remote-node"
     return reason.cause not in _GENERAL_CAUSES
 
 

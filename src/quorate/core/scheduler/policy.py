@@ -39,6 +39,7 @@ class Policy(msgspec.Struct, frozen=True, kw_only=True):
     kept_promotion: bool  # A promoted instance that cannot be demoted counts towards promoted-max.
     needless_restart: bool  # An anonymous instance is not replaced by a new one on the same node.
     blocked_instance: bool  # A blocked instance of a unique clone counts towards clone-node-max.
+    scattered_group: bool  # The members of a cloned group obey clone-node-max even if they are not colocated.
     stuck_instance: bool  # Nothing is placed in reliance on a clone instance that can never start.
 
     # Steps and their order

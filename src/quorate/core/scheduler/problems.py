@@ -189,6 +189,8 @@ def _format_ban(reason: Reason) -> str:
             return _FAILURE_TEXTS.get(reason.subject, "an operation has failed")
         case Cause.LOCATION:
             return f"banned by {reason.subject}"
+        case Cause.OPTION:
+            return "not a cluster node"
         case Cause.ADDRESS:
             return "the address cannot be served"
         case Cause.UTILIZATION:

@@ -271,6 +271,9 @@ def _to_causes(plan: Schedule, rsc: Resource, reason: Reason) -> Iterator[Explai
     elif reason.cause is Cause.ORDERING:  # No single constraint is known.
         why = f"its start on {node} would wait forever for what is ordered before it"
         yield ExplainedCause(kind=cause_kind(Cause.BLOCKED), resource=rsc.id, node=node, score=score, detail=why)
+    elif reason.cause is Cause.OPTION:
+        cause = ExplainedCause(kind=kind, subject=str(subject), node=node, score=score)
+        yield explanation.with_detail(cause, say("why.cluster-nodes-only"))
     elif reason.cause is Cause.QUORUM:
         yield ExplainedCause(kind=cause_kind(Cause.OPTION), subject="no-quorum-policy", node=node, score=score)
     elif reason.cause is Cause.STICKINESS:

@@ -6,11 +6,13 @@ from itertools import pairwise
 import pytest
 from lxml import etree
 
-from quorate.core.scheduler import unpack
+from quorate.core.scheduler import schedule, unpack
 from quorate.core.scheduler.cluster import Cause, Role
 from quorate.core.scheduler.constraints import read_constraints
 from quorate.core.scheduler.placement import Restrictions, influence, place
 from quorate.model.values import INFINITY
+from quorate.tools.explain.causes import explain_placement
+from quorate.tools.explain.text import format_lines
 from tests.build import NOW, attribute_set, clone, meta, primitive
 
 from .colocated_clones_helpers import colocated
@@ -178,3 +180,56 @@ def test_a_bundle_is_promoted_only_with_its_ticket(granted, promoted):
     root = build(bundle, '<rsc_ticket id="need" ticket="site" rsc="box" rsc-role="Promoted" loss-policy="demote"/>')
     etree.SubElement(etree.SubElement(root.find("status"), "tickets"), "ticket_state", id="site", granted=granted)
     assert Placed(add_attributes(root, "n1", {"master-a": 5})).promoted == promoted
+
+
+def bundle(replicas, network='control-port="3121"'):
+    return f'<bundle id="box"><podman image="i" replicas="{replicas}"/><network {network}/>{primitive("a")}</bundle>'
+
+
+def remote(name):
+    return f'<primitive id="{name}" class="ocf" provider="pacemaker" type="remote"/>'
+
+
+def test_members_that_are_not_colocated_obey_clone_node_max():
+    nodes = Placed(build(clone("gs", group(meta("g", collocated="false") + primitives("ab")), clone_max=3))).nodes
+    assert all({nodes[f"{name}:{number}"] for number in range(3)} == {"n1", "n2", None} for name in "ab")
+
+
+def test_a_constraint_demotes_the_managed_members_of_a_partly_unmanaged_group():
+    resources = clone("gs", group(primitive("a", meta("a", is_managed="false")) + primitive("b")), promotable="true")
+    ban = '<rsc_location id="ban" rsc="gs" role="Promoted" node="n1" score="-INFINITY"/>'
+    history = ran("a", PROMOTED) + ran("b", PROMOTED)
+    assert [Placed(build(resources, constraint, n1=history)).promoted for constraint in ("", ban)] == [{"n1"}, set()]
+
+
+def test_a_rival_vacates_the_last_node_of_a_clone_with_a_blocked_instance():
+    histories = {"n1": ran("a", STOPPED | FAILED), "n2": ran("a", STARTED) + ran("b", STARTED)}
+    root = build(primitive("b") + clone("as", primitive("a")), colocated("as", "b", "-20"), **histories)
+    assert Placed(add_attributes(root, "n1", {"fail-count-a#stop_0": "INFINITY"})).scores["b"] == [20, 0]
+
+
+def test_maintenance_pins_a_primitive_from_that_node_onwards():
+    root = build(primitive("a"), n1=ran("a", STARTED), n2=ran("a", STARTED))
+    assert Placed(add_attributes(root, "n2", {"maintenance": "true"})).scores["a"] == [0, INFINITY]
+
+
+def test_a_container_is_ranked_by_the_scores_of_its_address_too():
+    histories = {"n1": ran("box-podman-0", STARTED), "n2": ran("box-podman-1", STARTED)}
+    root = build(bundle(2, 'ip-range-start="192.0.2.1"'), location("box", "n2", 5), **histories)
+    assert next(iter(Placed(root).nodes)) == "box-podman-1"
+
+
+def test_a_nested_connection_joins_that_of_its_host_even_if_the_bundle_is_placed_first():
+    constraints = colocated("near", "box", "-5") + location("box", "far", 50_000) + location("far", "n2", 50)
+    root = build(remote("near") + remote("far") + bundle(1), constraints, n2=ran("far", STARTED))
+    etree.SubElement(root.find("status"), "node_state", id="far", uname="far", remote_node="true", in_ccm="true")
+    nodes = Placed(root).nodes
+    assert (nodes["box-podman-0"], nodes["far"], nodes["box-0"]) == ("far", "n2", "n2")
+
+
+def test_the_ban_of_a_connection_from_remote_nodes_is_explained():
+    root = build(remote("far"), n1=ran("far", STARTED))
+    etree.SubElement(root.find("status"), "node_state", id="far", uname="far", remote_node="true", in_ccm="true")
+    result = schedule(root, NOW)
+    lines = format_lines("far", [explain_placement(result, result.cluster.resource_by_id["far"])], [], None)
+    assert "it cannot run on a remote or guest node" in " ".join(lines)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from itertools import dropwhile
 from typing import NamedTuple
 
@@ -42,7 +42,14 @@ class _Ban(NamedTuple):
 
 def base_scores(cluster: Cluster, constraints: Constraints, restrictions: Restrictions) -> dict[Resource, Scores]:
     """Return the scores of every resource, before any colocation applies."""
-    scores = {rsc: _sum_locations(cluster, constraints, restrictions, rsc) for rsc in cluster.all_resources}
+    scores: dict[Resource, Scores] = {}
+    allowed: Mapping[int, int] = {}
+    initial = Scores({})
+    for rsc in cluster.all_resources:
+        if rsc.base_scores is not allowed:  # Most resources share one table.
+            allowed = rsc.base_scores
+            initial = Scores({cluster.nodes[index]: score for index, score in allowed.items()})
+        scores[rsc] = _add_locations(cluster, constraints, restrictions, rsc, initial)
     frozen = {rsc for rsc, _ in list_ticket_losses(constraints, "freeze") if rsc.managed}
     for rsc in cluster.all_resources:
         if rsc.kind is PRIMITIVE and rsc not in frozen:
@@ -71,9 +78,9 @@ def _apply_bans(scores: dict[Resource, Scores], bans: Iterable[_Ban]) -> None:
             scores[rsc] = scores[rsc].ban(ban.nodes, ban.cause, ban.subject)
 
 
-def _sum_locations(cluster: Cluster, constraints: Constraints, restrictions: Restrictions, rsc: Resource) -> Scores:
-    nodes = cluster.nodes
-    scores = Scores({nodes[index]: score for index, score in rsc.base_scores.items()})
+def _add_locations(
+    cluster: Cluster, constraints: Constraints, restrictions: Restrictions, rsc: Resource, scores: Scores
+) -> Scores:
     locations = list_locations(constraints, rsc)
     if restrictions.disk_bans:
         locations.append(_locate_failed_disks(cluster, restrictions, rsc.top))
@@ -84,7 +91,7 @@ def _sum_locations(cluster: Cluster, constraints: Constraints, restrictions: Res
             scores = scores.replace({**dict.fromkeys(location.scores, 0), **scores.by_node}, Cause.LOCATION)
         else:
             scores = scores.add(location.scores, Cause.LOCATION, location.id)
-    if any(location.discovery is Discovery.EXCLUSIVE for location in locations):
+    if locations and any(location.discovery is Discovery.EXCLUSIVE for location in locations):
         modes = discovery_modes(constraints, rsc)
         unprobed = [node for node in scores.by_node if modes.get(node.index) is not Discovery.EXCLUSIVE]
         scores = scores.ban(unprobed, Cause.DISCOVERY)

@@ -46,6 +46,8 @@ def _pick_node(decisions: Decisions, rsc: Resource, table: ScoreTable, favourite
     if nodes := decisions.open_nodes(table):
         best_score = max(map(table.__getitem__, nodes))
         tied = [node for node in nodes if table[node] == best_score]
+        if len(tied) == 1:
+            return tied[0]
         if favourite in tied:
             return favourite
         is_unique_instance = rsc.unique and rsc.parent is not None and rsc.parent.kind is CLONE

@@ -42,7 +42,7 @@ class Influence:
     """
 
     def __init__(self, relation: Relation, create_link: Callable[[Colocation], Link]) -> None:
-        self._links = {rsc: [*map(create_link, colocations)] for rsc, colocations in relation.items()}
+        self._links = {rsc: [*map(create_link, colocations)] for rsc, colocations in relation.items() if colocations}
         self._summaries: dict[Resource, _Summary | None] = {}  # A resource that leads to a cycle has None.
         self._summarized_in: dict[Resource, list[Resource]] = {}
 
@@ -92,7 +92,7 @@ class Influence:
                 if not weight:  # It has underflowed in a long chain.
                     continue
                 result = _add_terms(total, _weigh(decisions, total, hosts, link, weight), may_ban)
-                onward = self._links[link.speaker]
+                onward = self._links.get(link.speaker, ())
                 if not decisions.open_nodes(result):
                     total = result if is_binding and not depth else total
                     continue
@@ -110,7 +110,7 @@ class Influence:
             elif rsc not in summaries:
                 summaries[rsc] = None
                 pending.append((rsc, True))
-                for link in self._links[rsc]:
+                for link in self._links.get(rsc, ()):
                     self._summarized_in.setdefault(link.speaker, []).append(rsc)
                     pending.append((link.speaker, False))
         return summaries[root]
@@ -122,7 +122,7 @@ class Influence:
         if any(-INFINITY < score < 0 for score in table.values()):
             terms = {}  # Such a score makes the order of a sum matter.
         rest: list[Link] = []
-        for link in self._links[rsc]:
+        for link in self._links.get(rsc, ()):
             if (summary := self._summaries[link.speaker]) is None:
                 return None
             shared = {node: term + summary.terms[node] for node, term in terms.items() if node in summary.terms}

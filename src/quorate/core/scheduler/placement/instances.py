@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from typing import NamedTuple
 
 from quorate.model.values import INFINITY
 
-from ..cluster import Cause, Node, Resource
-from ..cluster.queries import current_node, primitives_below
+from ..cluster import GROUP, Cause, Node, Resource
+from ..cluster.queries import current_node, is_colocated, primitives_below
 from .decisions import Decisions
 from .following import instances_per_node
 from .scores import Scores
@@ -65,9 +66,18 @@ def confine(decisions: Decisions, instance: Resource, vacancies: Vacancies) -> I
     """Yield the scores of the instance and its members, with bans on the nodes that have no vacancy."""
     table = decisions.scores[instance].by_node
     bans = {node: -INFINITY for node in table if instance.removed or node not in vacancies.by_node}
+    counts_members = decisions.problem.cluster.policy.scattered_group and is_scattered(instance)
     for part in (instance, *instance.children):
         scores = decisions.scores[part]
-        yield part, scores.replace({**scores.by_node, **bans}, Cause.CLONE_LIMIT, instance.top_with_bundle.id)
+        table = {**scores.by_node, **bans}
+        if counts_members:
+            table |= dict.fromkeys(_list_full_nodes(decisions, part), -INFINITY)
+        yield part, scores.replace(table, Cause.CLONE_LIMIT, instance.top_with_bundle.id)
+
+
+def is_scattered(instance: Resource) -> bool:
+    """Return whether the instance has no node of its own, because its members need not share one."""
+    return instance.kind is GROUP and not is_colocated(instance)
 
 
 def list_needless_swaps(decisions: Decisions, clone: Resource) -> Iterator[tuple[Resource, Resource]]:
@@ -80,6 +90,14 @@ def list_needless_swaps(decisions: Decisions, clone: Resource) -> Iterator[tuple
         if not instance.removed and not any(part.failed or decisions.node_of(part) for part in parts):
             if (home := current_node(instance)) is not None and home in newcomers:
                 yield from zip(parts, primitives_below(newcomers.pop(home)), strict=True)
+
+
+def _list_full_nodes(decisions: Decisions, member: Resource) -> list[Node]:
+    """Return the nodes that have `clone-node-max` instances of a cloned group's member."""
+    counts = Counter(
+        decisions.node_of(peer) for peer in primitives_below(member.top) if peer.definition is member.definition
+    )
+    return [node for node, count in counts.items() if node and count >= instances_per_node(member.top)]
 
 
 def _find_home(decisions: Decisions, instance: Resource) -> Node | None:

@@ -9,10 +9,10 @@ from ..cluster.queries import instances_of, primitives_below
 from .agenda import AwaitClones, Choose, Distribute, Entry, Follow, Heed, Nest, Promote, Rank, list_entries
 from .capacity import Demands
 from .choice import choose
-from .decisions import NOWHERE, Decisions
+from .decisions import NOWHERE, Choice, Decisions
 from .following import follow, lacks_counterpart
 from .influence import Influence, link_to_dependent
-from .instances import Outcome, Vacancies, confine, list_needless_swaps, spread
+from .instances import Outcome, Vacancies, confine, is_scattered, list_needless_swaps, spread
 from .precedence import rank_instance
 from .promotion import elect, read_promotion_scores
 from .readiness import ban_unstarted_nodes
@@ -87,7 +87,7 @@ class Placer:
         for part in primitives_below(instance):
             self.apply(branch, list_entries(self._problem, part), home)
             node = node or branch.node_of(part)
-        return Outcome(node, branch)
+        return Outcome(None if is_scattered(instance) else node, branch)
 
     def _distribute(self, collective: Resource) -> None:
         decisions = self._decisions
@@ -118,7 +118,7 @@ class Placer:
     def _promote(self, clone: Resource) -> None:
         decisions = self._decisions
         for instance in clone.children:
-            for part in primitives_below(instance) if lacks_counterpart(decisions, instance) else ():
+            if lacks_counterpart(decisions, instance) and (part := next(primitives_below(instance), None)):
                 decisions.record(part, (decisions.choices[part] or NOWHERE)._replace(node=None, role=Role.STOPPED))
         election = elect(decisions, self._dependents, clone)
         self._rescore(decisions, clone, election.clone_scores)
@@ -128,4 +128,4 @@ class Placer:
             for part in primitives_below(instance):
                 if (choice := decisions.choices[part]) is not None and choice.node is not None:
                     role = (choice.role or Role.PROMOTED) if instance in election.promoted else Role.UNPROMOTED
-                    decisions.record(part, choice._replace(role=role))
+                    decisions.record(part, Choice(choice.node, role, choice.reported_scores))

@@ -56,18 +56,18 @@ def rank_instance(decisions: Decisions, dependents: Influence, instance: Resourc
     # An inactive instance can overtake active ones only by its promotion score.
     copy_count = len(instance.running_on) or (1 if priority > instance.priority else INFINITY)
     basics = is_banned, copy_count, -priority, node is None
-    if node is None or is_banned or instance.parent is None:
+    if node is None or is_banned:
         return InstanceRank(*basics, number=number)
     has_failed = any(part.failed for part in primitives_below(instance))
-    pull = _measure_pull(decisions, dependents, instance.parent, node)
+    pull = _measure_pull(decisions, dependents, instance, node)
     return InstanceRank(*basics, node not in decisions.available, has_failed, -pull, number)
 
 
-def _measure_pull(decisions: Decisions, dependents: Influence, collective: Resource, node: Node) -> int:
-    """Return how much the node is wanted by the collective's primaries, and by its own and their dependents."""
+def _measure_pull(decisions: Decisions, dependents: Influence, instance: Resource, node: Node) -> int:
+    """Return how much the node is wanted by the instance's primaries, and by its own and their dependents."""
     table: ScoreTable = {node: 0}
-    for colocation in decisions.problem.followed[collective]:
+    for colocation in decisions.problem.followed[instance]:
         table = dependents.add(decisions, table, link_to_primary(colocation), is_binding=True)
-    for colocation in decisions.problem.heeded[collective]:
+    for colocation in decisions.problem.heeded[instance]:
         table = dependents.add(decisions, table, link_to_dependent(colocation), may_ban=False, is_binding=True)
     return table[node]

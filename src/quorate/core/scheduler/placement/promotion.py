@@ -44,7 +44,11 @@ def elect(decisions: Decisions, dependents: Influence, clone: Resource) -> Elect
             rank_instance(decisions, dependents, instance, claims[instance] if decisions.node_of(instance) else 0),
         ),
     )
-    promoted = _select_promoted(decisions, clone, [instance for instance in ranked if finals[instance] >= 0])
+    promoted = _select_promoted(
+        decisions,
+        clone,
+        [instance for instance in ranked if finals[instance] >= 0 and not _is_vetoed(decisions, instance)],
+    )
     return Election(scores, {instance: finals[instance] for instance in ranked}, promoted)
 
 
@@ -86,6 +90,10 @@ def _compute_claim(decisions: Decisions, instance: Resource, promotion_scores: S
     stays = node in instance.running_on and all(rsc.managed and not rsc.role_limit for rsc in instance.children)
     if role is Role.UNPROMOTED or (role is Role.STOPPED and not stays):
         return -INFINITY
+    return reduce(add_scores, _list_constraint_terms(decisions, instance, node), promotion_scores.get(node, -1))
+
+
+def _list_constraint_terms(decisions: Decisions, instance: Resource, node: Node) -> list[int]:
     problem, owner = decisions.problem, instance.top_with_bundle
     locations = problem.constraints.locations.get(owner, ())
     terms = [location.scores.get(node, 0) for location in locations if location.role is Role.PROMOTED]
@@ -93,7 +101,7 @@ def _compute_claim(decisions: Decisions, instance: Resource, promotion_scores: S
     for colocation in problem.followed[owner]:
         if colocation.dependent_role >= Role.UNPROMOTED and decisions.is_decided(colocation.primary):
             terms += _list_colocation_terms(decisions, colocation, host)
-    return reduce(add_scores, terms, promotion_scores.get(node, -1))
+    return terms
 
 
 def _rate_nodes(decisions: Decisions, clone: Resource, claims: Mapping[Resource, int], dependents: Influence) -> Scores:
@@ -126,6 +134,16 @@ def _final_score(decisions: Decisions, instance: Resource, claim: int, table: Sc
     if instance in decisions.problem.unmanaged and decisions.role_of(instance) is Role.PROMOTED:
         return INFINITY
     return claim if node is None or claim < 0 else table[node]
+
+
+def _is_vetoed(decisions: Decisions, instance: Resource) -> bool:
+    """Return whether constraints demote the managed members of a group that has an unmanaged, promoted one."""
+    return (
+        any(member.managed for member in instance.children)
+        and decisions.role_of(instance) is Role.PROMOTED
+        and (node := decisions.node_of(instance)) is not None
+        and reduce(add_scores, _list_constraint_terms(decisions, instance, node), 0) < 0
+    )
 
 
 def _select_promoted(decisions: Decisions, clone: Resource, candidates: Sequence[Resource]) -> list[Resource]:

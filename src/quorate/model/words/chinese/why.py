@@ -24,6 +24,7 @@ SENTENCES: Mapping[str, str] = {
     "quorum": "集群没有法定人数（{subject}={detail}）",
     "ticket": "票据 {resource} 的状态是 {detail}（约束 {subject}）",
     "option": "集群选项 {subject}",
+    "cluster-nodes-only": "它不能在远程节点或客户机节点上运行",
     "asymmetric": "{subject} 已关闭，且没有位置约束允许此节点",
     "utilization": "节点没有剩余容量（utilization）{detail}",
     "promotion": "被选中提升{points}",

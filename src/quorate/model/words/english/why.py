@@ -43,6 +43,7 @@ SENTENCES: Mapping[str, str] = {
     "quorum": "the cluster has no quorum ({subject}={detail})",
     "ticket": "ticket {resource} is {detail} (constraint {subject})",  # {detail} is the state of the ticket
     "option": "the cluster option {subject}",
+    "cluster-nodes-only": "it cannot run on a remote or guest node",
     "asymmetric": "{subject} is off, and no location allows the node",  # an opt-in cluster
     "utilization": "the node has no capacity left (utilization){detail}",
     "promotion": "chosen for promotion{points}",
