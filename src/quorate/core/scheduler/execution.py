@@ -1,23 +1,28 @@
 """Simulated execution of a transition graph on a copy of the CIB, for crm_simulate and for predictions.
 
-Every action succeeds unless it was asked to fail, and its result is recorded in the status section.
+Every action succeeds unless it was asked to fail, and its result is recorded by the code that a live cluster uses.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
-from lxml import etree
 
+from quorate.model.cib import status
 from quorate.model.cib.digests import parameters_digest
+from quorate.model.cib.document import Cib
 from quorate.model.cib.holdings import ARRIVING_FROM_ATTRIBUTE
 from quorate.model.graph import Action, ActionKind, Graph, Synapse
-from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_OK
-from quorate.model.values import INFINITY, add_scores, format_score, parse_digits, parse_integer, parse_score
+from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_OK, OP_STATUS_COMPLETE, OP_STATUS_PENDING
+from quorate.model.values import INFINITY, add_scores, format_score, parse_integer, parse_score
 
 from .cluster import Cluster
 from .cluster.queries import strip_instance_number
+
+if TYPE_CHECKING:
+    from lxml import etree
 
 FEATURE_SET = "3.20.0"
 # The UUID in the transition keys of simulated results. Histories from other simulations use the same UUID, so their
@@ -31,6 +36,14 @@ class InjectedFailure(msgspec.Struct, frozen=True):
     key: str
     node: str
     rc: int
+
+
+class Event(NamedTuple):
+    """What was executed, as an XML element and as a line of text."""
+
+    tag: str
+    attributes: dict[str, str]
+    text: str
 
 
 def history_name(action: Action) -> str:
@@ -62,6 +75,36 @@ def _digest(action: Action, interval: int) -> str:
     return parameters_digest(pairs)
 
 
+def _describe(action: Action, name: str) -> Event:
+    """Return the event for an action. `name` is what its resource is called in the output."""
+    task, node, resource = action.operation, action.node, action.resource
+    where = f" on {node}" if node else ""
+    if action.kind is ActionKind.PSEUDO:
+        return _build_event("pseudo_action", f"Pseudo action:   {action.key}{where}", node=node, task=action.key)
+    if task == "stonith":
+        return _build_event(
+            "fencing_action", f"Fencing {node} ({_fence_action(action)})", target=node, op=_fence_action(action)
+        )
+    if action.kind is ActionKind.CLUSTER:
+        subject = f"{task} for {resource}" if resource else task
+        return _build_event("cluster_action", f"Cluster action:  {subject}{where}", task=task, id=resource, node=node)
+    interval = str(_interval_ms(action) or "")
+    text = f"Resource action: {name:<15} {task}{interval and '='}{interval}{where}"
+    return _build_event("rsc_action", text, resource=name, op=task, node=node, interval=interval)
+
+
+def _build_event(tag: str, text: str, **attributes: str | None) -> Event:
+    return Event(tag, {name: value for name, value in attributes.items() if value}, text)
+
+
+def _fence_action(action: Action) -> str:
+    return action.attributes.get("CRM_meta_stonith_action", "reboot")
+
+
+def _interval_ms(action: Action) -> int:
+    return parse_integer(action.attributes.get("CRM_meta_interval") or action.key.rpartition("_")[2]) or 0
+
+
 class TransitionSimulator:
     """Applies the results of a transition to a CIB, without running any agent.
 
@@ -76,21 +119,14 @@ class TransitionSimulator:
         failures: tuple[InjectedFailure, ...] = (),
         now: int = 0,
     ) -> None:
-        self.root, self.cluster, self.print_line, self.failures, self.now = root, cluster, print_line, failures, now
-        status = root.find("status")
-        if status is None:
-            status = etree.SubElement(root, "status")
-        self.status = status
+        self.cluster, self.print_line, self.now = cluster, print_line, now
+        self._cib = Cib(root)
+        self._injected_rcs = {(failure.key, failure.node.lower()): failure.rc for failure in failures}
         self.resource_ids = {rsc.id for rsc in cluster.all_resources} | {
             rsc.history_id for rsc in cluster.all_resources
         }
         self.call_id = 0
-        # What was executed, one entry per event: XML tag, XML attributes, and the line for the text output.
-        self.events: list[tuple[str, dict[str, str], str]] = []
-
-    def _report_event(self, tag: str, text: str, **attributes: str | None) -> None:
-        self.events.append((tag, {name: value for name, value in attributes.items() if value is not None}, text))
-        self.print_line(f"  * {text}")
+        self.events: list[Event] = []
 
     def run(self, graph: Graph) -> bool:
         """Execute the synapses in passes until none is ready. Return whether the whole graph completed without a
@@ -118,203 +154,109 @@ class TransitionSimulator:
 
     def _execute_action(self, action: Action) -> bool:
         """Simulate one action, and return whether it succeeded."""
-        if action.kind is ActionKind.PSEUDO:
-            node_suffix = f" on {action.node}" if action.node else ""
-            self._report_event(
-                "pseudo_action", f"Pseudo action:   {action.key}{node_suffix}", node=action.node, task=action.key
-            )
+        node = action.node or ""
+        name = action.resource if action.resource and action.resource in self.resource_ids else history_name(action)
+        self._report(event := _describe(action, name))
+        if event.tag == "fencing_action" and _fence_action(action) != "on":
+            node = self._ensure_node_state(node)
+            status.erase_node_history_and_attributes(self._cib, node)
+            status.set_node_state(self._cib, node, in_ccm=False, crmd="offline", join="down", expected="down")
+        if event.tag != "rsc_action" or action.operation in ("notify", "delete"):
             return True
-        if action.operation == "stonith":
-            self._fence(action)
-            return True
-        if action.kind is ActionKind.CLUSTER:
-            resource_suffix = f" for {action.resource}" if action.resource else ""
-            node_suffix = f" on {action.node}" if action.node else ""
-            self._report_event(
-                "cluster_action",
-                f"Cluster action:  {action.operation}{resource_suffix}{node_suffix}",
-                task=action.operation,
-                id=action.resource,
-                node=action.node,
-            )
-            return True
-        return self._execute_resource_action(action)
-
-    def _execute_resource_action(self, action: Action) -> bool:
-        assert action.resource is not None and action.node is not None
-        task = action.operation
-        interval = action.attributes.get("CRM_meta_interval", "0")
-        display_name = action.resource if action.resource in self.resource_ids else history_name(action)
-        suffix = f"={interval}" if interval != "0" else ""
-        self._report_event(
-            "rsc_action",
-            f"Resource action: {display_name:<15} {task}{suffix} on {action.node}",
-            resource=display_name,
-            op=task,
-            node=action.node,
-            interval=interval if interval != "0" else None,
-        )
-        if task in ("notify", "meta-data", "delete"):
-            return True
-        rc = int(action.attributes.get("CRM_meta_op_target_rc", "0"))
-        target_rc = rc
-        succeeded = True
-        for failure in self.failures:
-            if failure.node.lower() == action.node.lower() and failure.key in (
-                action.key,
-                f"{action.resource}_{task}_{interval}",
-                f"{display_name}_{task}_{interval}",
-                f"{strip_instance_number(display_name)}_{task}_{interval}",
-            ):
-                rc, succeeded = failure.rc, False
-                self.print_line(f"Pretending action {action.id} failed with rc={rc}")
-        self.record_result(action.node, action, rc, target_rc, succeeded, "" if succeeded else "User-injected result")
-        return succeeded
-
-    def _node_state(self, name: str) -> etree._Element:
-        """Return the node's `node_state` element.
-
-        If there is none, create one, which shows a cluster node as online.
-        """
-        node = self.cluster.node_by_name.get(name)
-        for element in self.status.iterfind("node_state"):
-            if element.get("uname") == name or node is not None and element.get("id") == node.id:
-                return element
-        element = etree.SubElement(
-            self.status, "node_state", {"id": node.id if node is not None else name, "uname": name}
-        )
-        if node is not None and node.is_remote_or_guest:
-            element.set("remote_node", "true")
+        target_rc = int(action.attributes.get("CRM_meta_op_target_rc", "0"))
+        if (rc := self._find_injected_rc(action, name, node)) is None:
+            self.record_result(node, action, target_rc, target_rc)
         else:
-            element.set("in_ccm", "true")
-            element.set("crmd", "online")
-            element.set("join", "member")
-            element.set("expected", "member")
-        return element
+            self.print_line(f"Pretending action {action.id} failed with rc={rc}")
+            self.record_result(node, action, rc, target_rc, "User-injected result")
+        return rc is None
 
-    def _lrm_resource(self, state: etree._Element, action: Action) -> etree._Element:
-        """Return the `lrm_resource` element of the action's resource under `state`, creating it if necessary."""
-        lrm = state.find("lrm")
-        if lrm is None:
-            lrm = etree.SubElement(state, "lrm", {"id": state.get("id") or ""})
-        resources = lrm.find("lrm_resources")
-        if resources is None:
-            resources = etree.SubElement(lrm, "lrm_resources")
-        for name in (history_name(action), action.resource):
-            for element in reversed(resources):  # if the history lists a resource twice, use the last entry
-                if element.get("id") == name:
-                    return element
-        element = etree.SubElement(resources, "lrm_resource", {"id": str(action.resource)})
-        element.set("class", action.resource_class or "")
-        if action.resource_provider:
-            element.set("provider", action.resource_provider)
-        element.set("type", action.resource_type or "")
-        return element
+    def _find_injected_rc(self, action: Action, name: str, node: str) -> int | None:
+        aliases = (action.resource, name, strip_instance_number(name))
+        keys = (action.key, *(f"{alias}_{action.operation}_{_interval_ms(action)}" for alias in aliases))
+        return next((rc for key in keys if (rc := self._injected_rcs.get((key, node.lower()))) is not None), None)
 
-    def record_result(self, node: str, action: Action, rc: int, target_rc: int, succeeded: bool, reason: str) -> None:
-        """Record the action's result in the operation history of `node`. A failure also gets a `last_failure` entry.
-        It raises the fail count unless its exit code is 0, or 7 from a one-time operation, as in Pacemaker's simulation.
+    def record_result(self, node: str, action: Action, rc: int, target_rc: int, reason: str = "") -> None:
+        """Record the action's result in the history of `node`.
+
+        A failure raises the fail count unless its exit code is 0, or 7 from a one-time operation, as in Pacemaker's
+        simulation.
         """
-        task, interval = action.operation, int(action.attributes.get("CRM_meta_interval", "0") or 0)
-        if not interval:
-            interval = parse_digits(action.key.rpartition("_")[2]) if action.key.rpartition("_")[2].isdecimal() else 0
-        state = self._node_state(node)
-        element = self._lrm_resource(state, action)
-        name = str(element.get("id"))
-        if not interval and ARRIVING_FROM_ATTRIBUTE in element.attrib and task != "monitor":
-            del element.attrib[ARRIVING_FROM_ATTRIBUTE]  # The target of a live migration has now reported.
-        # A successful reload proves that the resource runs with its current parameters, so it is recorded as a start. A
-        # failed one is recorded as a monitor.
-        if task in ("reload", "reload-agent"):
-            task = "start" if succeeded else "monitor"
-        if interval or task in ("migrate_to", "migrate_from"):
-            entry_ids = [f"{name}_{task}_{interval}"]
-        else:
-            entry_ids = [f"{name}_last_0"]
-        if not succeeded:
-            entry_ids.insert(0, f"{name}_last_failure_0")
-        self.call_id = max([self.call_id, *(parse_integer(op.get("call-id", "")) or 0 for op in element)]) + 1
-        for op in list(element):
-            is_pending = (
-                op.get("op-status") == "-1" and op.get("operation") == task and op.get("interval", "0") == str(interval)
-            )
-            if op.get("id") in entry_ids or is_pending:
-                element.remove(op)
-        transition_key = f"{self.call_id}:-1:{target_rc}:{SIMULATED_UUID}"
-        for entry_id in entry_ids:
-            op = etree.SubElement(
-                element,
-                "lrm_rsc_op",
-                {
-                    "id": entry_id,
-                    "operation_key": f"{name}_{task}_{interval}",
-                    "operation": task,
-                    "crm-debug-origin": "crm_simulate",
-                    "crm_feature_set": FEATURE_SET,
-                    "transition-key": transition_key,
-                    "transition-magic": f"0:{rc};{transition_key}",
-                    "exit-reason": reason,
-                    "call-id": str(self.call_id),
-                    "rc-code": str(rc),
-                    "op-status": "0",
-                    "interval": str(interval),
-                    "last-rc-change": str(self.now),
-                    "exec-time": "0",
-                },
-            )
-            if action.attributes:  # an injected result has no parameters
-                op.set("op-digest", _digest(action, interval))
-            for attribute in ("migrate_source", "migrate_target"):
-                value = action.attributes.get(f"CRM_meta_{attribute}")
-                if value is not None:
-                    op.set(attribute, value)
-        if not succeeded and rc != OCF_OK and (interval or rc != OCF_NOT_RUNNING):
-            self._count_failure(state, node, name, task, interval)
+        from quorate.model.entries import ActionResult  # It is imported late, so that planning alone starts faster.
 
-    def _count_failure(self, state: etree._Element, node: str, name: str, task: str, interval: int) -> None:
-        """Raise the fail count of an operation, and set the time of its last failure."""
+        node, task, interval_ms = self._ensure_node_state(node), action.operation, _interval_ms(action)
+        history = self._ensure_history(node, action)
+        name = history.get("id", "")
+        self.call_id = max([self.call_id, *(parse_integer(op.get("call-id", "")) or 0 for op in history)]) + 1
+        _end_waiting(history, task, interval_ms)
+        result = ActionResult(
+            key=f"{self.call_id}:-1:{target_rc}:{SIMULATED_UUID}",
+            node=node,
+            executor=action.router_node or node,
+            resource=name,
+            agent_class=action.resource_class or "",
+            provider=action.resource_provider,
+            agent=action.resource_type or "",
+            operation=task,
+            interval_ms=interval_ms,
+            rc=rc,
+            status=OP_STATUS_COMPLETE,
+            call_id=self.call_id,
+            reason=reason,
+            changed_at=self.now,
+            digest=_digest(action, interval_ms) if action.attributes else "",
+            migrate_source=action.attributes.get("CRM_meta_migrate_source"),
+            migrate_target=action.attributes.get("CRM_meta_migrate_target"),
+        )
+        status.write_result(history, result, FEATURE_SET)
+        for op in history.iterfind("*[@op-digest='']"):
+            del op.attrib["op-digest"]  # An injected result has no parameters.
+        if rc not in (target_rc, OCF_OK) and (interval_ms or rc != OCF_NOT_RUNNING):
+            self._count_failure(node, name, task, interval_ms)
+
+    def _count_failure(self, node: str, name: str, task: str, interval_ms: int) -> None:
         is_fatal = task == "stop" or (task == "start" and self.cluster.options.start_failure_is_fatal)
-        increment = INFINITY if is_fatal else 1
-        transient_attributes = state.find("transient_attributes")
-        if transient_attributes is None:
-            transient_attributes = etree.SubElement(state, "transient_attributes", {"id": state.get("id") or ""})
-        attributes = transient_attributes.find("instance_attributes")
-        if attributes is None:
-            attributes = etree.SubElement(
-                transient_attributes, "instance_attributes", {"id": f"status-{state.get('id')}"}
-            )
-        suffix = f"{name if ':' in name else strip_instance_number(name)}#{task}_{interval}"
-        node_id = state.get("id") or node
-        for key, is_counter in ((f"fail-count-{suffix}", True), (f"last-failure-{suffix}", False)):
-            pair = next((pair for pair in attributes if pair.get("name") == key), None)
-            if pair is None:
-                pair = etree.SubElement(attributes, "nvpair", {"id": f"status-{state.get('id')}-{key}", "name": key})
-            value = (
-                format_score(add_scores(parse_score(pair.get("value"), 0) or 0, increment))
-                if is_counter
-                else str(self.now)
-            )
-            pair.set("value", value)
-            self._report_event(
-                "inject_attr",
-                f"Injecting attribute {key}={value} into /node_state '{node_id}'",
-                name=key,
-                value=value,
-                node_path="/node_state",
-                cib_node=node_id,
+        suffix, node_id = f"{name}#{task}_{interval_ms}", status.ensure_node_state(self._cib, node).get("id")
+        count = parse_score(status.get_attribute(self._cib, node, f"fail-count-{suffix}"), 0) or 0
+        count = add_scores(count, INFINITY if is_fatal else 1)
+        for key, value in ((f"fail-count-{suffix}", format_score(count)), (f"last-failure-{suffix}", str(self.now))):
+            status.set_attribute(self._cib, node, key, value)
+            text = f"Injecting attribute {key}={value} into /node_state '{node_id}'"
+            self._report(
+                _build_event("inject_attr", text, name=key, value=value, node_path="/node_state", cib_node=node_id)
             )
 
-    def _fence(self, action: Action) -> None:
-        """Simulate fencing. Unless the action is "on", mark the node as down and clear its history and transient
-        attributes.
-        """
-        operation = action.attributes.get("CRM_meta_stonith_action", "reboot")
-        self._report_event("fencing_action", f"Fencing {action.node} ({operation})", target=action.node, op=operation)
-        if operation == "on" or action.node is None:
-            return
-        state = self._node_state(action.node)
-        for tag in ("lrm", "transient_attributes"):
-            for element in list(state.iterfind(tag)):
-                state.remove(element)
-        for name, value in (("in_ccm", "false"), ("crmd", "offline"), ("join", "down"), ("expected", "down")):
-            state.set(name, value)
+    def _ensure_history(self, node: str, action: Action) -> etree._Element:
+        """Return the history of the action's resource. If the node lists it twice, that is the last one."""
+        name = history_name(action)
+        if status.find_history(self._cib, node, name) is None:
+            name = action.resource or name
+        agent = action.resource_class or "", action.resource_provider, action.resource_type or ""
+        first = status.ensure_history(self._cib, node, name, *agent)
+        return [first, *(other for other in first.itersiblings() if other.get("id") == name)][-1]
+
+    def _ensure_node_state(self, name: str) -> str:
+        """Return the name under which the node's state is found. A new state shows a cluster node as online."""
+        node = self.cluster.node_by_name[name]
+        for state in self._cib.status.iterchildren("node_state"):
+            if state.get("id") == node.id or state.get("uname") == node.name:
+                state.set("uname", node.name)
+                return node.name
+        if node.is_remote_or_guest:
+            status.ensure_node_state(self._cib, node.name).set("remote_node", "true")
+        else:
+            status.set_node_state(self._cib, node.name, in_ccm=True, crmd="online", join="member", expected="member")
+        return node.name
+
+    def _report(self, event: Event) -> None:
+        self.events.append(event)
+        self.print_line(f"  * {event.text}")
+
+
+def _end_waiting(history: etree._Element, task: str, interval_ms: int) -> None:
+    """Remove what awaits the operation's result: its pending entries under any ID, and the mark of an arrival."""
+    if task != "monitor" and not interval_ms:
+        history.attrib.pop(ARRIVING_FROM_ATTRIBUTE, "")
+    for op in history.findall(f"*[@op-status='{OP_STATUS_PENDING}']"):
+        if (op.get("operation"), op.get("interval", "0")) == (task, str(interval_ms)):
+            history.remove(op)

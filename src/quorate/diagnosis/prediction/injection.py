@@ -49,9 +49,12 @@ def mark_lost(cib: Cib, cluster: Cluster, node: Node) -> None:
             operation="monitor",
             key=f"{failed_resource.history_id}_monitor_{_MONITOR_INTERVAL_MS}",
             resource=failed_resource.history_id,
+            resource_class=failed_resource.agent_class,
+            resource_provider=failed_resource.agent_provider,
+            resource_type=failed_resource.agent_type,
         )
         TransitionSimulator(cib.root, cluster, lambda _: None, now=cluster.now).record_result(
-            host.name, monitor, OCF_ERROR, 0, False, ""
+            host.name, monitor, OCF_ERROR, 0
         )
 
 

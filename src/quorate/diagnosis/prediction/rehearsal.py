@@ -207,7 +207,7 @@ class _Executor(TransitionSimulator):
                 update_lock(self._cib, action.node, action.resource, {SHUTDOWN_LOCK_META: lock_time})
             return is_done
         if action.operation == "stop" and action.node is not None:
-            self.record_result(action.node, action, OCF_ERROR, 0, False, "")
+            self.record_result(action.node, action, OCF_ERROR, 0)
             self.has_failed_stop = True
         return False
 

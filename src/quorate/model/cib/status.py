@@ -273,7 +273,7 @@ def record_pending(cib: Cib, request: ActionRequest, feature_set: str = FEATURE_
         request.operation, request.meta.get("migrate_source"), request.meta.get("migrate_target")
     )
     values |= {"op-digest": digest}
-    history = _ensure_history(cib, request.node, request.resource, request.agent_class, request.provider, request.agent)
+    history = ensure_history(cib, request.node, request.resource, request.agent_class, request.provider, request.agent)
     # Remember the container of a bundle's connection. Once the replica is deleted, nothing else names it.
     if bundles.NODE in request.meta and "container" in request.meta:
         history.set("container", request.meta["container"])
@@ -291,6 +291,12 @@ def record_result(cib: Cib, result: ActionResult, feature_set: str = FEATURE_SET
         return False
     if result.rc == OCF_REFUSED:
         return _forget_pending(cib, result.node, result.resource, result.key)
+    history = ensure_history(cib, result.node, result.resource, result.agent_class, result.provider, result.agent)
+    return write_result(history, result, feature_set)
+
+
+def write_result(history: Element, result: ActionResult, feature_set: str) -> bool:
+    """Write the records of a result into an `lrm_resource`."""
     operation, interval_ms = result.operation, result.interval_ms
     if operation in _RELOADS:  # A reload is recorded as a new start, or as a failed monitor.
         operation = "start" if result.status == OP_STATUS_COMPLETE else "monitor"
@@ -324,7 +330,6 @@ def record_result(cib: Cib, result: ActionResult, feature_set: str = FEATURE_SET
         }
     if result.secure_digest is not None:
         values |= {"op-secure-params": result.secure_parameters or "", "op-secure-digest": result.secure_digest}
-    history = _ensure_history(cib, result.node, result.resource, result.agent_class, result.provider, result.agent)
     changed = False
     for record_id in _record_ids(result.resource, operation, interval_ms, is_failure):
         changed |= _write_operation(history, record_id, values)
@@ -459,7 +464,7 @@ def _write_operation(history: Element, record_id: str, values: dict[str, str]) -
     return True
 
 
-def _ensure_history(cib: Cib, node: str, resource: str, agent_class: str, provider: str | None, agent: str) -> Element:
+def ensure_history(cib: Cib, node: str, resource: str, agent_class: str, provider: str | None, agent: str) -> Element:
     state, _ = _get_or_create_node_state(cib, node)
     history = _lookup_history(cib, state, node, resource)
     if history is not None:

@@ -172,8 +172,6 @@ def _inject_operation(root: etree._Element, text: str, now: int) -> list[Injecte
         resource_type=rsc.agent_type,
     )
     expected_rc = 7 if task == "monitor" and not interval else 0
-    simulator.record_result(
-        failure.node, action, failure.rc, expected_rc, failure.rc == expected_rc, "Simulated action result"
-    )
+    simulator.record_result(failure.node, action, failure.rc, expected_rc, "Simulated action result")
     spec_event = InjectedEvent("inject_spec", {"spec": text}, f"Injecting {text} into the configuration")
     return [spec_event, *(InjectedEvent(tag, attributes, line) for tag, attributes, line in simulator.events)]
