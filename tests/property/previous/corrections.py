@@ -175,8 +175,13 @@ CORRECTIONS = (
     ),
     Correction(
         "named-cancellation",
-        "The cancellation of a pending monitor names it, like any other.",
+        "Every cancellation names its monitor and the newest call.",
         node_corrections.explain_named_cancellation,
+    ),
+    Correction(
+        "refreshed-member",
+        "A group's stops wait for the probe of any refreshed member on their node.",
+        node_corrections.explain_refreshed_member,
     ),
     Correction(
         "certain-stop", "A stop need not wait for a probe that cannot avert it.", node_corrections.explain_certain_stop

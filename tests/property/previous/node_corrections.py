@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, NamedTuple
 
 from quorate.campaigns.plan_checker import read_configuration
-from quorate.core.scheduler.cluster import Node, Resource
+from quorate.core.scheduler.cluster import Node, Resource, Role
 from quorate.core.scheduler.cluster.queries import primitives_below
 from quorate.core.scheduler.steps.connections import is_healthy
 from quorate.core.scheduler.steps.probes import is_refreshed
@@ -44,15 +44,23 @@ def _list_changes(comparison: Comparison, kind: str) -> Iterator[tuple[Fact, _Ca
 
 
 def explain_stray_monitor(comparison: Comparison) -> set[Fact]:
-    """Return the lost monitors on a reconnected guest node that did not wait for their stopped resource to start there."""
-    plan, calls = comparison.result.plan, _read_calls(comparison)
-    starts = {(call.rsc, call.node): name for name, call in calls.items() if call.action.operation == "start"}
+    """Return the lost monitors on a reconnected guest node that are not for the resource's next role there."""
+    plan, placement = comparison.result.plan, comparison.result.placement
+
+    def is_stray(action: Action, rsc: Resource, node: Node) -> bool:
+        ops = [
+            op for op in rsc.configured_operations if op.enabled and action.key.endswith(f"_{op.name}_{op.interval_ms}")
+        ]
+        role = placement.role_of(rsc)
+        roles = (role,) if role is Role.PROMOTED else (role, Role.UNKNOWN)
+        return not any(op.role in roles for op in ops) or not plan.taken(rsc, "start", node)
+
     return {
         fact
         for fact, (action, rsc, node) in _list_changes(comparison, "action")
         if action.operation == "monitor" and not action.key.endswith("_0")
         if node.is_guest and plan.taken(node.remote_resource, "start") and plan.taken(rsc, "stop", node)
-        if Fact("order", fact.subject, starts.get((rsc, node), "")) not in comparison.previous_facts
+        if is_stray(action, rsc, node)
     }
 
 
@@ -95,10 +103,29 @@ def explain_unmanaged_notification(comparison: Comparison) -> set[Fact]:
 
 
 def explain_named_cancellation(comparison: Comparison) -> set[Fact]:
+    """Return the changes by which a cancellation gains the monitor's name, or the call ID of its newest entry."""
+    explained = set()
+    for fact, (action, rsc, node) in _list_changes(comparison, "parameter"):
+        entries = [
+            op for op in rsc.operations if op.node is node and action.key.endswith(f"_{op.task}_{op.interval_ms}")
+        ]
+        if action.operation == "cancel" and entries:
+            name = fact.detail.partition("=")[0]
+            value = {"CRM_meta_name": entries[-1].task, "CRM_meta_call_id": entries[-1].call_id}.get(name)
+            if value is not None and fact._replace(detail=f"{name}={value}") in comparison.facts:
+                explained.add(fact)
+    return explained
+
+
+def explain_refreshed_member(comparison: Comparison) -> set[Fact]:
+    """Return the further waits of a stop for the probe of a refreshed member of the same group."""
+    calls = _read_calls(comparison)
     return {
         fact
-        for fact in comparison.changes & comparison.facts
-        if fact.subject.startswith("cancel:") and fact.detail == "CRM_meta_name=monitor"
+        for fact, stop in _list_changes(comparison, "order")
+        if fact in comparison.facts and stop.action.operation == "stop" and (probe := calls.get(fact.detail))
+        if probe.action.key.endswith("_monitor_0") and is_refreshed(probe.rsc, probe.node)
+        if probe.node is stop.node and probe.rsc.parent is stop.rsc.parent is not None
     }
 
 

@@ -10,13 +10,14 @@ from quorate.model.return_codes import OP_STATUS_COMPLETE
 from quorate.model.sentences import say
 
 from ..cluster import Cluster, Message, Node, Requires, Resource, Role
-from ..cluster.queries import fail_count_name, guest_connection_in, strip_instance_number
+from ..cluster.queries import fail_count_name, strip_instance_number
 from ..constraints.orders import OPPOSITE_TASKS
 from ..placement import Placement
 from ..placement.doubts import has_unstoppable_resource_in_doubt
 from ..steps.connections import container_of, is_healthy, is_leaving
 from ..steps.definitions import Changes
 from ..steps.fencing import Outlook
+from ..steps.probes import could_run
 from ..steps.terms import Step, StepIndex
 from ..steps.unfencing import create_unfencing, needs_unfencing
 from .edges import ENABLES, FORCES, PRECEDES, Addition, Edge, link
@@ -108,6 +109,8 @@ def _order_targets(cluster: Cluster, outlook: Outlook, steps: StepIndex) -> Iter
             stops = steps.of(container_of(node), "stop")
             proofs = [outlook.fenced.get(stop.node, stop) for stop in stops if stop.node is not None]
             yield from link(proofs, [fencing], ENABLES)
+            # As in Pacemaker, the host's fencing is enough only if it comes first in the order of the names.
+            proofs += [stop for stop in stops if stop.node in outlook.fenced and stop.node.name > node.name]
             yield from link(proofs or steps.of(node.remote_resource, "stop"), [fencing], PRECEDES)
 
 
@@ -143,9 +146,9 @@ def _order_new_roles(cluster: Cluster, placement: Placement, outlook: Outlook, s
     suspects = {*outlook.unclean, *outlook.fenced}
     stopped_on = {node: _find_stopped(node) for node in suspects if cluster.policy.restart_before_fencing}
     for rsc in placement.assignments:
-        name, is_host = fail_count_name(rsc), guest_connection_in(rsc) is not None
+        name = fail_count_name(rsc)
         is_absent = stopped_on and all(
-            name in names or (is_host and node.is_guest) for node, names in stopped_on.items()
+            name in names or (node.is_guest and not could_run(cluster, rsc, node)) for node, names in stopped_on.items()
         )
         for step in (*steps.of(rsc, "start"), *steps.of(rsc, "promote")):
             if not (is_absent and _restores_role(steps, rsc, step)):
