@@ -227,6 +227,11 @@ CORRECTIONS = (
         partial(_explain_by_rule, "notifying_bundle"),
     ),
     Correction(
+        "fencing-deadlock",
+        "No stop waits for a guest node's fencing that waits for this stop.",
+        partial(_explain_by_rule, "fencing_deadlock"),
+    ),
+    Correction(
         "repeated-promotion",
         "A promotion in a bundle waits after a restart as at first. It used to ignore optional and asymmetric orders.",
         _explain_repeated_promotion,

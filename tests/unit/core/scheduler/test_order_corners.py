@@ -136,3 +136,11 @@ def test_a_guest_does_not_migrate_off_a_node_that_must_be_unfenced():
     device = primitive("disk", meta("disk", provides="unfencing"), "stonith:fence_x")
     calls = Calls(build(device + VM, location("vm", "n2", 9), n1=ran("vm", STARTED), n2=ran("vm", ABSENT), **FENCING))
     assert calls.in_order("vm stop n1", "vm start n2")
+
+
+def test_a_bundled_service_does_not_wait_for_one_in_maintenance():
+    root = build(bundle('replicas="2"'), n1=replica(0, STARTED | OUTDATED), n2=replica(1, STARTED | OUTDATED))
+    for guest in ("b-0", "b-1"):
+        add_remote(root, guest, ran("web", STARTED))
+    assert Calls(root).in_order("b-0 start n1", "web start b-1")
+    assert not Calls(add_attributes(root, "b-0", {"maintenance": "true"})).in_order("b-0 start n1", "web start b-1")

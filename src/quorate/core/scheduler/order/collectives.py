@@ -138,5 +138,5 @@ def _queue_instances(plan: Plan, instances: Sequence[Resource], task: str) -> It
     for instance in instances if task in ASCENTS else instances[::-1]:
         yield from link(previous, plan.steps.of(instance, task), PRECEDES)
         ends = [end for end in ends_of(plan.steps, instance, task) if plan.is_taken(end)]
-        if ends or task in ROLE_CHANGES:
+        if any(instance.managed or not end.is_pseudo for end in ends) or task in ROLE_CHANGES:
             previous = ends

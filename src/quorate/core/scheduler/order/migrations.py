@@ -40,7 +40,8 @@ def find_cold_moves(
     cold += [order.first for order in orders if order.first in guests and _loses_promotion(plan, order)]
     cold += [guest for guest, route in guests.items() if _is_disconnected(routes, route.migration_source)]
     unfencings = (step for step in plan.taken(None, "stonith") if step.meta.get("stonith_action") == "on")
-    cold += [stop.resource for step in unfencings for stop in plan.inputs[step] if stop.resource in guests]
+    detached = {stop.resource for unfencing in unfencings for stop in plan.inputs[unfencing]}
+    cold += [guest for guest in guests if guest in detached]
     followers: dict[Resource, list[Resource]] = {}
     for dependent, provider, is_mandatory in reliances:
         for guest in primitives_below(dependent) if is_mandatory else ():
