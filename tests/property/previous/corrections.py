@@ -183,6 +183,12 @@ CORRECTIONS = (
         "A group's stops wait for the probe of any refreshed member on their node.",
         node_corrections.explain_refreshed_member,
     ),
+    Correction("begun-stop", "A stop that has begun cannot wait for a fencing.", node_corrections.explain_begun_stop),
+    Correction(
+        "foreign-replica",
+        "The node of another bundle is not announced as available.",
+        node_corrections.explain_foreign_replica,
+    ),
     Correction(
         "certain-stop", "A stop need not wait for a probe that cannot avert it.", node_corrections.explain_certain_stop
     ),

@@ -117,6 +117,31 @@ def explain_named_cancellation(comparison: Comparison) -> set[Fact]:
     return explained
 
 
+def explain_foreign_replica(comparison: Comparison) -> set[Fact]:
+    """Return the lists of available nodes that have lost only the nodes of other bundles."""
+    variable, explained = "CRM_meta_notify_available_uname", set()
+    for fact, (action, rsc, _) in _list_changes(comparison, "parameter"):
+        nodes = map(comparison.result.cluster.node_by_name.get, action.attributes.get(variable, "").split())
+        kept = [
+            node.name for node in nodes if not node.is_bundle_node or node.remote_resource.parent is rsc.top_with_bundle
+        ]
+        if (
+            fact.detail.startswith(variable)
+            and fact._replace(detail=f"{variable}={' '.join(kept)}") in comparison.facts
+        ):
+            explained.add(fact)
+    return explained
+
+
+def explain_begun_stop(comparison: Comparison) -> set[Fact]:
+    """Return the lost waits for a fencing of stops that are in flight."""
+    return {
+        fact
+        for fact, (action, _, _) in _list_changes(comparison, "order")
+        if action.operation == "stop" and action.in_flight_key and fact.detail.startswith("stonith:")
+    } - comparison.facts
+
+
 def explain_refreshed_member(comparison: Comparison) -> set[Fact]:
     """Return the further waits of a stop for the probe of a refreshed member of the same group."""
     calls = _read_calls(comparison)
@@ -156,6 +181,7 @@ def explain_certain_stop(comparison: Comparison) -> set[Fact]:
         for fact in lost
         for wait in idle
         if fact.detail == wait.detail and Fact("order", fact.subject, wait.subject) in comparison.facts
-        if calls[fact.subject].rsc.top is not calls[fact.detail].rsc.top
+        if calls[fact.subject].action.operation == "stop"
+        or calls[fact.subject].rsc.top is not calls[fact.detail].rsc.top
         if not is_provider(calls[fact.subject].rsc, calls[fact.detail].rsc)
     }

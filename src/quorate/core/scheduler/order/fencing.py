@@ -17,7 +17,6 @@ from ..placement.doubts import has_unstoppable_resource_in_doubt
 from ..steps.connections import container_of, is_healthy, is_leaving
 from ..steps.definitions import Changes
 from ..steps.fencing import Outlook
-from ..steps.probes import could_run
 from ..steps.terms import Step, StepIndex
 from ..steps.unfencing import create_unfencing, needs_unfencing
 from .edges import ENABLES, FORCES, PRECEDES, Addition, Edge, link
@@ -143,13 +142,10 @@ def _order_doomed_migrations(cluster: Cluster, outlook: Outlook, steps: StepInde
 
 
 def _order_new_roles(cluster: Cluster, placement: Placement, outlook: Outlook, steps: StepIndex) -> Iterator[Edge]:
-    suspects = {*outlook.unclean, *outlook.fenced}
-    stopped_on = {node: _find_stopped(node) for node in suspects if cluster.policy.restart_before_fencing}
+    stopped_by_node = [_find_stopped(node) for node in outlook.unclean]
     for rsc in placement.assignments:
         name = fail_count_name(rsc)
-        is_absent = stopped_on and all(
-            name in names or (node.is_guest and not could_run(cluster, rsc, node)) for node, names in stopped_on.items()
-        )
+        is_absent = cluster.policy.restart_before_fencing and all(name in stopped for stopped in stopped_by_node)
         for step in (*steps.of(rsc, "start"), *steps.of(rsc, "promote")):
             if not (is_absent and _restores_role(steps, rsc, step)):
                 yield from link(_list_awaited_fencings(placement, outlook, rsc, step), [step], PRECEDES)
@@ -173,7 +169,12 @@ def _list_awaited_fencings(placement: Placement, outlook: Outlook, rsc: Resource
 
 def _restores_role(steps: StepIndex, rsc: Resource, step: Step) -> bool:
     """Return whether a start or promotion only gives back what the resource has now."""
-    stays = step.node is not None and list(rsc.running_on) == [step.node] and is_healthy(step.node)
+    node = step.node
+    if node is None or list(rsc.running_on) != [node]:
+        return False
+    container = container_of(node)
+    hosts = [node] if container is None else container.running_on
+    stays = bool(hosts) and all(map(is_healthy, hosts))
     has_role = step.task == "start" or rsc.role is Role.PROMOTED
     is_repeated = bool(steps.of(rsc, OPPOSITE_TASKS[step.task]))  # Otherwise it is still in flight.
     return stays and has_role and is_repeated and rsc.requires is Requires.FENCING

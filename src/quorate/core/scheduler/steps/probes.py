@@ -29,7 +29,7 @@ def find_unknown(
                     is_due = node not in forbidden or fail_count_name(rsc) not in node.dismissed_ids
                 else:
                     is_due = node in searched and not (rsc.removed or node in forbidden or node in excluded)
-                if is_due and could_run(cluster, rsc, node):
+                if is_due and _could_run(cluster, rsc, node):
                     unknown[node].append(rsc)
     return unknown
 
@@ -90,7 +90,7 @@ def _find_undiscoverable(constraints: Constraints, rsc: Resource, nodes: Sequenc
     return (never, set()) if exclusive is None else (never - exclusive, set(nodes) - exclusive)
 
 
-def could_run(cluster: Cluster, rsc: Resource, node: Node) -> bool:
+def _could_run(cluster: Cluster, rsc: Resource, node: Node) -> bool:
     """Return whether a resource of this kind can be found on a node of this kind."""
     if rsc.parent is not None and rsc.parent.kind is CLONE and rsc.is_bundled:
         return rsc.replica is not None and rsc.replica.node is node
