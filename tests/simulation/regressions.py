@@ -137,9 +137,9 @@ def blame_the_surviving_copy() -> Mutant:
 
     def keep_only(original: Any, cluster: Any, tallies: Any, member: Any, survivor: Any) -> None:
         tally = tallies.resources[member.index]
-        failure = tally.failed, tally.stop_on_failure, tally.must_stop_on
+        failure = tally.failures
         original(cluster, tallies, member, survivor)
-        tally.failed, tally.stop_on_failure, tally.must_stop_on = failure
+        tally.failures = failure
 
     return _wrap(overlaps, "_keep_only", keep_only)
 

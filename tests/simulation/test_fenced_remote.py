@@ -14,13 +14,12 @@ from tests.simulation.regressions import assert_catches
 
 
 def count_on_running_attempt():
-    original = nodes.judge_connection
+    original = nodes.judge_link
 
-    def judge_connection(tallies, node):
-        original(tallies, node)
-        node.online |= node.connection is not None and node.connection.start_pending
+    def judge_link(tallies, node, connection):
+        return nodes.Link.UP if connection.start_pending else original(tallies, node, connection)
 
-    return mock.patch.object(nodes, "judge_connection", judge_connection)
+    return mock.patch.object(nodes, "judge_link", judge_link)
 
 
 def count_on_planned_attempt():

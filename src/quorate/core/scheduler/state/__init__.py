@@ -12,6 +12,7 @@ from ..configuration import read_configuration, review_agent_settings
 from .assembly import Assembly
 from .conclusions import assume_fenced, draw_conclusions, fence_for_impossible_stops
 from .fail_counts import retry_failed_starts
+from .findings import Hold
 from .locks import settle_locks
 from .migrations import continue_migrations
 from .survey import Survey
@@ -42,7 +43,7 @@ def unpack(cib: etree._Element, now: int, assumptions: Assumptions | None = None
     settle_locks(tallies, is_planning=True)
     continue_migrations(tallies, assumptions.counts_guests_as_arrived)
     for rsc in filter(None, map(tallies.find, assumptions.blocked)):
-        rsc.block(is_serving=rsc.serves_while_blocked or not rsc.blocked)
+        rsc.block(is_serving=rsc.hold is not Hold.BLOCKED)
     review_agent_settings(tallies.inventory, [node.settings for node in tallies.nodes])
     cluster = Assembly(tallies, assumptions).build()
     if cluster.overlaps.harmless_ids:

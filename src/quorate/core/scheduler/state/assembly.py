@@ -1,4 +1,4 @@
-"""Turns the tallies into the frozen `Cluster`. It decides nothing.
+"""Turns the tallies into the frozen `Cluster`.
 
 Nodes and resources refer to each other, so the references that close a cycle are set after the construction.
 """
@@ -38,8 +38,10 @@ from ..cluster import (
 from ..configuration.allowed import AllowedNodes
 from ..configuration.options import sum_health
 from ..configuration.resources import ReplicaSlots, Slot
+from .conclusions import sum_priorities
 from .entries import History
 from .fail_counts import count_failures, count_name
+from .findings import Hold
 from .membership import LOST_REASON
 from .tallies import NodeTally, ResourceTally, Tallies
 
@@ -62,6 +64,7 @@ class Assembly:
         self._drained_name = drained_node(tallies.cluster.cib)
         self._failed_entries = {record.entry for record in tallies.failures}
         self._operations: dict[History, list[Operation]] = {}
+        self._priorities = sum_priorities(tallies)
         self._nodes = [self._build_node(node) for node in tallies.nodes]
         self._nodes_by_count_name: defaultdict[str, list[NodeTally]] = defaultdict(list)
         for node in tallies.nodes:
@@ -156,7 +159,7 @@ class Assembly:
             is_followed_since_boot=LOGGED_SINCE_BOOT_ATTRIBUTE in marks,
             shutdown=tally.shutdown,
             expected_up=marks.get("expected") == "member" and not tally.shutdown and not settings.is_remote_or_guest,
-            standby=tally.standby or tally.standby_onfail or tally.name == self._drained_name,
+            standby=tally.standby or tally.name == self._drained_name,
             standby_onfail=tally.standby_onfail,
             is_drained_for_update=tally.name == self._drained_name,
             maintenance=tally.maintenance,
@@ -166,7 +169,7 @@ class Assembly:
             remote_maintenance=is_true(marks.get("node_in_maintenance")),
             feature_set=settings.attributes.get("#feature-set"),
             health=sum_health(cluster.options, settings.attributes),
-            priority=tally.priority,
+            priority=self._priorities[tally],
             histories=histories,
             sought_ids=frozenset(tally.sought_ids),
             dismissed_ids=[
@@ -214,12 +217,12 @@ class Assembly:
             stop_on_failure=tally.stop_on_failure,
             failure_ignored=tally.failure_ignored,
             blocked=tally.blocked,
-            serves_while_blocked=tally.serves_while_blocked,
+            serves_while_blocked=tally.hold is Hold.SERVING,
             start_pending=tally.start_pending,
             is_being_probed=tally.is_being_probed,
-            pending_action=pending[1].task if pending else None,
-            pending_task=self._pending_texts.get(pending[1].task) if pending else None,
-            pending_node=nodes[pending[0].index] if pending else None,
+            pending_action=pending.entry.task if pending else None,
+            pending_task=self._pending_texts.get(pending.entry.task) if pending else None,
+            pending_node=nodes[pending.node.index] if pending else None,
             lock_node=nodes[tally.lock[0].index] if tally.lock else None,
             lock_time=tally.lock[1] if tally.lock else 0,
             fail_counts={node.index: count_failures(self._tallies, tally, node) for node in failing_nodes},

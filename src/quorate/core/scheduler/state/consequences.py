@@ -5,48 +5,19 @@ Source: docs/dev/scheduler/state.md, "Responses" and "Absent nodes".
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
 from quorate.model.cib.holdings import RETURN_AWAITED_ATTRIBUTE
 from quorate.model.return_codes import OP_STATUS_NOT_CONNECTED
 from quorate.model.sentences import say
 
 from ..cluster import Fault, MultipleActive, OnFail, QuorumPolicy, Requires, Role
 from .entries import DEGRADED_RCS
+from .findings import Failure
 from .migrations import find_target
 from .nodes import demand_fencing, is_guest_being_probed, is_guest_migrating
 from .tallies import NodeTally, Record, ResourceTally, Tallies
 from .verdicts import Effect, Verdict
 
 _MIGRATING_GUEST_RECHECK_S = 2
-
-
-class _Demands(NamedTuple):
-    """What a response asks for."""
-
-    keeps_running: bool = False  # The failure alone is no reason to stop the resource.
-    stops: bool = False  # It is stopped on the node, even if nothing else changes.
-    demotes: bool = False
-    bans: bool = False
-    blocks: bool = False
-    stays_stopped: bool = False
-    restarts_container: bool = False
-    resets_remote: bool = False
-    drains_node: bool = False
-    fences_node: bool = False
-
-
-_DEMANDS = {
-    OnFail.DEMOTE: _Demands(keeps_running=True, demotes=True),
-    OnFail.RESTART: _Demands(stops=True),
-    OnFail.RESTART_CONTAINER: _Demands(restarts_container=True),
-    OnFail.RESET_REMOTE: _Demands(stops=True, resets_remote=True),
-    OnFail.BAN: _Demands(bans=True),
-    OnFail.BLOCK: _Demands(keeps_running=True, blocks=True),
-    OnFail.STOP: _Demands(stays_stopped=True),
-    OnFail.STANDBY: _Demands(drains_node=True),
-    OnFail.FENCE: _Demands(fences_node=True),
-}
 
 
 def apply_verdict(tallies: Tallies, rsc: ResourceTally, node: NodeTally, verdict: Verdict) -> None:
@@ -60,7 +31,7 @@ def apply_verdict(tallies: Tallies, rsc: ResourceTally, node: NodeTally, verdict
     if is_active and (not node.online or node.pending) and rsc.settings.managed:
         _handle_absence(tallies, rsc, node, has_failed=has_failed)
     if has_failed and not node.unclean:  # Otherwise the fencing is the response.
-        _meet_demands(tallies, rsc, node, _DEMANDS[verdict.response], is_active)
+        _add_failure(tallies, rsc, node, verdict.response, is_active)
     if is_active and not has_failed and node not in rsc.running_on:
         tallies.sound_copies[rsc, node] = verdict.role
     if is_active:
@@ -111,14 +82,14 @@ def _note_failure(tallies: Tallies, record: Record, effect: Effect) -> None:
         is_shared = covers_clone and not (reason is Fault.MUST_STOP and rsc.slot.top.parent is not None)
         tallies.bans.append((rsc.error_scope if is_shared else rsc.slot, None if covers_all_nodes else node, reason))
     if entry.status == OP_STATUS_NOT_CONNECTED and node.connection is not None and node.connection.settings.managed:
-        node.connection.fail()
+        node.connection.lost_on += (node,)
 
 
 def _handle_absence(tallies: Tallies, rsc: ResourceTally, node: NodeTally, *, has_failed: bool) -> None:
     """Wait for an offline or joining node on which a managed resource is active, or else have it fenced."""
     cluster, name = tallies.cluster, rsc.slot.id
     is_awaited = RETURN_AWAITED_ATTRIBUTE in node.marks and not _must_stop_at_target(tallies, rsc, node)
-    is_held = node.is_holding and not cluster.fencing_enabled and not is_awaited
+    is_held = node.may_hold and not cluster.fencing_enabled and not is_awaited
     if node.online and cluster.policy.joining_node:
         rsc.block(is_serving=not has_failed)
     elif node.online or node.maintenance:
@@ -131,11 +102,12 @@ def _handle_absence(tallies: Tallies, rsc: ResourceTally, node: NodeTally, *, ha
         rsc.block(is_serving=not has_failed)
         tallies.reader.request_recheck(cluster.now + _MIGRATING_GUEST_RECHECK_S)
     elif node.container is not None:
-        rsc.fail()
+        rsc.lost_on += (node,)
         demand_fencing(node, say("reasons.active", resource=name))
     elif cluster.fencing_enabled and not node.unclean:
-        node.lacks_status_entry = may_reconnect = node.connection is not None and not node.connection.failed
-        demand_fencing(node, say("reasons.active-revocable" if may_reconnect else "reasons.active", resource=name))
+        may_reconnect = node.connection is not None and not node.connection.failed
+        reason = say("reasons.active-revocable" if may_reconnect else "reasons.active", resource=name)
+        demand_fencing(node, reason, is_revocable=may_reconnect)
 
 
 def _must_stop_at_target(tallies: Tallies, rsc: ResourceTally, source: NodeTally) -> bool:
@@ -154,27 +126,20 @@ def _is_in_unmanaged_guest(tallies: Tallies, node: NodeTally) -> bool:
     return any(not host.unclean for host in container.running_on)
 
 
-def _meet_demands(tallies: Tallies, rsc: ResourceTally, node: NodeTally, demands: _Demands, is_active: bool) -> None:
-    if (demands.fences_node or demands.restarts_container) and _is_in_unmanaged_guest(tallies, node):
-        demands = _Demands(blocks=True)
-    if is_active or demands.restarts_container or demands.resets_remote:
-        rsc.failed = True
-        rsc.stop_on_failure |= not demands.keeps_running
-    rsc.must_stop_on += (node,) if demands.stops and is_active else ()
-    rsc.must_demote_on += (node,) if demands.demotes else ()
-    node.standby_onfail |= demands.drains_node
-    if demands.blocks:
+def _add_failure(tallies: Tallies, rsc: ResourceTally, node: NodeTally, response: OnFail, is_active: bool) -> None:
+    """Add the failure, and any hold, limit or demand for fencing, on which the histories after it depend."""
+    if response in (OnFail.FENCE, OnFail.RESTART_CONTAINER) and _is_in_unmanaged_guest(tallies, node):
+        response = OnFail.BLOCK
+    rsc.failures += (Failure(node, response, is_active),)
+    node.responses |= {response}
+    if response is OnFail.BLOCK:
         rsc.block()
-    if demands.bans:
-        tallies.bans.append((rsc.slot, node, Fault.MUST_MOVE))
-    if demands.stays_stopped or (demands.resets_remote and rsc.settings.remote_reconnect_ms):
-        rsc.limit = Role.STOPPED, "on-fail=stop" if demands.stays_stopped else "reconnect_interval"
-    if demands.restarts_container and rsc.container is not None:
-        tallies.failed_containers.append((rsc.container, node))
-    if demands.fences_node:
+    elif response is OnFail.STOP:
+        rsc.limit = Role.STOPPED, "on-fail=stop"
+    elif response is OnFail.FENCE:
         demand_fencing(node, say("reasons.resource-failed", resource=rsc.slot.id))
-    remote = (
-        tallies.node_by_name.get(rsc.slot.id) if demands.resets_remote and tallies.cluster.fencing_enabled else None
-    )
-    if remote is not None and not remote.remote_was_fenced and remote.container is None:
-        demand_fencing(remote, say("reasons.remote-lost"))
+    elif response is OnFail.RESET_REMOTE:
+        if rsc.settings.remote_reconnect_ms:
+            rsc.limit = Role.STOPPED, "reconnect_interval"
+        if rsc.remote and tallies.cluster.fencing_enabled and not (rsc.remote.remote_was_fenced or rsc.container):
+            demand_fencing(rsc.remote, say("reasons.remote-lost"))

@@ -55,7 +55,8 @@ def count_name(rsc: ResourceTally) -> str:
 
 def drop_expired(tallies: Tallies, rsc: ResourceTally, node: NodeTally, entries: Sequence[Entry]) -> Sequence[Entry]:
     """Return the entries that still count, and request the cleanups for the others."""
-    if node.fail_counts.get(count_name(rsc), _NO_FAILURES).count and _has_blocking_failure(rsc, entries):
+    recorded = node.fail_counts.get(count_name(rsc), _NO_FAILURES)
+    if recorded.count and recorded.last_failure and _has_blocking_failure(rsc, entries):
         rsc.override(failure_timeout_ms=0)
         return entries
     now, total = tallies.cluster.now, count_failures(tallies, rsc, node)
@@ -151,7 +152,7 @@ def _has_blocking_failure(rsc: ResourceTally, entries: Sequence[Entry]) -> bool:
 
 def _awaits_fencing(tallies: Tallies, rsc: ResourceTally) -> bool:
     """Return whether this is a connection that must not be tried again before its node has been fenced."""
-    remote = tallies.node_by_name.get(rsc.slot.id) if rsc.settings.remote_reconnect_ms else None
+    remote = rsc.remote if rsc.settings.remote_reconnect_ms else None
     return remote is not None and tallies.cluster.fencing_enabled and not remote.remote_was_fenced
 
 

@@ -12,7 +12,8 @@ from ..cluster.healing import has_default_recovery
 from .consequences import add_copy
 from .entries import History, Result, classify, is_in_flight, is_last_failure
 from .fail_counts import count_name, drop_expired, is_failure_outdated
-from .migrations import MIGRATION_TASKS, Progress, find_target, has_departure_record, read_migration
+from .findings import Progress, Unfinished
+from .migrations import MIGRATION_TASKS, find_target, has_departure_record, read_migration
 from .nodes import is_fenceable
 from .tallies import NodeTally, Record, ResourceTally, Tallies
 from .verdicts import ACTIVE, NOTHING, Circumstances, Effect, Verdict, find_effect, find_failure_effect, fold
@@ -76,11 +77,8 @@ def _has_failed_already(pending: Entry, entries: Sequence[Entry]) -> bool:
 def _note_pending(tallies: Tallies, record: Record, earlier: Sequence[tuple[Entry, Effect]]) -> Effect | None:
     """Note an operation without a result. Return its effect if a migration changes that."""
     rsc, node, entry = record
-    rsc.start_pending |= entry.task == "start"
-    if entry.is_probe:
-        rsc.is_being_probed |= node.online
-    elif rsc.pending is None or rsc.pending[0] is node:
-        rsc.pending = node, entry
+    is_lone_arrival = entry.task == "migrate_from" and is_in_flight(entry) and not has_departure_record(tallies, entry)
+    rsc.unfinished += (Unfinished(node, entry, begins_run=entry.task == "start" or is_lone_arrival),)
     if (target := find_target(tallies, entry)) is not None:
         tallies.departures.append((record, target))
     if not is_in_flight(entry):
@@ -91,19 +89,15 @@ def _note_pending(tallies: Tallies, record: Record, earlier: Sequence[tuple[Entr
         if node in rsc.dangling_migration_nodes and role is Role.STOPPED:
             return NOTHING  # The guest has left this node, and the stop only cleans up.
         rsc.override(migratable=False)
-    elif entry.task == "migrate_from" and not has_departure_record(tallies, entry):
-        rsc.start_pending = True  # Its dependents wait for a start, which follows the arrival.
-        return ACTIVE
-    return ACTIVE if entry.task == "migrate_to" and role is Role.UNKNOWN else None
+    return ACTIVE if is_lone_arrival or (entry.task == "migrate_to" and role is Role.UNKNOWN) else None
 
 
 def _note_migration(tallies: Tallies, record: Record, history: History, result: Result) -> Progress:
     rsc, node, entry = record
-    progress, peer = read_migration(tallies, node, history, entry, result)
-    if progress in (Progress.ARRIVED, Progress.LEFTOVER):
-        rsc.dangling_migration_nodes += (node,)
-    elif progress is Progress.STRANDED:
-        rsc.fail()
+    progress, _, peer = migration = read_migration(tallies, node, history, entry, result)
+    rsc.migrations += (migration,)
+    if progress is Progress.STRANDED:
+        rsc.lost_on += (node,)
         rsc.override(migratable=False)
     elif peer is not None and progress in (Progress.HALFWAY, Progress.BOTH):
         is_halfway = progress is Progress.HALFWAY  # Otherwise the copy there is only possible, and gives no role.
@@ -111,8 +105,6 @@ def _note_migration(tallies: Tallies, record: Record, history: History, result: 
         if (is_halfway or result is not Result.SUCCESS) and peer not in rsc.running_on:
             tallies.sound_copies[rsc, peer] = role
         add_copy(tallies, rsc, peer, role)
-        if is_halfway:
-            rsc.half_migration = node, peer
     if peer is not None and entry.task == "migrate_to" and progress not in (Progress.PAST, Progress.ARRIVED):
         tallies.departures.append((record, peer))
     return progress

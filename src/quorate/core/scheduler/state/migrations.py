@@ -5,35 +5,16 @@ Source: docs/dev/scheduler/state.md, "Migrations"; decision 0952.
 
 from __future__ import annotations
 
-import enum
 from collections.abc import Sequence
-from typing import NamedTuple
 
 from quorate.model.cib.holdings import ARRIVING_FROM_ATTRIBUTE
 from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_OK, OP_STATUS_COMPLETE
 
 from ..cluster import Entry, QuorumPolicy
 from .entries import History, Result, is_in_flight, is_later
+from .findings import Migration, Progress
 from .tables import look_up
 from .tallies import NodeTally, ResourceTally, Tallies
-
-
-class Progress(enum.Enum):
-    """How far a migration has come, as seen from one of its entries."""
-
-    PAST = enum.auto()  # Later operations say where the resource is.
-    HERE = enum.auto()  # It is active here, and the other end speaks for itself.
-    ARRIVED = enum.auto()  # Only the stop on the source is due.
-    HALFWAY = enum.auto()  # It is active at both ends, and `migrate_from` can follow.
-    BOTH = enum.auto()  # It may be active at both ends.
-    STRANDED = enum.auto()  # It has left, and the target does not have it.
-    LEFTOVER = enum.auto()  # It has failed to leave, and the source needs a stop whatever else happens.
-
-
-class Migration(NamedTuple):
-    progress: Progress
-    peer: NodeTally | None  # The other end.
-
 
 MIGRATION_TASKS = ("migrate_to", "migrate_from")
 _MOVING_TASKS = ("start", "stop", *MIGRATION_TASKS)
@@ -60,7 +41,7 @@ def read_migration(tallies: Tallies, node: NodeTally, history: History, entry: E
     is_departure = entry.task == "migrate_to"
     own_end, far_end = ("migrate_source", "migrate_target") if is_departure else ("migrate_target", "migrate_source")
     if not entry.xml.get(far_end) or tallies.node_by_name.get(entry.xml.get(own_end, "")) is not node:
-        return Migration(Progress.PAST, None)
+        return Migration(Progress.PAST, node, None)
     peer = tallies.node_by_name.get(entry.xml.get(far_end, ""))
     far_history = None if peer is None else peer.find_history(history.name)
     far_entries: Sequence[Entry] = () if far_history is None else far_history.entries
@@ -99,7 +80,7 @@ def read_migration(tallies: Tallies, node: NodeTally, history: History, entry: E
             other.task in _MOVING_TASKS or (other.is_probe and other.rc == OCF_NOT_RUNNING) for other in later
         ),
     }
-    return Migration(look_up(_PROGRESS, signs), peer)
+    return Migration(look_up(_PROGRESS, signs), node, peer)
 
 
 def awaits_remote_peer(tallies: Tallies, history: History) -> bool:
@@ -142,22 +123,20 @@ def continue_migrations(tallies: Tallies, counts_as_arrived: bool) -> None:
             targets = (find_last_target(tallies, history) for node, history in rsc.histories if node is source)
             if any(target is not None and target.pending and target.is_healthy for target in targets):
                 rsc.block(is_serving=True)
-                rsc.half_migration = None
+                rsc.migrations = tuple(each for each in rsc.migrations if each.progress is not Progress.HALFWAY)
     for rsc, (source, target, task) in _find_begun(tallies).items():
         if _is_healthy_guest(rsc) and _is_usable(source) and _is_usable(target):
             tallies.begun_migrations[rsc] = source, target, task
             if counts_as_arrived:
-                rsc.half_migration, rsc.running_on = None, [target]
-                rsc.dangling_migration_nodes = tuple(
-                    node for node in rsc.dangling_migration_nodes if node is not source
-                )
+                rsc.migrations = tuple(each for each in rsc.migrations if each.node is not source)
+                rsc.running_on = [target]
                 source.running = [other for other in source.running if other is not rsc]
                 target.running = list(dict.fromkeys([*target.running, rsc]))
 
 
 def _find_begun(tallies: Tallies) -> dict[ResourceTally, tuple[NodeTally, NodeTally, str]]:
     begun = {}
-    for rsc in tallies.resources:
+    for rsc in (rsc for rsc in tallies.resources if rsc.migrations):
         sources = rsc.dangling_migration_nodes
         if rsc.half_migration and set(rsc.running_on) == set(rsc.half_migration):
             begun[rsc] = (*rsc.half_migration, "migrate_from")

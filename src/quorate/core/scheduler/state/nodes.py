@@ -1,4 +1,4 @@
-"""Reads the state of nodes, and says what a demand for fencing means for each kind of node.
+"""Reads the state of nodes.
 
 Source: docs/dev/scheduler/state.md, "Cluster nodes" and "Remote and guest nodes".
 """
@@ -9,15 +9,15 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from quorate.model.cib.holdings import HOLDING_ATTRIBUTE, RETURN_AWAITED_ATTRIBUTE
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.values import is_true
 
 from ..cluster import QuorumPolicy, Role
 from ..configuration.nodes import merge_node_attributes
 from .fail_counts import read_fail_counts
-from .membership import find_join_deadline, is_leaving, judge_membership
-from .tallies import NodeTally, Tallies
+from .findings import FenceDemand, Link
+from .membership import find_join_deadline, judge_membership
+from .tallies import NodeTally, ResourceTally, Tallies
 
 if TYPE_CHECKING:
     from lxml import etree
@@ -26,46 +26,45 @@ if TYPE_CHECKING:
 def read_cluster_node(tallies: Tallies, node: NodeTally, state: etree._Element) -> None:
     cluster = tallies.cluster
     _read_attributes(tallies, node, state)
-    node.online, node.pending, node.fence_reason = judge_membership(cluster, node.marks, node.settings.attributes)
-    node.unclean, node.lacks_status_entry = node.fence_reason is not None, False
-    node.standby |= node.pending
-    node.is_holding = HOLDING_ATTRIBUTE in node.marks or RETURN_AWAITED_ATTRIBUTE in node.marks
+    node.membership = judge_membership(cluster, node.marks, node.settings.attributes)
+    node.demands = ()  # Of several states of one node, the last counts.
+    if node.membership.fence_reason is not None:
+        demand_fencing(node, node.membership.fence_reason)
     if node.pending:
         tallies.reader.request_recheck(find_join_deadline(cluster, node.marks))
     if node.online and not cluster.has_quorum and cluster.quorum_policy is QuorumPolicy.FENCE:
         demand_fencing(node, say("reasons.peer-quorum"))
 
 
-def read_remote_node(tallies: Tallies, node: NodeTally, state: etree._Element) -> None:
-    judge_connection(tallies, node)
-    _read_attributes(tallies, node, state)
-    node.maintenance |= node.connection is not None and not node.connection.settings.managed
-    if not node.remote_requires_reset:
-        node.unclean = node.lacks_status_entry = False
-    node.is_holding = not node.online and holds_when_unreachable(tallies, node)
+def read_remote_node(tallies: Tallies, node: NodeTally, state: etree._Element | None) -> None:
+    """Judge a remote or guest node by the histories read so far. `state` is None if its own do not count."""
+    connection = node.connection
+    if connection is not None:
+        node.link = judge_link(tallies, node, connection)
+        node.is_disconnecting |= connection.role is Role.STARTED and connection.role_limit[0] is Role.STOPPED
+    if state is not None:
+        _read_attributes(tallies, node, state)
+        # The failure of a connection that is left alone says less about the node than its own state does.
+        node.demands = tuple(demand for demand in node.demands if demand.is_enforceable)
+        node.is_beyond_fencing = holds_when_unreachable(tallies, node)
 
 
-def judge_connection(tallies: Tallies, node: NodeTally) -> None:
-    """Derive the state of a remote or guest node from the resources that provide it."""
-    connection, container = node.connection, node.container
-    if connection is None:
-        return
-    parts = [connection] if container is None else [connection, container]
-    is_intact = all(part.role > Role.STOPPED and not part.failed for part in parts)
-    is_host_lost = container is not None and [host.unclean and not host.online for host in container.running_on] == [
-        True
-    ]
-    is_returning = tallies.cluster.policy.fenced_remote and node.remote_was_fenced and container is None
-    node.online = is_intact and not is_host_lost and not (is_returning and connection.start_pending)
-    node.shutdown |= connection.role is Role.STARTED and connection.role_limit[0] is Role.STOPPED
-    node.remote_requires_reset |= container is not None and (container.failed or (is_intact and is_host_lost))
+def judge_link(tallies: Tallies, node: NodeTally, connection: ResourceTally) -> Link:
+    container = connection.container
+    is_intact = all(part.role > Role.STOPPED and not part.failed for part in (connection, container) if part)
+    if container is None:
+        is_returning = tallies.cluster.policy.fenced_remote and node.remote_was_fenced and connection.start_pending
+        return Link.UP if is_intact and not is_returning else Link.DOWN
+    if not is_intact:
+        return Link.BROKEN if container.failed else Link.DOWN
+    return Link.BROKEN if [host.unclean and not host.online for host in container.running_on] == [True] else Link.UP
 
 
 def is_readable(tallies: Tallies, node: NodeTally) -> bool:
     """Return whether the histories that have been read so far give a reason to read those of this node."""
     cluster, connection, container = tallies.cluster, node.connection, node.container
     if not node.settings.is_remote_or_guest:
-        return node.online or node.is_holding or cluster.fencing_enabled or cluster.options.shutdown_lock
+        return node.online or node.may_hold or cluster.fencing_enabled or cluster.options.shutdown_lock
     if connection is None:
         return False
     if container is None:
@@ -112,20 +111,9 @@ def is_guest_migrating(tallies: Tallies, node: NodeTally) -> bool:
     )
 
 
-def demand_fencing(node: NodeTally, reason: LocalizedText) -> None:
-    """Make a node unclean. A guest node is fenced by the recovery of its container, or of what is left of it."""
-    connection, container = node.connection, node.container
-    if container is not None:
-        if container.settings.managed and not container.failed:
-            node.remote_requires_reset = True
-            container.fail()
-    elif connection is not None and connection.slot.removed and "container" in connection.settings.meta:
-        connection.fail()
-    else:
-        node.unclean, node.fence_reason = True, node.fence_reason or reason
-        node.remote_requires_reset |= node.settings.is_remote_or_guest and (
-            connection is None or connection.settings.managed
-        )
+def demand_fencing(node: NodeTally, reason: LocalizedText, *, is_revocable: bool = False) -> None:
+    provider = node.container or node.connection
+    node.demands += (FenceDemand(reason, provider is None or provider.settings.managed, is_revocable),)
 
 
 def is_fenceable(tallies: Tallies, node: NodeTally) -> bool:
@@ -141,9 +129,8 @@ def _read_attributes(tallies: Tallies, node: NodeTally, state: etree._Element) -
         merge_node_attributes(tallies.reader, attributes, element, overwrite=True)
     node.settings = replace(node.settings, attributes=attributes)
     node.fail_counts = read_fail_counts(attributes)
-    node.shutdown |= is_leaving(attributes)
-    node.standby |= is_true(attributes.get("standby"))
-    node.maintenance = is_true(attributes.get("maintenance"))
+    is_unmanaged = node.connection is not None and not node.connection.settings.managed
+    node.maintenance = is_unmanaged or is_true(attributes.get("maintenance"))
     if not is_true(attributes.get("resource-discovery-enabled", "true")):
         if not node.settings.is_remote_or_guest:
             tallies.reader.warn("resource-discovery", say("warnings.discovery-cluster", node=node.name), node.name)

@@ -177,7 +177,7 @@ def _keep_only(cluster: Cluster, tallies: Tallies, member: Resource, survivor: N
     others = [tallies.nodes[node.index] for node in _copy_hosts(member) if node is not survivor]
     tally.surplus_nodes = tuple(node for node in others if node.is_healthy)
     tally.running_on = [node for node in tally.running_on if node not in others]
-    tally.start_pending &= survivor is not None and is_changing_on(cluster, member, survivor)
+    if survivor is None or not is_changing_on(cluster, member, survivor):
+        tally.unfinished = tuple(each._replace(begins_run=False) for each in tally.unfinished)
     if not member.blocked and all(failure.node is not survivor for failure in member.failures):
-        tally.failed = tally.stop_on_failure = False  # The failure of a surplus copy restarts nothing.
-        tally.must_stop_on = tuple(node for node in tally.must_stop_on if node not in others)
+        tally.failures = tally.lost_on = ()  # The failure of a surplus copy restarts nothing.

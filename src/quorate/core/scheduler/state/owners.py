@@ -54,7 +54,7 @@ class Owners:
             rsc = tallies.resources[(candidate.children or [candidate])[position].index]
             parts = (tallies.resources[part.index] for part in candidate.children or [candidate])
             is_reserved = tallies.resources[candidate.index].blocked or any(
-                part.pending is not None and part.pending[0] is not node for part in parts
+                part.pending is not None and part.pending.node is not node for part in parts
             )
             if not rsc.running_on and (candidate is instance or not is_reserved):
                 return rsc.slot
@@ -73,11 +73,10 @@ class Owners:
         slot = self._removed[history.name] = self._inventory.add_removed(history.xml)
         if slot.settings.is_fencing_device:  # It can fence until it has been stopped.
             tallies.cluster = replace(tallies.cluster, have_fencing_device=True)
-        is_new_node = slot.id not in tallies.node_by_name
         settings = self._inventory.nodes.ensure_remote(slot.id) if slot.settings.is_remote_connection else None
         tallies.follow_inventory()
         if settings is not None and settings.is_remote_or_guest:  # Its node is drained, and then disconnected.
             node = tallies.nodes[settings.index]
-            node.connection, node.shutdown = tallies.resources[slot.index], True
-            node.unclean &= not is_new_node
+            node.connection, node.is_disconnecting = tallies.resources[slot.index], True
+            node.connection.remote = node
         return slot

@@ -17,7 +17,6 @@ from quorate.model.cib.shutdown_locks import LOCK_ATTRIBUTE
 from quorate.model.cib.status_marks import RUNNING_ELSEWHERE, is_awaiting_probe, never_seen_mark
 from quorate.model.return_codes import OCF_OK
 from quorate.model.sentences import say
-from quorate.model.values import parse_integer
 
 from ..cluster import LOCK_AGENT, PRIMITIVE, Fault, OnFail, Role
 from ..cluster.queries import operation_settings
@@ -67,7 +66,7 @@ class Survey:
             self._assume_active(node, history)
         for node in tallies.nodes:
             if not node.turn:
-                nodes.judge_connection(tallies, node)
+                nodes.read_remote_node(tallies, node, None)
 
     def _visit_nodes(self) -> Iterator[tuple[NodeTally, etree._Element]]:
         """Yield the nodes whose histories count, each as soon as what has been read shows that they do."""
@@ -104,9 +103,7 @@ class Survey:
             (name, element) for element in state.iter("lrm_resource") if (name := element.get(b"id"))
         ]
         node.elements = dict(self._elements[node])
-        if node.settings.is_remote_or_guest:
-            node.remote_was_fenced = bool(parse_integer(marks.get("node_fenced", "")))
-        else:
+        if not node.settings.is_remote_or_guest:
             nodes.read_cluster_node(tallies, node, state)
         return node
 
@@ -130,9 +127,9 @@ class Survey:
             return
         if _is_refreshed(history):
             node.sought_ids.append(history.name)
-            if not node.online and not node.is_holding and _may_hide_copy(history):
+            if not node.online and not node.may_hold and _may_hide_copy(history):
                 self._refreshed.append((node, history))
-            if entries or slot is None or (node.is_holding and not node.online):
+            if entries or slot is None or (node.may_hold and not node.online):
                 self._read(node, history)
         elif not entries:
             if has_lock and slot is not None:
@@ -157,7 +154,7 @@ class Survey:
         tallies = self._tallies
         rsc.histories.append((node, history))
         verdict = judge_history(tallies, rsc, node, history)
-        if node.is_holding and not node.online and not verdict.role and _may_hide_copy(history):
+        if node.may_hold and not node.online and not verdict.role and _may_hide_copy(history):
             verdict = replace(verdict, role=lowest_role(rsc))
         # An anonymous instance takes on the number in a history's name only to be able to stop that copy.
         if history.name != rsc.slot.id:
@@ -173,10 +170,10 @@ class Survey:
         is_steady = (
             rsc.slot.number < 0 and rsc.settings.managed and not (rsc.failed or rsc.start_pending or is_stopping)
         )
-        is_held, pending = is_steady and [host.is_healthy for host in rsc.running_on] == [True], rsc.pending
+        is_held, unfinished = is_steady and [host.is_healthy for host in rsc.running_on] == [True], rsc.unfinished
         verdict = self._judge(rsc, node, history)
         if is_held and node.is_healthy and not node.maintenance and verdict.response in (OnFail.IGNORE, OnFail.RESTART):
-            rsc.start_pending, rsc.pending = False, pending
+            rsc.unfinished = unfinished
             rsc.surplus_nodes += (node,) if verdict.role > Role.STOPPED else ()
             verdict = replace(verdict, role=Role.STOPPED, response=OnFail.IGNORE)
         apply_verdict(tallies, rsc, node, verdict)
