@@ -151,7 +151,7 @@ def _explain_partial_promotion(comparison: Comparison) -> set[Fact]:
         for node in rsc.running_on
     }
     return {
-        fact for fact in comparison.changes & comparison.facts if fact.kind == "order" and fact.subject in demotions
+        fact for fact in comparison.changes & comparison.facts if fact.kind == "order" and fact.detail in demotions
     }
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.build import LOST, clone, meta, primitive
+from tests.build import LOST, clone, meta, op, operations, primitive
 
 from .policy_helpers import (
     ABSENT,
@@ -26,6 +26,7 @@ from .policy_helpers import (
 )
 from .stepping_helpers import location
 
+WEB = primitive("web")
 VM = primitive("vm", meta("vm", allow_migrate="true"))
 
 
@@ -37,8 +38,8 @@ def colocation(dependent, primary, score):
     return f'<rsc_colocation id="{dependent}-{primary}" rsc="{dependent}" with-rsc="{primary}" score="{score}"/>'
 
 
-def bundle(options="", network='control-port="3121"'):
-    return f'<bundle id="b"><podman image="x" {options}/><network {network}/>{primitive("web")}</bundle>'
+def bundle(options="", network='control-port="3121"', service=WEB):
+    return f'<bundle id="b"><podman image="x" {options}/><network {network}/>{service}</bundle>'
 
 
 def replica(number, *entries):
@@ -144,3 +145,16 @@ def test_a_bundled_service_does_not_wait_for_one_in_maintenance():
         add_remote(root, guest, ran("web", STARTED))
     assert Calls(root).in_order("b-0 start n1", "web start b-1")
     assert not Calls(add_attributes(root, "b-0", {"maintenance": "true"})).in_order("b-0 start n1", "web start b-1")
+
+
+def test_a_frozen_partition_restarts_the_service_in_a_failed_container():
+    root = build(bundle(), n1=replica(0, STARTED, MONITORED | FAILED), quorum=False, no_quorum_policy="freeze")
+    assert "web start b-0" in Calls(add_remote(root, "b-0", ran("web", STARTED)))
+
+
+def test_a_dependent_starts_beside_a_blocked_promotion_in_a_bundle():
+    service = primitive("web", operations(op("web", interval="10s", role="Promoted", on_fail="block")))
+    resources = bundle('promoted-max="1"', service=service) + primitive("ip")
+    constraint = '<rsc_colocation id="beside" rsc="ip" with-rsc="b" with-rsc-role="Promoted" score="INFINITY"/>'
+    root = add_remote(build(resources, constraint, n1=replica(0)), "b-0", ran("web", PROMOTED, MONITORED | FAILED))
+    assert Calls(add_attributes(root, "b-0", {"master-web": 10})).changes == {"ip start n1"}

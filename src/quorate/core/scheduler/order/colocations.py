@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ..cluster import Resource, Role
-from ..cluster.queries import is_blocked, primitives_below, replicas_of
+from ..cluster.queries import instances_of, is_blocked, primitives_below, replicas_of
 from ..constraints import Colocation, Constraints
 from ..steps.terms import Step, StepIndex
 from .edges import ENABLES, PRECEDES, SUPPORTS, Edge, link
@@ -31,7 +31,8 @@ def list_colocation_edges(constraints: Constraints, steps: StepIndex) -> Iterato
     providers = {order.first for order in constraints.orders if order.first_task == "start"}
     for (primary, task), thens in followers.items():
         supporters = [*work_of(steps, primary, task), *_list_address_steps(steps, primary, task)]
-        if supporters or (is_blocked(primary) and (primary.children or primary in providers)):
+        parts = instances_of(primary) or ([primary] if primary in providers else [])
+        if supporters or any(map(is_blocked, parts)):
             presence = milestone(primary, task, supporters_min=1)
             yield from link(supporters, [presence], SUPPORTS)
             yield from link([presence], thens, ENABLES)

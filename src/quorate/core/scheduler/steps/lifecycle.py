@@ -156,4 +156,7 @@ def _find_veto(given: Circumstances, rsc: Resource, route: Route, task: str) -> 
 
 
 def _is_new_role(rsc: Resource, route: Route, task: str) -> bool:
-    return route.role < Role.PROMOTED if task == "promote" else not (route.sources and is_active_now(rsc))
+    if task == "promote":
+        return route.role < Role.PROMOTED
+    is_back_after_reset = any(node is route.target and node.is_guest for node in route.sources)
+    return not (is_back_after_reset or (route.sources and is_active_now(rsc)))
