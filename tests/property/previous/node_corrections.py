@@ -53,13 +53,16 @@ def explain_stray_monitor(comparison: Comparison) -> set[Fact]:
         ]
         role = placement.role_of(rsc)
         roles = (role,) if role is Role.PROMOTED else (role, Role.UNKNOWN)
-        return not any(op.role in roles for op in ops) or not plan.taken(rsc, "start", node)
+        return not any(op.role in roles for op in ops) or all(
+            start.is_pseudo for start in plan.taken(rsc, "start", node)
+        )
 
     return {
         fact
         for fact, (action, rsc, node) in _list_changes(comparison, "action")
         if action.operation == "monitor" and not action.key.endswith("_0")
-        if node.is_guest and plan.taken(node.remote_resource, "start") and plan.taken(rsc, "stop", node)
+        if node.is_guest and plan.taken(node.remote_resource, "start")
+        if plan.taken(rsc, "stop", node) or not placement.assignments[rsc].managed
         if is_stray(action, rsc, node)
     }
 

@@ -11,6 +11,7 @@ from tests.unit.core.scheduler.policy_helpers import (
     MONITORED,
     OUTDATED,
     POWER,
+    PROMOTED,
     STARTED,
     STOPPED,
     Calls,
@@ -80,3 +81,19 @@ def test_a_failed_guest_restarts_in_place_without_waiting_for_an_unrelated_fenci
 def test_a_monitor_that_a_stop_has_ended_is_not_cancelled():
     assert "a cancel n1" in Calls(build(primitive("a"), n1=ran("a", STARTED, MONITORED | FAILED)))
     assert "a cancel n1" not in Calls(build(primitive("a"), n1=ran("a", STOPPED, MONITORED | FAILED)))
+
+
+def test_a_clone_with_nothing_to_demote_stops_after_the_probes_of_its_dependents():
+    resources = clone("c", primitive("a"), promotable="true") + primitive("b")
+    order = '<rsc_order id="o" first="c" first-action="promote" then="b" then-action="start"/>'
+    assert Calls(build(resources, order, n1=ran("a", STARTED | OUTDATED))).in_order("b probe n2", "a stop n1")
+
+
+def test_a_demotion_causes_no_unfencing():
+    device = primitive("f", meta("f", provides="unfencing"), "stonith:fence_x")
+    resources, histories = (
+        device + clone("c", primitive("a"), promotable="true"),
+        ran("f", ABSENT, agent="stonith:fence_x"),
+    )
+    calls = Calls(build(resources, banned("f", "n1"), n1=histories + ran("a", PROMOTED), **FENCING))
+    assert {name for name in calls.changes if name.endswith("n1")} == {"a demote n1"}

@@ -51,8 +51,9 @@ def add_unfencings(
         if node not in outlook.reachable or node in outlook.unclean or is_leaving(placement, node):
             continue
         probes, starts, stops = (affected.get((node, task), []) for task in ("monitor", "start", "stop"))
-        is_used = bool(probes or starts) or any(node in placement.scores_of(rsc) for rsc in dependents)
-        if is_used and (unfencing := create_unfencing(cluster, node, probes + starts, changes)):
+        is_used = bool(probes or starts or stops) or any(node in placement.scores_of(rsc) for rsc in dependents)
+        users = probes + [start for start in starts if not _only_demotes(placement, start)]
+        if is_used and (unfencing := create_unfencing(cluster, node, users, changes)):
             unfencings.append(unfencing)
             edges += link(stops, [unfencing], PRECEDES)
             edges += link([unfencing], probes + starts, PRECEDES)
@@ -86,6 +87,12 @@ def warn_of_blocked_shutdowns(cluster: Cluster, placement: Placement, plan: Plan
                     yield Message("shutdown-blocked", text, stop.resource.id)
 
 
+def _only_demotes(placement: Placement, start: Step) -> bool:
+    """Return whether the start is that of a promoted instance that is merely to lose this role."""
+    rsc = start.resource
+    return start.is_latent and rsc is not None and placement.role_of(rsc) < rsc.role is Role.PROMOTED
+
+
 def _list_stops_for_shutdown(placement: Placement, steps: StepIndex, node: Node) -> list[Step]:
     return [
         stop
@@ -104,8 +111,9 @@ def _order_targets(cluster: Cluster, outlook: Outlook, steps: StepIndex) -> Iter
     for node, fencing in outlook.fenced.items():
         if node.is_dc:
             yield from link(peers, [fencing], PRECEDES)
-        elif node.is_guest:
-            stops = steps.of(container_of(node), "stop")
+        elif (container := container_of(node)) is not None:
+            stops = steps.of(container, "stop")
+            stops = [stop for stop in stops if stop.node in container.running_on] or stops
             proofs = [outlook.fenced.get(stop.node, stop) for stop in stops if stop.node is not None]
             yield from link(proofs, [fencing], ENABLES)
             # As in Pacemaker, the host's fencing is enough only if it comes first in the order of the names.

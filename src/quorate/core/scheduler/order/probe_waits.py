@@ -8,7 +8,7 @@ from itertools import combinations, pairwise, product
 from quorate.model.values import INFINITY
 
 from ..cluster import BUNDLE, CLONE, GROUP, Cluster, Resource, Role
-from ..cluster.queries import instances_of, is_ordered, replicas_of
+from ..cluster.queries import instances_of, is_ordered, primitives_below, replicas_of
 from ..constraints import Constraints
 from ..cycles import list_reachable
 from ..placement import Placement
@@ -56,7 +56,12 @@ def _list_stop_followers(
     """Yield each resource with another one and its task, if that task would follow a stop of the first."""
     for order in constraints.orders:
         if order.first_task == "stop":
-            yield from ((first, order.then, order.then_task) for first in order.firsts if first is not order.then)
+            tasks = [order.then_task]
+            if order.then_task == "demote" and cluster.policy.partial_stop and not _is_promoted(order.then):
+                tasks.append("stop")
+            yield from (
+                (first, order.then, task) for first in order.firsts if first is not order.then for task in tasks
+            )
     for container, top in list_stand_ins(placement, outlook):
         if container.running_on:
             yield container, top, "start"
@@ -74,6 +79,10 @@ def _list_stop_followers(
             yield replica.container, rsc, "stopped"
             if replica.ip is not None:
                 yield replica.container, replica.ip, "stop"
+
+
+def _is_promoted(rsc: Resource) -> bool:
+    return any(part.role is Role.PROMOTED for part in primitives_below(rsc))
 
 
 def _list_rivals(constraints: Constraints) -> Iterator[tuple[Resource, Resource, str]]:

@@ -55,14 +55,16 @@ class RemoteRules(NamedTuple):
                 continue
             if (connection := node.remote_resource) is None or not self._needs_session(connection, step):
                 continue
+            # The start of an unmanaged resource only passes a restart on, so it has nothing to wait for.
+            kinds = [ENABLES] if step.is_pseudo and not self.placement.assignments[rsc].managed else [PRECEDES, ENABLES]
             if self._awaits_start(connection, step):
-                yield from link(self._starts_of(connection), [step], PRECEDES, ENABLES)
+                yield from link(self._starts_of(connection), [step], *kinds)
             elif step.task != "demote" or node.is_guest:
                 is_stuck = step.task == "stop" and is_blocked(rsc) and node.is_remote and not node.is_holding
                 yield from link([step], self.steps.of(connection, "stop"), ENABLES if is_stuck else PRECEDES)
             if step.task in ("start", "promote") and connection.container is not None:
                 starts = self._starts_of(connection.container)
-                yield from link(starts, [step], PRECEDES, ENABLES)
+                yield from link(starts, [step], *kinds)
                 yield from link((start for start in starts if not start.is_pseudo), [step], FORCES)
 
     def _needs_session(self, connection: Resource, step: Step) -> bool:
