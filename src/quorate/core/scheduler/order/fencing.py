@@ -117,7 +117,9 @@ def _order_targets(cluster: Cluster, outlook: Outlook, steps: StepIndex) -> Iter
             proofs = [outlook.fenced.get(stop.node, stop) for stop in stops if stop.node is not None]
             yield from link(proofs, [fencing], ENABLES)
             # As in Pacemaker, the host's fencing is enough only if it comes first in the order of the names.
-            proofs += [stop for stop in stops if stop.node in outlook.fenced and stop.node.name > node.name]
+            proofs += [
+                stop for stop in stops if stop.node and stop.node in outlook.fenced and stop.node.name > node.name
+            ]
             yield from link(proofs or steps.of(node.remote_resource, "stop"), [fencing], PRECEDES)
 
 

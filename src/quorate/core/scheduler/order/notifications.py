@@ -111,7 +111,7 @@ def _notify_after(outlook: Outlook, plan: Plan, phase: _Phase) -> Addition:
         bystanders = [instance for instance in phase.before if _is_bystander(plan, instance.rsc)]
         early_calls = _build_calls(bystanders, "post", task, event, victim)
         calls += early_calls
-        fencings = [outlook.fenced[stop.node] for stop in implied_stops if stop.node in outlook.fenced]
+        fencings = [outlook.fenced[stop.node] for stop in implied_stops if stop.node and stop.node in outlook.fenced]
         edges += link(fencings, calls, PRECEDES)
         edges += link(early_calls, _list_monitors(plan, [rsc for rsc, _ in (*phase.after, *bystanders)]), PRECEDES)
     return Addition([opening, *calls], edges)
