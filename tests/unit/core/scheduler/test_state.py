@@ -137,6 +137,12 @@ def test_a_migration_does_not_go_on_after_a_new_start_on_its_source(departure, s
     assert (names(rsc.running_on), rsc.partial_migration_target) == (active, None)
 
 
+def test_a_later_arrival_in_flight_does_not_clear_the_target_of_a_failed_migration():
+    cib = build_migration([("migrate_to", 0, 1)], [ABSENT, ARRIVED])
+    cib.findall(".//lrm_rsc_op")[-1].attrib.update({"op-status": "-1", "call-id": "-1", "crm-debug-origin": "quorate"})
+    assert names(unpack(cib, NOW).resource_by_id["a"].running_on) == "n1 n2"
+
+
 def test_a_guest_that_has_only_possibly_arrived_needs_a_start():
     rsc = unpack(build_migration([START, LEFT, STOP], [ABSENT], states={1: LOST}), NOW).resource_by_id["a"]
     assert (names(rsc.running_on), rsc.role, rsc.start_pending) == ("n2", Role.STOPPED, True)

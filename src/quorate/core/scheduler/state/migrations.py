@@ -60,6 +60,7 @@ def read_migration(tallies: Tallies, node: NodeTally, history: History, entry: E
         later = [other for other in far_entries if is_later(other, entry, trusts_clocks)]
     else:
         later = _list_later(far_entries, answer)
+    later = [other for other in later if not (other.task == "migrate_from" and other is answer and is_in_flight(other))]
     later_here = _list_later(history.entries, entry)
     signs = {
         "failed": result >= Result.SOFT,
