@@ -8,7 +8,7 @@ is always true or always false. Expired failures are removed.
 from __future__ import annotations
 
 from quorate.core.scheduler import unpack
-from quorate.core.scheduler.cluster.queries import fail_count, fail_count_name
+from quorate.core.scheduler.cluster.queries import fail_count_name
 from quorate.core.scheduler.outcome import primitives
 from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
@@ -75,6 +75,6 @@ def _expired_failures(cib: Cib, now: int) -> list[Element]:
         pair
         for node in cluster.nodes
         for name, rsc in primitives_by_name.items()
-        if (pairs := fail_counts(cib, name, node.name)) and not fail_count(rsc, node, with_contained=False).count
-        for pair in pairs
+        if (own := rsc.fail_counts.get(node.index)) is None or own.is_expired or not own.count
+        for pair in fail_counts(cib, name, node.name)
     ]

@@ -12,7 +12,7 @@ from quorate.model.return_codes import (
 )
 from quorate.model.values import add_scores, is_true
 
-from .settings import ConfiguredOperation, NodeSettings, OperationSettings, ResourceSettings
+from .settings import NodeSettings, OperationSettings, ResourceSettings
 from .terms import CLONE, PRIMITIVE, Requires, Role
 from .values import BundleReplica, Cluster, Entry, FailCount, Node, Operation, Resource
 
@@ -28,15 +28,6 @@ def operation_settings(
     rsc: ResourceSettings, node: NodeSettings | None, task: str, interval_ms: int = 0
 ) -> OperationSettings:
     return rsc.agent_settings.operation(rsc, node, task, interval_ms)
-
-
-def find_configured_operation(
-    rsc: ResourceSettings, task: str, interval_ms: int, include_disabled: bool = False
-) -> ConfiguredOperation | None:
-    for op in rsc.configured_operations:
-        if op.name == task and op.interval_ms == interval_ms and (include_disabled or op.enabled):
-            return op
-    return None
 
 
 def target_role(rsc: Resource) -> Role | None:
@@ -169,7 +160,7 @@ def fail_count_name(rsc: Resource) -> str:
     return rsc.history_id if rsc.unique else strip_instance_number(rsc.history_id)
 
 
-def fail_count(rsc: Resource, node: Node, *, with_expired: bool = False, with_contained: bool = True) -> FailCount:
+def fail_count(rsc: Resource, node: Node) -> FailCount:
     """Return how often the resource has failed on the node, and when it last did.
 
     Failures inside a bundle's container are never added, because its connection may run on another node.
@@ -177,9 +168,9 @@ def fail_count(rsc: Resource, node: Node, *, with_expired: bool = False, with_co
     if not rsc.fail_counts and not rsc.contained_resources:
         return _NO_FAILURES
     count = last_failure = 0
-    for part in (rsc, *(rsc.contained_resources if with_contained and not rsc.is_bundled else ())):
+    for part in (rsc, *(rsc.contained_resources if not rsc.is_bundled else ())):
         own = part.fail_counts.get(node.index, _NO_FAILURES)
-        count = add_scores(count, own.count if with_expired or not own.is_expired else 0)
+        count = add_scores(count, 0 if own.is_expired else own.count)
         last_failure = max(last_failure, own.last_failure)
     return FailCount(count, last_failure)
 

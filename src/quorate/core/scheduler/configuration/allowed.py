@@ -1,4 +1,7 @@
-"""Says where each resource may run and be probed before any constraint applies."""
+"""Says where each resource may run and be probed before any constraint applies.
+
+Source: docs/dev/scheduler/configuration.md, "Allowed nodes".
+"""
 
 from __future__ import annotations
 
@@ -6,54 +9,60 @@ from collections.abc import Mapping
 
 from quorate.model.values import INFINITY
 
-from ..cluster import Discovery
-from .resources import Inventory, ReplicaSlots, Slot
-
-_BUNDLE_NODE_SCORE = 500  # A bundled instance has this score on its own node, as in Pacemaker.
+from ..cluster import Discovery, NodeSettings
+from .resources import Inventory, Slot
 
 
 class AllowedNodes:
-    """The tables are keyed by node index. All ordinary resources share one."""
+    """The tables are keyed by node index. Without bundles, all ordinary resources share one."""
 
     def __init__(self, inventory: Inventory) -> None:
-        cluster, self._nodes = inventory.cluster, inventory.nodes.nodes[: inventory.configured_node_count]
+        cluster, self._inventory = inventory.cluster, inventory
+        self._nodes = inventory.nodes.nodes[: inventory.configured_node_count]
+        self._listed = {element.get("uname") for element in cluster.cib.iterfind("configuration/nodes/node")}
+        self._default = {node.index: node.base_score for node in self._nodes if cluster.symmetric}
         replicas = [(info, replica) for info, replicas in inventory.bundles.values() for replica in replicas]
-        reserved = {replica.node for _, replica in replicas}
-        shared = [node for node in self._nodes if node not in reserved]
-        self._default = {node.index: node.base_score for node in shared if cluster.symmetric}
-        self._scores: dict[Slot, Mapping[int, int]] = {}
-        self.discovery: dict[Slot, Mapping[int, Discovery]] = {}
-        for slot in () if cluster.symmetric else inventory.container_ids:
-            if slot.settings.is_remote_connection and not slot.removed:  # It may run wherever its container does.
-                self._scores[slot] = {node.index: 0 for node in self._nodes}
-        listed = {element.get("uname") for element in cluster.cib.iterfind("configuration/nodes/node")}
-        unlisted = {node.index for node in reserved if node is not None and node.name not in listed}
-        self._ban_from_listed_guests(inventory, [replica for _, replica in replicas], listed)
-        for info, (_, _, _, connection, child, guest, _) in replicas:
-            if connection is None or child is None or guest is None:
-                continue
-            self._scores[child] = {guest.index: _BUNDLE_NODE_SCORE}
-            self.discovery[child] = {guest.index: Discovery.EXCLUSIVE}
-            self._scores[child.top] = {**self.scores(child.top), guest.index: -INFINITY}
-            unlisted.discard(guest.index)  # Only the nodes of later replicas get no score.
-            self._scores[connection] = {
-                index: -INFINITY if self._nodes[index].is_remote_or_guest else score
-                for index, score in self.scores(connection).items()
-                if index not in unlisted
-            }
-            if cluster.policy.bundle_daemon and not info.has_quorate_daemon:
-                self._scores[connection] = {node.index: -INFINITY for node in self._nodes}
-                self.discovery[connection] = {node.index: Discovery.NEVER for node in self._nodes}
-
-    def _ban_from_listed_guests(
-        self, inventory: Inventory, replicas: list[ReplicaSlots], listed: set[str | None]
-    ) -> None:
-        """Ban the resources before a replica from its node, if `nodes` lists that. Later ones merely lack a score."""
-        for _, container, _, _, _, guest, _ in replicas if inventory.cluster.symmetric else ():
-            if guest is not None and guest.name in listed:
-                for slot in (slot for slot in inventory.slots[: container.index + 1] if slot is not container.parent):
-                    self._scores[slot] = {**self.scores(slot), guest.index: -INFINITY}
-                    self.discovery[slot] = {**self.discovery.get(slot, {}), guest.index: Discovery.NEVER}
+        self._containers = {replica.node: replica.container for _, replica in replicas if replica.node}
+        self._homes = {replica.child: replica.node for _, replica in replicas if replica.child and replica.node}
+        self._is_supported = {
+            replica.remote: info.has_quorate_daemon or not cluster.policy.bundle_daemon
+            for info, replica in replicas
+            if replica.remote
+        }
+        self.discovery = {child: {node.index: Discovery.EXCLUSIVE} for child, node in self._homes.items()} | {
+            connection: {node.index: Discovery.NEVER for node in self._nodes}
+            for connection, is_supported in self._is_supported.items()
+            if not is_supported
+        }
 
     def scores(self, slot: Slot) -> Mapping[int, int]:
-        return self._scores.get(slot, self._default)
+        if not self._containers and not slot.settings.is_remote_connection:
+            return self._default
+        if slot in self._homes:
+            return {self._homes[slot].index: 0}
+        return {node.index: score for node in self._nodes if (score := self._score(slot, node)) is not None}
+
+    def _score(self, slot: Slot, node: NodeSettings) -> int | None:
+        """Return the score of anything but a bundled primitive. With None, the node is not allowed either."""
+        if not self._is_supported.get(slot, True):
+            return -INFINITY
+        inventory, is_bundle_connection = self._inventory, slot in self._is_supported
+        is_guest_connection = (
+            slot.settings.is_remote_connection and slot in inventory.container_ids and not slot.removed
+        )
+        if is_guest_connection and not is_bundle_connection and not inventory.cluster.symmetric:
+            return 0
+        if node in self._containers:
+            return -INFINITY if self._shows_ban(slot, node) else None
+        if is_bundle_connection:
+            return -INFINITY if node.is_remote_or_guest else self._default.get(node.index, 0)
+        return self._default.get(node.index)
+
+    def _shows_ban(self, slot: Slot, node: NodeSettings) -> bool:
+        """Return whether the resource's scores list this bundle node, as those of Pacemaker's `crm_simulate -s` do."""
+        container, is_listed = self._containers[node], node.name in self._listed
+        if slot.parent is container.parent and slot.settings.clone is not None:
+            return True
+        if self._inventory.cluster.symmetric:
+            return is_listed and slot.index <= container.index and slot is not container.parent
+        return slot in self._is_supported and (is_listed or slot.index > container.index)
