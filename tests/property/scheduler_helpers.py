@@ -8,7 +8,8 @@ from copy import deepcopy
 from lxml import etree
 
 from quorate.core.scheduler import schedule
-from quorate.core.scheduler.execution import TransitionSimulator
+from quorate.core.scheduler.execution import simulate_transition
+from quorate.model.cib import Cib
 
 NOW = 1_700_000_000
 AGENT = 'class="ocf" provider="pacemaker" type="{}"'
@@ -80,7 +81,7 @@ def settled(root: etree._Element) -> etree._Element:
     """Return the CIB after its next transition has been simulated."""
     scheduled = schedule(root, NOW)
     result = deepcopy(root)
-    TransitionSimulator(result, scheduled.cluster, lambda _: None, (), NOW).run(scheduled.graph)
+    simulate_transition(Cib(result), scheduled.cluster, scheduled.graph)
     return result
 
 

@@ -46,7 +46,7 @@ FILES_BY_REASON = {
         cli/history.py core/manager/clients/promise_status.py core/quorum/agreement.py core/remotes/rights.py
         model/cib/acl_changes.py model/options/reading.py model/cib/private.py model/cib/status.py
         model/fencing/stored_times.py migration/core/configuration.py peer_requests/visitors/console_socket.py
-        core/incidents/entries.py tools/shell/levels/configure_load.py tools/shell/levels/node.py core/scheduler/execution.py
+        core/incidents/entries.py tools/shell/levels/configure_load.py tools/shell/levels/node.py
         core/replication/provisional_scope.py core/replication/agent_attributes.py
     """,
     "only looks whether a name occurs at all, to save work": """

@@ -1,28 +1,26 @@
-"""Simulated execution of a transition graph on a copy of the CIB, for crm_simulate and for predictions.
+"""Simulates a transition on a copy of the CIB, for crm_simulate and for predictions.
 
-Every action succeeds unless it was asked to fail, and its result is recorded by the code that a live cluster uses.
+The graph and the injected failures alone decide the outcomes. They are then written to the status section.
+
+Source: docs/dev/scheduler/simulation.md.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Callable, Sequence
 
 import msgspec
 
-from quorate.model.cib import status
-from quorate.model.cib.digests import parameters_digest
-from quorate.model.cib.document import Cib
-from quorate.model.cib.holdings import ARRIVING_FROM_ATTRIBUTE
-from quorate.model.graph import Action, ActionKind, Graph, Synapse
+from quorate.model.cib import Cib, status
+from quorate.model.cib.digests import META_TIMEOUT, parameters_digest
+from quorate.model.cib.holdings import ARRIVING_FROM_ATTRIBUTE, numeric_attribute
+from quorate.model.cib.resolved import DEFAULT_TIMEOUT_MS
+from quorate.model.graph import Action, ActionKind, Graph
 from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_OK, OP_STATUS_COMPLETE, OP_STATUS_PENDING
-from quorate.model.values import INFINITY, add_scores, format_score, parse_integer, parse_score
+from quorate.model.values import INFINITY, add_scores, format_score, parse_digits, parse_score
 
-from .cluster import Cluster
+from .cluster import Cluster, Node, Resource
 from .cluster.queries import strip_instance_number
-
-if TYPE_CHECKING:
-    from lxml import etree
 
 FEATURE_SET = "3.20.0"
 # The UUID in the transition keys of simulated results. Histories from other simulations use the same UUID, so their
@@ -38,225 +36,196 @@ class InjectedFailure(msgspec.Struct, frozen=True):
     rc: int
 
 
-class Event(NamedTuple):
-    """What was executed, as an XML element and as a line of text."""
+class Outcome(msgspec.Struct, frozen=True):
+    """An action, and the exit code that is forced on it. Without one, it ends as the plan expects."""
 
-    tag: str
-    attributes: dict[str, str]
-    text: str
+    action: Action
+    forced_rc: int | None = None
+    exit_reason: str = ""
+
+    @property
+    def interval_ms(self) -> int:
+        return parse_digits(self.action.attributes.get("CRM_meta_interval", "0"))
+
+    @property
+    def expected_rc(self) -> int:
+        return parse_digits(self.action.attributes.get("CRM_meta_op_target_rc", "0"))
+
+    @property
+    def rc(self) -> int:
+        return self.expected_rc if self.forced_rc is None else self.forced_rc
+
+    @property
+    def recorded_task(self) -> str | None:
+        """The task under which a history lists the action, or None if it does not."""
+        task = self.action.operation
+        if task in ("reload", "reload-agent"):
+            return "start" if self.rc == OCF_OK else "monitor"
+        return task if self.action.kind is ActionKind.RESOURCE and task not in ("notify", "delete") else None
+
+    @property
+    def name(self) -> str:
+        """The resource's name in the operation key. It may have a number even if the instance is anonymous."""
+        base = strip_instance_number(self.action.resource or "")
+        return base + self.action.key.removeprefix(base).partition("_")[0]
 
 
-def history_name(action: Action) -> str:
-    """Return the resource name at the start of the action's operation key. The operation history knows the resource by
-    this name.
-    """
-    task = action.operation
-    if task in ("notify", "notified") and "CRM_meta_notify_type" in action.attributes:
-        task = (
-            f"{action.attributes['CRM_meta_notify_type']}_notify_"
-            f"{action.attributes.get('CRM_meta_notify_operation', '')}"
-        )
-    elif task == "cancel":
-        task = action.attributes.get("CRM_meta_operation", "monitor")
-    suffix = f"_{task}_{action.attributes.get('CRM_meta_interval', '0')}"
-    if action.key.endswith(suffix):
-        return action.key[: -len(suffix)]
-    return action.resource or action.key
+def walk_graph(graph: Graph, attempt: Callable[[Action], bool]) -> None:
+    """Attempt each action whose inputs have succeeded, in repeated passes over the graph."""
+    succeeded: set[int] = set()
+    waiting = list(graph.synapses)
+    while True:
+        postponed = []
+        for synapse in waiting:
+            if succeeded.issuperset(synapse.inputs):
+                succeeded.update(action.id for action in synapse.actions if attempt(action))
+            else:
+                postponed.append(synapse)
+        if len(postponed) == len(waiting):
+            return
+        waiting = postponed
 
 
-def _digest(action: Action, interval: int) -> str:
-    """Return the digest that the executor would record. It covers the agent's parameters and, for a recurring
-    operation, the timeout.
-    """
+def list_outcomes(graph: Graph, failures: Sequence[InjectedFailure] = ()) -> list[Outcome]:
+    """Return the outcomes of the actions that are reached, in their order."""
+    planned = [Outcome(action) for synapse in graph.synapses for action in synapse.actions]
+    forced = {
+        outcome.action.id: Outcome(outcome.action, failure.rc, "User-injected result")
+        for failure in reversed(failures)
+        for outcome in planned
+        if outcome.recorded_task and outcome.action.node == failure.node and failure.key in _list_keys(outcome)
+    }
+    reached: list[Outcome] = []
+
+    def attempt(action: Action) -> bool:
+        reached.append(forced.get(action.id) or Outcome(action))
+        return action.id not in forced
+
+    walk_graph(graph, attempt)
+    return reached
+
+
+def is_complete(graph: Graph, outcomes: Sequence[Outcome]) -> bool:
+    """Return whether every action of the graph has succeeded."""
+    action_count = sum(len(synapse.actions) for synapse in graph.synapses)
+    return sum(outcome.forced_rc is None for outcome in outcomes) == action_count
+
+
+def simulate_transition(
+    cib: Cib, cluster: Cluster, graph: Graph, failures: Sequence[InjectedFailure] = ()
+) -> list[Outcome]:
+    """Record the outcomes of a whole transition, and return them."""
+    outcomes = list_outcomes(graph, failures)
+    for outcome in outcomes:
+        write_outcome(cib, cluster, outcome)
+    return outcomes
+
+
+def build_unplanned_action(rsc: Resource, name: str, node: Node, task: str, interval_ms: int) -> Action:
+    """Return an action that is in no graph. `name` is the resource's name in the history."""
+    expected_rc = OCF_NOT_RUNNING if task == "monitor" and not interval_ms else OCF_OK
+    return Action(
+        id=0,
+        kind=ActionKind.RESOURCE,
+        operation=task,
+        key=f"{name}_{task}_{interval_ms}",
+        node=node.name,
+        node_uuid=node.id,
+        resource=name,
+        resource_class=rsc.agent_class,
+        resource_provider=rsc.agent_provider,
+        resource_type=rsc.agent_type,
+        attributes={"CRM_meta_interval": str(interval_ms), "CRM_meta_op_target_rc": str(expected_rc)},
+    )
+
+
+def write_outcome(cib: Cib, cluster: Cluster, outcome: Outcome) -> dict[str, str]:
+    """Write the outcome to the status section, and return the node attributes that it sets."""
+    action, task = outcome.action, outcome.recorded_task
+    is_fencing = action.kind is ActionKind.CLUSTER and action.operation == "stonith" and action.downed_nodes
+    if action.node is None or not (task or is_fencing):
+        return {}
+    node = _prepare_node_state(cib, cluster.node_by_name[action.node])
+    if task is None:
+        status.set_node_state(cib, node, in_ccm=False, crmd="offline", join="down", expected="down")
+        status.erase_node_history_and_attributes(cib, node)
+        return {}
+    name = outcome.name if status.find_history(cib, node, outcome.name) is not None else action.resource or ""
+    _append_entry(cib, node, name, outcome, task, cluster.now)
+    attributes = _compute_failure_attributes(cib, cluster, node, name, outcome, task)
+    for attribute, value in attributes.items():
+        status.set_attribute(cib, node, attribute, value)
+    return attributes
+
+
+def _list_keys(outcome: Outcome) -> set[str]:
+    """Return the operation keys by which a user may name the action: with an instance number, or without."""
+    action = outcome.action
+    names = (action.resource, action.resource_long_id, strip_instance_number(action.resource or ""))
+    return {action.key, *(f"{name}_{action.operation}_{outcome.interval_ms}" for name in names if name)}
+
+
+def _prepare_node_state(cib: Cib, node: Node) -> str:
+    """Return the name by which the writers find the node's state. A saved CIB may identify it only by its ID."""
+    for state in cib.status.iterchildren("node_state"):
+        if state.get("id") == node.id and state.get("uname", node.name).lower() == node.name.lower():
+            state.set("uname", name := state.get("uname", node.name))
+            return name
+    if node.is_remote_or_guest:
+        status.ensure_node_state(cib, node.name).set("remote_node", "true")
+    return node.name
+
+
+def _append_entry(cib: Cib, node: str, name: str, outcome: Outcome, task: str, now: int) -> None:
+    action, interval_ms = outcome.action, outcome.interval_ms
+    agent = action.resource_class or "", action.resource_provider, action.resource_type or ""
+    history = status.ensure_history(cib, node, name, *agent)
+    history.attrib.pop(ARRIVING_FROM_ATTRIBUTE, "")
+    entries = history.findall("lrm_rsc_op")
+    call_id = max([0, *(numeric_attribute(entry, "call-id") for entry in entries)]) + 1
+    for entry in entries:
+        is_pending = entry.get("op-status") == str(OP_STATUS_PENDING)
+        if is_pending and (entry.get("operation"), entry.get("interval", "0")) == (task, str(interval_ms)):
+            history.remove(entry)
+    values = status.operation_values(
+        resource=name,
+        operation=task,
+        interval_ms=interval_ms,
+        key=f"{call_id}:-1:{outcome.expected_rc}:{SIMULATED_UUID}",
+        feature_set=FEATURE_SET,
+        rc=outcome.rc,
+        status=OP_STATUS_COMPLETE,
+        reason=outcome.exit_reason,
+        executor=node,
+        call_id=call_id,
+    )
+    del values["on_node"]  # No node has executed it.
+    values |= {"crm-debug-origin": "crm_simulate", "last-rc-change": str(now), "exec-time": "0"}
+    values["op-digest"] = _compute_digest(action, interval_ms)
+    ends = action.attributes.get("CRM_meta_migrate_source"), action.attributes.get("CRM_meta_migrate_target")
+    values |= status.migration_attributes(task, *ends)
+    if outcome.rc != outcome.expected_rc:
+        status.write_operation(history, f"{name}_last_failure_0", values)
+    status.write_operation(history, status.success_record_id(name, task, interval_ms), values)
+
+
+def _compute_digest(action: Action, interval_ms: int) -> str:
+    """Return the digest that the executor would record: of the agent's parameters, and of the timeout if it recurs."""
     pairs = {name: value for name, value in action.attributes.items() if not name.startswith("CRM_meta_")}
     pairs.pop("pcmk_external_ip", None)
-    if interval:
-        pairs["CRM_meta_timeout"] = action.attributes.get("CRM_meta_timeout", "20000")
+    if interval_ms:
+        pairs[META_TIMEOUT] = action.attributes.get(META_TIMEOUT, str(DEFAULT_TIMEOUT_MS))
     return parameters_digest(pairs)
 
 
-def _describe(action: Action, name: str) -> Event:
-    """Return the event for an action. `name` is what its resource is called in the output."""
-    task, node, resource = action.operation, action.node, action.resource
-    where = f" on {node}" if node else ""
-    if action.kind is ActionKind.PSEUDO:
-        return _build_event("pseudo_action", f"Pseudo action:   {action.key}{where}", node=node, task=action.key)
-    if task == "stonith":
-        return _build_event(
-            "fencing_action", f"Fencing {node} ({_fence_action(action)})", target=node, op=_fence_action(action)
-        )
-    if action.kind is ActionKind.CLUSTER:
-        subject = f"{task} for {resource}" if resource else task
-        return _build_event("cluster_action", f"Cluster action:  {subject}{where}", task=task, id=resource, node=node)
-    interval = str(_interval_ms(action) or "")
-    text = f"Resource action: {name:<15} {task}{interval and '='}{interval}{where}"
-    return _build_event("rsc_action", text, resource=name, op=task, node=node, interval=interval)
-
-
-def _build_event(tag: str, text: str, **attributes: str | None) -> Event:
-    return Event(tag, {name: value for name, value in attributes.items() if value}, text)
-
-
-def _fence_action(action: Action) -> str:
-    return action.attributes.get("CRM_meta_stonith_action", "reboot")
-
-
-def _interval_ms(action: Action) -> int:
-    return parse_integer(action.attributes.get("CRM_meta_interval") or action.key.rpartition("_")[2]) or 0
-
-
-class TransitionSimulator:
-    """Applies the results of a transition to a CIB, without running any agent.
-
-    `root` is modified in place. `print_line` is called with one line for each action.
-    """
-
-    def __init__(
-        self,
-        root: etree._Element,
-        cluster: Cluster,
-        print_line: Callable[[str], None],
-        failures: tuple[InjectedFailure, ...] = (),
-        now: int = 0,
-    ) -> None:
-        self.cluster, self.print_line, self.now = cluster, print_line, now
-        self._cib = Cib(root)
-        self._injected_rcs = {(failure.key, failure.node.lower()): failure.rc for failure in failures}
-        self.resource_ids = {rsc.id for rsc in cluster.all_resources} | {
-            rsc.history_id for rsc in cluster.all_resources
-        }
-        self.call_id = 0
-        self.events: list[Event] = []
-
-    def run(self, graph: Graph) -> bool:
-        """Execute the synapses in passes until none is ready. Return whether the whole graph completed without a
-        failure.
-        """
-        completed_ids: set[int] = set()
-        has_failed = False
-        waiting_synapses: list[Synapse] = list(graph.synapses)
-        made_progress = True
-        while waiting_synapses and made_progress:
-            made_progress = False
-            still_waiting: list[Synapse] = []
-            for synapse in waiting_synapses:
-                if all(action_id in completed_ids for action_id in synapse.inputs):
-                    made_progress = True
-                    for action in synapse.actions:
-                        if self._execute_action(action):
-                            completed_ids.add(action.id)
-                        else:
-                            has_failed = True
-                else:
-                    still_waiting.append(synapse)
-            waiting_synapses = still_waiting
-        return not waiting_synapses and not has_failed
-
-    def _execute_action(self, action: Action) -> bool:
-        """Simulate one action, and return whether it succeeded."""
-        node = action.node or ""
-        name = action.resource if action.resource and action.resource in self.resource_ids else history_name(action)
-        self._report(event := _describe(action, name))
-        if event.tag == "fencing_action" and _fence_action(action) != "on":
-            node = self._ensure_node_state(node)
-            status.erase_node_history_and_attributes(self._cib, node)
-            status.set_node_state(self._cib, node, in_ccm=False, crmd="offline", join="down", expected="down")
-        if event.tag != "rsc_action" or action.operation in ("notify", "delete"):
-            return True
-        target_rc = int(action.attributes.get("CRM_meta_op_target_rc", "0"))
-        if (rc := self._find_injected_rc(action, name, node)) is None:
-            self.record_result(node, action, target_rc, target_rc)
-        else:
-            self.print_line(f"Pretending action {action.id} failed with rc={rc}")
-            self.record_result(node, action, rc, target_rc, "User-injected result")
-        return rc is None
-
-    def _find_injected_rc(self, action: Action, name: str, node: str) -> int | None:
-        aliases = (action.resource, name, strip_instance_number(name))
-        keys = (action.key, *(f"{alias}_{action.operation}_{_interval_ms(action)}" for alias in aliases))
-        return next((rc for key in keys if (rc := self._injected_rcs.get((key, node.lower()))) is not None), None)
-
-    def record_result(self, node: str, action: Action, rc: int, target_rc: int, reason: str = "") -> None:
-        """Record the action's result in the history of `node`.
-
-        A failure raises the fail count unless its exit code is 0, or 7 from a one-time operation, as in Pacemaker's
-        simulation.
-        """
-        from quorate.model.entries import ActionResult  # It is imported late, so that planning alone starts faster.
-
-        node, task, interval_ms = self._ensure_node_state(node), action.operation, _interval_ms(action)
-        history = self._ensure_history(node, action)
-        name = history.get("id", "")
-        self.call_id = max([self.call_id, *(parse_integer(op.get("call-id", "")) or 0 for op in history)]) + 1
-        _end_waiting(history, task, interval_ms)
-        result = ActionResult(
-            key=f"{self.call_id}:-1:{target_rc}:{SIMULATED_UUID}",
-            node=node,
-            executor=action.router_node or node,
-            resource=name,
-            agent_class=action.resource_class or "",
-            provider=action.resource_provider,
-            agent=action.resource_type or "",
-            operation=task,
-            interval_ms=interval_ms,
-            rc=rc,
-            status=OP_STATUS_COMPLETE,
-            call_id=self.call_id,
-            reason=reason,
-            changed_at=self.now,
-            digest=_digest(action, interval_ms) if action.attributes else "",
-            migrate_source=action.attributes.get("CRM_meta_migrate_source"),
-            migrate_target=action.attributes.get("CRM_meta_migrate_target"),
-        )
-        status.write_result(history, result, FEATURE_SET)
-        for op in history.iterfind("*[@op-digest='']"):
-            del op.attrib["op-digest"]  # An injected result has no parameters.
-        if rc not in (target_rc, OCF_OK) and (interval_ms or rc != OCF_NOT_RUNNING):
-            self._count_failure(node, name, task, interval_ms)
-
-    def _count_failure(self, node: str, name: str, task: str, interval_ms: int) -> None:
-        is_fatal = task == "stop" or (task == "start" and self.cluster.options.start_failure_is_fatal)
-        suffix, node_id = f"{name}#{task}_{interval_ms}", status.ensure_node_state(self._cib, node).get("id")
-        count = parse_score(status.get_attribute(self._cib, node, f"fail-count-{suffix}"), 0) or 0
-        count = add_scores(count, INFINITY if is_fatal else 1)
-        for key, value in ((f"fail-count-{suffix}", format_score(count)), (f"last-failure-{suffix}", str(self.now))):
-            status.set_attribute(self._cib, node, key, value)
-            text = f"Injecting attribute {key}={value} into /node_state '{node_id}'"
-            self._report(
-                _build_event("inject_attr", text, name=key, value=value, node_path="/node_state", cib_node=node_id)
-            )
-
-    def _ensure_history(self, node: str, action: Action) -> etree._Element:
-        """Return the history of the action's resource. If the node lists it twice, that is the last one."""
-        name = history_name(action)
-        if status.find_history(self._cib, node, name) is None:
-            name = action.resource or name
-        agent = action.resource_class or "", action.resource_provider, action.resource_type or ""
-        first = status.ensure_history(self._cib, node, name, *agent)
-        return [first, *(other for other in first.itersiblings() if other.get("id") == name)][-1]
-
-    def _ensure_node_state(self, name: str) -> str:
-        """Return the name under which the node's state is found. A new state shows a cluster node as online."""
-        node = self.cluster.node_by_name[name]
-        for state in self._cib.status.iterchildren("node_state"):
-            if state.get("id") == node.id or state.get("uname") == node.name:
-                state.set("uname", node.name)
-                return node.name
-        if node.is_remote_or_guest:
-            status.ensure_node_state(self._cib, node.name).set("remote_node", "true")
-        else:
-            status.set_node_state(self._cib, node.name, in_ccm=True, crmd="online", join="member", expected="member")
-        return node.name
-
-    def _report(self, event: Event) -> None:
-        self.events.append(event)
-        self.print_line(f"  * {event.text}")
-
-
-def _end_waiting(history: etree._Element, task: str, interval_ms: int) -> None:
-    """Remove what awaits the operation's result: its pending entries under any ID, and the mark of an arrival."""
-    if task != "monitor" and not interval_ms:
-        history.attrib.pop(ARRIVING_FROM_ATTRIBUTE, "")
-    for op in history.findall(f"*[@op-status='{OP_STATUS_PENDING}']"):
-        if (op.get("operation"), op.get("interval", "0")) == (task, str(interval_ms)):
-            history.remove(op)
+def _compute_failure_attributes(
+    cib: Cib, cluster: Cluster, node: str, name: str, outcome: Outcome, task: str
+) -> dict[str, str]:
+    interval_ms = outcome.interval_ms
+    if outcome.forced_rc in (None, OCF_OK) or (outcome.rc, interval_ms) == (OCF_NOT_RUNNING, 0):
+        return {}
+    suffix = status.failure_suffix(name, task, interval_ms)
+    is_fatal = task == "stop" or (task == "start" and cluster.options.start_failure_is_fatal)
+    earlier_count = parse_score(status.get_attribute(cib, node, f"fail-count-{suffix}"), 0) or 0
+    count = add_scores(earlier_count, INFINITY if is_fatal else 1)
+    return {f"fail-count-{suffix}": format_score(count), f"last-failure-{suffix}": str(cluster.now)}

@@ -6,12 +6,11 @@ from lxml import etree
 
 from quorate.core.scheduler import Cluster
 from quorate.core.scheduler.cluster import Node, Resource
-from quorate.core.scheduler.execution import TransitionSimulator
+from quorate.core.scheduler.execution import Outcome, build_unplanned_action, write_outcome
 from quorate.model.cib import Cib, status
 from quorate.model.cib.detour import PREFER_ID_PREFIX
 from quorate.model.cib.document import detach
 from quorate.model.cib.trial_edits import ensure_child
-from quorate.model.graph import Action, ActionKind
 from quorate.model.return_codes import OCF_ERROR
 
 _MONITOR_INTERVAL_MS = 60_000  # any interval will do for the monitor that finds a remote node lost
@@ -43,19 +42,10 @@ def mark_lost(cib: Cib, cluster: Cluster, node: Node) -> None:
         etree.SubElement(rule, "expression", id=f"lost-{connection.id}-any", attribute="#uname", operation="defined")
     failed_resource = connection.container or connection
     for host in failed_resource.running_on:
-        monitor = Action(
-            id=0,
-            kind=ActionKind.RESOURCE,
-            operation="monitor",
-            key=f"{failed_resource.history_id}_monitor_{_MONITOR_INTERVAL_MS}",
-            resource=failed_resource.history_id,
-            resource_class=failed_resource.agent_class,
-            resource_provider=failed_resource.agent_provider,
-            resource_type=failed_resource.agent_type,
+        monitor = build_unplanned_action(
+            failed_resource, failed_resource.history_id, host, "monitor", _MONITOR_INTERVAL_MS
         )
-        TransitionSimulator(cib.root, cluster, lambda _: None, now=cluster.now).record_result(
-            host.name, monitor, OCF_ERROR, 0
-        )
+        write_outcome(cib, cluster, Outcome(monitor, OCF_ERROR))
 
 
 def mark_down(cib: Cib, node: Node) -> None:

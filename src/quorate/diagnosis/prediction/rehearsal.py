@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection
 from typing import TYPE_CHECKING
 
 from quorate.core.scheduler import Cluster, schedule
-from quorate.core.scheduler.execution import TransitionSimulator
+from quorate.core.scheduler.execution import Outcome, walk_graph, write_outcome
 from quorate.model.cib import Cib, options_at, status
 from quorate.model.cib.clearing import clear_history
 from quorate.model.cib.remotes import remote_names
@@ -69,7 +69,7 @@ class Rehearsal:
         while not self.is_settled and len(self.transitions) < TRANSITIONS_MAX:
             self.transitions.append(schedule(self.cib.copy().root, self.state.now))
             executor = _Executor(self.cib, self.final_cluster, self._may_succeed)
-            executor.run(self.transitions[-1].graph)
+            walk_graph(self.transitions[-1].graph, executor.attempt)
             has_changed = any([self._record(action) for action in executor.completed_actions])
             has_changed |= self._complete_shutdowns() if not has_changed and not executor.has_failed_stop else False
             self.is_settled = not has_changed and not executor.has_failed_stop
@@ -183,16 +183,15 @@ class Rehearsal:
         return before != (self.has_quorum, self.holders)
 
 
-class _Executor(TransitionSimulator):
+class _Executor:
     """Executes one transition on the CIB. An action fails if `may_succeed` says so."""
 
     def __init__(self, cib: Cib, cluster: Cluster, may_succeed: Callable[[Action], bool]) -> None:
-        super().__init__(cib.root, cluster, lambda _: None, now=cluster.now)
-        self._cib, self._may_succeed = cib, may_succeed
+        self._cib, self._cluster, self._may_succeed = cib, cluster, may_succeed
         self.completed_actions: list[Action] = []
         self.has_failed_stop = False
 
-    def _execute_action(self, action: Action) -> bool:
+    def attempt(self, action: Action) -> bool:
         if self.has_failed_stop:  # a failure aborts the transition
             return False
         if self._may_succeed(action):
@@ -201,13 +200,13 @@ class _Executor(TransitionSimulator):
                     self.completed_actions.append(action)
                 return True
             self.completed_actions.append(action)
-            is_done = super()._execute_action(action)
+            write_outcome(self._cib, self._cluster, Outcome(action))
             if action.kind is ActionKind.RESOURCE and action.node is not None and action.resource is not None:
                 lock_time = action.attributes.get(f"CRM_meta_{SHUTDOWN_LOCK_META}", "")
                 update_lock(self._cib, action.node, action.resource, {SHUTDOWN_LOCK_META: lock_time})
-            return is_done
+            return True
         if action.operation == "stop" and action.node is not None:
-            self.record_result(action.node, action, OCF_ERROR, 0)
+            write_outcome(self._cib, self._cluster, Outcome(action, OCF_ERROR))
             self.has_failed_stop = True
         return False
 

@@ -254,7 +254,7 @@ def record_pending(cib: Cib, request: ActionRequest, feature_set: str = FEATURE_
     if request.agent_class == "" or request.operation == "" or _is_monitor_awaiting_probe(cib, request):
         return False
     digest = request_digest(request)
-    values = _operation_values(
+    values = operation_values(
         resource=request.resource,
         operation=request.operation,
         interval_ms=request.interval_ms,
@@ -269,7 +269,7 @@ def record_pending(cib: Cib, request: ActionRequest, feature_set: str = FEATURE_
     if requested_at:
         values |= {"last-rc-change": str(requested_at)}
     values |= {"exec-time": "0", "queue-time": "0"}
-    values |= _migration_attributes(
+    values |= migration_attributes(
         request.operation, request.meta.get("migrate_source"), request.meta.get("migrate_target")
     )
     values |= {"op-digest": digest}
@@ -277,8 +277,8 @@ def record_pending(cib: Cib, request: ActionRequest, feature_set: str = FEATURE_
     # Remember the container of a bundle's connection. Once the replica is deleted, nothing else names it.
     if bundles.NODE in request.meta and "container" in request.meta:
         history.set("container", request.meta["container"])
-    record_id = _success_record_id(request.resource, request.operation, request.interval_ms)
-    return _write_operation(history, record_id, values)
+    record_id = success_record_id(request.resource, request.operation, request.interval_ms)
+    return write_operation(history, record_id, values)
 
 
 def record_result(cib: Cib, result: ActionResult, feature_set: str = FEATURE_SET) -> bool:
@@ -301,7 +301,7 @@ def write_result(history: Element, result: ActionResult, feature_set: str) -> bo
     if operation in _RELOADS:  # A reload is recorded as a new start, or as a failed monitor.
         operation = "start" if result.status == OP_STATUS_COMPLETE else "monitor"
     is_failure = is_failed_result(result.rc, result.status, result.key)
-    values = _operation_values(
+    values = operation_values(
         resource=result.resource,
         operation=operation,
         interval_ms=interval_ms,
@@ -319,7 +319,7 @@ def write_result(history: Element, result: ActionResult, feature_set: str) -> bo
         "exec-time": str(result.execution_ms),
         "queue-time": str(result.queue_ms),
     }
-    values |= _migration_attributes(result.operation, result.migrate_source, result.migrate_target)
+    values |= migration_attributes(result.operation, result.migrate_source, result.migrate_target)
     values |= {"op-digest": result.digest}
     if result.restart_digest is not None:
         values |= {"op-force-restart": result.restart_parameters or "", "op-restart-digest": result.restart_digest}
@@ -332,9 +332,9 @@ def write_result(history: Element, result: ActionResult, feature_set: str) -> bo
         values |= {"op-secure-params": result.secure_parameters or "", "op-secure-digest": result.secure_digest}
     changed = False
     for record_id in _record_ids(result.resource, operation, interval_ms, is_failure):
-        changed |= _write_operation(history, record_id, values)
+        changed |= write_operation(history, record_id, values)
     if is_failure and interval_ms:
-        changed |= _drop_pending(history, _success_record_id(result.resource, operation, interval_ms))
+        changed |= _drop_pending(history, success_record_id(result.resource, operation, interval_ms))
     return changed
 
 
@@ -392,7 +392,7 @@ def request_digest(request: ActionRequest, excluded_names: Collection[str] = ())
     return operation_digest(parameters, interval_ms=request.interval_ms)
 
 
-def _operation_values(
+def operation_values(
     *,
     resource: str,
     operation: str,
@@ -421,13 +421,13 @@ def _operation_values(
     }
 
 
-def _migration_attributes(operation: str, source: str | None, target: str | None) -> dict[str, str]:
+def migration_attributes(operation: str, source: str | None, target: str | None) -> dict[str, str]:
     if operation not in _MIGRATIONS:
         return {}
     return {name: value for name, value in (("migrate_source", source), ("migrate_target", target)) if value}
 
 
-def _success_record_id(resource: str, operation: str, interval_ms: int) -> str:
+def success_record_id(resource: str, operation: str, interval_ms: int) -> str:
     """Return the record ID for an operation that has not failed.
 
     That is RESOURCE_last_0. Only recurring operations and migrations have records of their own.
@@ -443,14 +443,14 @@ def _record_ids(resource: str, operation: str, interval_ms: int, is_failure: boo
     A migration has its own record. A failure is stored separately and, unless the operation is recurring, also as the
     last operation.
     """
-    success_id = _success_record_id(resource, operation, interval_ms)
+    success_id = success_record_id(resource, operation, interval_ms)
     if not is_failure or operation in _MIGRATIONS:
         return (success_id,)
     failure_id = f"{resource}_last_failure_0"
     return (failure_id,) if interval_ms else (failure_id, success_id)
 
 
-def _write_operation(history: Element, record_id: str, values: dict[str, str]) -> bool:
+def write_operation(history: Element, record_id: str, values: dict[str, str]) -> bool:
     """Write a record, replacing all attributes of an existing one. Return whether anything changed."""
     existing = _operation_by_id(history, id=record_id)
     record = existing[0] if existing else etree.SubElement(history, "lrm_rsc_op")
@@ -609,7 +609,7 @@ def increment_fail_count(cib: Cib, result: ActionResult) -> bool:
         return False
     if operation_option_value("on-fail", _configured_on_fail(cib, result)) == "ignore":
         return False
-    suffix = _failure_suffix(result.resource, result.operation, result.interval_ms)
+    suffix = failure_suffix(result.resource, result.operation, result.interval_ms)
     count = INFINITY if is_fatal else _parse_score(get_attribute(cib, result.node, f"fail-count-{suffix}")) + 1
     # The failure dates from the end of the operation.
     failed_at = str((result.started_at or result.changed_at) + result.execution_ms // 1000)
@@ -617,7 +617,7 @@ def increment_fail_count(cib: Cib, result: ActionResult) -> bool:
     return set_attribute(cib, result.node, f"last-failure-{suffix}", failed_at) or changed
 
 
-def _failure_suffix(resource: str, operation: str, interval_ms: int) -> str:
+def failure_suffix(resource: str, operation: str, interval_ms: int) -> str:
     return f"{resource}#{operation}_{interval_ms}"
 
 

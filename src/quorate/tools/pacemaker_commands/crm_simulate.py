@@ -13,7 +13,7 @@ from lxml import etree
 
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.cluster import Assumptions, Cluster
-from quorate.core.scheduler.execution import TransitionSimulator
+from quorate.core.scheduler.execution import is_complete, list_outcomes, write_outcome
 from quorate.core.scheduler.output.scores import list_score_lines
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.core.scheduler.state import unpack
@@ -43,6 +43,7 @@ from ..invocation import Invocation
 from ..simulate import summary as simulate_summary
 from ..simulate import xml as simulate_xml
 from ..simulate.dot import format_dot
+from ..simulate.events import Event, describe_action, describe_attributes
 from ..simulate.injection import inject_events, parse_operation_spec
 from .output import CommandOutput, run_with_output
 
@@ -281,15 +282,25 @@ def _simulate(simulation: _Simulation, decisions: Schedule, show_status: bool) -
     simulation.print_line()
     simulation.print_line("Executing Cluster Transition:")
     failures = tuple(parse_operation_spec(text) for key, text in simulation.parsed.items if key == "op-fail")
-    execution = TransitionSimulator(resulting_cib, decisions.cluster, simulation.print_line, failures, simulation.now)
-    is_complete = execution.run(decisions.graph)
+    outcomes, cib = list_outcomes(decisions.graph, failures), Cib(resulting_cib)
+    history_names = {rsc.history_id for rsc in decisions.cluster.all_resources}
+    events: list[Event] = []
+    for outcome in outcomes:
+        action_event = describe_action(outcome, history_names)
+        count_events = describe_attributes(outcome, write_outcome(cib, decisions.cluster, outcome))
+        events += [action_event, *count_events]
+        simulation.print_line(f"  * {action_event.text}")
+        if outcome.forced_rc is not None:
+            simulation.print_line(f"Pretending action {outcome.action.id} failed with rc={outcome.forced_rc}")
+        for event in count_events:
+            simulation.print_line(f"  * {event.text}")
     if simulation.xml_result is not None:
-        simulate_xml.add_transition(simulation.xml_result, execution.events)
+        simulate_xml.add_transition(simulation.xml_result, events)
     if simulation.parsed.get("save-output"):
         _write_file(simulation.call, simulation.parsed.get_text("save-output"), etree.tostring(resulting_cib))
     if "in-place" in simulation.parsed and simulation.parsed.get("xml-file"):
         _write_file(simulation.call, simulation.parsed.get_text("xml-file"), etree.tostring(resulting_cib))
-    if not is_complete and not failures:
+    if not failures and not is_complete(decisions.graph, outcomes):
         simulation.print_line("Transition failed: terminated")
         simulation.print_line("An invalid transition was produced")
     if show_status and simulation.is_verbose:

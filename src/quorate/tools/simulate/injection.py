@@ -8,16 +8,17 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-import msgspec
 from lxml import etree
 
 from quorate.core.scheduler import unpack
-from quorate.core.scheduler.execution import InjectedFailure, TransitionSimulator
+from quorate.core.scheduler.execution import InjectedFailure, Outcome, build_unplanned_action, write_outcome
+from quorate.model.cib import Cib
 from quorate.model.cib.trial_edits import ensure_child, ensure_ticket_state
-from quorate.model.graph import Action, ActionKind
 from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import parse_digits
 from quorate.tools.failure import CommandFailed, Exit
+
+from .events import Event, describe_attributes
 
 _OPERATION_SPEC = lazy_pattern(r"^(.+)_([a-z_-]{1,64}?)_(\d+)@([^=@]+)=(\d{1,9})$")
 # Option -> (XML action, message template).
@@ -36,18 +37,6 @@ _TICKET_EVENTS = {
 EVENT_ORDER = ("quorum", "watchdog", *_NODE_EVENTS, *_TICKET_EVENTS, "op-inject")
 
 
-class InjectedEvent(msgspec.Struct, frozen=True):
-    """One modification that was made to the input.
-
-    `tag` and `attributes` describe its XML element. Quorum and watchdog events have an empty tag, and their attributes
-    go on the parent element.
-    """
-
-    tag: str
-    attributes: dict[str, str]
-    text: str
-
-
 def parse_operation_spec(text: str) -> InjectedFailure:
     """Parse RESOURCE_TASK_INTERVALMS@NODE=RC. Raises CommandFailed(USAGE) if the text has another form."""
     match = _OPERATION_SPEC.match(text)
@@ -58,29 +47,29 @@ def parse_operation_spec(text: str) -> InjectedFailure:
     return InjectedFailure(f"{match[1]}_{match[2]}_{match[3]}", match[4], int(match[5]))
 
 
-def inject_events(options: Iterable[tuple[str, str]], root: etree._Element, now: int) -> list[InjectedEvent]:
+def inject_events(options: Iterable[tuple[str, str]], root: etree._Element, now: int) -> list[Event]:
     """Apply the events among the command-line `options` to `root`, and return them.
 
     Raises CommandFailed for an unknown node or resource.
     """
-    events: list[InjectedEvent] = []
+    events: list[Event] = []
     for key, value in sorted(
         ((key, value) for key, value in options if key in EVENT_ORDER), key=lambda item: EVENT_ORDER.index(item[0])
     ):
         if key == "quorum":
             root.set("have-quorum", value)
-            events.append(InjectedEvent("", {"quorum": value}, f"Setting quorum: {value}"))
+            events.append(Event("", {"quorum": value}, f"Setting quorum: {value}"))
         elif key == "watchdog":
             _inject_watchdog(root, value)
-            events.append(InjectedEvent("", {"watchdog": value}, f"Setting watchdog: {value}"))
+            events.append(Event("", {"watchdog": value}, f"Setting watchdog: {value}"))
         elif key in _NODE_EVENTS:
             _inject_node_event(root, key, value)
             action, text = _NODE_EVENTS[key]
-            events.append(InjectedEvent("modify_node", {"action": action, "node": value}, text.format(value)))
+            events.append(Event("modify_node", {"action": action, "node": value}, text.format(value)))
         elif key in _TICKET_EVENTS:
             name, new_value, action, text = _TICKET_EVENTS[key]
             ensure_ticket_state(ensure_child(root, "status"), value).set(name, new_value)
-            events.append(InjectedEvent("modify_ticket", {"action": action, "ticket": value}, text.format(value)))
+            events.append(Event("modify_ticket", {"action": action, "ticket": value}, text.format(value)))
         else:
             events += _inject_operation(root, value, now)
     return events
@@ -147,7 +136,7 @@ def _node_state(root: etree._Element, name: str) -> etree._Element | None:
     return None
 
 
-def _inject_operation(root: etree._Element, text: str, now: int) -> list[InjectedEvent]:
+def _inject_operation(root: etree._Element, text: str, now: int) -> list[Event]:
     """Record the operation result that `--op-inject` specifies in `text`, and return the resulting events."""
     failure = parse_operation_spec(text)
     match = _OPERATION_SPEC.match(text)
@@ -159,19 +148,7 @@ def _inject_operation(root: etree._Element, text: str, now: int) -> list[Injecte
         raise CommandFailed(Exit.NOSUCH, f"--op-inject: there is no resource '{resource}'")
     if failure.node not in cluster.node_by_name:
         raise CommandFailed(Exit.NOSUCH, f"--op-inject: there is no node '{failure.node}'")
-    simulator = TransitionSimulator(root, cluster, lambda _: None, (), now)
-    action = Action(
-        id=0,
-        kind=ActionKind.RESOURCE,
-        operation=task,
-        key=failure.key,
-        node=failure.node,
-        resource=resource,
-        resource_class=rsc.agent_class,
-        resource_provider=rsc.agent_provider,
-        resource_type=rsc.agent_type,
-    )
-    expected_rc = 7 if task == "monitor" and not interval else 0
-    simulator.record_result(failure.node, action, failure.rc, expected_rc, "Simulated action result")
-    spec_event = InjectedEvent("inject_spec", {"spec": text}, f"Injecting {text} into the configuration")
-    return [spec_event, *(InjectedEvent(tag, attributes, line) for tag, attributes, line in simulator.events)]
+    action = build_unplanned_action(rsc, resource, cluster.node_by_name[failure.node], task, interval)
+    outcome = Outcome(action, failure.rc, "Simulated action result")
+    spec_event = Event("inject_spec", {"spec": text}, f"Injecting {text} into the configuration")
+    return [spec_event, *describe_attributes(outcome, write_outcome(Cib(root), cluster, outcome))]

@@ -23,13 +23,13 @@ from quorate.model.sentences import Sentence
 from quorate.model.words import in_words
 
 from . import summary as simulate_summary
-from .injection import InjectedEvent
+from .events import Event
 
 Element = etree._Element
 _ROLES = ("Promoted", "Unpromoted", "Started", "Stopped")
 
 
-def add_modifications(root: Element, events: Iterable[InjectedEvent]) -> None:
+def add_modifications(root: Element, events: Iterable[Event]) -> None:
     """Add a `modifications` element for the injected events, if there are any."""
     parent: Element | None = None
     for event in events:
@@ -128,8 +128,8 @@ def _role_and_node(text: str) -> tuple[str, str]:
     return (first_word, rest.strip()) if first_word in _ROLES else ("", text.strip())
 
 
-def add_transition(root: Element, events: Iterable[tuple[str, dict[str, str], str]]) -> None:
+def add_transition(root: Element, events: Iterable[Event]) -> None:
     """Add a `transition` element with a child for each event of the simulated execution."""
     parent = etree.SubElement(root, "transition")
-    for tag, attributes, _ in events:
-        etree.SubElement(parent, tag, attributes)
+    for event in events:
+        etree.SubElement(parent, event.tag, event.attributes)

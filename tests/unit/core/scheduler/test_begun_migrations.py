@@ -1,10 +1,11 @@
 """A begun live migration is finished first, whichever of its steps a new plan interrupts."""
 
 import pytest
-from quorate.tools.simulate.summary import resource_changes
 
 from quorate.core.scheduler import schedule
-from quorate.core.scheduler.execution import TransitionSimulator
+from quorate.core.scheduler.execution import simulate_transition
+from quorate.model.cib import Cib
+from quorate.tools.simulate.summary import resource_changes
 from tests.build import NOW, attribute_set, clone, device, meta, parameters, primitive
 from tests.unit.core.scheduler.stepping_helpers import SteppedCluster, location, on_top_of
 
@@ -186,7 +187,7 @@ def test_a_prediction_comes_to_an_end(moment):
     cluster.remove(MOVE)
     root = cluster.state.cib.root
     result = schedule(root, NOW)
-    TransitionSimulator(root, result.cluster, lambda _: None, (), NOW).run(result.graph)
+    simulate_transition(Cib(root), result.cluster, result.graph)
     assert cluster.plan().actions == []
 
 

@@ -10,10 +10,11 @@ from lxml import etree
 
 from quorate.cli.storage import storage
 from quorate.core.scheduler import schedule, unpack
-from quorate.core.scheduler.execution import TransitionSimulator
+from quorate.core.scheduler.execution import is_complete, simulate_transition
 from quorate.model.cib import Cib
 from quorate.model.cib.status import set_attribute
 from quorate.tools.monitor.storage_sets import StorageSetState, storage_set_states
+from quorate.tools.simulate.events import describe_action
 from quorate.tools.simulate.injection import inject_events
 
 NOW = 1_800_000_000
@@ -68,10 +69,13 @@ class Controllers(msgspec.Struct):
         root = self.root
         for _ in range(12):
             scheduled = schedule(root, NOW)
-            execution = TransitionSimulator(root, scheduled.cluster, lambda _: None, (), NOW)
-            assert execution.run(scheduled.graph)
+            outcomes = simulate_transition(Cib(root), scheduled.cluster, scheduled.graph)
+            assert is_complete(scheduled.graph, outcomes)
+            names = {rsc.history_id for rsc in scheduled.cluster.all_resources}
             actions = [
-                _act(tag, values) for tag, values, _ in execution.events if tag in ("rsc_action", "fencing_action")
+                _act(event.tag, event.attributes)
+                for event in (describe_action(outcome, names) for outcome in outcomes)
+                if event.tag in ("rsc_action", "fencing_action")
             ]
             if not any(actions):
                 self._write(root)

@@ -7,8 +7,9 @@ import time
 from lxml import etree
 
 from quorate.core.scheduler import schedule
-from quorate.core.scheduler.execution import InjectedFailure, TransitionSimulator
+from quorate.core.scheduler.execution import InjectedFailure, simulate_transition
 from quorate.model.cib import Cib
+from quorate.model.graph import ActionKind
 from quorate.model.messages import protocol
 from tests.unit.tools.fake_manager import FakeManager
 
@@ -34,11 +35,10 @@ class LivingManager(FakeManager):
         )  # the real time, which the commands use for the lifetime of a move
         for _ in range(ROUNDS_MAX):
             scheduled = schedule(root, now)
-            execution = TransitionSimulator(root, scheduled.cluster, lambda _: None, self.failures, now)
-            execution.run(scheduled.graph)
+            outcomes = simulate_transition(Cib(root), scheduled.cluster, scheduled.graph, self.failures)
             for pair in root.iterfind("status//nvpair"):  # count a failed start as the controller does
                 if (pair.get("name") or "").startswith("fail-count-") and "#start" in (pair.get("name") or ""):
                     pair.set("value", "INFINITY")
-            if not any(tag == "rsc_action" for tag, _, _ in execution.events):
+            if not any(outcome.action.kind is ActionKind.RESOURCE for outcome in outcomes):
                 break
         self.cib = Cib.parse(etree.tostring(root))
