@@ -29,27 +29,36 @@ class Election(NamedTuple):
     promoted: Sequence[Resource]
 
 
+class _Candidate(NamedTuple):
+    """An instance, with all that can be said about its promotion without regard to the others."""
+
+    instance: Resource
+    node: Node | None
+    claim: int = -INFINITY  # How strongly it asks for promotion.
+    is_settled: bool = True  # The claim is its final score, whatever else wants or shuns its node.
+    is_eligible: bool = False
+
+
 def elect(decisions: Decisions, dependents: Influence, clone: Resource) -> Election:
     """Return which of the clone's placed instances are promoted."""
     tables = read_promotion_scores(decisions, clone)
-    claims = {instance: _compute_claim(decisions, instance, table) for instance, table in tables.items()}
-    scores = _rate_nodes(decisions, clone, claims, dependents)
-    finals = {instance: _final_score(decisions, instance, claim, scores.by_node) for instance, claim in claims.items()}
-    ranked = sorted(
-        claims,
-        key=lambda instance: (
-            -finals[instance],
-            current_role(instance) is not Role.PROMOTED,
-            not instance.running_on,
-            rank_instance(decisions, dependents, instance, claims[instance] if decisions.node_of(instance) else 0),
+    candidates = [_nominate(decisions, instance, table) for instance, table in tables.items()]
+    scores = _rate_nodes(decisions, clone, candidates, dependents)
+
+    def score(candidate: _Candidate) -> int:
+        return candidate.claim if candidate.is_settled or candidate.node is None else scores.by_node[candidate.node]
+
+    candidates.sort(
+        key=lambda candidate: (
+            -score(candidate),
+            current_role(candidate.instance) is not Role.PROMOTED,
+            not candidate.instance.running_on,
+            rank_instance(decisions, dependents, candidate.instance, candidate.claim if candidate.node else 0),
         ),
     )
-    promoted = _select_promoted(
-        decisions,
-        clone,
-        [instance for instance in ranked if finals[instance] >= 0 and not _is_vetoed(decisions, instance)],
-    )
-    return Election(scores, {instance: finals[instance] for instance in ranked}, promoted)
+    eligible = [candidate.instance for candidate in candidates if candidate.is_eligible and score(candidate) >= 0]
+    finals = {candidate.instance: score(candidate) for candidate in candidates}
+    return Election(scores, finals, _select_promoted(decisions, clone, eligible))
 
 
 def promotion_score_on(cluster: Cluster, rsc: Resource, node: Node) -> int | None:
@@ -79,18 +88,19 @@ def read_promotion_scores(decisions: Decisions, clone: Resource) -> dict[Resourc
     return tables
 
 
-def _compute_claim(decisions: Decisions, instance: Resource, promotion_scores: ScoreTable) -> int:
-    """Return how strongly the instance itself asks for promotion on its node."""
-    node, role = decisions.node_of(instance), decisions.role_of(instance)
-    if node is None:
-        return -INFINITY
-    if role is Role.PROMOTED:  # It is unmanaged.
-        return INFINITY
+def _nominate(decisions: Decisions, instance: Resource, promotion_scores: ScoreTable) -> _Candidate:
+    node, role, members = decisions.node_of(instance), decisions.role_of(instance), instance.children
     # A group that stays on its node keeps its claim even if one of its members gets no node.
-    stays = node in instance.running_on and all(rsc.managed and not rsc.role_limit for rsc in instance.children)
-    if role is Role.UNPROMOTED or (role is Role.STOPPED and not stays):
-        return -INFINITY
-    return reduce(add_scores, _list_constraint_terms(decisions, instance, node), promotion_scores.get(node, -1))
+    stays = node in instance.running_on and all(rsc.managed and not rsc.role_limit for rsc in members)
+    if node is None or role is Role.UNPROMOTED or (role is Role.STOPPED and not stays):
+        return _Candidate(instance, node)
+    terms = _list_constraint_terms(decisions, instance, node)
+    is_able = all(_is_promotable(decisions, part) for part in (instance, *members))
+    if role is Role.PROMOTED:  # A part of it is unmanaged. Constraints can still demote the others.
+        is_vetoed = any(member.managed for member in members) and reduce(add_scores, terms, 0) < 0
+        return _Candidate(instance, node, INFINITY, instance in decisions.problem.unmanaged, is_able and not is_vetoed)
+    claim = reduce(add_scores, terms, promotion_scores.get(node, -1))
+    return _Candidate(instance, node, claim, claim < 0, is_able)
 
 
 def _list_constraint_terms(decisions: Decisions, instance: Resource, node: Node) -> list[int]:
@@ -104,13 +114,15 @@ def _list_constraint_terms(decisions: Decisions, instance: Resource, node: Node)
     return terms
 
 
-def _rate_nodes(decisions: Decisions, clone: Resource, claims: Mapping[Resource, int], dependents: Influence) -> Scores:
+def _rate_nodes(
+    decisions: Decisions, clone: Resource, candidates: Sequence[_Candidate], dependents: Influence
+) -> Scores:
     """Return the clone's scores for the promoted role."""
     problem, scores, owner = decisions.problem, decisions.scores[clone], clone.top_with_bundle
     if owner.bundle is not None:
         scores = Scores({replica.node: 0 for replica in owner.bundle.replicas if replica.node is not None})
-    for instance, claim in claims.items():
-        if (node := decisions.node_of(instance)) is not None:
+    for instance, node, claim, _, _ in candidates:
+        if node is not None:
             scores = scores.add({node: max(claim, 0)}, Cause.PROMOTION, instance.id)
     table = scores.by_node
     containers = {node: _find_attribute_container(clone.children[0], node) for node in table if clone.is_bundled}
@@ -129,23 +141,6 @@ def _rate_nodes(decisions: Decisions, clone: Resource, claims: Mapping[Resource,
     return scores
 
 
-def _final_score(decisions: Decisions, instance: Resource, claim: int, table: ScoreTable) -> int:
-    node = decisions.node_of(instance)
-    if instance in decisions.problem.unmanaged and decisions.role_of(instance) is Role.PROMOTED:
-        return INFINITY
-    return claim if node is None or claim < 0 else table[node]
-
-
-def _is_vetoed(decisions: Decisions, instance: Resource) -> bool:
-    """Return whether constraints demote the managed members of a group that has an unmanaged, promoted one."""
-    return (
-        any(member.managed for member in instance.children)
-        and decisions.role_of(instance) is Role.PROMOTED
-        and (node := decisions.node_of(instance)) is not None
-        and reduce(add_scores, _list_constraint_terms(decisions, instance, node), 0) < 0
-    )
-
-
 def _select_promoted(decisions: Decisions, clone: Resource, candidates: Sequence[Resource]) -> list[Resource]:
     """Return the first of the ranked candidates that can be promoted within the clone's limits."""
     assert clone.clone is not None
@@ -155,11 +150,8 @@ def _select_promoted(decisions: Decisions, clone: Resource, candidates: Sequence
     for instance in _drop_held(problem, clone, candidates):
         node = decisions.node_of(instance)
         is_left_alone = not any(rsc.managed for rsc in (clone, *primitives_below(instance)))
-        if (
-            (instance in holders or len(holders) < clone.clone.promoted_max or is_left_alone)
-            and sum(decisions.node_of(other) is node for other in promoted) < clone.clone.promoted_node_max
-            and all(_is_promotable(decisions, part) for part in (instance, *instance.children))
-        ):
+        has_seat = instance in holders or len(holders) < clone.clone.promoted_max or is_left_alone
+        if has_seat and sum(decisions.node_of(other) is node for other in promoted) < clone.clone.promoted_node_max:
             holders.add(instance)
             promoted.append(instance)
     return promoted
