@@ -155,6 +155,33 @@ def _explain_partial_promotion(comparison: Comparison) -> set[Fact]:
     }
 
 
+def _explain_self_hosting(comparison: Comparison) -> set[Fact]:
+    """Return all changes if no node outscores the one inside a container, which a location has opened to it."""
+    for rsc, assignment in comparison.result.placement.assignments.items():
+        if rsc.replica is not None and rsc is rsc.replica.container and assignment.managed:
+            scores = assignment.reported_scores
+            if scores.get(rsc.replica.node, -1) >= scores.get(assignment.node, 0):
+                return comparison.changes
+    return set()
+
+
+def _explain_idle_scores(comparison: Comparison) -> set[Fact]:
+    """Return the scores of a failed resource on a node that is fenced for it, and new bans from a removed node."""
+    cluster = comparison.result.cluster
+    subjects = {
+        f"{rsc.id} allocation score on {failure.node.name}"
+        for rsc in cluster.all_resources
+        for failure in rsc.failures
+        if failure.node.name in cluster.assumptions.fenced
+    }
+    bans = {
+        Fact("score", f"{rsc.id} allocation score on {node.name}", "-INFINITY")
+        for rsc, node in product(cluster.all_resources, cluster.nodes)
+        if node.remote_resource is not None and node.remote_resource.removed
+    }
+    return {fact for fact in comparison.changes if fact.subject in subjects} | (bans & comparison.facts)
+
+
 CORRECTIONS = (
     Correction("checker", "The previous plan breaks a rule that the present one keeps.", _explain_by_checker),
     Correction("pacemaker", "Pacemaker 3 agrees with the present plan on this point.", _explain_by_pacemaker),
@@ -211,6 +238,12 @@ CORRECTIONS = (
         "unstopped-remote",
         "A service on a disconnected remote node does not start elsewhere without a stop or a fencing.",
         _explain_unstopped_remote,
+    ),
+    Correction("self-hosting", "A container is not placed on the node inside itself.", _explain_self_hosting),
+    Correction(
+        "idle-score",
+        "A failed resource is not pinned to a fenced node, and a ban from all nodes covers a removed one.",
+        _explain_idle_scores,
     ),
     Correction(
         "blocked-instance",

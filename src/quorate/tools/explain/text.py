@@ -157,7 +157,7 @@ def cause_message(cause: ExplainedCause) -> Sentence:
         case "ticket":
             return say("why.ticket", resource=resource, detail=detail_text, subject=subject)
         case "option":
-            return detail if cause.detail else say("why.option", subject=subject)
+            return say("why.cluster-nodes-only") if subject == "remote-node" else say("why.option", subject=subject)
         case "asymmetric":
             return say("why.asymmetric", subject=subject)
         case "utilization":

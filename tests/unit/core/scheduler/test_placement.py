@@ -233,3 +233,14 @@ def test_the_ban_of_a_connection_from_remote_nodes_is_explained():
     result = schedule(root, NOW)
     lines = format_lines("far", [explain_placement(result, result.cluster.resource_by_id["far"])], [], None)
     assert "it cannot run on a remote or guest node" in " ".join(lines)
+
+
+def test_a_container_is_not_placed_inside_itself():
+    root = build(bundle(1), location("box", "box-0", 50), n1=ran("box-podman-0", STARTED) + ran("box-0", STARTED))
+    etree.SubElement(root.find("status"), "node_state", id="box-0", uname="box-0", remote_node="true", in_ccm="true")
+    assert Placed(root).nodes["box-podman-0"] == "n1"
+
+
+def test_a_machine_is_banned_from_remote_nodes_as_long_as_its_connection_is_managed():
+    root = build(primitive("vm", meta("vm", remote_node="guest")), n1=ran("vm", STARTED))
+    assert Placed(add_attributes(root, "n1", {"maintenance": "true"})).scores["vm"][-1] == -INFINITY

@@ -54,7 +54,7 @@ def base_scores(cluster: Cluster, constraints: Constraints, restrictions: Restri
     for rsc in cluster.all_resources:
         if rsc.kind is PRIMITIVE and rsc not in frozen:
             scores[rsc] = _add_inertia(cluster, rsc, scores[rsc])
-            if cluster.have_remote_nodes and (rsc.managed or (guest_connection_in(rsc) or rsc).managed):
+            if cluster.have_remote_nodes and (guest_connection_in(rsc) or rsc).managed:
                 scores[rsc] = _ban_unsuitable_nodes(cluster, rsc, scores[rsc])
         elif rsc.children and not rsc.managed:  # It is tied to a node even if its first member there is managed.
             leaders = {node: part for part in reversed([*primitives_below(rsc)]) for node in part.running_on}

@@ -28,6 +28,8 @@ def choose(decisions: Decisions, demands: Demands, rsc: Resource, favourite: Nod
         return Choice(current, rsc.role, reported) if current else nowhere, scores.note(Cause.UNMANAGED)
     if cluster.stop_all:
         return nowhere, scores.note(Cause.OPTION, "stop-all-resources")
+    if (replica := rsc.replica) and rsc is replica.container and replica.node and replica.node in scores.by_node:
+        scores = scores.ban([replica.node], Cause.OPTION, "container")  # A location can name the node inside it.
     if cluster.options.placement_strategy != "default":
         fits = demands.measure_fits(decisions, rsc, decisions.open_nodes(scores.by_node))
         required = max([Fit.PRIMITIVE, *fits.values()])
