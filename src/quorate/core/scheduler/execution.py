@@ -13,6 +13,7 @@ import msgspec
 
 from quorate.model.cib import Cib, status
 from quorate.model.cib.digests import META_TIMEOUT, parameters_digest
+from quorate.model.cib.document import element_xpath
 from quorate.model.cib.holdings import ARRIVING_FROM_ATTRIBUTE, numeric_attribute
 from quorate.model.cib.resolved import DEFAULT_TIMEOUT_MS
 from quorate.model.graph import Action, ActionKind, Graph
@@ -26,6 +27,7 @@ FEATURE_SET = "3.20.0"
 # The UUID in the transition keys of simulated results. Histories from other simulations use the same UUID, so their
 # entries and these can be ordered against each other.
 SIMULATED_UUID = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx"
+_find_later_namesakes = element_xpath("following-sibling::lrm_resource[@id=$name]")
 
 
 class InjectedFailure(msgspec.Struct, frozen=True):
@@ -179,7 +181,8 @@ def _prepare_node_state(cib: Cib, node: Node) -> str:
 def _append_entry(cib: Cib, node: str, name: str, outcome: Outcome, task: str, now: int) -> None:
     action, interval_ms = outcome.action, outcome.interval_ms
     agent = action.resource_class or "", action.resource_provider, action.resource_type or ""
-    history = status.ensure_history(cib, node, name, *agent)
+    first = status.ensure_history(cib, node, name, *agent)
+    history = [first, *_find_later_namesakes(first, name=name)][-1]  # Old CIBs may have several.
     history.attrib.pop(ARRIVING_FROM_ATTRIBUTE, "")
     entries = history.findall("lrm_rsc_op")
     call_id = max([0, *(numeric_attribute(entry, "call-id") for entry in entries)]) + 1
