@@ -244,3 +244,11 @@ def test_a_container_is_not_placed_inside_itself():
 def test_a_machine_is_banned_from_remote_nodes_as_long_as_its_connection_is_managed():
     root = build(primitive("vm", meta("vm", remote_node="guest")), n1=ran("vm", STARTED))
     assert Placed(add_attributes(root, "n1", {"maintenance": "true"})).scores["vm"][-1] == -INFINITY
+
+
+def test_on_fail_stop_bans_the_other_instances_only_where_they_have_a_score():
+    operations = '<operations><op id="a-start" name="start" interval="0" on-fail="stop"/></operations>'
+    root = build(
+        clone("as", primitive("a", operations)) + bundle(1).replace('"a"', '"b"'), n1=ran("a", STARTED | FAILED)
+    )
+    assert Placed(root).scores["a:1"] == [-INFINITY, -INFINITY]

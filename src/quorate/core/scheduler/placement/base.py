@@ -9,7 +9,7 @@ from typing import NamedTuple
 from quorate.model.cib.crash_loops import list_waivable_bans
 from quorate.model.values import INFINITY, is_true, score_or_zero
 
-from ..cluster import GROUP, PRIMITIVE, Cause, Cluster, Discovery, MultipleActive, Node, QuorumPolicy, Resource
+from ..cluster import GROUP, PRIMITIVE, Cause, Cluster, Discovery, Fault, MultipleActive, Node, QuorumPolicy, Resource
 from ..cluster.queries import (
     active_nodes_of,
     fail_count,
@@ -35,7 +35,7 @@ class _Ban(NamedTuple):
     """Forbids a resource and all its descendants on some nodes."""
 
     rsc: Resource
-    nodes: Iterable[Node]
+    nodes: Iterable[Node] | None  # None stands for those on which each of them has a score.
     cause: Cause
     subject: object = None
 
@@ -75,7 +75,8 @@ def base_scores(cluster: Cluster, constraints: Constraints, restrictions: Restri
 def _apply_bans(scores: dict[Resource, Scores], bans: Iterable[_Ban]) -> None:
     for ban in bans:
         for rsc in list_reachable([ban.rsc], lambda rsc: rsc.children):
-            scores[rsc] = scores[rsc].ban(ban.nodes, ban.cause, ban.subject)
+            nodes = scores[rsc].by_node if ban.nodes is None else ban.nodes
+            scores[rsc] = scores[rsc].ban(nodes, ban.cause, ban.subject)
 
 
 def _add_locations(
@@ -152,7 +153,8 @@ def is_frozen(cluster: Cluster) -> bool:
 
 def _list_state_bans(cluster: Cluster, constraints: Constraints) -> Iterator[_Ban]:
     for rsc, node, reason in cluster.bans:
-        yield _Ban(rsc, cluster.nodes if node is None else [node], Cause.FAILURE, reason)
+        everywhere = None if reason is Fault.MUST_STOP and rsc.clone else cluster.nodes
+        yield _Ban(rsc, everywhere if node is None else [node], Cause.FAILURE, reason)
     for rsc, need in list_ticket_losses(constraints, "stop", "fence"):
         yield _Ban(rsc, cluster.nodes, Cause.TICKET, need.id)
     for rsc in cluster.all_resources:
