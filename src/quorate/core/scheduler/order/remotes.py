@@ -73,7 +73,8 @@ class RemoteRules(NamedTuple):
             return step.task != "lrm_delete"
         if is_guest:
             return not step.is_pseudo and step.task != "cancel"
-        return not connection.failed or is_wanted(self.placement, connection)
+        is_broken = connection.failed or any(host.unclean for host in connection.running_on)
+        return not is_broken or is_wanted(self.placement, connection)
 
     def _awaits_start(self, connection: Resource, step: Step) -> bool:
         if step.task == "monitor" and connection.container is not None and not self.cluster.policy.usable_connection:
