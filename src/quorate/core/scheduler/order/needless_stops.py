@@ -144,6 +144,8 @@ class _Rules:
             node = origin if kind == "here" else None
             parts = primitives_below(rsc)
             return [step for part in parts for task in ("demote", "stop") for step in taken(part, task, node)]
+        if kind == "promote" and not self._plan.steps.of(rsc, "promote"):
+            return []  # It is demoted anyway.
         stops = taken(rsc, _UNDOING_TASK[kind])
         if self._policy.promotion_awaits_probe:
             stops += taken(rsc, "demote")
