@@ -136,6 +136,17 @@ def explain_foreign_replica(comparison: Comparison) -> set[Fact]:
     return explained
 
 
+def explain_ended_monitor(comparison: Comparison) -> set[Fact]:
+    """Return the lost cancellations that have followed the final stop of their resource."""
+    plan = comparison.result.plan
+    return {
+        fact
+        for fact, (action, rsc, node) in _list_changes(comparison, "action")
+        if action.operation == "cancel" and plan.taken(rsc, "stop", node) and not plan.taken(rsc, "start")
+        if Fact("order", fact.subject, f"stop:{rsc.history_id}_stop_0@{node.name}") in comparison.previous_facts
+    }
+
+
 def explain_begun_stop(comparison: Comparison) -> set[Fact]:
     """Return the lost waits for a fencing of stops that are in flight."""
     return {
