@@ -42,9 +42,10 @@ def test_a_users_command_stays_unless_it_is_pacemakers_daemon(asked: str, run: s
     assert container(live_cib(DEVICE + box(f'run-command="{asked}"'), options=OURS))["run_cmd"] == run
 
 
-def test_a_place_for_logs_that_the_user_names_is_the_only_one() -> None:
-    storage = '<storage><storage-mapping id="logs" source-dir-root="/srv/logs" target-dir="/var/log/"/></storage>'
-    assert container(live_cib(DEVICE + box(more=storage), options=OURS))["run_opts"].count(":/var/log") == 1
+@pytest.mark.parametrize("options, target", [(OURS, "/var/log/"), ({}, "/var/log")])
+def test_a_place_for_logs_that_the_user_names_is_the_only_one(options: dict[str, str], target: str) -> None:
+    storage = f'<storage><storage-mapping id="logs" source-dir-root="/srv/logs" target-dir="{target}"/></storage>'
+    assert container(live_cib(DEVICE + box(more=storage), options=options))["run_opts"].count(":/var/log") == 1
 
 
 def test_beside_an_older_member_the_containers_stay_as_it_starts_them_and_nothing_runs_inside() -> None:

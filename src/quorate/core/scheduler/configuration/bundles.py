@@ -22,10 +22,9 @@ from .resource_options import limit_instance_count
 
 REMOTE_PORT = "3121"
 PACEMAKER_REMOTE_DAEMON = "/usr/sbin/pacemaker-remoted"
-_PACEMAKER_MOUNTS = (
-    {"source-dir": "/etc/pacemaker/authkey", "target-dir": "/etc/pacemaker/authkey"},
-    {"source-dir-root": "/var/log/pacemaker/bundles", "target-dir": "/var/log"},
-)
+_PACEMAKER_KEY_MOUNT = {"source-dir": "/etc/pacemaker/authkey", "target-dir": "/etc/pacemaker/authkey"}
+_PACEMAKER_LOG_MOUNT = {"source-dir-root": "/var/log/pacemaker/bundles", "target-dir": "/var/log"}
+_OWN_LOG_MOUNT = {"source-dir-root": bundles.HOST_LOG_DIRECTORY, "target-dir": "/var/log", "options": "Z"}
 
 
 def read_bundle(
@@ -48,9 +47,9 @@ def read_bundle(
         has_quorate_daemon = is_supported and cluster.policy.bundle_daemon
         ports.append({"port": network.get("control-port") or REMOTE_PORT})
         if not has_quorate_daemon:
-            mounts += _PACEMAKER_MOUNTS
-        elif all(mount.get("target-dir", "").rstrip("/") != "/var/log" for mount in mounts):
-            mounts.append({"source-dir-root": bundles.HOST_LOG_DIRECTORY, "target-dir": "/var/log", "options": "Z"})
+            mounts.append(_PACEMAKER_KEY_MOUNT)
+        if all(mount.get("target-dir", "").rstrip("/") != "/var/log" for mount in mounts):
+            mounts.append(_OWN_LOG_MOUNT if has_quorate_daemon else _PACEMAKER_LOG_MOUNT)
     promoted_max = max(0, parse_score(runtime.get("promoted-max") or runtime.get("masters"), 0) or 0)
     replica_count = parse_score(runtime.get("replicas"), 0) or promoted_max or 1
     return BundleInfo(

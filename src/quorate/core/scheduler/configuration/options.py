@@ -79,7 +79,7 @@ def sum_health(options: ClusterOptions, attributes: Mapping[str, str]) -> int:
 
     The built-in disk check is left out, because it concerns only some resources.
     """
-    total = options.node_health_base
+    total = options.node_health_base if options.node_health_strategy == "progressive" else 0
     for name, value in attributes.items():
         if name.startswith("#health") and not (name == COLOUR_ATTRIBUTE and MOUNTS_ATTRIBUTE in attributes):
             score = health_score(options, value)

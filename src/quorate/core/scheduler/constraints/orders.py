@@ -133,7 +133,8 @@ def _read_sets(reader: ConstraintReader, element: etree._Element, sets: Sequence
         if (members := reader.read_members(element, xml)) is None:
             return []
         is_sequential, requires_all = (is_true(xml.get(name), True) for name in ("sequential", "require-all"))
-        sides.append(_Side(members, xml.get("action", "start"), is_sequential, requires_all))
+        task = xml.get("action", "start")
+        sides.append(_Side(members, task, is_sequential, requires_all or task in ("stop", "demote")))
     return sides
 
 
