@@ -8,14 +8,27 @@ the patch set of its changes.
 
 from __future__ import annotations
 
+from importlib import import_module
+from typing import TYPE_CHECKING
+
 from .digests import operation_digest, parameters_digest, restart_digest, secure_digest
 from .document import Cib, CibError, CibVersion, parse_fragment
 from .edit import Edit
-from .operations import Operation, apply, query, query_paths
 from .options import effective_option_name, options_at, parsed_options_at
 from .outcome import CibResult
-from .patchset import apply_patchset, create_patchset
 from .schema import validate
+
+if TYPE_CHECKING:
+    from .operations import Operation, apply, query, query_paths
+    from .patchset import apply_patchset, create_patchset
+else:
+
+    def __getattr__(name: str) -> object:
+        """Load the operations at their first use. With ACLs and masks, they would delay each command that only reads."""
+        if name not in __all__:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        return getattr(import_module(".patchset" if name.endswith("_patchset") else ".operations", __name__), name)
+
 
 __all__ = [
     "Cib",

@@ -22,6 +22,10 @@ from .edit import Edit
 from .grammar import GRAMMAR_BY_TAG, NON_UNIQUE_ID_TAGS, ROOT_GRAMMAR, SCHEMA_NAME_PATTERN, TEXT, ElementGrammar
 
 DIAGNOSTICS_MAX = 200
+_REFERENCES_BY_TAG = {
+    tag: [name for name, kind in grammar.attributes.items() if kind.is_reference]
+    for tag, grammar in GRAMMAR_BY_TAG.items()
+}
 
 
 def validate(cib: Cib) -> list[Diagnostic]:
@@ -122,15 +126,16 @@ def _check_root(cib: Cib) -> list[Diagnostic]:
 
 
 def _check_element(id_owners: _IdOwners, element: Element, *, is_new: bool = False) -> list[Diagnostic]:
-    grammar = GRAMMAR_BY_TAG.get(str(element.tag))
+    tag = str(element.tag)
+    grammar = GRAMMAR_BY_TAG.get(tag)
     if grammar is None:
         return []  # The check of its parent reports the unknown element.
     diagnostics = _check_grammar(element, grammar)
     id = element.get("id")
     if id is not None and not id_owners.is_only_element_with(id, element):
         diagnostics += _check_id(id_owners, element, id, is_new=is_new)
-    for name, attribute_type in grammar.attributes.items():
-        if attribute_type.is_reference and (target := element.get(name)) is not None and not id_owners.owners(target):
+    for name in _REFERENCES_BY_TAG[tag]:
+        if (target := element.get(name)) is not None and not id_owners.owners(target):
             message, remedy = (
                 say("configuration.reference", name=name, id=target),
                 say("configuration.define-first", id=target),
@@ -164,7 +169,8 @@ def _check_grammar(element: Element, grammar: ElementGrammar) -> list[Diagnostic
             diagnostics.append(
                 _schema_error(element, "cib-missing", message, say("configuration.add-attribute", name=name))
             )
-    diagnostics += _check_children(element, grammar)
+    if grammar.children or len(element):
+        diagnostics += _check_children(element, grammar)
     if grammar.check is not None and (problem := grammar.check(element)) is not None:
         diagnostics.append(_schema_error(element, "cib-condition", problem, say("configuration.correct-element")))
     return diagnostics
