@@ -76,20 +76,9 @@ def without_docstrings() -> Iterator[None]:
         sys.meta_path.remove(finder)
 
 
-def _import_msgspec() -> None:
-    """Import msgspec without typing_extensions, which is optional for it and imports Python's source code tools."""
-    if "typing_extensions" in sys.modules:
-        return
-    sys.modules["typing_extensions"] = None  # type: ignore[assignment]  # This makes its import fail.
-    try:
-        importlib.import_module("msgspec")
-    finally:
-        del sys.modules["typing_extensions"]
-
-
 def main() -> None:
     with without_docstrings():
-        _import_msgspec()
+        importlib.import_module("quorate.base.lean_msgspec")
         runpy.run_module(sys.argv.pop(1), run_name="__main__", alter_sys=True)
 
 

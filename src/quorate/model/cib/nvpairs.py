@@ -8,6 +8,7 @@ rules and types, and `resolved` reads what applies to a resource.
 from __future__ import annotations
 
 import re
+from typing import TYPE_CHECKING
 
 import msgspec
 from lxml import etree
@@ -17,7 +18,9 @@ from quorate.model.sentences import say
 from quorate.model.values import score_or_zero
 
 from .document import Cib, CibError, Element
-from .operations import Operation
+
+if TYPE_CHECKING:
+    from .operations import Operation
 
 BOOTSTRAP_SET_ID = "cib-bootstrap-options"
 
@@ -139,6 +142,8 @@ def set_pair(
 
     Raises CibError (exit code 109) if several pairs have that name and neither ID selects one.
     """
+    from .operations import Operation  # It is imported late, because most commands only read.
+
     matches = find_pairs(cib, location, name, set_id=set_id, pair_id=pair_id)
     if len(matches) > 1:
         raise _ambiguous_pair_error(name, matches)

@@ -7,13 +7,16 @@ already has the default. Source: what Pacemaker 2 makes of such a configuration 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
 from lxml import etree
 
 from .document import Cib
 from .nvpairs import cluster_options_location, defaults_location, set_pair, values_at
-from .operations import Operation
 from .schema import schema_version
+
+if TYPE_CHECKING:
+    from .operations import Operation
 
 NEW_LOCATION_BY_OLD_DEFAULT = {
     "default-resource-stickiness": ("rsc_defaults", "resource-stickiness"),
@@ -60,6 +63,8 @@ def old_default_move_operations(cib: Cib) -> list[Operation]:
     """Return the operations that move the old defaults to their new sections, in the order in which they must be
     applied.
     """
+    from .operations import Operation  # It is imported late, because most commands only read.
+
     if not _has_old_defaults(cib.root):
         return []
     defaults = old_defaults(cib.root)

@@ -127,7 +127,8 @@ def find_zone(tz_value: str | None, read_file: Callable[[str], bytes]) -> Zone:
             return UTC
         data = _tzif_from_rule(text + _DAYLIGHT_RULES if match["daylight"] and not match["rules"] else text)
     try:
-        _zone_info(data)
+        if data != _tzif_from_rule("UTC0"):  # The usual zone of a server needs no check, which saves an import.
+            _zone_info(data)
     except (ValueError, EOFError, IndexError):
         return UTC
     return Zone(name, data)

@@ -17,6 +17,7 @@ import importlib
 import os
 from types import ModuleType
 
+import quorate.base.lean_msgspec  # noqa: F401 - It must precede each import of msgspec.
 from quorate.model.text.escaping import format_invisible_warning
 
 from ..command_line.slow_commands import activity_of_call

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import NamedTuple
 
 import msgspec
 from lxml import etree
@@ -50,7 +49,7 @@ class Slot(msgspec.Struct, frozen=True, eq=False):
             yield from child.walk()
 
 
-class ReplicaSlots(NamedTuple):
+class ReplicaSlots(msgspec.Struct, frozen=True):
     offset: int
     container: Slot
     ip: Slot | None

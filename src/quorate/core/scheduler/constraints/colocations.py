@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from itertools import combinations, pairwise, product
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
+
+import msgspec
 
 from quorate.model.sentences import say
 from quorate.model.values import INFINITY, is_true
@@ -20,7 +22,7 @@ if TYPE_CHECKING:
 _BUNDLE_CONNECTION_SCORE = 10_000  # It is finite, because the container may run on a remote node.
 
 
-class _End(NamedTuple):
+class _End(msgspec.Struct, frozen=True):
     rsc: Resource
     role: Role
 

@@ -56,7 +56,7 @@ class Order(msgspec.Struct, frozen=True, eq=False):
         )
 
 
-class _Side(NamedTuple):
+class _Side(msgspec.Struct, frozen=True):
     """A resource set, or what `first` or `then` names."""
 
     members: Sequence[Resource]

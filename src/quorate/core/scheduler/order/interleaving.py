@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import NamedTuple
 
+import msgspec
 from msgspec.structs import replace
 
 from ..cluster import CLONE, Cluster, Node, Resource, Role
@@ -17,7 +17,7 @@ from ..placement.readiness import required_clones
 from .phases import ASCENTS, sole_node
 
 
-class Gap(NamedTuple):
+class Gap(msgspec.Struct, frozen=True):
     """An instance of `clone` was placed on a node where its interleaved provider has none."""
 
     clone: Resource

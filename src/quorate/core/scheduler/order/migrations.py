@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from functools import cache, partial
-from typing import NamedTuple
+
+import msgspec
 
 from ..cluster import CLONE, Node, Requires, Resource
 from ..cluster.queries import is_descendant_of, primitives_below
@@ -21,7 +22,7 @@ from .providers import Reliance
 _DESCENT_TASKS = {"stop", "stopped", "demote", "demoted", confirmation_task("stop"), confirmation_task("demote")}
 
 
-class _Shift(NamedTuple):
+class _Shift(msgspec.Struct, frozen=True):
     """A clone both starts and stops instances. It would start before a migration, and stop after it: a cycle."""
 
     start_nodes: set[Node | None]

@@ -6,6 +6,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
+import msgspec
+
 from ..cluster import CLONE, Cluster, Discovery, Node, Resource, Role
 from ..cluster.queries import current_node, primitives_below
 from ..constraints import Constraints
@@ -32,7 +34,7 @@ class _Instance(NamedTuple):
     node: Node | None
 
 
-class _Phase(NamedTuple):
+class _Phase(msgspec.Struct, frozen=True):
     """What there is to say about one phase of a clone, and to whom."""
 
     clone: Resource

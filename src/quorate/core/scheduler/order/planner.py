@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from msgspec.structs import replace
+
 from ..cluster import PRIMITIVE, Cluster
 from ..cluster.queries import primitives_below
 from ..constraints import Constraints
@@ -40,7 +42,7 @@ def make_plan(
 ) -> Plan:
     planner = _Planner(cluster, constraints, placement, outlook)
     routes: Routes = find_routes(cluster, placement, outlook, planner.changes.restarts)
-    lost = {part: routes[part]._replace(lost_node=gap.node) for gap in gaps for part in primitives_below(gap.instance)}
+    lost = {part: replace(routes[part], lost_node=gap.node) for gap in gaps for part in primitives_below(gap.instance)}
     routes, plan = planner.settle({**routes, **lost})
     if lasting := list_lasting(cluster, routes, plan):
         routes, plan = planner.settle({**routes, **{each.rsc: rewind(routes[each.rsc], each) for each in lasting}})

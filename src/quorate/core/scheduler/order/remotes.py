@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import product
-from typing import NamedTuple
+
+import msgspec
 
 from ..cluster import Cluster, Resource
 from ..cluster.queries import guest_connection_in, is_blocked
@@ -32,7 +33,7 @@ def list_early_departures(placement: Placement, plan: Plan) -> Iterator[tuple[St
                 yield from product(plan.taken(node.remote_resource, "start"), departures)
 
 
-class RemoteRules(NamedTuple):
+class RemoteRules(msgspec.Struct, frozen=True):
     """Makes the edges to and from the starts and stops of connections and containers, which are in `steps`."""
 
     cluster: Cluster

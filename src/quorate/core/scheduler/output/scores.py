@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import NamedTuple
+
+import msgspec
 
 from quorate.model.values import format_score
 
@@ -13,7 +14,7 @@ from ..placement import Placement
 UTILIZATION_FUNCTION = "pcmk__assign_resource"  # Scripts select the lines by the names of Pacemaker's functions.
 
 
-class AssignmentScore(NamedTuple):
+class AssignmentScore(msgspec.Struct, frozen=True):
     function: str
     resource: str
     node: str
@@ -24,7 +25,7 @@ class AssignmentScore(NamedTuple):
         return f"{self.function}: {self.resource} allocation score on {self.node}: {self.score}"
 
 
-class PromotionScore(NamedTuple):
+class PromotionScore(msgspec.Struct, frozen=True):
     resource: str
     node: str | None
     score: str
@@ -34,7 +35,7 @@ class PromotionScore(NamedTuple):
         return f"{self.resource} promotion score {f'on {self.node}' if self.node else '(inactive)'}: {self.score}"
 
 
-class Capacity(NamedTuple):
+class Capacity(msgspec.Struct, frozen=True):
     comment: str  # "Original" or "Remaining"
     node: str
     amounts: Mapping[str, str | int]
@@ -44,7 +45,7 @@ class Capacity(NamedTuple):
         return f"{self.comment}: {self.node} capacity:{_format_amounts(self.amounts)}"
 
 
-class Utilization(NamedTuple):
+class Utilization(msgspec.Struct, frozen=True):
     resource: str
     node: str
     amounts: Mapping[str, str | int]

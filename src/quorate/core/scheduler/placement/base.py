@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import dropwhile
-from typing import NamedTuple
+
+import msgspec
 
 from quorate.model.cib.crash_loops import list_waivable_bans
 from quorate.model.values import INFINITY, is_true, score_or_zero
@@ -31,7 +32,7 @@ from .scores import Scores
 from .values import Restrictions
 
 
-class _Ban(NamedTuple):
+class _Ban(msgspec.Struct, frozen=True):
     """Forbids a resource and all its descendants on some nodes."""
 
     rsc: Resource

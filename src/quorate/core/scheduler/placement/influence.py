@@ -7,6 +7,8 @@ from math import copysign
 from types import MappingProxyType
 from typing import NamedTuple
 
+import msgspec
+
 from quorate.model.values import INFINITY, add_scores
 
 from ..cluster import CLONE, GROUP, Cause, Node, Resource
@@ -28,7 +30,7 @@ class Link(NamedTuple):
     speaker: Resource
 
 
-class _Summary(NamedTuple):
+class _Summary(msgspec.Struct, frozen=True):
     """All that a resource leads to, as a plain sum and the links that must be weighed one by one after it."""
 
     terms: ScoreTable  # It has only the nodes that are open to all summed resources. If empty, there is no such sum.

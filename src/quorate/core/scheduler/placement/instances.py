@@ -6,6 +6,8 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from typing import NamedTuple
 
+import msgspec
+
 from quorate.model.values import INFINITY
 
 from ..cluster import GROUP, Cause, Node, Resource
@@ -15,7 +17,7 @@ from .following import instances_per_node
 from .scores import Scores
 
 
-class Vacancies(NamedTuple):
+class Vacancies(msgspec.Struct, frozen=True):
     """How many more instances fit, on each node and in all. A full node is left out."""
 
     by_node: Mapping[Node, int]

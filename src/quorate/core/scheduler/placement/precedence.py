@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import NamedTuple
+
+import msgspec
 
 from quorate.model.values import INFINITY
 
@@ -15,7 +16,7 @@ from .ranking import sort_nodes
 from .scores import ScoreTable
 
 
-class InstanceRank(NamedTuple):
+class InstanceRank(msgspec.Struct, frozen=True, order=True):
     """The instance with the best claim to its current node sorts first."""
 
     is_banned: bool

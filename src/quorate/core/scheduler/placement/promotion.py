@@ -7,6 +7,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import reduce
 from typing import NamedTuple
 
+import msgspec
+
 from quorate.model.cib.status_marks import STILL_SOUGHT_ATTRIBUTE
 from quorate.model.values import INFINITY, add_scores, score_or_zero
 
@@ -21,7 +23,7 @@ from .precedence import rank_instance
 from .scores import Scores, ScoreTable
 
 
-class Election(NamedTuple):
+class Election(msgspec.Struct, frozen=True):
     """The result for one clone."""
 
     clone_scores: Scores  # How much each node is wanted for the promoted role.

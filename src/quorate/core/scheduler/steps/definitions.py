@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence, Set
-from typing import NamedTuple
 
 import msgspec
 
@@ -18,7 +17,7 @@ from .connections import is_leaving
 _DIGESTED_TASKS = frozenset({"start", "monitor", "promote", "demote", "migrate_from"})
 
 
-class Drift(NamedTuple):
+class Drift(msgspec.Struct, frozen=True):
     """How a resource's current run on one node differs from the configuration."""
 
     node: Node

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import NamedTuple
+
+import msgspec
 
 from quorate.model.options.cluster import REFUSED, TWO_NODE_DEFENCE_OPTION
 
@@ -18,7 +19,7 @@ MULTIPLY_ACTIVE = "being multiply active"
 UNMANAGED = "being unmanaged"
 
 
-class Circumstances(NamedTuple):
+class Circumstances(msgspec.Struct, frozen=True):
     """What decides, besides the route, whether a step is needed or impossible in itself."""
 
     cluster: Cluster

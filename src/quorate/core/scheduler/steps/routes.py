@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from typing import NamedTuple
+
+import msgspec
+from msgspec.structs import replace
 
 from ..cluster import Cluster, MultipleActive, Node, PendingOperation, QuorumPolicy, Requires, Resource, Role
 from ..cluster.queries import current_node
@@ -11,7 +13,7 @@ from ..placement import Assignment, Placement
 from .fencing import Outlook
 
 
-class Route(NamedTuple):
+class Route(msgspec.Struct, frozen=True):
     sources: Sequence[Node]  # Where it is active.
     role: Role
     target: Node | None
@@ -43,14 +45,14 @@ def find_routes(
 def rewind(route: Route, pending: PendingOperation) -> Route:
     """Return the route as it was before this start or promotion began."""
     if pending.op.task == "promote":
-        return route._replace(role=Role.UNPROMOTED, awaited_task="promote")
-    return route._replace(sources=(), role=Role.STOPPED, awaited_task="start")
+        return replace(route, role=Role.UNPROMOTED, awaited_task="promote")
+    return replace(route, sources=(), role=Role.STOPPED, awaited_task="start")
 
 
 def call_off(cluster: Cluster, rsc: Resource, route: Route) -> Route:
     """Return the route with a stop and a start in place of its live migration."""
     may_have_arrived = cluster.policy.possible_arrival and not rsc.is_remote_connection
-    return route._replace(migration_source=None, sources=rsc.running_on if may_have_arrived else route.sources)
+    return replace(route, migration_source=None, sources=rsc.running_on if may_have_arrived else route.sources)
 
 
 def _find_route(
@@ -71,16 +73,16 @@ def _find_route(
     else:
         is_single = len(copies) <= 1
         if not is_single and rsc.multiple_active is MultipleActive.STOP_UNEXPECTED and target in sources:
-            route = route._replace(spared_node=target)
+            route = replace(route, spared_node=target)
     if source is target:
         is_role_outdated = rsc.role > Role.STARTED and (is_changed or not rsc.top.promotable)
         has_failed = rsc.stop_on_failure or bool(rsc.contained_resources and rsc.must_stop_on)
         is_restarted = has_failed or is_stopping or is_role_outdated or not is_single
-        return route._replace(is_interrupted=True) if is_restarted else route
+        return replace(route, is_interrupted=True) if is_restarted else route
     is_stale = is_changed and cluster.assumed_arrival(rsc) is not None
     if is_single and not is_stale and source and target and _can_migrate(outlook, rsc, source, target):
-        return route._replace(sources=(source,), is_interrupted=True, migration_source=source)
-    return route._replace(is_interrupted=True)
+        return replace(route, sources=(source,), is_interrupted=True, migration_source=source)
+    return replace(route, is_interrupted=True)
 
 
 def _can_migrate(outlook: Outlook, rsc: Resource, source: Node, target: Node) -> bool:
@@ -93,8 +95,8 @@ def _hold_route(rsc: Resource, route: Route) -> Route:
     """Return the route of a primitive that gets no action. It has a target only if its dependents may rely on it."""
     holder = next((node for node in rsc.running_on if node.is_holding), None)
     if rsc.serves_while_blocked or holder is not None:
-        return route._replace(target=holder or current_node(rsc), target_role=rsc.role)
-    return route._replace(target=None) if route.blocked else route
+        return replace(route, target=holder or current_node(rsc), target_role=rsc.role)
+    return replace(route, target=None) if route.blocked else route
 
 
 def lacks_quorum(cluster: Cluster, rsc: Resource) -> bool:
