@@ -202,7 +202,8 @@ def _report_processes(commands: dict[str, list[str]], options: argparse.Namespac
                 del commands_by_kind[kind][name]
             elif nodes * resources >= 1600:
                 points.setdefault((name, kind), []).append((nodes * resources, min(runs.processor)))
-            note = _judge_runs(name, runs, runs_by_stack.get("quorate"), BARS.get((nodes, resources, kind)))
+            ours = runs_by_stack.get("direct" if name == "previous" else "quorate")
+            note = _judge_runs(name, runs, ours, BARS.get((nodes, resources, kind)))
             yield f"{nodes:3}x{resources:<5} {kind}  {name:9} {runs.text(options.limit)}  {note}"
     for (name, kind), samples in points.items():
         if (power := exponent(samples)) is not None:
@@ -240,6 +241,8 @@ def main() -> int:
         return 1
     commands = {"quorate": [ours]}
     if options.previous:
+        # The installed command is a client that starts a second Python. Both sides of this comparison go without it.
+        commands["direct"] = [sys.executable, "-Pc", _RUN_COMMAND, "crm_simulate"]
         commands["previous"] = [*build_previous_command(_RUN_COMMAND), "crm_simulate"]
     if peer := find_pacemaker_command("crm_simulate"):
         commands["pacemaker"] = [peer]
