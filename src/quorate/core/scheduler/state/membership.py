@@ -5,6 +5,7 @@ Source: docs/dev/scheduler/state.md, "Cluster nodes".
 
 from __future__ import annotations
 
+import enum
 from collections.abc import Mapping
 from typing import NamedTuple
 
@@ -13,7 +14,6 @@ from quorate.model.values import is_true, parse_integer
 
 from ..cluster import ClusterSettings
 from ..configuration.options import ms_to_seconds
-from .tables import look_up
 
 
 class Membership(NamedTuple):
@@ -22,51 +22,71 @@ class Membership(NamedTuple):
     fence_reason: LocalizedText | None = None
 
 
+class _Presence(enum.Enum):
+    """How much of the node is there. From `IDLE` on, it is a member with a controller."""
+
+    GONE = enum.auto()
+    CONTROLLER_ONLY = enum.auto()
+    MEMBER_ONLY = enum.auto()
+    OVERDUE = enum.auto()  # It has been only a member for `node-pending-timeout`.
+    IDLE = enum.auto()
+    JOINING = enum.auto()
+    JOINED = enum.auto()
+    INVALID = enum.auto()
+
+
 LOST_REASON = say("reasons.peer-gone")
 _UP, _DOWN, _JOINING = Membership(True), Membership(False), Membership(True, pending=True)
+_LOST = Membership(False, fence_reason=LOST_REASON)
+_CRASHED = Membership(True, fence_reason=say("reasons.peer-process"))
+_UNCLEAN = Membership(False, fence_reason=say("reasons.peer-down"))
+_PRESENCE_BY_JOIN = {"down": _Presence.IDLE, "pending": _Presence.JOINING, "member": _Presence.JOINED}
 
-# A text is a reason for fencing. Such a node still counts as online while it is a member.
-_Rows = tuple[tuple[str, str, Membership | LocalizedText], ...]
-_WITH_FENCING: _Rows = (
-    ("leaving controller", "", _UP),
-    ("leaving", "", _DOWN),
-    ("unheard", "", say("reasons.peer-unseen")),
-    ("join=banned", "", say("reasons.peer-failed")),
-    ("terminate join=down", "member controller", _DOWN),
-    ("terminate", "", say("reasons.peer-requested")),
-    ("expected", "member", LOST_REASON),
-    ("expected", "controller", say("reasons.peer-process")),
-    ("expected join=member", "", _UP),
-    ("expected", "join=pending join=down", say("reasons.peer-unknown")),
-    ("overdue", "", say("reasons.peer-joining")),
-    ("member", "", _JOINING),
-    ("controller", "", Membership(False, pending=True)),
-    ("", "", _DOWN),
-)
-_WITHOUT_FENCING: _Rows = (
-    ("member controller join=member", "", _UP),
-    ("member controller join=pending live", "", _JOINING),
-    ("member expected", "controller leaving", Membership(False, fence_reason=say("reasons.peer-down"))),
-    ("", "", _DOWN),
-)
+_LEAVING, _EXPECTED, _UNEXPECTED = range(3)  # The columns of both grids.
+_WITH_FENCING = {
+    _Presence.GONE: (_DOWN, _LOST, _DOWN),
+    _Presence.CONTROLLER_ONLY: (_UP, _LOST, Membership(False, pending=True)),
+    _Presence.MEMBER_ONLY: (_DOWN, _CRASHED, _JOINING),
+    _Presence.OVERDUE: (_DOWN, _CRASHED, Membership(True, fence_reason=say("reasons.peer-joining"))),
+    _Presence.IDLE: (_UP, _JOINING, _JOINING),
+    _Presence.JOINING: (_UP, _JOINING, _JOINING),
+    _Presence.JOINED: (_UP, _UP, _JOINING),
+    _Presence.INVALID: (_UP, Membership(True, fence_reason=say("reasons.peer-unknown")), _JOINING),
+}
+_WITHOUT_FENCING = dict.fromkeys(_Presence, (_DOWN, _DOWN, _DOWN)) | {
+    _Presence.MEMBER_ONLY: (_DOWN, _UNCLEAN, _DOWN),
+    _Presence.OVERDUE: (_DOWN, _UNCLEAN, _DOWN),
+    _Presence.JOINING: (_JOINING, _JOINING, _JOINING),
+    _Presence.JOINED: (_UP, _UP, _UP),
+}
 
 
 def judge_membership(cluster: ClusterSettings, state: Mapping[str, str], attributes: Mapping[str, str]) -> Membership:
     """Return the node's state. `state` has the XML attributes of its `node_state`."""
-    member, deadline = _read_since(state.get("in_ccm")), find_join_deadline(cluster, state)
-    signs = {
-        "unheard": member is None,
-        "member": member,
-        "controller": _has_controller(state),
-        **{f"join={step}": state.get("join", "").lower() == step for step in ("down", "pending", "member", "banned")},
-        "expected": state.get("expected", "").lower() == "member",
-        "leaving": is_leaving(attributes),
-        "terminate": _read_since(attributes.get("terminate")),
-        "overdue": deadline is not None and cluster.now >= deadline,
-        "live": cluster.policy.joining_node,
-    }
-    result = look_up(_WITH_FENCING if cluster.fencing_enabled else _WITHOUT_FENCING, signs)
-    return result if isinstance(result, Membership) else Membership(bool(member), fence_reason=result)
+    presence, join = _read_presence(cluster, state), state.get("join", "").lower()
+    member_since, is_doomed = _read_since(state.get("in_ccm")), _read_since(attributes.get("terminate"))
+    is_terminated = is_doomed and presence is _Presence.GONE and join == "down"
+    is_expected = state.get("expected", "").lower() == "member" and not is_terminated
+    column = _LEAVING if is_leaving(attributes) else _EXPECTED if is_expected else _UNEXPECTED
+    grounds = (
+        (member_since is None, say("reasons.peer-unseen")),
+        (join == "banned", say("reasons.peer-failed")),
+        (is_doomed and not is_terminated, say("reasons.peer-requested")),
+    )
+    reasons = [reason for applies, reason in grounds if applies]
+    if reasons and cluster.fencing_enabled and column != _LEAVING:
+        return Membership(bool(member_since), fence_reason=reasons[0])
+    return (_WITH_FENCING if cluster.fencing_enabled else _WITHOUT_FENCING)[presence][column]
+
+
+def _read_presence(cluster: ClusterSettings, state: Mapping[str, str]) -> _Presence:
+    if not _read_since(state.get("in_ccm")):
+        return _Presence.CONTROLLER_ONLY if _has_controller(state) else _Presence.GONE
+    if not _has_controller(state):
+        deadline = find_join_deadline(cluster, state)
+        return _Presence.OVERDUE if deadline is not None and cluster.now >= deadline else _Presence.MEMBER_ONLY
+    presence = _PRESENCE_BY_JOIN.get(state.get("join", "").lower(), _Presence.INVALID)
+    return _Presence.IDLE if presence is _Presence.JOINING and not cluster.policy.joining_node else presence
 
 
 def find_join_deadline(cluster: ClusterSettings, state: Mapping[str, str]) -> int | None:
