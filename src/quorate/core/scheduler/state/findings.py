@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from quorate.model.sentences import LocalizedText
 
 from ..cluster import Entry, OnFail
+from .entries import Result
 
 if TYPE_CHECKING:
     from .tallies import NodeTally
@@ -54,19 +55,55 @@ class Unfinished(NamedTuple):
     begins_run: bool  # The dependents wait for it as for a start.
 
 
-class Progress(enum.Enum):
-    """How far a migration has come, as seen from one of its entries."""
+class End(NamedTuple):
+    """What the history of one node says about a migration."""
 
-    PAST = enum.auto()  # Later operations say where the resource is.
-    HERE = enum.auto()  # It is active here, and the other end speaks for itself.
-    ARRIVED = enum.auto()  # Only the stop on the source is due.
-    HALFWAY = enum.auto()  # It is active at both ends, and `migrate_from` can follow.
-    BOTH = enum.auto()  # It may be active at both ends.
-    STRANDED = enum.auto()  # It has left, and the target does not have it.
-    LEFTOVER = enum.auto()  # It has failed to leave, and the source needs a stop whatever else happens.
+    node: NodeTally | None  # None if the cluster has no such node.
+    result: Result = Result.VOID  # That of its own step. It is `VOID` if there is no entry.
+    has_moved_on: bool = False
+    is_known: bool = False  # Some operation of the resource has finished there.
+    is_online: bool = False
+
+    @property
+    def is_open(self) -> bool:
+        """Whether neither a later entry nor a coming probe shows what the migration has left there."""
+        return self.is_known and not self.has_moved_on
+
+    @property
+    def may_have_copy(self) -> bool:
+        return self.is_open and self.is_online
 
 
 class Migration(NamedTuple):
-    progress: Progress
-    node: NodeTally  # The end that has recorded it.
-    peer: NodeTally | None  # The other end.
+    """The two ends of a migration. Each conclusion is a question to them."""
+
+    source: End
+    target: End
+    is_revoked: bool = False  # The resource has been started on the source again.
+
+    @property
+    def has_left(self) -> bool:
+        return self.source.result is Result.SUCCESS
+
+    @property
+    def is_resolved(self) -> bool:
+        """Whether the resource has left, and the target's own history says what has become of it."""
+        is_overtaken = self.source.has_moved_on and (bool(self.target.result) or self.target.has_moved_on)
+        return self.has_left and (self.target.result is Result.SUCCESS or is_overtaken)
+
+    @property
+    def owes_stop(self) -> bool:
+        """Whether the source needs a stop, wherever the resource is placed."""
+        return not self.source.has_moved_on and (self.is_resolved if self.has_left else not self.target.is_open)
+
+    @property
+    def can_go_on(self) -> bool:
+        """Whether `migrate_from` can follow."""
+        is_awaited = self.target.may_have_copy and self.target.result <= Result.PENDING
+        return self.has_left and self.source.is_online and is_awaited and not (self.is_resolved or self.is_revoked)
+
+    @property
+    def is_stranded(self) -> bool:
+        """Whether the resource has left, and is not going to be found on the target."""
+        may_be_found = self.target.is_online and (self.target.is_open or not self.target.is_known)
+        return self.has_left and not (may_be_found or self.is_resolved or self.source.has_moved_on)

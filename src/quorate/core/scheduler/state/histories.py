@@ -12,13 +12,11 @@ from ..cluster.healing import has_default_recovery
 from .consequences import add_copy
 from .entries import History, Result, classify, is_in_flight, is_last_failure
 from .fail_counts import count_name, drop_expired, is_failure_outdated
-from .findings import Progress, Unfinished
+from .findings import Migration, Unfinished
 from .migrations import MIGRATION_TASKS, find_target, has_departure_record, read_migration
 from .nodes import is_fenceable
 from .tallies import NodeTally, Record, ResourceTally, Tallies
 from .verdicts import ACTIVE, NOTHING, Circumstances, Effect, Verdict, find_effect, find_failure_effect, fold
-
-_DEPARTURE_EFFECTS = {Progress.PAST: NOTHING, Progress.ARRIVED: Effect(Role.STOPPED)}
 
 
 def judge_history(tallies: Tallies, rsc: ResourceTally, node: NodeTally, history: History) -> Verdict:
@@ -36,10 +34,9 @@ def judge_history(tallies: Tallies, rsc: ResourceTally, node: NodeTally, history
             effect = _note_pending(tallies, Record(rsc, node, entry), effects) or effect
         elif result and entry.task in MIGRATION_TASKS:
             result = Result.SUCCESS if effect.is_ignored else result
-            if result >= Result.SOFT or entry.task == "migrate_to":
-                progress = _note_migration(tallies, Record(rsc, node, entry), history, result)
-                if result is Result.SUCCESS:
-                    effects.append((entry, _DEPARTURE_EFFECTS.get(progress, Effect(Role.STARTED))))
+            record, is_news = Record(rsc, node, entry), result >= Result.SOFT or entry.task == "migrate_to"
+            if is_news and (migration := read_migration(tallies, record, history, result)):
+                effects.append((entry, _note_migration(tallies, record, migration)))
         if is_last_failure(entry) and is_failure_outdated(tallies, rsc, node, entry):
             tallies.cleanups.setdefault((rsc, node), "it failed with another definition")
         effects.append((entry, effect))
@@ -92,19 +89,22 @@ def _note_pending(tallies: Tallies, record: Record, earlier: Sequence[tuple[Entr
     return ACTIVE if is_lone_arrival or (entry.task == "migrate_to" and role is Role.UNKNOWN) else None
 
 
-def _note_migration(tallies: Tallies, record: Record, history: History, result: Result) -> Progress:
+def _note_migration(tallies: Tallies, record: Record, migration: Migration) -> Effect:
+    """Note what follows for the resource and for the other end. Return the effect on the entry's own node."""
     rsc, node, entry = record
-    progress, _, peer = migration = read_migration(tallies, node, history, entry, result)
-    rsc.migrations += (migration,)
-    if progress is Progress.STRANDED:
-        rsc.lost_on += (node,)
-        rsc.override(migratable=False)
-    elif peer is not None and progress in (Progress.HALFWAY, Progress.BOTH):
-        is_halfway = progress is Progress.HALFWAY  # Otherwise the copy there is only possible, and gives no role.
-        role = Role.STARTED if is_halfway else Role.STOPPED
-        if (is_halfway or result is not Result.SUCCESS) and peer not in rsc.running_on:
-            tallies.sound_copies[rsc, peer] = role
-        add_copy(tallies, rsc, peer, role)
-    if peer is not None and entry.task == "migrate_to" and progress not in (Progress.PAST, Progress.ARRIVED):
-        tallies.departures.append((record, peer))
-    return progress
+    far, role, is_sound = migration.source, Role.STOPPED, True  # A copy that is only possible gives no role.
+    if entry.task == "migrate_to":
+        rsc.migrations += (migration,)
+        if migration.is_resolved:
+            return Effect(Role.STOPPED) if migration.owes_stop else NOTHING
+        if migration.is_stranded:
+            rsc.lost_on += (node,)
+            rsc.override(migratable=False)
+        far, is_sound = migration.target, migration.can_go_on or not migration.has_left
+        role = Role.STARTED if migration.can_go_on else role
+        tallies.departures += [(record, far.node)] if far.node else []
+    if far.node and far.may_have_copy:
+        if is_sound and far.node not in rsc.running_on:
+            tallies.sound_copies[rsc, far.node] = role
+        add_copy(tallies, rsc, far.node, role)
+    return Effect(Role.STARTED)

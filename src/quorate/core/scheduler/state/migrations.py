@@ -12,76 +12,55 @@ from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_OK, OP_STATUS_COMPLE
 
 from ..cluster import Entry, QuorumPolicy
 from .entries import History, Result, is_in_flight, is_later
-from .findings import Migration, Progress
-from .tables import look_up
-from .tallies import NodeTally, ResourceTally, Tallies
+from .findings import End, Migration
+from .tallies import NodeTally, Record, ResourceTally, Tallies
 
 MIGRATION_TASKS = ("migrate_to", "migrate_from")
+_END_ATTRIBUTES = {"migrate_to": "migrate_source", "migrate_from": "migrate_target"}  # They name the task's node.
 _MOVING_TASKS = ("start", "stop", *MIGRATION_TASKS)
 
-# "outdated" means that a later operation here has moved the resource, and "settled" that the peer has a later state.
-_PROGRESS = (
-    ("failed known online", "settled", Progress.BOTH),
-    ("failed known", "settled", Progress.HERE),
-    ("failed departure", "outdated", Progress.LEFTOVER),
-    ("failed", "", Progress.HERE),
-    ("outdated answered", "", Progress.PAST),
-    ("outdated settled", "", Progress.PAST),
-    ("arrived", "", Progress.ARRIVED),
-    ("online", "known", Progress.HERE),
-    ("online reachable", "settled refused restarted", Progress.HALFWAY),
-    ("online", "settled", Progress.BOTH),
-    ("outdated", "", Progress.HERE),
-    ("", "", Progress.STRANDED),
-)
 
-
-def read_migration(tallies: Tallies, node: NodeTally, history: History, entry: Entry, result: Result) -> Migration:
-    """Judge a finished `migrate_to`, or a failed `migrate_from`."""
-    is_departure = entry.task == "migrate_to"
-    own_end, far_end = ("migrate_source", "migrate_target") if is_departure else ("migrate_target", "migrate_source")
-    if not entry.xml.get(far_end) or tallies.node_by_name.get(entry.xml.get(own_end, "")) is not node:
-        return Migration(Progress.PAST, node, None)
-    peer = tallies.node_by_name.get(entry.xml.get(far_end, ""))
-    far_history = None if peer is None else peer.find_history(history.name)
-    far_entries: Sequence[Entry] = () if far_history is None else far_history.entries
-    is_known = any(not other.is_pending for other in far_entries)
-    if far_history is not None and is_departure and far_history.xml.get(ARRIVING_FROM_ATTRIBUTE) == node.name:
-        far_entries = ()  # All that is older than the migration.
-    answers = [
-        other
-        for other in far_entries
-        if other.task in MIGRATION_TASKS and other.task != entry.task and other.xml.get(own_end) == node.name
-    ]
-    answer = answers[-1] if answers else None
-    has_arrived = answer is not None and (answer.rc, answer.status) == (OCF_OK, OP_STATUS_COMPLETE)
+def read_migration(tallies: Tallies, record: Record, history: History, result: Result) -> Migration | None:
+    """Pair a finished `migrate_to` or `migrate_from` with the other end. Return None if it does not name its ends."""
+    _, node, entry = record
+    names = [entry.xml.get(end, "") for end in _END_ATTRIBUTES.values()]
+    own_name, peer_name = names if entry.task == "migrate_to" else names[::-1]
+    if not peer_name or tallies.node_by_name.get(own_name) is not node:
+        return None
     trusts_clocks = not tallies.cluster.policy.outdated_migration
-    if answer is None or (result >= Result.SOFT and not has_arrived):
-        later = [other for other in far_entries if is_later(other, entry, trusts_clocks)]
+    far = _read_far_end(tallies.node_by_name.get(peer_name), record, result, trusts_clocks)
+    is_done = result is far.result is Result.SUCCESS  # Then the stop in flight is the migration's own last step.
+    later = _list_later(history.entries, entry)
+    tasks = {other.task for other in later if not (is_done and other.task == "stop" and is_in_flight(other))}
+    near = End(node, result, not tasks.isdisjoint(_MOVING_TASKS), is_known=True, is_online=node.online)
+    if entry.task == "migrate_from":
+        return Migration(far, near)
+    return Migration(near, far, is_revoked="start" in tasks and not trusts_clocks)
+
+
+def _read_far_end(peer: NodeTally | None, record: Record, near_result: Result, trusts_clocks: bool) -> End:
+    _, node, entry = record
+    if peer is None or (history := peer.find_history(entry.history_id)) is None:
+        return End(peer, is_online=peer is not None and peer.online)
+    is_all_older = entry.task == "migrate_to" and history.xml.get(ARRIVING_FROM_ATTRIBUTE) == node.name
+    entries = () if is_all_older else history.entries
+    steps = (other for other in reversed(entries) if other.task in MIGRATION_TASKS and other.task != entry.task)
+    step = next((other for other in steps if other.xml.get(_END_ATTRIBUTES[entry.task]) == node.name), None)
+    result = Result.VOID if step is None else _read_result(step)
+    if step is not None and Result.SUCCESS in (result, near_result):
+        later = _list_later(entries, step)
     else:
-        later = _list_later(far_entries, answer)
-    later = [other for other in later if not (other.task == "migrate_from" and other is answer and is_in_flight(other))]
-    later_here = _list_later(history.entries, entry)
-    signs = {
-        "failed": result >= Result.SOFT,
-        "departure": is_departure,
-        "reachable": node.online,
-        "outdated": any(
-            other.task in _MOVING_TASKS
-            and not (has_arrived and result is Result.SUCCESS and other.task == "stop" and is_in_flight(other))
-            for other in later_here
-        ),
-        "restarted": not trusts_clocks and any(other.task == "start" for other in later_here),
-        "online": peer is not None and peer.online,
-        "known": is_known,
-        "answered": answer is not None,
-        "arrived": has_arrived,
-        "refused": answer is not None and not answer.is_pending,
-        "settled": any(
-            other.task in _MOVING_TASKS or (other.is_probe and other.rc == OCF_NOT_RUNNING) for other in later
-        ),
-    }
-    return Migration(look_up(_PROGRESS, signs), node, peer)
+        awaited = step if step is not None and step.task == "migrate_from" and is_in_flight(step) else None
+        later = [other for other in entries if other is not awaited and is_later(other, entry, trusts_clocks)]
+    has_moved_on = any(
+        other.task in _MOVING_TASKS or (other.is_probe and other.rc == OCF_NOT_RUNNING) for other in later
+    )
+    return End(peer, result, has_moved_on, any(not other.is_pending for other in history.entries), peer.online)
+
+
+def _read_result(step: Entry) -> Result:
+    is_done = (step.rc, step.status) == (OCF_OK, OP_STATUS_COMPLETE)
+    return Result.SUCCESS if is_done else Result.PENDING if step.is_pending else Result.SOFT
 
 
 def awaits_remote_peer(tallies: Tallies, history: History) -> bool:
@@ -90,7 +69,7 @@ def awaits_remote_peer(tallies: Tallies, history: History) -> bool:
         tallies.node_by_name.get(entry.xml.get(end, ""))
         for entry in history.entries
         if entry.task in MIGRATION_TASKS
-        for end in ("migrate_source", "migrate_target")
+        for end in _END_ATTRIBUTES.values()
     )
     return any(node is not None and node.connection is not None and not node.turn for node in ends)
 
@@ -124,12 +103,12 @@ def continue_migrations(tallies: Tallies, counts_as_arrived: bool) -> None:
             targets = (find_last_target(tallies, history) for node, history in rsc.histories if node is source)
             if any(target is not None and target.pending and target.is_healthy for target in targets):
                 rsc.block(is_serving=True)
-                rsc.migrations = tuple(each for each in rsc.migrations if each.progress is not Progress.HALFWAY)
+                rsc.migrations = tuple(each for each in rsc.migrations if not each.can_go_on)
     for rsc, (source, target, task) in _find_begun(tallies).items():
         if _is_healthy_guest(rsc) and _is_usable(source) and _is_usable(target):
             tallies.begun_migrations[rsc] = source, target, task
             if counts_as_arrived:
-                rsc.migrations = tuple(each for each in rsc.migrations if each.node is not source)
+                rsc.migrations = tuple(each for each in rsc.migrations if each.source.node is not source)
                 rsc.running_on = [target]
                 source.running = [other for other in source.running if other is not rsc]
                 target.running = list(dict.fromkeys([*target.running, rsc]))

@@ -32,7 +32,7 @@ from ..cluster import (
 from ..configuration.resources import Inventory, Slot
 from ..configuration.ties import find_data_free_ids
 from .entries import History, read_history
-from .findings import Failure, FenceDemand, Hold, Link, Migration, Progress, Unfinished
+from .findings import Failure, FenceDemand, Hold, Link, Migration, Unfinished
 from .membership import Membership, is_leaving
 
 if TYPE_CHECKING:
@@ -244,16 +244,14 @@ class ResourceTally(msgspec.Struct, eq=False):
     @property
     def half_migration(self) -> tuple[NodeTally, NodeTally] | None:
         """The source and the target."""
-        for progress, source, target in self.migrations[::-1]:
-            if progress is Progress.HALFWAY and target is not None:
-                return source, target
+        for each in self.migrations[::-1]:
+            if each.can_go_on and each.source.node and each.target.node:
+                return each.source.node, each.target.node
         return None
 
     @property
     def dangling_migration_nodes(self) -> Sequence[NodeTally]:
-        if not self.migrations:
-            return ()
-        return [node for progress, node, _ in self.migrations if progress in (Progress.ARRIVED, Progress.LEFTOVER)]
+        return self.migrations and [each.source.node for each in self.migrations if each.owes_stop and each.source.node]
 
     @property
     def role_limit(self) -> tuple[Role, str | None]:
