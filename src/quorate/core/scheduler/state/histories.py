@@ -16,7 +16,18 @@ from .findings import Migration, Unfinished
 from .migrations import MIGRATION_TASKS, find_target, has_departure_record, read_migration
 from .nodes import is_fenceable
 from .tallies import NodeTally, Record, ResourceTally, Tallies
-from .verdicts import ACTIVE, NOTHING, Circumstances, Effect, Verdict, find_effect, find_failure_effect, fold
+from .verdicts import (
+    ACTIVE,
+    NOTHING,
+    Circumstances,
+    Effect,
+    Effects,
+    Verdict,
+    find_effect,
+    find_failure_effect,
+    find_role,
+    fold,
+)
 
 
 def judge_history(tallies: Tallies, rsc: ResourceTally, node: NodeTally, history: History) -> Verdict:
@@ -71,7 +82,7 @@ def _has_failed_already(pending: Entry, entries: Sequence[Entry]) -> bool:
     )
 
 
-def _note_pending(tallies: Tallies, record: Record, earlier: Sequence[tuple[Entry, Effect]]) -> Effect | None:
+def _note_pending(tallies: Tallies, record: Record, earlier: Effects) -> Effect | None:
     """Note an operation without a result. Return its effect if a migration changes that."""
     rsc, node, entry = record
     is_lone_arrival = entry.task == "migrate_from" and is_in_flight(entry) and not has_departure_record(tallies, entry)
@@ -81,7 +92,7 @@ def _note_pending(tallies: Tallies, record: Record, earlier: Sequence[tuple[Entr
     if not is_in_flight(entry):
         return None
     tallies.in_flight.append(record)
-    role = fold(earlier, rsc.settings, Role.STARTED).role
+    role = find_role(earlier, Role.STARTED)
     if entry.task == "stop":
         if node in rsc.dangling_migration_nodes and role is Role.STOPPED:
             return NOTHING  # The guest has left this node, and the stop only cleans up.

@@ -42,6 +42,9 @@ class Effect(msgspec.Struct, frozen=True):
     blocks: bool = False  # The resource is blocked, whatever the response is.
 
 
+Effects = Sequence[tuple[Entry, Effect]]
+
+
 class Verdict(msgspec.Struct, frozen=True):
     """What a history says."""
 
@@ -101,23 +104,45 @@ _TASKS = {
 _FINDINGS = {codes.OCF_NOT_RUNNING: _FOUND_STOPPED, codes.OCF_PROMOTED: _FOUND_PROMOTED}
 
 
-def fold(effects: Sequence[tuple[Entry, Effect]], rsc: ResourceSettings, lowest_role: Role) -> Verdict:
+def fold(effects: Effects, rsc: ResourceSettings, lowest_role: Role) -> Verdict:
     """Combine the effects of a history. `lowest_role` is the lowest active role that the resource can have."""
-    role, response, limit, failed_key = Role.UNKNOWN, OnFail.IGNORE, None, None
+    unsettled: list[tuple[Entry, Effect]] = []
+    limit = None
     for entry, effect in effects:
-        role = role if effect.role is None else effect.role
-        if effect.is_active and role <= Role.STOPPED:
-            role = lowest_role
-        has_recovered = entry.key == failed_key and entry.task == "monitor" and classify(entry) is Result.SUCCESS
-        must_wait = rsc.remote_reconnect_ms and response is OnFail.RESET_REMOTE
-        if (response in effect.settles or (has_recovered and response in _RECOVERY)) and not must_wait:
-            response, limit = OnFail.IGNORE, Role.UNKNOWN
+        if _settles(entry, effect, unsettled, rsc):
+            unsettled, limit = [], Role.UNKNOWN
         if effect.response:
-            response, failed_key = max(response, effect.response), entry.key
-        if effect.role_limit is not None:
-            limit = min(effect.role_limit, limit or Role.PROMOTED)
-    listed = {entry: effect for entry, effect in effects if effect.is_listed}
-    return Verdict(role, response, limit, listed)
+            unsettled.append((entry, effect))
+    return Verdict(
+        find_role(effects, lowest_role),
+        _find_response(unsettled),
+        min((effect.role_limit for _, effect in unsettled if effect.role_limit is not None), default=limit),
+        {entry: effect for entry, effect in effects if effect.is_listed},
+    )
+
+
+def find_role(effects: Effects, lowest_role: Role) -> Role:
+    """Return the last role that an entry states. It is an active one if any entry since then shows activity."""
+    is_active, role = False, None
+    for _, effect in reversed(effects):
+        is_active |= effect.is_active
+        if (role := effect.role) is not None:
+            break
+    role = role or Role.UNKNOWN
+    return lowest_role if is_active and role <= Role.STOPPED else role
+
+
+def _find_response(failures: Effects) -> OnFail:
+    return max(effect.response for _, effect in failures) if failures else OnFail.IGNORE
+
+
+def _settles(entry: Entry, effect: Effect, failures: Effects, rsc: ResourceSettings) -> bool:
+    """Return whether the entry settles the most severe of the open failures, and so all of them."""
+    response = _find_response(failures)
+    if response is OnFail.RESET_REMOTE and rsc.remote_reconnect_ms:
+        return False
+    is_repeated = bool(failures) and entry.task == "monitor" and entry.key == failures[-1][0].key
+    return response in effect.settles or (is_repeated and response in _RECOVERY and classify(entry) is Result.SUCCESS)
 
 
 def find_effect(entry: Entry, result: Result) -> Effect:
