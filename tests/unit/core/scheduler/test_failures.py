@@ -37,7 +37,7 @@ def test_failure_with_on_fail_block_never_expires() -> None:
     assert actions(root) == set()
     rsc = unpack(root, NOW).resource_by_id["a"]
     assert rsc.blocked
-    assert rsc.failure_timeout_ms == 0
+    assert [count.is_expired for count in rsc.fail_counts.values()] == [False]
 
 
 def test_count_without_a_failed_entry_expires_too() -> None:

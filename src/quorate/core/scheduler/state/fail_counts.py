@@ -42,11 +42,33 @@ def read_fail_counts(attributes: Mapping[str, str]) -> dict[str, FailCount]:
 def count_failures(tallies: Tallies, rsc: ResourceTally, node: NodeTally) -> FailCount:
     """Return the resource's fail count on the node, and note when it expires."""
     total = node.fail_counts.get(count_name(rsc), _NO_FAILURES)
-    if not (total.count and total.last_failure and rsc.settings.failure_timeout_ms):
+    expires_at = _find_count_expiry(total, _find_lifetime_ms(rsc))
+    if not total.count or expires_at is None:
         return total
-    expires_at = total.last_failure + rsc.settings.failure_timeout_ms // 1000 + 1
     tallies.reader.request_recheck(expires_at)
     return total._replace(is_expired=tallies.cluster.now >= expires_at)
+
+
+def _find_lifetime_ms(rsc: ResourceTally) -> int | None:
+    """Return how long the resource's failures last, or None if that is until a cleanup."""
+    operations = rsc.settings.configured_operations
+    blocking = {(op.name, op.interval_ms) for op in operations if op.xml.get("on-fail") == "block"}
+    for node, history in rsc.histories if blocking else ():
+        total = node.fail_counts.get(count_name(rsc), _NO_FAILURES)
+        failed = {(entry.task, entry.interval_ms) for entry in history.entries if classify(entry) > Result.SUCCESS}
+        if total.count and total.last_failure and failed & blocking:
+            return None
+    return rsc.settings.failure_timeout_ms or None
+
+
+def _find_count_expiry(total: FailCount, lifetime_ms: int | None) -> int | None:
+    return total.last_failure + lifetime_ms // 1000 + 1 if total.last_failure and lifetime_ms else None
+
+
+def _find_entry_expiry(entry: Entry, lifetime_ms: int | None) -> int | None:
+    if not lifetime_ms or entry.last_change is None or is_in_flight(entry) or entry.status == OP_STATUS_NOT_INSTALLED:
+        return None
+    return entry.last_change + ms_to_seconds(lifetime_ms)
 
 
 def count_name(rsc: ResourceTally) -> str:
@@ -55,17 +77,8 @@ def count_name(rsc: ResourceTally) -> str:
 
 def drop_expired(tallies: Tallies, rsc: ResourceTally, node: NodeTally, entries: Sequence[Entry]) -> Sequence[Entry]:
     """Return the entries that still count, and request the cleanups for the others."""
-    recorded = node.fail_counts.get(count_name(rsc), _NO_FAILURES)
-    if recorded.count and recorded.last_failure and _has_blocking_failure(rsc, entries):
-        rsc.override(failure_timeout_ms=0)
-        return entries
-    now, total = tallies.cluster.now, count_failures(tallies, rsc, node)
-    timeout = ms_to_seconds(rsc.settings.failure_timeout_ms)
-    expiries = {
-        entry: entry.last_change + timeout
-        for entry in entries
-        if entry.last_change is not None and not is_in_flight(entry) and entry.status != OP_STATUS_NOT_INSTALLED
-    }
+    now, total, lifetime_ms = tallies.cluster.now, count_failures(tallies, rsc, node), _find_lifetime_ms(rsc)
+    expiries = {entry: time for entry in entries if (time := _find_entry_expiry(entry, lifetime_ms)) is not None}
     unexpected = [entry for entry in expiries if entry.rc != entry.target_rc]
     for entry in unexpected:
         tallies.reader.request_recheck(expiries[entry])
@@ -140,14 +153,6 @@ def _can_expire(entry: Entry, node: NodeTally) -> bool:
     if entry.is_pending or rc == entry.target_rc:
         return False
     return node.is_healthy if entry.interval_ms else not (entry.is_probe and rc in STATE_RCS)
-
-
-def _has_blocking_failure(rsc: ResourceTally, entries: Sequence[Entry]) -> bool:
-    failed = {(entry.task, entry.interval_ms) for entry in entries if classify(entry) > Result.SUCCESS}
-    return any(
-        (op.name, op.interval_ms) in failed and op.xml.get("on-fail") == "block"
-        for op in rsc.settings.configured_operations
-    )
 
 
 def _awaits_fencing(tallies: Tallies, rsc: ResourceTally) -> bool:

@@ -153,7 +153,7 @@ class NodeTally(msgspec.Struct, eq=False):
 
 class ResourceTally(msgspec.Struct, eq=False):
     slot: Slot
-    settings: ResourceSettings  # The state may override `managed`, `maintenance`, `migratable` and the failure timeout.
+    settings: ResourceSettings  # The state may override `managed`, `maintenance` and `migratable`.
     history_id: str
     running_on: list[NodeTally] = []
     known_on: list[NodeTally] = []
