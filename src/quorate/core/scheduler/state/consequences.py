@@ -35,23 +35,7 @@ def apply_verdict(tallies: Tallies, rsc: ResourceTally, node: NodeTally, verdict
     if is_active and not has_failed and node not in rsc.running_on:
         tallies.sound_copies[rsc, node] = verdict.role
     if is_active:
-        add_copy(tallies, rsc, node, verdict.role)
-
-
-def add_copy(tallies: Tallies, rsc: ResourceTally, node: NodeTally, role: Role) -> None:
-    """Count the primitive as active on the node."""
-    rsc.role = max(rsc.role, role)
-    if node in rsc.running_on:
-        return
-    rsc.running_on.append(node)
-    node.running.append(rsc)
-    if node.maintenance:
-        rsc.override(managed=False, maintenance=True)
-    if not rsc.settings.unique:
-        clone = rsc.slot.top
-        instance = clone.children[rsc.slot.number]
-        tallies.busy_instances.add(instance)
-        tallies.instance_on.setdefault((clone, node), instance)
+        rsc.add_copy(node, verdict.role)
 
 
 def apply_multiple_active(tallies: Tallies, rsc: ResourceTally) -> None:

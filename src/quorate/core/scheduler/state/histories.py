@@ -9,7 +9,6 @@ from collections.abc import Sequence
 
 from ..cluster import Entry, Role
 from ..cluster.healing import has_default_recovery
-from .consequences import add_copy
 from .entries import History, Result, classify, is_in_flight, is_last_failure
 from .fail_counts import count_name, drop_expired, is_failure_outdated
 from .findings import Migration, Unfinished
@@ -117,5 +116,5 @@ def _note_migration(tallies: Tallies, record: Record, migration: Migration) -> E
     if far.node and far.may_have_copy:
         if is_sound and far.node not in rsc.running_on:
             tallies.sound_copies[rsc, far.node] = role
-        add_copy(tallies, rsc, far.node, role)
+        rsc.add_copy(far.node, role)
     return Effect(Role.STARTED)

@@ -269,6 +269,14 @@ class ResourceTally(msgspec.Struct, eq=False):
         top = self.slot.top
         return top if top.settings.kind is CLONE and not top.settings.unique else self.slot
 
+    def add_copy(self, node: NodeTally, role: Role) -> None:
+        self.role = max(self.role, role)
+        if node not in self.running_on:
+            self.running_on.append(node)
+            node.running.append(self)
+            if node.maintenance:
+                self.override(managed=False, maintenance=True)
+
     def override(self, **settings: object) -> None:
         self.settings = msgspec.structs.replace(self.settings, **settings)
 
@@ -305,8 +313,6 @@ class Tallies:
         self.begun_migrations: dict[ResourceTally, tuple[NodeTally, NodeTally, str]] = {}
         self.departures: list[tuple[Record, NodeTally]] = []  # Each unconfirmed `migrate_to`, with its target.
         self.sound_copies: dict[tuple[ResourceTally, NodeTally], Role] = {}  # They give their nodes priority.
-        self.busy_instances: set[Slot] = set()  # The anonymous instances that are active.
-        self.instance_on: dict[tuple[Slot, NodeTally], Slot] = {}  # The same, by clone and node.
         self.data_free_ids = find_data_free_ids(inventory)
         self.follow_inventory()
         for replica in (replica for _, replicas in inventory.bundles.values() for replica in replicas):
