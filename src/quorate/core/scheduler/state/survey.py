@@ -5,7 +5,9 @@ Source: docs/dev/scheduler/state.md, "Order of reading".
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import heapq
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
@@ -34,11 +36,36 @@ if TYPE_CHECKING:
     from lxml import etree
 
 
+class _Queue:
+    """The `node_state` elements that are due. They come up in the order of the status section, which wraps around."""
+
+    def __init__(self, states: Sequence[etree._Element]) -> None:
+        self._states, self._turn = states, -1
+        self._turns = list(range(len(states)))  # A heap. A turn is a position plus any number of whole rounds.
+        self._positions: defaultdict[str, list[int]] = defaultdict(list)
+        for position, state in enumerate(states):
+            for name in {state.get("id", "").lower(), state.get("uname", "").lower()}:
+                self._positions[name].append(position)
+
+    def release(self, node: NodeTally) -> None:
+        start = self._turn + 1
+        for position in {*self._positions[node.name.lower()], *self._positions[node.settings.id.lower()]}:
+            heapq.heappush(self._turns, start + (position - start) % len(self._states))
+
+    def drain(self) -> Iterator[etree._Element]:
+        while self._turns:
+            self._turn = heapq.heappop(self._turns)
+            yield self._states[self._turn % len(self._states)]
+        self._turn = -1
+
+
 class Survey:
     """Adds all histories to the tallies. Some kinds wait until the ordinary ones have shown what runs elsewhere."""
 
     def __init__(self, tallies: Tallies) -> None:
         self._tallies, self._owners = tallies, Owners(tallies)
+        self._states = tallies.cluster.cib.findall("status/node_state")
+        self._queue = _Queue(self._states)
         self._providers = {part.slot for node in tallies.nodes for part in (node.connection, node.container) if part}
         self._unseen_providers: list[tuple[Slot, NodeTally, History]] = []
         self._elements: dict[NodeTally, list[tuple[str, etree._Element]]] = {}
@@ -71,19 +98,19 @@ class Survey:
     def _visit_nodes(self) -> Iterator[tuple[NodeTally, etree._Element]]:
         """Yield the nodes whose histories count, each as soon as what has been read shows that they do."""
         tallies = self._tallies
-        waiting = {state: self._load(state) for state in tallies.cluster.cib.iterfind("status/node_state")}
+        waiting = {state: self._load(state) for state in self._states}
         for state in (state for state, node in waiting.items() if node is None):
             name = state.get("uname") or state.get("id") or ""
             text = say("warnings.state-unknown", node=name) if state.get("id") else say("warnings.state-without-id")
             tallies.reader.warn("node-state", text)
-        count = -1
-        while count != len(waiting) or self._read_postponed():
-            count = len(waiting)
-            for state, node in list(waiting.items()):
-                node = waiting[state] = node or self._load(state)  # A removed connection brings its node along.
+        while True:
+            for state in (state for state in self._queue.drain() if state in waiting):
+                node = waiting[state] = waiting[state] or self._load(state)  # A removed connection adds its node.
                 if node is not None and nodes.is_readable(tallies, node):
                     del waiting[state]
                     yield node, state
+            if not self._read_postponed():
+                break
         for state, node in waiting.items():
             if node is None:
                 continue
@@ -149,6 +176,9 @@ class Survey:
     def _read(self, node: NodeTally, history: History) -> None:
         rsc = self._owners.assign(node, history)
         apply_verdict(self._tallies, rsc, node, self._judge(rsc, node, history))
+        for part in (rsc, *rsc.contained):
+            if part.remote is not None and not part.remote.turn:
+                self._queue.release(part.remote)
 
     def _judge(self, rsc: ResourceTally, node: NodeTally, history: History) -> Verdict:
         tallies = self._tallies
