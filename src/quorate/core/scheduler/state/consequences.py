@@ -11,10 +11,9 @@ from quorate.model.sentences import say
 
 from ..cluster import Fault, MultipleActive, OnFail, QuorumPolicy, Requires, Role
 from .entries import DEGRADED_RCS
-from .findings import Failure
 from .migrations import find_target
 from .nodes import demand_fencing, is_guest_being_probed, is_guest_migrating
-from .tallies import NodeTally, Record, ResourceTally, Tallies
+from .tallies import Failure, NodeTally, Record, ResourceTally, Tallies
 from .verdicts import Effect, Verdict
 
 _MIGRATING_GUEST_RECHECK_S = 2

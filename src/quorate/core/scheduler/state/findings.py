@@ -6,15 +6,12 @@ Source: docs/dev/scheduler/state.md, "Findings".
 from __future__ import annotations
 
 import enum
-from typing import TYPE_CHECKING, NamedTuple
+
+import msgspec
 
 from quorate.model.sentences import LocalizedText
 
-from ..cluster import Entry, OnFail
 from .entries import Result
-
-if TYPE_CHECKING:
-    from .tallies import NodeTally
 
 
 class Link(enum.Enum):
@@ -26,18 +23,10 @@ class Link(enum.Enum):
     UNSUPPORTED = enum.auto()  # The container cannot run quorate's daemon, so nothing is done about the node.
 
 
-class FenceDemand(NamedTuple):
+class FenceDemand(msgspec.Struct, frozen=True):
     reason: LocalizedText
     is_enforceable: bool  # The container, or else the connection, is managed.
     is_revocable: bool  # A new connection would show what runs on the node.
-
-
-class Failure(NamedTuple):
-    """A failure whose response is still due."""
-
-    node: NodeTally
-    response: OnFail
-    is_active: bool
 
 
 class Hold(enum.Enum):
@@ -47,18 +36,9 @@ class Hold(enum.Enum):
     SERVING = enum.auto()  # It is only out of reach, and its dependents may rely on it.
 
 
-class Unfinished(NamedTuple):
-    """An operation without a result."""
-
-    node: NodeTally
-    entry: Entry
-    begins_run: bool  # The dependents wait for it as for a start.
-
-
-class End(NamedTuple):
+class End(msgspec.Struct, frozen=True):
     """What the history of one node says about a migration."""
 
-    node: NodeTally | None  # None if the cluster has no such node.
     result: Result = Result.VOID  # That of its own step. It is `VOID` if there is no entry.
     has_moved_on: bool = False
     is_known: bool = False  # Some operation of the resource has finished there.
@@ -74,7 +54,7 @@ class End(NamedTuple):
         return self.is_open and self.is_online
 
 
-class Migration(NamedTuple):
+class Migration(msgspec.Struct, frozen=True):
     """The two ends of a migration. Each conclusion is a question to them."""
 
     source: End

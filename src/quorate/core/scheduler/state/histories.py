@@ -11,10 +11,10 @@ from ..cluster import Entry, Role
 from ..cluster.healing import has_default_recovery
 from .entries import History, Result, classify, is_in_flight, is_last_failure
 from .fail_counts import count_name, drop_expired, is_failure_outdated
-from .findings import Migration, Unfinished
-from .migrations import MIGRATION_TASKS, find_target, has_departure_record, read_migration
+from .findings import Migration
+from .migrations import MIGRATION_TASKS, find_peer, find_target, has_departure_record, read_migration
 from .nodes import is_fenceable
-from .tallies import NodeTally, Record, ResourceTally, Tallies
+from .tallies import NodeTally, Record, ResourceTally, Tallies, Unfinished
 from .verdicts import (
     ACTIVE,
     NOTHING,
@@ -102,9 +102,10 @@ def _note_pending(tallies: Tallies, record: Record, earlier: Effects) -> Effect 
 def _note_migration(tallies: Tallies, record: Record, migration: Migration) -> Effect:
     """Note what follows for the resource and for the other end. Return the effect on the entry's own node."""
     rsc, node, entry = record
+    peer = find_peer(tallies, entry)
     far, role, is_sound = migration.source, Role.STOPPED, True  # A copy that is only possible gives no role.
     if entry.task == "migrate_to":
-        rsc.migrations += (migration,)
+        rsc.migrations += ((node, peer, migration),)
         if migration.is_resolved:
             return Effect(Role.STOPPED) if migration.owes_stop else NOTHING
         if migration.is_stranded:
@@ -112,9 +113,9 @@ def _note_migration(tallies: Tallies, record: Record, migration: Migration) -> E
             rsc.override(migratable=False)
         far, is_sound = migration.target, migration.can_go_on or not migration.has_left
         role = Role.STARTED if migration.can_go_on else role
-        tallies.departures += [(record, far.node)] if far.node else []
-    if far.node and far.may_have_copy:
-        if is_sound and far.node not in rsc.running_on:
-            tallies.sound_copies[rsc, far.node] = role
-        rsc.add_copy(far.node, role)
+        tallies.departures += [(record, peer)] if peer else []
+    if peer and far.may_have_copy:
+        if is_sound and peer not in rsc.running_on:
+            tallies.sound_copies[rsc, peer] = role
+        rsc.add_copy(peer, role)
     return Effect(Role.STARTED)

@@ -7,7 +7,8 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Mapping
-from typing import NamedTuple
+
+import msgspec
 
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.values import is_true, parse_integer
@@ -16,7 +17,7 @@ from ..cluster import ClusterSettings
 from ..configuration.options import ms_to_seconds
 
 
-class Membership(NamedTuple):
+class Membership(msgspec.Struct, frozen=True):
     online: bool
     pending: bool = False
     fence_reason: LocalizedText | None = None

@@ -23,16 +23,15 @@ _MOVING_TASKS = ("start", "stop", *MIGRATION_TASKS)
 def read_migration(tallies: Tallies, record: Record, history: History, result: Result) -> Migration | None:
     """Pair a finished `migrate_to` or `migrate_from` with the other end. Return None if it does not name its ends."""
     _, node, entry = record
-    names = [entry.xml.get(end, "") for end in _END_ATTRIBUTES.values()]
-    own_name, peer_name = names if entry.task == "migrate_to" else names[::-1]
-    if not peer_name or tallies.node_by_name.get(own_name) is not node:
+    names = {task: entry.xml.get(end, "") for task, end in _END_ATTRIBUTES.items()}
+    if not all(names.values()) or tallies.node_by_name.get(names[entry.task]) is not node:
         return None
     trusts_clocks = not tallies.cluster.policy.outdated_migration
-    far = _read_far_end(tallies.node_by_name.get(peer_name), record, result, trusts_clocks)
+    far = _read_far_end(find_peer(tallies, entry), record, result, trusts_clocks)
     is_done = result is far.result is Result.SUCCESS  # Then the stop in flight is the migration's own last step.
     later = _list_later(history.entries, entry)
     tasks = {other.task for other in later if not (is_done and other.task == "stop" and is_in_flight(other))}
-    near = End(node, result, not tasks.isdisjoint(_MOVING_TASKS), is_known=True, is_online=node.online)
+    near = End(result, not tasks.isdisjoint(_MOVING_TASKS), is_known=True, is_online=node.online)
     if entry.task == "migrate_from":
         return Migration(far, near)
     return Migration(near, far, is_revoked="start" in tasks and not trusts_clocks)
@@ -41,7 +40,7 @@ def read_migration(tallies: Tallies, record: Record, history: History, result: R
 def _read_far_end(peer: NodeTally | None, record: Record, near_result: Result, trusts_clocks: bool) -> End:
     _, node, entry = record
     if peer is None or (history := peer.find_history(entry.history_id)) is None:
-        return End(peer, is_online=peer is not None and peer.online)
+        return End(is_online=peer is not None and peer.online)
     is_all_older = entry.task == "migrate_to" and history.xml.get(ARRIVING_FROM_ATTRIBUTE) == node.name
     entries = () if is_all_older else history.entries
     steps = (other for other in reversed(entries) if other.task in MIGRATION_TASKS and other.task != entry.task)
@@ -55,7 +54,7 @@ def _read_far_end(peer: NodeTally | None, record: Record, near_result: Result, t
     has_moved_on = any(
         other.task in _MOVING_TASKS or (other.is_probe and other.rc == OCF_NOT_RUNNING) for other in later
     )
-    return End(peer, result, has_moved_on, any(not other.is_pending for other in history.entries), peer.online)
+    return End(result, has_moved_on, any(not other.is_pending for other in history.entries), peer.online)
 
 
 def _read_result(step: Entry) -> Result:
@@ -76,15 +75,22 @@ def awaits_remote_peer(tallies: Tallies, history: History) -> bool:
 
 def has_departure_record(tallies: Tallies, arrival: Entry) -> bool:
     """Return whether the source has a record of the migration that counts. Its fencing or a refresh erases that."""
-    source = tallies.node_by_name.get(arrival.xml.get("migrate_source", ""))
+    source = find_peer(tallies, arrival)
     if source is None or not (source.online or source.settings.is_remote_or_guest or tallies.cluster.fencing_enabled):
         return False
     history = source.find_history(arrival.history_id)
     return history is not None and any(entry.task == "migrate_to" for entry in history.entries)
 
 
+def find_peer(tallies: Tallies, step: Entry) -> NodeTally | None:
+    """Return the node at the other end of a `migrate_to` or `migrate_from`."""
+    return tallies.node_by_name.get(
+        step.xml.get("migrate_target" if step.task == "migrate_to" else "migrate_source", "")
+    )
+
+
 def find_target(tallies: Tallies, entry: Entry) -> NodeTally | None:
-    return tallies.node_by_name.get(entry.xml.get("migrate_target", "")) if entry.task == "migrate_to" else None
+    return find_peer(tallies, entry) if entry.task == "migrate_to" else None
 
 
 def find_last_target(tallies: Tallies, history: History) -> NodeTally | None:
@@ -103,12 +109,12 @@ def continue_migrations(tallies: Tallies, counts_as_arrived: bool) -> None:
             targets = (find_last_target(tallies, history) for node, history in rsc.histories if node is source)
             if any(target is not None and target.pending and target.is_healthy for target in targets):
                 rsc.block(is_serving=True)
-                rsc.migrations = tuple(each for each in rsc.migrations if not each.can_go_on)
+                rsc.migrations = tuple((old, new, each) for old, new, each in rsc.migrations if not each.can_go_on)
     for rsc, (source, target, task) in _find_begun(tallies).items():
         if _is_healthy_guest(rsc) and _is_usable(source) and _is_usable(target):
             tallies.begun_migrations[rsc] = source, target, task
             if counts_as_arrived:
-                rsc.migrations = tuple(each for each in rsc.migrations if each.source.node is not source)
+                rsc.migrations = tuple((old, new, each) for old, new, each in rsc.migrations if old is not source)
                 rsc.running_on = [target]
                 source.running = [other for other in source.running if other is not rsc]
                 target.running = list(dict.fromkeys([*target.running, rsc]))

@@ -32,7 +32,7 @@ from ..cluster import (
 from ..configuration.resources import Inventory, Slot
 from ..configuration.ties import find_data_free_ids
 from .entries import History, read_history
-from .findings import Failure, FenceDemand, Hold, Link, Migration, Unfinished
+from .findings import FenceDemand, Hold, Link, Migration
 from .membership import Membership, is_leaving
 
 if TYPE_CHECKING:
@@ -151,6 +151,22 @@ class NodeTally(msgspec.Struct, eq=False):
         return is_asked or self.pending or self.standby_onfail
 
 
+class Failure(NamedTuple):
+    """A failure whose response is still due."""
+
+    node: NodeTally
+    response: OnFail
+    is_active: bool
+
+
+class Unfinished(NamedTuple):
+    """An operation without a result."""
+
+    node: NodeTally
+    entry: Entry
+    begins_run: bool  # The dependents wait for it as for a start.
+
+
 class ResourceTally(msgspec.Struct, eq=False):
     slot: Slot
     settings: ResourceSettings  # The state may override `managed`, `maintenance` and `migratable`.
@@ -168,7 +184,7 @@ class ResourceTally(msgspec.Struct, eq=False):
     lost_on: tuple[NodeTally, ...] = ()  # It is out of order there, although no operation of its own has failed.
     hold: Hold | None = None
     unfinished: tuple[Unfinished, ...] = ()
-    migrations: tuple[Migration, ...] = ()
+    migrations: tuple[tuple[NodeTally, NodeTally | None, Migration], ...] = ()  # With the source and the target.
     possible_arrivals: tuple[NodeTally, ...] = ()  # The targets of migrations whose outcome nobody will report.
     lock: tuple[NodeTally, int] | None = None
     surplus_nodes: tuple[NodeTally, ...] = ()
@@ -244,14 +260,14 @@ class ResourceTally(msgspec.Struct, eq=False):
     @property
     def half_migration(self) -> tuple[NodeTally, NodeTally] | None:
         """The source and the target."""
-        for each in self.migrations[::-1]:
-            if each.can_go_on and each.source.node and each.target.node:
-                return each.source.node, each.target.node
+        for source, target, migration in self.migrations[::-1]:
+            if migration.can_go_on and target is not None:
+                return source, target
         return None
 
     @property
     def dangling_migration_nodes(self) -> Sequence[NodeTally]:
-        return self.migrations and [each.source.node for each in self.migrations if each.owes_stop and each.source.node]
+        return self.migrations and [source for source, _, migration in self.migrations if migration.owes_stop]
 
     @property
     def role_limit(self) -> tuple[Role, str | None]:

@@ -54,7 +54,7 @@ class Verdict(msgspec.Struct, frozen=True):
     failures: Mapping[Entry, Effect] = {}  # Their bans and blocks last, even if the response is settled.
 
 
-class Circumstances(NamedTuple):
+class Circumstances(msgspec.Struct, frozen=True):
     """What the effect of a failure depends on, apart from its entry."""
 
     rsc: ResourceSettings
@@ -66,7 +66,7 @@ class Circumstances(NamedTuple):
     is_being_retried: bool  # A start has failed, and the node tries it again by itself.
 
 
-class _Row(NamedTuple):
+class _Row(msgspec.Struct, frozen=True):
     """The effects of a task."""
 
     succeeded: Effect
