@@ -131,6 +131,22 @@ class Cluster:
         """Return whether the node's history shows nothing active."""
         return all(history.role is None for _, history in self._parse_histories(node))
 
+    def awaits_remote_stop(self, resource: str) -> bool:
+        """Return whether the resource is active on a disconnected remote node that has a failure, and no fencing."""
+        for node in () if self.options.stonith_enabled else self.nodes.values():
+            if (
+                node.is_remote
+                and not node.container
+                and node.presence is Presence.OFFLINE
+                and self.active_nodes(node.name)
+            ):
+                active = {
+                    each.resource: history for each, history in self._parse_histories(node) if history.role is not None
+                }
+                if resource in active and any(history.has_failed for history in active.values()):
+                    return True
+        return False
+
     def _read_nodes(self) -> dict[str, Node]:
         entries = {entry.get("uname", ""): entry for entry in self.cib.iterfind("configuration/nodes/node")}
         states = {state.get("uname", ""): state for state in self.cib.iterfind("status/node_state")}

@@ -179,6 +179,8 @@ def _find_doubt(plan: Plan, state: State, instance: Instance, role: Role) -> Fin
     node = cluster.nodes[instance.node]
     if cluster.is_live and node.is_remote and not node.container and plan.find_steps(node.name, "start"):
         return Unjudged.NEXT_PLAN  # A remote node that was fenced gets nothing until it is connected.
+    if cluster.awaits_remote_stop(resource.id):
+        return Unjudged.NEXT_PLAN  # A start would make a second copy.
     for need in configuration.needs[resource.id]:
         has_provider = any(Instance(id, instance.node) in state.phases for id in need.providers)
         if role is Role.STARTED and need.role is Role.PROMOTED and need.is_local and not has_provider:

@@ -276,3 +276,14 @@ def test_a_configured_cycle_of_promotions_is_not_judged() -> None:
     )
     assert judge(build_cib(resources, forward + back, history), plan).unjudged == {Unjudged.CYCLE: 1}
     assert broken(build_cib(resources, forward, history), plan) == {"PROGRESS db", "PROGRESS log"}
+
+
+def test_only_what_is_active_on_a_failed_remote_node_may_wait_for_its_stop() -> None:
+    connection = '<primitive id="r" class="ocf" provider="pacemaker" type="remote"/>'
+    cib = build_cib(connection + A + B, history="start:r@n1=1", options={"stonith_enabled": False})
+    assert {"PROGRESS a", "PROGRESS b"} <= broken(cib, "stop:r@n1 start:r@n2")
+    state = """<node_state id="r" uname="r" remote_node="true"><lrm><lrm_resources><lrm_resource id="a">
+        <lrm_rsc_op operation="start" call-id="1" rc-code="1" op-status="0"/>
+        </lrm_resource></lrm_resources></lrm></node_state>"""
+    cib.find("status").append(etree.fromstring(state))
+    assert broken(cib, "stop:r@n1 start:r@n2") == {"PROGRESS b"}
