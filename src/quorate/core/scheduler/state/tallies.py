@@ -267,7 +267,7 @@ class ResourceTally(msgspec.Struct, eq=False):
 
     @property
     def dangling_migration_nodes(self) -> Sequence[NodeTally]:
-        return self.migrations and [source for source, _, migration in self.migrations if migration.owes_stop]
+        return [source for source, _, each in self.migrations if each.owes_stop] if self.migrations else ()
 
     @property
     def role_limit(self) -> tuple[Role, str | None]:
