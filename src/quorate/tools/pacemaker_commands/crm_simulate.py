@@ -1,4 +1,7 @@
-"""crm_simulate: show the actions that the scheduler would take for a CIB, and the status that would result."""
+"""crm_simulate: show the actions that the scheduler would take for a CIB, and the status that would result.
+
+Start-up takes most of the time for a small cluster, so each part of the output imports what it needs.
+"""
 
 from __future__ import annotations
 
@@ -13,8 +16,6 @@ from lxml import etree
 
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.cluster import Assumptions, Cluster
-from quorate.core.scheduler.execution import is_complete, list_outcomes, write_outcome
-from quorate.core.scheduler.output.scores import list_score_lines
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.core.scheduler.state import unpack
 from quorate.model.cib import Cib, validate
@@ -40,11 +41,6 @@ from ..command_line.options import (
 )
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..simulate import summary as simulate_summary
-from ..simulate import xml as simulate_xml
-from ..simulate.dot import format_dot
-from ..simulate.events import Event, describe_action, describe_attributes
-from ..simulate.injection import inject_events, parse_operation_spec
 from .output import CommandOutput, run_with_output
 
 TABLE = OptionTable(
@@ -128,6 +124,7 @@ TABLE = OptionTable(
     ),
 )
 ERRORS_SHOWN_MAX = 10
+_EVENT_PREFIXES = ("quorum", "watchdog", "node-", "ticket-", "op-inject")  # Of the options that change the input.
 # The options that require a scheduler run, besides --simulate and --in-place.
 _SCHEDULER_OPTIONS = ("run", "show-scores", "show-utilization", "save-graph", "save-dotfile", "save-output", "json")
 
@@ -237,16 +234,8 @@ def _run(simulation: _Simulation) -> int:
         simulation.print_line(simulation.time_notice)
     if simulation.is_verbose:
         _print_status(simulation, unpack(root, simulation.now), "Current cluster status")
-    events = inject_events(parsed.items, root, simulation.now)
-    if simulation.xml_result is not None:
-        simulate_xml.add_modifications(simulation.xml_result, events)
-    elif events:
-        simulation.print_line()
-        simulation.print_line("Performing Requested Modifications:")
-        for event in events:
-            simulation.print_line(f"  * {event.text}")
-        if simulation.time_notice:
-            simulation.print_line(simulation.time_notice)  # repeated, because the modified CIB is evaluated again
+    if simulation.xml_result is not None or any(key.startswith(_EVENT_PREFIXES) for key, _ in parsed.items):
+        _inject(simulation)
     should_simulate = "simulate" in parsed or "in-place" in parsed
     needs_scheduler = should_simulate or any(key in parsed for key in _SCHEDULER_OPTIONS)
     if parsed.get("save-input"):
@@ -261,23 +250,55 @@ def _run(simulation: _Simulation) -> int:
         with open(call.resolve_path(parsed.get_text("save-graph")), "wb") as file:
             file.writelines(iter_xml_chunks(decisions.graph))
     if parsed.get("save-dotfile"):
+        from ..simulate.dot import format_dot
+
         text = format_dot(decisions.plan, with_all_steps="all-actions" in parsed)
         _write_file(call, parsed.get_text("save-dotfile"), text.encode())
     if "json" in parsed:
         call.print(msgspec.json.format(msgspec.json.encode(as_json(decisions)), indent=2).decode())
-    if simulation.xml_result is not None:
-        simulate_xml.add_actions(simulation.xml_result, decisions)
-    elif simulation.is_verbose:
-        simulation.print_line()
-        simulation.print_line("Transition Summary:")
-        for line in simulate_summary.format_summary(decisions):
-            simulation.print_line(f"  * {line}")
+    if simulation.is_verbose:
+        _print_plan(simulation, decisions)
     if not should_simulate and not parsed.get("save-output"):
         return Exit.OK
     return _simulate(simulation, decisions, should_simulate)
 
 
+def _inject(simulation: _Simulation) -> None:
+    from ..simulate import xml as simulate_xml
+    from ..simulate.injection import inject_events
+
+    events = inject_events(simulation.parsed.items, simulation.root, simulation.now)
+    if simulation.xml_result is not None:
+        simulate_xml.add_modifications(simulation.xml_result, events)
+    elif events:
+        simulation.print_line()
+        simulation.print_line("Performing Requested Modifications:")
+        for event in events:
+            simulation.print_line(f"  * {event.text}")
+        if simulation.time_notice:
+            simulation.print_line(simulation.time_notice)  # repeated, because the modified CIB is evaluated again
+
+
+def _print_plan(simulation: _Simulation, decisions: Schedule) -> None:
+    from ..simulate import summary as simulate_summary
+    from ..simulate import xml as simulate_xml
+
+    if simulation.xml_result is not None:
+        simulate_xml.add_actions(simulation.xml_result, decisions)
+    else:
+        simulation.print_line()
+        simulation.print_line("Transition Summary:")
+        for line in simulate_summary.format_summary(decisions):
+            simulation.print_line(f"  * {line}")
+
+
 def _simulate(simulation: _Simulation, decisions: Schedule, show_status: bool) -> int:
+    from quorate.core.scheduler.execution import is_complete, list_outcomes, write_outcome
+
+    from ..simulate import xml as simulate_xml
+    from ..simulate.events import Event, describe_action, describe_attributes
+    from ..simulate.injection import parse_operation_spec
+
     resulting_cib = deepcopy(simulation.root)
     simulation.print_line()
     simulation.print_line("Executing Cluster Transition:")
@@ -313,7 +334,6 @@ def _simulate(simulation: _Simulation, decisions: Schedule, show_status: bool) -
 
 
 def _print_status(simulation: _Simulation, cluster: Cluster, title: str) -> None:
-    # imported late: a --quiet run does not need it, and the import would take a fifth of that run's time
     from ..simulate import status as simulate_status
 
     is_current = title.startswith("Current")
@@ -332,6 +352,10 @@ def _print_status(simulation: _Simulation, cluster: Cluster, title: str) -> None
 
 
 def _print_scores(simulation: _Simulation, decisions: Schedule, show_scores: bool, show_utilization: bool) -> None:
+    from quorate.core.scheduler.output.scores import list_score_lines
+
+    from ..simulate import xml as simulate_xml
+
     lines = list_score_lines(
         decisions.cluster, decisions.placement, with_scores=show_scores, with_utilization=show_utilization
     )
@@ -348,6 +372,10 @@ def _print_scores(simulation: _Simulation, decisions: Schedule, show_scores: boo
 
 def as_json(decisions: Schedule) -> dict[str, object]:
     """Return the scheduler's decisions as plain values for JSON."""
+    from quorate.core.scheduler.output.scores import list_score_lines
+
+    from ..simulate import summary as simulate_summary
+
     return {
         "actions": [
             {

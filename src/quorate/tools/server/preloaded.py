@@ -18,6 +18,7 @@ from ..pacemaker_commands import (
     crm_resource,
     crm_simulate,
 )
+from ..simulate import injection, xml
 
 __all__ = [
     "attrd_updater",
@@ -29,5 +30,7 @@ __all__ = [
     "crm_node",
     "crm_resource",
     "crm_simulate",
+    "injection",
     "pipeline",
+    "xml",
 ]
