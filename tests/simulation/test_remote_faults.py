@@ -10,7 +10,7 @@ from quorate.campaigns.daily.configuration import format_primitive
 from quorate.campaigns.scheduler_mutants import alter_result, without_rule
 from quorate.core.remotes import hosts
 from quorate.core.replication import apply
-from quorate.core.scheduler.order import planner
+from quorate.core.scheduler import pipeline
 from quorate.core.scheduler.state import assembly
 from quorate.core.scheduler.steps import fencing as fencing_steps
 from quorate.core.scheduler.steps import probes
@@ -243,7 +243,7 @@ def test_the_services_of_a_virtual_machine_in_maintenance_fail_over_once_its_hos
     def spare_guests(outlook):
         return replace(outlook, fenced={node: step for node, step in outlook.fenced.items() if not node.is_guest})
 
-    assert_catches(alter_result(planner, "assess_nodes", spare_guests), scenario, "stays down")
+    assert_catches(alter_result(pipeline, "assess_nodes", spare_guests), scenario, "stays down")
 
 
 def test_the_daemon_of_a_node_in_maintenance_is_stopped_and_started():
