@@ -229,14 +229,9 @@ def _rate_node(
         return NodeRating(node=node.name, verdict="forbidden", score=None, causes=node_causes)
     if score < 0:
         return NodeRating(node=node.name, verdict="forbidden", score=score, causes=node_causes)
-    if assigned_node is not None:
-        node_causes.append(
-            ExplainedCause(
-                kind=cause_kind(Cause.BEST),
-                node=assigned_node.name,
-                score=plan.placement.scores_of(rsc).get(assigned_node),
-            )
-        )
+    # An unmanaged resource keeps its node even with a worse score.
+    if assigned_node is not None and (best := plan.placement.scores_of(rsc).get(assigned_node, -INFINITY)) >= score:
+        node_causes.append(ExplainedCause(kind=cause_kind(Cause.BEST), node=assigned_node.name, score=best))
     return NodeRating(node=node.name, verdict="possible", score=score, causes=node_causes)
 
 

@@ -29,6 +29,13 @@ def test_a_started_instance_of_a_promotable_clone_is_unpromoted() -> None:
     assert (view.role, view.next_role) == ("Unpromoted", "Unpromoted")
 
 
+def test_the_node_of_an_unmanaged_resource_is_not_called_the_best() -> None:
+    unmanaged, status = primitive("a", meta("a", is_managed="false")), {1: started("a")}
+    ban = '<rsc_location id="ban" rsc="a" node="n1" score="-INFINITY"/>'
+    assert "at least as good" in told(scenario(unmanaged, status=status), "a")
+    assert "at least as good" not in told(scenario(unmanaged, ban, status=status), "a")
+
+
 def test_the_limit_of_a_clone_names_the_clone() -> None:
     assert "- web has its instances elsewhere" in told(scenario(clone("web", primitive("a"))), "web")
 
