@@ -187,7 +187,7 @@ CORRECTIONS = (
     Correction("pacemaker", "Pacemaker 3 agrees with the present plan on this point.", _explain_by_pacemaker),
     Correction(
         "stray-monitor",
-        "A reconnected guest node gets only the monitors of what runs there.",
+        "A reconnected node gets only the monitors of what runs there.",
         node_corrections.explain_stray_monitor,
     ),
     Correction(

@@ -44,7 +44,7 @@ def _list_changes(comparison: Comparison, kind: str) -> Iterator[tuple[Fact, _Ca
 
 
 def explain_stray_monitor(comparison: Comparison) -> set[Fact]:
-    """Return the lost monitors on a reconnected guest node that are not for the resource's next role there."""
+    """Return the lost monitors on a reconnected node that are not for the resource's next role there."""
     plan, placement = comparison.result.plan, comparison.result.placement
 
     def is_stray(action: Action, rsc: Resource, node: Node) -> bool:
@@ -61,7 +61,7 @@ def explain_stray_monitor(comparison: Comparison) -> set[Fact]:
         fact
         for fact, (action, rsc, node) in _list_changes(comparison, "action")
         if action.operation == "monitor" and not action.key.endswith("_0")
-        if node.is_guest and plan.taken(node.remote_resource, "start")
+        if node.is_remote_or_guest and plan.taken(node.remote_resource, "start")
         if plan.taken(rsc, "stop", node) or not placement.assignments[rsc].managed
         if is_stray(action, rsc, node)
     }

@@ -58,7 +58,7 @@ class Policy(msgspec.Struct, frozen=True, kw_only=True):
     usable_connection: bool  # Actions on a remote or guest node are planned for a time when its connection is up.
 
     # Output
-    stray_monitor: bool  # No monitor is started on a guest node that its resource has left.
+    stray_monitor: bool  # No monitor is started on a remote or guest node that its resource has left.
     empty_notification: bool  # Stops that are all impossible are not announced.
     start_requires: bool  # A start tells the controller about a relaxed `requires`.
 

@@ -63,6 +63,14 @@ def test_no_monitor_starts_on_a_guest_that_the_resource_leaves():
     assert {name for name in calls.by_name if name.startswith("a monitor")} == {"a monitor n1"}
 
 
+def test_only_pacemakers_plan_monitors_a_remote_node_that_the_resource_leaves():
+    resources = POWER + FAR + primitive("a", operations(op("a", "monitor", "10s")))
+    for version, is_monitored in (("quorate-0.1.0", False), ("3.0.0", True)):
+        status = {"n2": connected("far", STARTED), "states": {2: LOST}}
+        root = build(resources, banned("a", "far"), dc_version=version, **status, **FENCING)
+        assert ("a monitor far" in Calls(add_remote(root, "far", ran("a", STARTED, MONITORED)))) == is_monitored
+
+
 def test_no_history_is_deleted_on_a_guest_that_stops():
     root = build(MACHINE, banned("vm", "n1", "n2"), n1=RUNNING_GUEST, n2=NO_GUEST)
     assert Calls(add_remote(root, "guest", ran("old", STARTED))).changes == {

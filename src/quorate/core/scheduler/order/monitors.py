@@ -58,7 +58,7 @@ def add_monitors(cluster: Cluster, placement: Placement, outlook: Outlook, chang
                     route = [*_list_steps_to_role(plan, rsc, node, role, wanted.managed), *reloads]
                     insertions += _adjust_monitors(plan, rsc, node, role, recurring, drifts, route)
             if wanted.node is not None and not cluster.policy.stray_monitor:
-                insertions += _renew_on_former_guests(plan, rsc, wanted.node)
+                insertions += _renew_on_former_nodes(plan, rsc, wanted.node)
     edges = [Edge(first, PRECEDES, step) for step, follows, _ in insertions for first in follows]
     edges += [Edge(step, PRECEDES, then) for step, _, precedes in insertions for then in precedes]
     return Addition([insertion.step for insertion in insertions], edges, messages)
@@ -130,10 +130,10 @@ def _adjust_monitors(
                 yield _Insertion(_cancellation(rsc, entries[0]), precedes=plan.steps.of(rsc, "promote"))
 
 
-def _renew_on_former_guests(plan: Plan, rsc: Resource, target: Node) -> Iterator[_Insertion]:
-    """Start the monitors anew on a reconnected guest node that the resource leaves. Pacemaker's plans have these."""
+def _renew_on_former_nodes(plan: Plan, rsc: Resource, target: Node) -> Iterator[_Insertion]:
+    """Start the monitors anew on a reconnected node that the resource leaves. Pacemaker's plans have these."""
     for node in rsc.running_on:
-        if node.is_guest and node.online and node is not target and _is_reconnected(plan, node):
+        if node.online and node is not target and _is_reconnected(plan, node):
             for task, interval_ms in dict.fromkeys((op.task, op.interval_ms) for op in _list_active(rsc, node)):
                 yield _Insertion(Step(task, rsc, node, interval_ms))
 
