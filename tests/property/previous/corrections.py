@@ -150,9 +150,7 @@ def _explain_partial_promotion(comparison: Comparison) -> set[Fact]:
         if rsc.top.promotable and rsc.parent is not rsc.top and rsc.parent.children[-1].role is not Role.PROMOTED
         for node in rsc.running_on
     }
-    return {
-        fact for fact in comparison.changes & comparison.facts if fact.kind == "order" and fact.detail in demotions
-    }
+    return {fact for fact in comparison.changes & comparison.facts if fact.kind == "order" and fact.detail in demotions}
 
 
 def _explain_self_hosting(comparison: Comparison) -> set[Fact]:

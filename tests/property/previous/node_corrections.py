@@ -71,8 +71,9 @@ def explain_lost_connection(comparison: Comparison) -> set[Fact]:
     """Return the lost cancellations on nodes without a connection, and the routers that follow a restarted one."""
     plan, explained = comparison.result.plan, set()
     for fact, (action, _, node) in _list_changes(comparison, "action"):
-        if action.operation == "cancel" and node.is_remote_or_guest and not is_healthy(node):
-            explained.add(fact)
+        if action.operation == "cancel" and node.is_remote_or_guest:
+            if not is_healthy(node) or not any(host.online for host in node.remote_resource.running_on):
+                explained.add(fact)
     for fact, (_, _, node) in _list_changes(comparison, "parameter"):
         for start in plan.taken(node.remote_resource, "start") if fact.detail.startswith(".router_node=") else ():
             wait = Fact("order", fact.subject, f"start:{start.key}@{start.node.name}")

@@ -18,6 +18,7 @@ from tests.unit.core.scheduler.policy_helpers import (
     add_remote,
     build,
     connected,
+    migrated,
     ran,
 )
 
@@ -105,3 +106,17 @@ def test_a_demotion_causes_no_unfencing():
     )
     calls = Calls(build(resources, banned("f", "n1"), n1=histories + ran("a", PROMOTED), **FENCING))
     assert {name for name in calls.changes if name.endswith("n1")} == {"a demote n1"}
+
+
+def test_the_cleanup_after_a_connections_migration_does_not_prevent_a_monitor():
+    resources = FAR + primitive("a", operations(op("a", "monitor", "10s")))
+    source, target = (connected("far", migrated(task, "n1", "n2")) for task in ("migrate_to", "migrate_from"))
+    root = build(resources, banned("far", "n1") + banned("a", "n1", "n2"), n1=source, n2=target)
+    calls = Calls(add_remote(root, "far"))
+    assert "far stop n1" in calls and "a monitor far" in calls
+
+
+def test_no_cancellation_is_sent_through_a_lost_host():
+    status = {"n2": connected("far", STARTED), "states": {2: LOST}, "quorum": False}
+    root = build(POWER + FAR + primitive("a"), **status, **FENCING)
+    assert "a cancel far" not in Calls(add_remote(root, "far", ran("a", STARTED, MONITORED)))

@@ -152,7 +152,8 @@ def _stays_connected(plan: Plan, node: Node) -> bool:
     connection = node.remote_resource
     if connection is None:
         return node.online
-    return bool(plan.taken(connection, "start")) or (node.online and not plan.taken(connection, "stop"))
+    lasts = any(host.online and not plan.taken(connection, "stop", host) for host in connection.running_on)
+    return bool(plan.taken(connection, "start")) or (node.online and lasts)
 
 
 def _is_reconnected(plan: Plan, node: Node) -> bool:
