@@ -158,3 +158,20 @@ def test_a_dependent_starts_beside_a_blocked_promotion_in_a_bundle():
     constraint = '<rsc_colocation id="beside" rsc="ip" with-rsc="b" with-rsc-role="Promoted" score="INFINITY"/>'
     root = add_remote(build(resources, constraint, n1=replica(0)), "b-0", ran("web", PROMOTED, MONITORED | FAILED))
     assert Calls(add_attributes(root, "b-0", {"master-web": 10})).changes == {"ip start n1"}
+
+
+def test_a_stop_that_an_unmanaged_resource_does_not_get_restarts_nothing():
+    resources = primitive("a") + primitive("b", meta("b", is_managed="false")) + primitive("c")
+    orders = '<rsc_order id="o" first="a" then="b"/>'
+    orders += '<rsc_order id="p" first="b" first-action="stop" then="c" then-action="start"/>'
+    histories = ran("a", STARTED, MONITORED | FAILED) + ran("b", STARTED) + ran("c", STARTED)
+    calls = Calls(build(resources, orders + location("c", "n1", 5), n1=histories))
+    assert "a stop n1" in calls and "c stop n1" not in calls
+
+
+@pytest.mark.parametrize("version, stops", [("quorate-0.1.0", True), ("3.0.0", False)])
+def test_an_address_may_stop_after_a_demotion_of_an_earlier_transition(version, stops):
+    resources = clone("c", primitive("db"), promotable="true") + primitive("ip", meta("ip", target_role="Stopped"))
+    order = '<rsc_order id="o" first="c" first-action="demote" then="ip" then-action="stop" symmetrical="false"/>'
+    calls = Calls(build(resources, order, n1=ran("db", STARTED) + ran("ip", STARTED), dc_version=version))
+    assert ("ip stop n1" in calls) == stops

@@ -12,11 +12,12 @@ from ..cluster.queries import is_blocked, role_bearing_resource
 from ..constraints.orders import Order, OrderKind
 from ..placement import Placement
 from ..policy import Policy
+from ..steps.lifecycle import UNMANAGED
 from ..steps.routes import Routes
 from ..steps.terms import PHASE_ENDS, Step, StepIndex
 from .edges import ENABLES, FORCES, PRECEDES, SUPPORTS, Addition, Edge, link, require_when_needed
 from .interleaving import is_order_interleaved, pair_instances
-from .phases import ASCENTS, ROLE_CHANGES, confirmations_of, milestone, proofs_of, sole_node, work_of
+from .phases import ASCENTS, ROLE_CHANGES, confirmations_of, ends_of, milestone, proofs_of, sole_node, work_of
 
 
 def expand_orders(
@@ -105,7 +106,8 @@ class _Expansion:
             return
         steps, task = self._steps, order.first_task
         if not order.is_symmetric:
-            proofs = proofs_of(steps, first, task)
+            needs_instance = first.kind is CLONE and not self._policy.partial_stop
+            proofs = (needs_instance and ends_of(steps, first, task)) or proofs_of(steps, first, task)
             for step in self._work_of(then, order.then_task):
                 yield from require_when_needed(proofs, step)
             return
@@ -124,15 +126,15 @@ class _Expansion:
 
     def _renew(self, first: Resource, task: str, then: Resource, thens: Sequence[Step]) -> Iterator[Edge]:
         """Let the steps be repeated with the phase of `first`. An uncloned dependent sees only its node's instances."""
-        if first.kind < CLONE:
+        if first.kind < CLONE and task in ASCENTS:
             yield from link(confirmations_of(self._steps, first, task), thens, FORCES)
             return
         renewals = self._renewals.setdefault((first, task), {})
-        node = sole_node(self._placement.nodes_of(then)) if then.kind < CLONE else None
+        node = sole_node(self._placement.nodes_of(then)) if then.kind < CLONE <= first.kind else None
         if node not in renewals:
             renewals[node] = milestone(first, PHASE_ENDS.get(task, task))
             causes = (step for step in self._work_of(first, task) if node is None or step.node is node)
-            yield from link(causes, [renewals[node]], FORCES)
+            yield from link((step for step in causes if step.obstacle != UNMANAGED), [renewals[node]], FORCES)
         yield from link([renewals[node]], thens, FORCES)
 
     def _is_unawaited(self, rsc: Resource) -> bool:
