@@ -78,6 +78,7 @@ class Influence:
         total = table
         protected = () if may_ban else [node for node, score in table.items() if score >= 0]
         path: dict[Resource, None] = {}
+        terms: dict[tuple[Link, float], ScoreTable] = {}  # In a set of rivals, many paths lead to each link.
         pending = [(start, 1.0, 0)]
         while pending:
             link, weight, depth = pending.pop()
@@ -93,7 +94,9 @@ class Influence:
                 weight *= link.colocation.score / INFINITY
                 if not weight:  # It has underflowed in a long chain.
                     continue
-                result = _add_terms(total, _weigh(decisions, total, hosts, link, weight), may_ban)
+                if (link, weight) not in terms:
+                    terms[link, weight] = _weigh(decisions, table, hosts, link, weight)
+                result = _add_terms(total, terms[link, weight], may_ban)
                 onward = self._links.get(link.speaker, ())
                 if not decisions.open_nodes(result):
                     total = result if is_binding and not depth else total

@@ -1,0 +1,29 @@
+"""Tests of constraints that lead to one resource along many paths, or back to themselves."""
+
+from unittest import mock
+
+from lxml import etree
+
+from quorate.core.scheduler.placement import influence
+from tests.build import primitive
+from tests.unit.core.scheduler.policy_helpers import Calls, build
+from tests.unit.tools.bad_input_helpers import verify
+
+
+def test_a_set_of_rivals_is_not_weighed_once_for_each_path():
+    names = [f"r{number}" for number in range(13)]
+    members = "".join(f'<resource_ref id="{name}"/>' for name in names)
+    apart = f'<rsc_colocation id="c" score="-INFINITY"><resource_set id="s">{members}</resource_set></rsc_colocation>'
+    with mock.patch.object(influence, "_weigh", wraps=influence._weigh) as weigh:
+        assert Calls(build("".join(map(primitive, names)), apart)).changes == {"r0 start n1", "r1 start n2"}
+    assert 0 < weigh.call_count < len(names) ** 3
+
+
+def test_a_cycle_in_the_present_plan_does_not_fail_the_configuration():
+    orders = "".join(
+        f'<rsc_order id="{first}-first" first="{first}" then="{then}" kind="Optional"/>' for first, then in ("ab", "ba")
+    )
+    root = build(primitive("a") + primitive("b"), orders)
+    root.attrib.update({"admin_epoch": "0", "epoch": "1", "num_updates": "0", "validate-with": "pacemaker-3.9"})
+    code, text = verify(etree.tostring(root, encoding="unicode"), "-V")
+    assert code == 0 and "wait for one another" in text, text
