@@ -387,7 +387,7 @@ MUTANTS: dict[str, tuple[object, Callable[[], None], str]] = {
     ),
     "the address follows the plan": (constant(readiness, "is_running_on", True), fail_back, "disturbed"),
     "one node's error is fatal for all": (
-        alter_result(histories, "_describe", lambda facts: facts._replace(is_free_of_data=False)),
+        alter_result(histories, "_describe", lambda facts: msgspec.structs.replace(facts, is_free_of_data=False)),
         lambda: fail_back(rc=6),
         "disturbed",
     ),

@@ -35,7 +35,7 @@ def alter_result(owner: object, name: str, alter: Callable[[Any], object]) -> An
 def lost_node_assumed_off() -> list[Any]:
     """The state ignores what was running on a lost node, and does not have it fenced."""
     return [
-        alter_result(nodes, "judge_membership", lambda membership: membership._replace(fence_reason=None)),
+        alter_result(nodes, "judge_membership", lambda membership: replace(membership, fence_reason=None)),
         mock.patch.object(nodes, "is_readable", lambda tallies, node: node.online),
     ]
 
