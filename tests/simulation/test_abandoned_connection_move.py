@@ -28,6 +28,6 @@ def stop_host_and_then_its_peer():
 
 def test_the_cluster_stops():
     mutant = mock.patch.object(
-        connections, "current_node", lambda rsc: rsc.partial_migration_target or current_node(rsc)
+        connections, "current_node", lambda rsc: rsc.half_migration.target if rsc.half_migration else current_node(rsc)
     )
     assert_catches(mutant, stop_host_and_then_its_peer, "hangs")

@@ -400,7 +400,7 @@ def _duplicates(states: ClusterStates) -> Iterator[tuple[Resource, Resource, tup
     for rsc, _ in states.services:
         for primitive in primitives_of(rsc):
             nodes = tuple(node.name for node in primitive.running_on if node.online)
-            if len(nodes) > 1 and primitive.partial_migration_source is None and primitive.pending_task != "Migrating":
+            if len(nodes) > 1 and primitive.half_migration is None and primitive.pending_task != "Migrating":
                 yield rsc, primitive, nodes
 
 

@@ -92,8 +92,8 @@ def current_node(rsc: Resource) -> Node | None:
         ):
             best_node = node
     # the source node of a live migration that is in progress
-    if rsc.partial_migration_source is not None and rsc.partial_migration_source in rsc.running_on:
-        return rsc.partial_migration_source
+    if rsc.half_migration is not None and rsc.half_migration.source in rsc.running_on:
+        return rsc.half_migration.source
     return best_node
 
 

@@ -111,7 +111,7 @@ def _describe(schedule: Schedule, rsc: Resource) -> Iterator[SummaryLine]:
         return
     role = role_before(plan, rsc)
     node = current_node(rsc) if role > Role.STOPPED else None
-    if node is not None and node is rsc.partial_migration_source:  # The migration is abandoned.
+    if rsc.half_migration and node is rsc.half_migration.source:  # The migration is abandoned.
         node = rsc.running_on[0]
     facts = _collect_facts(plan, rsc, steps, node, wanted.node)
     if (row := next((row for row in _ROWS if row.facts <= facts), None)) is None:
@@ -134,7 +134,7 @@ def _collect_facts(
         "begins": node is None and target is not None,
         "ends": target is None or any(start in plan.impossible for start in plan.steps.of(rsc, "start")),
         "moves": target is not node,
-        "failed": rsc.failed and rsc.stop_on_failure,
+        "failed": rsc.failed and rsc.needs_restart,
     }
     return {step.task for step in steps} | {name for name, holds in conditions.items() if holds}
 

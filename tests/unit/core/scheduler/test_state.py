@@ -105,16 +105,16 @@ def test_a_response_makes_its_own_demand_and_a_stop_settles_only_the_mild_ones(o
         ([START, LEFT], [], "n1", "", False),
         ([START, LEFT], [ARRIVED], "n2", "n1", False),
         ([LEFT, STOP], [ARRIVED], "n2", "", False),
-        ([LEFT], [("migrate_from", 0, 1)], "n1 n2", "", False),
+        ([LEFT], [("migrate_from", 0, 1)], "n1 n2", "n2", False),
         ([LEFT], [ABSENT, STOP], "n1", "", False),
-        ([START, ("migrate_to", 0, 1)], [ABSENT], "n1 n2", "", False),
+        ([START, ("migrate_to", 0, 1)], [ABSENT], "n1 n2", "n1", False),
     ],
 )
 def test_the_progress_of_a_migration(source, target, active, to_stop, can_go_on):
     cib = build_migration(source, target)
     rsc = unpack(cib, NOW).resource_by_id["a"]
-    assert (names(rsc.running_on), names(rsc.dangling_migration_nodes)) == (active, to_stop)
-    assert (rsc.partial_migration_target is not None) == can_go_on
+    assert (names(rsc.running_on), names(rsc.must_stop_on)) == (active, to_stop)
+    assert (rsc.half_migration is not None) == can_go_on
 
 
 @pytest.mark.parametrize(
@@ -134,7 +134,7 @@ def test_a_migration_does_not_go_on_after_a_new_start_on_its_source(departure, s
         entry = cib.find(f".//lrm_rsc_op[@operation='{task}']")
         entry.attrib.update({"transition-magic": f"0:0;1:{transition}", "last-rc-change": str(time)})
     rsc = unpack(cib, NOW).resource_by_id["a"]
-    assert (names(rsc.running_on), rsc.partial_migration_target) == (active, None)
+    assert (names(rsc.running_on), rsc.half_migration) == (active, None)
 
 
 def test_a_later_arrival_in_flight_does_not_clear_the_target_of_a_failed_migration():

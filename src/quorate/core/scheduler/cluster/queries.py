@@ -120,8 +120,8 @@ def current_node(rsc: Resource) -> Node | None:
     """
     nodes = rsc.running_on
     if len(nodes) > 1:
-        if rsc.partial_migration_source in nodes:
-            return rsc.partial_migration_source
+        if rsc.half_migration and rsc.half_migration.source in nodes:
+            return rsc.half_migration.source
         if rsc.requires < Requires.FENCING:
             return min(nodes, key=lambda node: node.unclean or not node.online)
     return nodes[0] if nodes else None

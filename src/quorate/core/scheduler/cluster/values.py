@@ -155,6 +155,13 @@ class BundleInfo(msgspec.Struct, frozen=True, eq=False):
     replicas: Sequence[BundleReplica] = ()
 
 
+class HalfMigration(msgspec.Struct, frozen=True):
+    """`migrate_to` has succeeded, and `migrate_from` is still due."""
+
+    source: Node
+    target: Node
+
+
 class Resource(ResourceSettings, frozen=True, eq=False, kw_only=True):
     """A resource of any variant. Each clone instance is a separate resource, and a child of the clone."""
 
@@ -178,7 +185,7 @@ class Resource(ResourceSettings, frozen=True, eq=False, kw_only=True):
     role_limit: Role = Role.UNKNOWN  # The next role, if `target-role` or a failure dictates it.
     role_limit_reason: str | None = None
     failed: bool = False
-    stop_on_failure: bool = False  # It has failed, and a demotion is not enough.
+    needs_restart: bool = False  # It or what it contains has failed, and a demotion is not enough.
     failure_ignored: bool = False
     blocked: bool = False  # No action may be scheduled for it. It is unmanaged too.
     serves_while_blocked: bool = False  # It is healthy, and only waits for a node or a blocked dependent.
@@ -191,11 +198,9 @@ class Resource(ResourceSettings, frozen=True, eq=False, kw_only=True):
     lock_time: int = 0
     fail_counts: Mapping[int, FailCount] = {}  # Its own, by node index. See `queries.fail_count`.
 
-    must_stop_on: Sequence[Node] = ()  # The history demands a stop there, wherever the resource is placed.
+    must_stop_on: Sequence[Node] = ()  # A failure or a migration demands a stop there, wherever it is placed.
     must_demote_on: Sequence[Node] = ()
-    partial_migration_source: Node | None = None  # `migrate_to` has succeeded, and `migrate_from` is still due.
-    partial_migration_target: Node | None = None
-    dangling_migration_nodes: Sequence[Node] = ()  # It has migrated away from there, and the stop is still due.
+    half_migration: HalfMigration | None = None
     surplus_nodes: Sequence[Node] = ()  # A second copy there is only stopped. They are not in `running_on`.
 
     children: Sequence[Resource] = ()
@@ -230,6 +235,9 @@ class Resource(ResourceSettings, frozen=True, eq=False, kw_only=True):
     @property
     def is_bundled(self) -> bool:
         return self.parent is not None and self.top_with_bundle.kind is BUNDLE
+
+    def is_arriving_on(self, node: Node | None) -> bool:
+        return self.half_migration is not None and self.half_migration.target is node
 
     def __repr__(self) -> str:
         return f"<Resource {self.id}>"

@@ -114,7 +114,7 @@ def _list_pinning_nodes(rsc: Resource) -> Iterable[Node]:
     culprits = [node for node in rsc.running_on if node.maintenance]
     if rsc.blocked:
         culprits += [node for node in rsc.running_on if node.is_holding or not (node.online or node.unclean)]
-        culprits += [node for node in rsc.running_on if node.pending and node is not rsc.partial_migration_target]
+        culprits += [node for node in rsc.running_on if node.pending and not rsc.is_arriving_on(node)]
         is_doubled = any(len(part.running_on) > 1 for part in primitives_below(rsc.parent or rsc))
         if not (is_doubled and rsc.multiple_active is MultipleActive.BLOCK):
             culprits += [failure.node for failure in rsc.failures]

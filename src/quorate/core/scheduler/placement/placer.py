@@ -36,7 +36,8 @@ class Placer:
             scores = decisions.scores[rsc]
             match entry:
                 case Choose():
-                    self._choose(decisions, rsc, rsc.partial_migration_target if rsc.is_remote_connection else home)
+                    target = rsc.half_migration.target if rsc.half_migration else None
+                    self._choose(decisions, rsc, target if rsc.is_remote_connection else home)
                 case Follow():
                     table = follow(decisions, rsc, entry.colocation)
                     self._rescore(decisions, rsc, scores.replace(table, Cause.COLOCATION, entry.colocation))

@@ -35,6 +35,7 @@ from ..cluster import (
     Ticket,
     UnseenResource,
 )
+from ..cluster.values import HalfMigration
 from ..configuration.allowed import AllowedNodes
 from ..configuration.options import sum_health
 from ..configuration.resources import ReplicaSlots, Slot
@@ -214,7 +215,7 @@ class Assembly:
             role_limit=role_limit,
             role_limit_reason=role_limit_reason,
             failed=tally.failed,
-            stop_on_failure=tally.stop_on_failure,
+            needs_restart=tally.needs_restart,
             failure_ignored=tally.failure_ignored,
             blocked=tally.blocked,
             serves_while_blocked=tally.hold is Hold.SERVING,
@@ -226,11 +227,9 @@ class Assembly:
             lock_node=nodes[tally.lock[0].index] if tally.lock else None,
             lock_time=tally.lock[1] if tally.lock else 0,
             fail_counts={node.index: count_failures(self._tallies, tally, node) for node in failing_nodes},
-            must_stop_on=list_nodes(tally.must_stop_on),
+            must_stop_on=list_nodes((*tally.sources_to_stop, *tally.must_stop_on)),
             must_demote_on=list_nodes(tally.must_demote_on),
-            partial_migration_source=nodes[migration[0].index] if migration else None,
-            partial_migration_target=nodes[migration[1].index] if migration else None,
-            dangling_migration_nodes=list_nodes(tally.dangling_migration_nodes),
+            half_migration=HalfMigration(*(nodes[end.index] for end in migration)) if migration else None,
             surplus_nodes=list_nodes(tally.surplus_nodes),
         )
 

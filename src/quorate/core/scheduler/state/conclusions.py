@@ -54,7 +54,7 @@ def fence_for_impossible_stops(tallies: Tallies) -> None:
     """Make an offline node unclean if a stop is due there, after a failure or a migration."""
     for rsc in (rsc for rsc in tallies.resources if rsc.must_stop_on or rsc.migrations):
         failed_on = [node for node in rsc.must_stop_on if node in rsc.running_on]
-        for node in (*failed_on, *rsc.dangling_migration_nodes) if rsc.settings.managed else ():
+        for node in (*failed_on, *rsc.sources_to_stop) if rsc.settings.managed else ():
             if not (node.online or node.unclean or node.container):
                 demand_fencing(node, say("reasons.unrunnable"))
 

@@ -93,7 +93,7 @@ def _note_pending(tallies: Tallies, record: Record, earlier: Effects) -> Effect 
     tallies.in_flight.append(record)
     role = find_role(earlier, Role.STARTED)
     if entry.task == "stop":
-        if node in rsc.dangling_migration_nodes and role is Role.STOPPED:
+        if node in rsc.sources_to_stop and role is Role.STOPPED:
             return NOTHING  # The guest has left this node, and the stop only cleans up.
         rsc.override(migratable=False)
     return ACTIVE if is_lone_arrival or (entry.task == "migrate_to" and role is Role.UNKNOWN) else None

@@ -123,7 +123,7 @@ def continue_migrations(tallies: Tallies, counts_as_arrived: bool) -> None:
 def _find_begun(tallies: Tallies) -> dict[ResourceTally, tuple[NodeTally, NodeTally, str]]:
     begun = {}
     for rsc in (rsc for rsc in tallies.resources if rsc.migrations):
-        sources = rsc.dangling_migration_nodes
+        sources = rsc.sources_to_stop
         if rsc.half_migration and set(rsc.running_on) == set(rsc.half_migration):
             begun[rsc] = (*rsc.half_migration, "migrate_from")
         elif len(sources) == 1 == len(rsc.running_on) and sources[0] is not rsc.running_on[0]:

@@ -208,7 +208,9 @@ class ResourceTally(msgspec.Struct, eq=False):
         return bool(self._responses) and not self._is_unsupported
 
     @property
-    def stop_on_failure(self) -> bool:
+    def needs_restart(self) -> bool:
+        if self.contained and self.must_stop_on:
+            return True
         return bool(responses := self._responses) and any(response not in _WITHOUT_STOP for response in responses)
 
     @property
@@ -217,6 +219,7 @@ class ResourceTally(msgspec.Struct, eq=False):
 
     @property
     def must_stop_on(self) -> Sequence[NodeTally]:
+        """The nodes on which a failure or a possible arrival demands a stop."""
         if not (self.failures or self.contained):
             return self.possible_arrivals
         own = [failure.node for failure in self._due(*_WITH_OWN_STOP) if failure.is_active]
@@ -266,7 +269,7 @@ class ResourceTally(msgspec.Struct, eq=False):
         return None
 
     @property
-    def dangling_migration_nodes(self) -> Sequence[NodeTally]:
+    def sources_to_stop(self) -> Sequence[NodeTally]:
         return [source for source, _, each in self.migrations if each.owes_stop] if self.migrations else ()
 
     @property

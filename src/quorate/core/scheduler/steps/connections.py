@@ -39,7 +39,7 @@ def uses_next_session(placement: Placement, connection: Resource, task: str) -> 
         return task in ("start", "promote")  # That makes them impossible.
     if task not in DOWNWARD_TASKS or (task == "migrate_from" and connection.failed):
         return True
-    has_moved = connection.partial_migration_target is placement.node_of(connection)
+    has_moved = connection.is_arriving_on(placement.node_of(connection))
     # The next session of a guest may find it restarted, so even a doomed host has to serve.
     return has_moved or not any(is_healthy(host) or connection.container is not None for host in connection.running_on)
 

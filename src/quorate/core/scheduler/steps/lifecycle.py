@@ -45,7 +45,7 @@ def list_lifecycle_steps(given: Circumstances, rsc: Resource, route: Route) -> I
         return
     if source is not None:
         meta = migration_meta(source, target)
-        if rsc.partial_migration_target is None:
+        if rsc.half_migration is None:
             # If the source is lost, only the pending record shows where the guest may be.
             recorded = meta if rsc.is_remote_connection else meta | {"record-pending": "true"}
             yield Step("migrate_to", rsc, source, obstacle=given.outlook.obstacle("migrate_to", source), meta=recorded)
@@ -65,8 +65,8 @@ def find_demands(cluster: Cluster, outlook: Outlook) -> dict[tuple[Resource, str
     """Return the nodes on which each primitive must be stopped or demoted, wherever it is placed."""
     demands: dict[tuple[Resource, str], list[Node]] = {}
     for rsc in cluster.all_resources:
-        if rsc.must_stop_on or rsc.dangling_migration_nodes:
-            demands[rsc, "stop"] = [*rsc.must_stop_on, *rsc.dangling_migration_nodes]
+        if rsc.must_stop_on:
+            demands[rsc, "stop"] = list(rsc.must_stop_on)
         if rsc.must_demote_on:
             demands[rsc, "demote"] = list(rsc.must_demote_on)
     for pending in cluster.pending_operations:

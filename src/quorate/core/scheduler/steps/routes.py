@@ -66,18 +66,15 @@ def _find_route(
         return route
     source = current_node(rsc)
     copies = [node for node in sources if rsc.requires >= Requires.FENCING or (node.online and not node.unclean)]
-    if rsc.partial_migration_target is not None:
-        is_single = (
-            target is rsc.partial_migration_target and source is rsc.partial_migration_source and len(sources) == 2
-        )
+    if rsc.half_migration is not None:
+        is_single = rsc.is_arriving_on(target) and source is rsc.half_migration.source and len(sources) == 2
     else:
         is_single = len(copies) <= 1
         if not is_single and rsc.multiple_active is MultipleActive.STOP_UNEXPECTED and target in sources:
             route = replace(route, spared_node=target)
     if source is target:
         is_role_outdated = rsc.role > Role.STARTED and (is_changed or not rsc.top.promotable)
-        has_failed = rsc.stop_on_failure or bool(rsc.contained_resources and rsc.must_stop_on)
-        is_restarted = has_failed or is_stopping or is_role_outdated or not is_single
+        is_restarted = rsc.needs_restart or is_stopping or is_role_outdated or not is_single
         return replace(route, is_interrupted=True) if is_restarted else route
     is_stale = is_changed and cluster.assumed_arrival(rsc) is not None
     if is_single and not is_stale and source and target and _can_migrate(outlook, rsc, source, target):
@@ -86,7 +83,7 @@ def _find_route(
 
 
 def _can_migrate(outlook: Outlook, rsc: Resource, source: Node, target: Node) -> bool:
-    has_remains = any(node is not source for node in (*rsc.must_stop_on, *rsc.dangling_migration_nodes))
+    has_remains = any(node is not source for node in rsc.must_stop_on)
     is_settled = not (rsc.failed or rsc.start_pending or has_remains)
     return rsc.migratable and is_settled and source not in outlook.unclean and target not in outlook.unclean
 
