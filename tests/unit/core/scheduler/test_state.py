@@ -4,7 +4,9 @@ import pytest
 
 from quorate.core.scheduler.cluster import Assumptions, Fault, Role
 from quorate.core.scheduler.state import survey, unpack
+from quorate.model.cib.status_marks import NEVER_SEEN_ATTRIBUTE
 from tests.build import LOST, NOW, OFFLINE, clone, device, history, live_cib, meta, primitive
+from tests.unit.core.scheduler.schedule_helpers import actions
 
 LIVE = {"dc-version": "quorate-1"}
 FENCING = {"fencing-enabled": "true", "node-pending-timeout": "1min"}
@@ -216,3 +218,11 @@ def test_an_unreachable_remote_node_holds_only_if_something_is_active_there(entr
     )
     cib.find("status")[2].attrib.update({"id": "r", "uname": "r", "remote_node": "true"})
     assert unpack(cib, NOW).node_by_name["r"].is_holding == is_holding
+
+
+@pytest.mark.parametrize("has_device", [True, False])
+def test_an_unseen_resource_is_stopped_only_if_a_failed_stop_could_be_fenced(has_device):
+    status = {1: history("a", ("monitor", 0, 1)), 2: history("a", START)}
+    cib = live_cib(primitive("a") + device("power") * has_device, options=FENCING | LIVE, status=status)
+    cib.find(".//lrm_rsc_op[@rc-code='1']").set(NEVER_SEEN_ATTRIBUTE, "here")
+    assert (("a_stop_0", "n1") in actions(cib)) == has_device

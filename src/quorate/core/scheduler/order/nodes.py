@@ -54,7 +54,7 @@ def finish_node_steps(
     pairs += list_probe_waits(cluster, constraints, placement, outlook, plan)
     edges = list(_link_without_cycles(plan, pairs))
     messages = [*warn_of_unfenced(cluster, placement, outlook), *warn_of_blocked_shutdowns(cluster, placement, plan)]
-    unseen_steps, recheck_at = resolve_unseen(cluster)
+    unseen_steps, recheck_at = resolve_unseen(cluster, placement)
     new_steps = [
         step
         for step in unseen_steps

@@ -12,6 +12,7 @@ from quorate.model.cib.status_marks import RESOLVES_NEVER_SEEN_META, RETRIED_AT_
 from quorate.model.values import parse_integer
 
 from ..cluster import Cluster, UnseenResource
+from ..placement import Placement
 from ..placement.doubts import has_unstoppable_resource_in_doubt
 from .connections import is_healthy
 from .probes import EXPECTS_STOPPED
@@ -23,7 +24,7 @@ REPROBE_DELAY_S = 25
 REPROBE_META = "asked-again"  # The time at which a repeated probe was planned. No later plan waits for such a probe.
 
 
-def resolve_unseen(cluster: Cluster) -> tuple[list[Step], int | None]:
+def resolve_unseen(cluster: Cluster, placement: Placement) -> tuple[list[Step], int | None]:
     """Return the stops and probes that are due now, and the time at which the next probe is due."""
     steps, due_times = [], []
     meta = {RESOLVES_NEVER_SEEN_META: "true"}
@@ -33,7 +34,7 @@ def resolve_unseen(cluster: Cluster) -> tuple[list[Step], int | None]:
         if unseen.has_pending_operation or unseen.is_suspended or not is_usable:
             continue
         if not unseen.has_failed_stop:
-            if unseen.is_active_elsewhere and rsc.managed:
+            if unseen.is_active_elsewhere and placement.assignments[rsc].managed:
                 steps.append(Step("stop", rsc, node, meta=meta))
         elif not node.shutdown or has_unstoppable_resource_in_doubt(cluster, node):
             if (due_at := _next_probe_time(unseen, cluster.now)) > cluster.now:
