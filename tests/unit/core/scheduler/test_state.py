@@ -1,6 +1,7 @@
 """Tests the tables of docs/dev/scheduler/state.md on the result of `unpack`."""
 
 import pytest
+from lxml import etree
 
 from quorate.core.scheduler.cluster import Assumptions, Fault, Role
 from quorate.core.scheduler.state import survey, unpack
@@ -226,3 +227,14 @@ def test_an_unseen_resource_is_stopped_only_if_a_failed_stop_could_be_fenced(has
     cib = live_cib(primitive("a") + device("power") * has_device, options=FENCING | LIVE, status=status)
     cib.find(".//lrm_rsc_op[@rc-code='1']").set(NEVER_SEEN_ATTRIBUTE, "here")
     assert (("a_stop_0", "n1") in actions(cib)) == has_device
+
+
+def test_what_a_connected_guest_runs_gets_no_second_copy_before_its_container_is_probed():
+    resources = primitive("vm", meta("vm", remote_node="g")) + primitive("a")
+    status = {1: history("vm", ABSENT) + history("a", ABSENT), 2: history("g", START) + history("a", ABSENT)}
+    cib = live_cib(resources, options=LIVE | {"fencing-enabled": "false"}, status=status)
+    state = etree.SubElement(cib.find("status"), "node_state", id="g", uname="g", remote_node="true")
+    state.append(etree.fromstring(f"<lrm><lrm_resources>{history('a', START)}</lrm_resources></lrm>"))
+    keys = {key for key, _ in actions(cib)}
+    assert "vm_monitor_0" in keys
+    assert "a_start_0" not in keys
