@@ -238,3 +238,13 @@ def test_what_a_connected_guest_runs_gets_no_second_copy_before_its_container_is
     keys = {key for key, _ in actions(cib)}
     assert "vm_monitor_0" in keys
     assert "a_start_0" not in keys
+
+
+@pytest.mark.parametrize("role", ["Started", "Stopped"])
+def test_a_count_is_cleared_only_on_a_guest_that_stays(role):
+    resources = primitive("vm", meta("vm", remote_node="g", target_role=role)) + primitive("a")
+    cib = live_cib(resources, status={1: history("vm", START) + history("g", START)})
+    state = etree.SubElement(cib.find("status"), "node_state", id="g", uname="g", remote_node="true")
+    state.append(etree.fromstring(f"<lrm><lrm_resources>{history('a', DIED)}</lrm_resources></lrm>"))
+    state.find(".//lrm_rsc_op").attrib.update({"id": "a_last_failure_0", "op-digest": "outdated"})
+    assert (("a_clear_failcount_0", "g") in actions(cib)) == (role == "Started")

@@ -8,7 +8,7 @@ from ..cluster import Cleanup, Cluster, Node, Resource
 from ..cluster.digests import find_stale_digests, needs_container_host_address
 from ..cluster.queries import fail_count
 from ..placement import Placement
-from ..steps.connections import is_healthy, is_leaving
+from ..steps.connections import container_of, is_healthy, is_leaving, is_wanted
 from ..steps.definitions import Changes, container_host, is_in_service
 from ..steps.fencing import Outlook
 from ..steps.lifecycle import UNMANAGED
@@ -25,6 +25,8 @@ def add_clearings(
     reasons = {(rsc, node): reason for rsc, node, reason in cleanups}
     clearings, edges = [], []
     for (rsc, node), reason in reasons.items():
+        if node.is_guest and not is_wanted(placement, container_of(node)):
+            continue  # Its counts go with it.
         obstacle = outlook.obstacle("clear_failcount", node) if placement.assignments[rsc].managed else UNMANAGED
         clearing = Step("clear_failcount", rsc, node, obstacle=obstacle, reason=reason, meta={"op_no_wait": "true"})
         clearings.append(clearing)
@@ -70,8 +72,7 @@ def _list_void_counts(cluster: Cluster, placement: Placement, changes: Changes) 
             if is_healthy(node) and any(drift.node is node for drift in changes.drifts.get(rsc, ())):
                 yield Cleanup(rsc, node, "its definition has changed")
             elif rsc.removed and rsc.parent is None and cluster.options.stop_orphan_resources:
-                if node.remote_resource is None or not is_leaving(placement, node):
-                    yield Cleanup(rsc, node, "it is removed")
+                yield Cleanup(rsc, node, "it is removed")
         # The state has found the other outdated failures. These depend on the placement.
         for op in rsc.failures if needs_container_host_address(rsc) else ():
             if op.task in ("start", "monitor") and find_stale_digests(rsc, op.node, op, container_host(placement, rsc)):
