@@ -248,3 +248,10 @@ def test_a_count_is_cleared_only_on_a_guest_that_stays(role):
     state.append(etree.fromstring(f"<lrm><lrm_resources>{history('a', DIED)}</lrm_resources></lrm>"))
     state.find(".//lrm_rsc_op").attrib.update({"id": "a_last_failure_0", "op-digest": "outdated"})
     assert (("a_clear_failcount_0", "g") in actions(cib)) == (role == "Started")
+
+
+def test_the_failed_stop_of_a_removed_connection_is_answered_by_the_stop_of_its_container():
+    cib = live_cib(device("power"), options=FENCING, status={1: history("vm", START) + history("g", ("stop", 0, 1))})
+    cib.find(".//lrm_resource[@id='g']").attrib.update({"provider": "pacemaker", "type": "remote", "container": "vm"})
+    found = unpack(cib, NOW).resource_by_id
+    assert (names(found["g"].running_on), names(found["vm"].must_stop_on)) == ("", "n1")

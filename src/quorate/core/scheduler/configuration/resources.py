@@ -104,14 +104,15 @@ class Inventory:
 
     def add_removed(self, history: etree._Element) -> Slot:
         """Add a primitive of which only an `lrm_resource` is left."""
+        container = history.get("container")
         element = etree.Element("primitive", dict(attributes_of(history)))
         definition = ResolvedResource(self.reader, element, None)
         settings = read_resource_settings(
-            self.reader, self.cluster, definition, element, is_unique=True, has_container=False
+            self.reader, self.cluster, definition, element, is_unique=True, has_container=container in self.by_id
         )
         if not self.cluster.options.stop_orphan_resources:
             settings = replace(settings, managed=False)
-        if container := history.get("container"):
+        if container:
             settings = replace(settings, meta={**settings.meta, "container": container})
         return self._place(settings, None, -1, True)
 
