@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import subprocess
 from collections.abc import Callable
+from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
@@ -53,3 +54,9 @@ def test_damage_is_no_correction(kind: str, monkeypatch: pytest.MonkeyPatch) -> 
     monkeypatch.setattr(corrections, "schedule", schedule_with_damage)
     _, unexplained = corrections.explain_changes(corrections.Comparison(cib, NOW))
     assert {fact.kind for fact in unexplained} == {kind}
+
+
+def test_each_correction_is_documented() -> None:
+    page = (Path(__file__).parents[2] / "docs/dev/conformance.md").read_text()
+    rows = page.partition("| Name | The previous scheduler |")[2].partition("\n\n")[0].splitlines()[2:]
+    assert sorted(row.split("`")[1] for row in rows) == sorted(each.name for each in corrections.CORRECTIONS)

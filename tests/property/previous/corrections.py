@@ -12,7 +12,7 @@ from unittest.mock import patch
 from lxml import etree
 from msgspec.structs import replace
 
-from quorate.campaigns.plan_checker import Violation, check_plan, parse_graph, read_configuration
+from quorate.campaigns.plan_checker import Violation, check_plan, parse_graph
 from quorate.core.scheduler import policy, schedule
 from quorate.core.scheduler.cluster import Role
 from quorate.core.scheduler.output.scores import list_score_lines
@@ -80,17 +80,14 @@ def _explain_by_pacemaker(comparison: Comparison) -> set[Fact]:
     return _find_confirmed_changes(comparison) & unmarked.changes
 
 
-def _explain_stopped_provider(comparison: Comparison) -> set[Fact]:
-    """Return the lost waits for the stop of a resource that is ordered after a clone that runs nowhere."""
-    configuration = read_configuration(comparison.cib, comparison.now)
-    stops = tuple(
-        f"stop:{later}_stop_0@"
-        for rsc in comparison.result.placement.assignments
-        if rsc.top.clone is not None and not rsc.top.running_on
-        for later in configuration.later_ids(configuration.resource_id(rsc.id))
-    )
-    lost = _find_confirmed_changes(comparison) - comparison.facts
-    return {fact for fact in lost if fact.kind == "order" and fact.detail.startswith(stops)}
+def _explain_opened_cycle(comparison: Comparison) -> set[Fact]:
+    """Return the lost waits of actions that a cycle kept from ever running, if the present plan has no cycle."""
+    if any(message.code == "plan-cycle" for message in comparison.result.messages):
+        return set()
+    waits = {fact for fact in comparison.previous_facts if fact.kind == "order"}
+    entangled = {fact.subject for fact in waits if fact.subject == fact.detail}
+    stuck = {fact.subject for fact in waits if fact.detail in entangled}
+    return {fact for fact in comparison.changes & waits if fact.subject in stuck}
 
 
 def _explain_by_rule(field: str, comparison: Comparison) -> set[Fact]:
@@ -154,13 +151,20 @@ def _explain_partial_promotion(comparison: Comparison) -> set[Fact]:
 
 
 def _explain_self_hosting(comparison: Comparison) -> set[Fact]:
-    """Return all changes if no node outscores the one inside a container, which a location has opened to it."""
-    for rsc, assignment in comparison.result.placement.assignments.items():
-        if rsc.replica is not None and rsc is rsc.replica.container and assignment.managed:
-            scores = assignment.reported_scores
-            if scores.get(rsc.replica.node, -1) >= scores.get(assignment.node, 0):
-                return comparison.changes
-    return set()
+    """Return the changes in each bundle of which the previous plan has started a container inside itself."""
+    resources = comparison.result.placement.assignments
+    bundles = {
+        rsc.parent
+        for rsc in resources
+        if rsc.replica is not None and rsc is rsc.replica.container and rsc.replica.node is not None
+        if Fact("action", f"start:{rsc.id}_start_0@{rsc.replica.node.name}") in comparison.previous_facts
+    }
+    names = {name for rsc in resources if rsc.top_with_bundle in bundles for name in (rsc.id, rsc.history_id)}
+    return {
+        fact
+        for fact, name in product(comparison.changes, names)
+        if fact.subject.startswith(f"{name} ") or f":{name}_" in fact.subject + fact.detail
+    }
 
 
 def _explain_idle_scores(comparison: Comparison) -> set[Fact]:
@@ -218,10 +222,21 @@ CORRECTIONS = (
     Correction(
         "certain-stop", "A stop need not wait for a probe that cannot avert it.", node_corrections.explain_certain_stop
     ),
+    Correction("opened-cycle", "Actions no longer wait for one another for ever.", _explain_opened_cycle),
     Correction(
-        "stopped-provider",
-        "As in Pacemaker 3, no order of stops passes through a clone that runs nowhere.",
-        _explain_stopped_provider,
+        "blocked-unfencing",
+        "A blocked resource does not keep its node from being unfenced.",
+        node_corrections.explain_blocked_unfencing,
+    ),
+    Correction(
+        "idle-capacity",
+        "No running service stops to make room for one that cannot start.",
+        partial(_explain_by_rule, "idle_capacity"),
+    ),
+    Correction(
+        "awaited-collective",
+        "An order with a minimum waits until a group or clone has started.",
+        partial(_explain_by_rule, "awaited_collective"),
     ),
     Correction(
         "outdated-migration",

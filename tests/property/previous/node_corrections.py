@@ -7,11 +7,12 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, NamedTuple
 
 from quorate.campaigns.plan_checker import read_configuration
-from quorate.core.scheduler.cluster import Node, Resource, Role
+from quorate.core.scheduler.cluster import GROUP, Node, Resource, Role
 from quorate.core.scheduler.cluster.queries import primitives_below
 from quorate.core.scheduler.steps.connections import is_healthy
 from quorate.core.scheduler.steps.probes import is_refreshed
 from quorate.model.graph import Action, ActionKind
+from quorate.model.values import INFINITY
 from tests.property.previous.facts import Fact
 
 if TYPE_CHECKING:
@@ -68,11 +69,18 @@ def explain_stray_monitor(comparison: Comparison) -> set[Fact]:
 
 
 def explain_lost_connection(comparison: Comparison) -> set[Fact]:
-    """Return the lost cancellations on nodes without a connection, and the routers that follow a restarted one."""
+    """Return the lost cancellations and probes without a connection, and the routers that follow a restarted one."""
     plan, explained = comparison.result.plan, set()
     for fact, (action, _, node) in _list_changes(comparison, "action"):
         if action.operation == "cancel" and node.is_remote_or_guest:
             if not is_healthy(node) or not any(host.online for host in node.remote_resource.running_on):
+                explained.add(fact)
+        if (
+            action.key.endswith("_monitor_0")
+            and node.is_remote_or_guest
+            and not plan.taken(node.remote_resource, "start")
+        ):
+            if any(host.unclean for host in node.remote_resource.running_on):
                 explained.add(fact)
     for fact, (_, _, node) in _list_changes(comparison, "parameter"):
         for start in plan.taken(node.remote_resource, "start") if fact.detail.startswith(".router_node=") else ():
@@ -107,7 +115,7 @@ def explain_unmanaged_notification(comparison: Comparison) -> set[Fact]:
 
 
 def explain_named_cancellation(comparison: Comparison) -> set[Fact]:
-    """Return the changes by which a cancellation gains the monitor's name, or the call ID of its newest entry."""
+    """Return the changes by which a cancellation gains the monitor's settings, or the call ID of its newest entry."""
     explained = set()
     for fact, (action, rsc, node) in _list_changes(comparison, "parameter"):
         entries = [
@@ -115,7 +123,11 @@ def explain_named_cancellation(comparison: Comparison) -> set[Fact]:
         ]
         if action.operation == "cancel" and entries:
             name = fact.detail.partition("=")[0]
-            value = {"CRM_meta_name": entries[-1].task, "CRM_meta_call_id": entries[-1].call_id}.get(name)
+            value = {
+                "CRM_meta_name": entries[-1].task,
+                "CRM_meta_call_id": entries[-1].call_id,
+                "CRM_meta_enabled": "false",
+            }.get(name)
             if value is not None and fact._replace(detail=f"{name}={value}") in comparison.facts:
                 explained.add(fact)
     return explained
@@ -148,6 +160,16 @@ def explain_ended_monitor(comparison: Comparison) -> set[Fact]:
     }
 
 
+def explain_blocked_unfencing(comparison: Comparison) -> set[Fact]:
+    """Return the further unfencings of nodes with a blocked resource, if the previous plan starts something there."""
+    nodes = {call.node for call in _read_calls(comparison).values() if call.action.operation == "start"}
+    return comparison.facts & {
+        Fact("action", f"stonith:stonith-{node.name}-on@{node.name}")
+        for node in nodes
+        if any(rsc.blocked for rsc in node.running_resources)
+    }
+
+
 def explain_begun_stop(comparison: Comparison) -> set[Fact]:
     """Return the lost waits for a fencing of stops that are in flight."""
     return {
@@ -172,7 +194,8 @@ def explain_refreshed_member(comparison: Comparison) -> set[Fact]:
 def explain_certain_stop(comparison: Comparison) -> set[Fact]:
     """Return the lost waits of a final stop for a first probe that cannot avert it, and what has followed from them.
 
-    The probed resource is no dependent, and no provider that is to run for a resource that has a node.
+    Either the probe is in a group that the stopped resource needs and that cannot start. Or the stopped resource has
+    no node, and is a fence device in a cluster that unfences, or must both follow and avoid the probed one.
     """
     result, calls = comparison.result, _read_calls(comparison)
     configuration = read_configuration(comparison.cib, comparison.now)
@@ -186,8 +209,14 @@ def explain_certain_stop(comparison: Comparison) -> set[Fact]:
             return False
         if probe.rsc.top_with_bundle is stop.rsc.top_with_bundle or stop.rsc.is_remote_connection:
             return False
-        are_wanted = all(result.placement.nodes_of(call.rsc.top) for call in (probe, stop))
-        return not is_provider(stop.rsc, probe.rsc) and not (are_wanted and is_provider(probe.rsc, stop.rsc))
+        if is_provider(stop.rsc, probe.rsc):
+            return False
+        if result.placement.node_of(stop.rsc) is not None:
+            is_stuck_member = probe.rsc.top.kind is GROUP and not result.plan.taken(probe.rsc, "start")
+            return is_stuck_member and is_provider(probe.rsc, stop.rsc)
+        rivals = [{tie.dependent, tie.primary} for tie in result.constraints.colocations if tie.score <= -INFINITY]
+        is_torn = {probe.rsc, stop.rsc} in rivals and is_provider(probe.rsc, stop.rsc)
+        return is_torn or (stop.rsc.is_fencing_device and result.cluster.enable_unfencing)
 
     lost = [fact for fact in comparison.changes - comparison.facts if {fact.subject, fact.detail} <= calls.keys()]
     idle = {fact for fact in lost if is_idle_wait(calls[fact.detail], calls[fact.subject])}

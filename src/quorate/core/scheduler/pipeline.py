@@ -24,7 +24,7 @@ from .placement import Placement, Restrictions, place
 from .revisions import Draft
 from .revisions.doubts import list_doubt_fencings, tighten_holds
 from .revisions.failed_disks import avoid_failed_disks
-from .revisions.futility import ban_futile_instances, keep_providers
+from .revisions.futility import ban_futile_instances, free_idle_capacity, keep_providers
 from .revisions.waived_bans import waive_last_bans
 from .state import unpack
 from .state.overlaps import assigned_survivors, preferred_survivors
@@ -33,7 +33,7 @@ from .steps.fencing import assess_nodes
 if TYPE_CHECKING:
     from lxml import etree
 
-_REVISIONS = (tighten_holds, keep_providers, ban_futile_instances)
+_REVISIONS = (tighten_holds, keep_providers, ban_futile_instances, free_idle_capacity)
 
 
 class Schedule(msgspec.Struct, frozen=True, eq=False, kw_only=True):

@@ -40,6 +40,7 @@ class Policy(msgspec.Struct, frozen=True, kw_only=True):
     needless_restart: bool  # An anonymous instance is not replaced by a new one on the same node.
     blocked_instance: bool  # A blocked instance of a unique clone counts towards clone-node-max.
     scattered_group: bool  # The members of a cloned group obey clone-node-max even if they are not colocated.
+    idle_capacity: bool  # No running service stops to make room for one that cannot start.
     stuck_instance: bool  # Nothing is placed in reliance on a clone instance that can never start.
 
     # Steps and their order
@@ -49,6 +50,7 @@ class Policy(msgspec.Struct, frozen=True, kw_only=True):
     migration_deadlock: bool  # A migration whose orders form a cycle is freed from them, or called off.
     fencing_deadlock: bool  # A stop does not wait for a guest node's fencing that waits for this stop.
     notifying_bundle: bool  # An order waits for the work of a bundle that has `notify` itself.
+    awaited_collective: bool  # An order with a minimum waits until a group or clone has started, not just begun to.
     partial_stop: bool  # The possible stops of a collective keep their order even if others are impossible.
 
     # Probes, fencing and connections

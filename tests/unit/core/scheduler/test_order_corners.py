@@ -175,3 +175,18 @@ def test_an_address_may_stop_after_a_demotion_of_an_earlier_transition(version, 
     order = '<rsc_order id="o" first="c" first-action="demote" then="ip" then-action="stop" symmetrical="false"/>'
     calls = Calls(build(resources, order, n1=ran("db", STARTED) + ran("ip", STARTED), dc_version=version))
     assert ("ip stop n1" in calls) == stops
+
+
+@pytest.mark.parametrize(("node", "restarts"), [("n1", False), ("n3", True)])
+def test_a_new_replica_restarts_only_a_dependent_without_one_on_its_node(node, restarts):
+    histories = {"n1": replica(0), "n3": ""}
+    histories[node] += ran("app", STARTED)
+    constraints = order("b", "app") + location("app", node, 9) + location("b", "n3", "-INFINITY")
+    root = build(bundle('replicas="2"') + primitive("app"), constraints, **histories)
+    assert (f"app stop {node}" in Calls(add_remote(root, "b-0", ran("web", STARTED)))) is restarts
+
+
+def test_a_replica_without_a_node_restarts_no_dependent():
+    constraints = order("b", "app") + location("app", "n2", 9) + location("b", "n2", "-INFINITY")
+    root = build(bundle('replicas="2"') + primitive("app"), constraints, n1=replica(0), n2=ran("app", STARTED))
+    assert not Calls(add_remote(root, "b-0", ran("web", STARTED))).changes

@@ -11,7 +11,17 @@ from ..policy import Policy
 from ..steps.routes import Route, Routes
 from ..steps.terms import PHASE_ENDS, Step, StepIndex, confirmation_task
 from .edges import BLOCKS, ENABLES, FORCES, PRECEDES, SUPPORTS, Addition, Edge, link
-from .phases import ASCENTS, ROLE_CHANGES, confirmations_of, ends_of, members_of, milestone, proofs_of, work_of
+from .phases import (
+    ASCENTS,
+    ROLE_CHANGES,
+    confirmations_of,
+    ends_of,
+    is_idle_clone,
+    members_of,
+    milestone,
+    proofs_of,
+    work_of,
+)
 from .plan import Plan
 
 _ADDRESS_AGENT = "ocf:quorate:address"
@@ -31,7 +41,8 @@ def list_collective_edges(policy: Policy, steps: StepIndex, rsc: Resource) -> It
     for task in phases:
         yield from _enclose_members(policy, steps, rsc, task)
     if rsc.kind is not BUNDLE or "promote" in phases:
-        for earlier, later in combinations(phases, 2):
+        is_idle = is_idle_clone(steps, rsc)
+        for earlier, later in combinations([task for task in phases if task in ASCENTS or not is_idle], 2):
             yield from link(ends_of(steps, rsc, earlier), steps.of(rsc, later), PRECEDES)
     for replica in replicas_of(rsc):
         if replica.ip is not None:

@@ -17,7 +17,17 @@ from ..steps.routes import Routes
 from ..steps.terms import PHASE_ENDS, Step, StepIndex
 from .edges import ENABLES, FORCES, PRECEDES, SUPPORTS, Addition, Edge, link, require_when_needed
 from .interleaving import is_order_interleaved, pair_instances
-from .phases import ASCENTS, ROLE_CHANGES, confirmations_of, ends_of, milestone, proofs_of, sole_node, work_of
+from .phases import (
+    ASCENTS,
+    ROLE_CHANGES,
+    confirmations_of,
+    ends_of,
+    is_idle_clone,
+    milestone,
+    proofs_of,
+    sole_node,
+    work_of,
+)
 
 
 def expand_orders(
@@ -32,16 +42,18 @@ def expand_orders(
             messages.append(Message("guest-ordering", text, order.then.id))
         if order.firsts_min:
             quotas.append(milestone(None, "one-or-more", order.firsts_min, name=f"one-or-more:{order.id}"))
-            edges += _list_quota_edges(steps, order, quotas[-1])
+            edges += _list_quota_edges(policy, steps, order, quotas[-1])
         else:
             edges += (edge for edge in expansion.expand(order) if edge.first not in inside)
     return Addition(quotas, edges, messages)
 
 
-def _list_quota_edges(steps: StepIndex, order: Order, quota: Step) -> Iterator[Edge]:
+def _list_quota_edges(policy: Policy, steps: StepIndex, order: Order, quota: Step) -> Iterator[Edge]:
     """Put a milestone between the two sides that needs enough of the firsts."""
     for first in order.firsts:
-        yield from link(confirmations_of(steps, first, order.first_task), [quota], PRECEDES, FORCES, SUPPORTS)
+        beginnings, ends = steps.of(first, order.first_task), confirmations_of(steps, first, order.first_task)
+        yield from link(ends, [quota], SUPPORTS)
+        yield from link((*beginnings, *ends) if policy.awaited_collective else beginnings, [quota], PRECEDES, FORCES)
     kinds = (PRECEDES, ENABLES) if order.is_mandatory else (PRECEDES,)
     yield from link([quota], steps.of(order.then, order.then_task), *kinds)
 
@@ -99,6 +111,8 @@ class _Expansion:
         if self._policy.partial_stop and task == "demote" and steps.of(then, task) and not self._work_of(then, task):
             task = "stop"  # The dependent has outlived the promotion, and must not outlive the instances too.
         yield from link(firsts, steps.of(then, task), PRECEDES)
+        if self._policy.partial_stop and task == "stop" and is_idle_clone(steps, then):
+            yield from link(firsts, ends_of(steps, then, task), FORCES)  # Its providers still have to wait.
 
     def _bind(self, order: Order, first: Resource, then: Resource) -> Iterator[Edge]:
         """Yield what a mandatory order says beyond the sequence."""
@@ -133,7 +147,9 @@ class _Expansion:
         node = sole_node(self._placement.nodes_of(then)) if then.kind < CLONE <= first.kind else None
         if node not in renewals:
             renewals[node] = milestone(first, PHASE_ENDS.get(task, task))
-            causes = (step for step in self._work_of(first, task) if node is None or step.node is node)
+            causes = [step for step in self._work_of(first, task) if node is None or step.node is node]
+            if not causes and task == "start" and first.kind is BUNDLE:
+                causes = self._work_of(first, task)  # Without a replica on its node, the dependent uses the others.
             yield from link((step for step in causes if step.obstacle != UNMANAGED), [renewals[node]], FORCES)
         yield from link([renewals[node]], thens, FORCES)
 

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from itertools import pairwise
 
 from quorate.model.cib.holdings import may_be_running
-from quorate.model.return_codes import OP_STATUS_COMPLETE
+from quorate.model.return_codes import OP_STATUS_COMPLETE, OP_STATUS_ERROR
 from quorate.model.sentences import say
 
 from ..cluster import Cluster, Message, Node, Requires, Resource, Role
@@ -14,13 +14,15 @@ from ..cluster.queries import fail_count_name, strip_instance_number
 from ..constraints.orders import OPPOSITE_TASKS
 from ..placement import Placement
 from ..placement.doubts import has_unstoppable_resource_in_doubt
-from ..steps.connections import container_of, is_healthy, is_leaving
+from ..steps.connections import container_of, is_healthy, is_leaving, is_wanted
 from ..steps.definitions import Changes
 from ..steps.fencing import Outlook
 from ..steps.terms import Step, StepIndex
 from ..steps.unfencing import create_unfencing, needs_unfencing
 from .edges import ENABLES, FORCES, PRECEDES, Addition, Edge, link
 from .plan import Plan
+
+_ANSWERED = (OP_STATUS_COMPLETE, OP_STATUS_ERROR)  # Old releases of Pacemaker record "not running" as an error.
 
 
 def add_fencings(cluster: Cluster, placement: Placement, outlook: Outlook, steps: StepIndex) -> Addition:
@@ -89,8 +91,9 @@ def warn_of_blocked_shutdowns(cluster: Cluster, placement: Placement, plan: Plan
 
 def _only_demotes(placement: Placement, start: Step) -> bool:
     """Return whether the start is that of a promoted instance that is merely to lose this role."""
-    rsc = start.resource
-    return start.is_latent and rsc is not None and placement.role_of(rsc) < rsc.role is Role.PROMOTED
+    rsc, container = start.resource, container_of(start.node) if start.node else None
+    is_idle = start.is_latent or (container is not None and not is_wanted(placement, container))
+    return is_idle and rsc is not None and placement.role_of(rsc) < rsc.role is Role.PROMOTED
 
 
 def _list_stops_for_shutdown(placement: Placement, steps: StepIndex, node: Node) -> list[Step]:
@@ -194,7 +197,7 @@ def _find_stopped(node: Node) -> set[str]:
     """Return the names of the resources that the node's history shows as stopped, under every instance number."""
     verdicts: dict[str, bool] = {}
     for history_id, history in node.histories.items():
-        element = history[0].xml.getparent() if history and history[-1].status == OP_STATUS_COMPLETE else None
+        element = history[0].xml.getparent() if history and history[-1].status in _ANSWERED else None
         for name in {history_id, strip_instance_number(history_id)}:
             verdicts[name] = verdicts.get(name, True) and element is not None and not may_be_running(element)
     return {name for name, is_stopped in verdicts.items() if is_stopped}

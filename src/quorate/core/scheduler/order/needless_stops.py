@@ -106,7 +106,7 @@ class _Rules:
         self._policy, self._placement, self._plan = cluster.policy, placement, plan
         self._loads = Counter(assignment.node for assignment in placement.assignments.values())
         self._dependents: dict[tuple[Resource, str], list[tuple[Resource, str]]] = {}
-        restarts = _list_restarts(cluster, constraints, placement, outlook)
+        restarts = _list_restarts(cluster, constraints, placement, outlook, plan)
         for first, then in (*restarts, *_list_reliances(constraints), *_list_hosted(placement)):
             self._dependents.setdefault(first, []).append(then)
 
@@ -121,6 +121,8 @@ class _Rules:
                 yield from self._list_dependents(own)
             else:
                 yield from (effect for effect in self.list_next_effects(own) if effect.rsc is not rsc.parent)
+        if (connection := node.remote_resource) is not None and _stops_anyway(self._placement, connection):
+            yield from self._list_dependents(_Effect(connection, "start", origin))
         for other in list_rival_containers(rsc):
             yield _Effect(other, "start", origin)
         if self._policy.refresh_awaits_probe and is_refreshed(rsc, node):
@@ -174,9 +176,9 @@ def _stops_anyway(placement: Placement, rsc: Resource) -> bool:
 
 
 def _list_restarts(
-    cluster: Cluster, constraints: Constraints, placement: Placement, outlook: Outlook
+    cluster: Cluster, constraints: Constraints, placement: Placement, outlook: Outlook, plan: Plan
 ) -> Iterator[_Consequence]:
-    for stand_in, top in list_stand_ins(placement, outlook):
+    for stand_in, top in list_stand_ins(placement, outlook, plan.steps):
         if not stand_in.running_on and not _stops_anyway(placement, top):
             yield (stand_in, "start"), (top, "start")
     for order in constraints.orders:

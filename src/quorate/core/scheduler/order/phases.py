@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ..cluster import BUNDLE, PRIMITIVE, Node, Resource
+from ..cluster import BUNDLE, CLONE, PRIMITIVE, Node, Resource
 from ..cluster.queries import instances_of, role_bearing_resource
 from ..steps.lifecycle import NO_NODE
 from ..steps.terms import PHASE_ENDS, Step, StepIndex, confirmation_task
@@ -42,6 +42,16 @@ def work_of(steps: StepIndex, rsc: Resource, task: str) -> list[Step]:
     if rsc.kind is PRIMITIVE:
         return [step for step in steps.of(rsc, task) if step.node is not None]
     return [step for member in members_of(rsc, task) for step in work_of(steps, member, task)]
+
+
+def is_plain_clone(rsc: Resource) -> bool:
+    """Return whether this is a clone of a primitive that sends no notifications."""
+    return rsc.kind is CLONE and not rsc.notify and not any(child.children for child in rsc.children[:1])
+
+
+def is_idle_clone(steps: StepIndex, rsc: Resource) -> bool:
+    """Return whether this is a plain clone with nothing to stop."""
+    return is_plain_clone(rsc) and not any(steps.of(instance, "stop") for instance in rsc.children)
 
 
 def sole_node(nodes: Sequence[Node]) -> Node | None:

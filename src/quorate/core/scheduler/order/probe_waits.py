@@ -16,7 +16,7 @@ from ..steps.fencing import Outlook
 from ..steps.probes import is_refreshed
 from ..steps.terms import Step
 from .needless_stops import find_suspect_stops
-from .phases import work_of
+from .phases import is_plain_clone, work_of
 from .plan import Plan
 from .probes import list_stand_ins
 
@@ -32,7 +32,7 @@ def list_probe_waits(
     for probe in probes:
         by_resource.setdefault(probe.resource, []).append(probe)
     pairs = list(find_suspect_stops(cluster, constraints, placement, outlook, plan, probes))
-    for rsc, follower, task in _list_stop_followers(cluster, constraints, placement, outlook):
+    for rsc, follower, task in _list_stop_followers(cluster, constraints, placement, outlook, plan):
         if rsc in by_resource:
             pairs += product(by_resource[rsc], _list_beginnings(plan, follower, task))
     for rsc, rival, task in _list_rivals(constraints):
@@ -51,7 +51,7 @@ def list_probe_waits(
 
 
 def _list_stop_followers(
-    cluster: Cluster, constraints: Constraints, placement: Placement, outlook: Outlook
+    cluster: Cluster, constraints: Constraints, placement: Placement, outlook: Outlook, plan: Plan
 ) -> Iterator[tuple[Resource, Resource, str]]:
     """Yield each resource with another one and its task, if that task would follow a stop of the first."""
     for order in constraints.orders:
@@ -62,7 +62,7 @@ def _list_stop_followers(
             yield from (
                 (first, order.then, task) for first in order.firsts if first is not order.then for task in tasks
             )
-    for container, top in list_stand_ins(placement, outlook):
+    for container, top in list_stand_ins(placement, outlook, plan.steps):
         if container.running_on:
             yield container, top, "start"
     for rsc in cluster.all_resources:
@@ -102,13 +102,6 @@ def _list_beginnings(plan: Plan, rsc: Resource, task: str) -> list[Step]:
     return plan.taken(rsc, task) + (plan.taken(rsc, "migrate_to") if task in ("start", "stop") else [])
 
 
-def _is_plain_clone(rsc: Resource) -> bool:
-    """Return whether this is a bundle, or a clone of a primitive that sends no notifications."""
-    return rsc.kind is BUNDLE or (
-        rsc.kind is CLONE and not rsc.notify and not any(child.children for child in rsc.children[:1])
-    )
-
-
 def _pair_members(constraints: Constraints, plan: Plan, probes: Sequence[Step]) -> Iterator[tuple[Step, Step]]:
     """Yield the probes in a refreshed collective or an idle clone with what is ordered after its stop."""
     by_collective: dict[Resource, list[Step]] = {}
@@ -116,7 +109,7 @@ def _pair_members(constraints: Constraints, plan: Plan, probes: Sequence[Step]) 
         rsc, node = probe.resource, probe.node
         if rsc is not None and node is not None and not plan.inputs[probe]:
             top = rsc.top_with_bundle
-            is_idle_clone = _is_plain_clone(top) and not top.running_on
+            is_idle_clone = (top.kind is BUNDLE or is_plain_clone(top)) and not top.running_on
             if is_refreshed(rsc, node) or (is_idle_clone and rsc in instances_of(top)):
                 by_collective.setdefault(top, []).append(probe)
     followers: dict[tuple[Resource, str], list[tuple[Resource, str]]] = {}
@@ -128,7 +121,7 @@ def _pair_members(constraints: Constraints, plan: Plan, probes: Sequence[Step]) 
     relays = {
         (rsc, task): phases
         for (rsc, task), phases in followers.items()
-        if (task == "demote" or (task == "stop" and _is_plain_clone(rsc))) and not work_of(plan.steps, rsc, task)
+        if (task == "demote" or (task == "stop" and is_plain_clone(rsc))) and not work_of(plan.steps, rsc, task)
     }
     for top, own_probes in by_collective.items():
         for then, task in list_reachable(relays, followers.get((top, "stop"), ())):

@@ -49,13 +49,13 @@ def list_rival_containers(rsc: Resource) -> list[Resource]:
     return [other for other in instances_of(bundle) if other is not rsc]
 
 
-def list_stand_ins(placement: Placement, outlook: Outlook) -> Iterator[tuple[Resource, Resource]]:
+def list_stand_ins(placement: Placement, outlook: Outlook, steps: StepIndex) -> Iterator[tuple[Resource, Resource]]:
     """Yield each container whose guest node cannot be probed, with each resource that may be running there."""
     for node, resources in outlook.unknown.items():
         if (container := container_of(node)) is None or not is_guest_unsettled(placement, node):
             continue
-        host = placement.node_of(container)
-        if container.running_on or (host is not None and host.index not in container.known_on):
+        hosts = (start.node for start in steps.of(container, "start") if start.node is not None)
+        if container.running_on or any(host.index not in container.known_on for host in hosts):
             for top in dict.fromkeys(rsc.top for rsc in resources):
                 yield container, top
 
@@ -68,10 +68,9 @@ def _order_after_containers(
     probes: Mapping[Resource, Sequence[Step]],
 ) -> Iterator[Edge]:
     """Let a container's stop or probe take the place of the probes on its guest node."""
-    for container, top in list_stand_ins(placement, outlook):
+    for container, top in list_stand_ins(placement, outlook, steps):
         evidence = steps.of(container, "stop") if container.running_on else probes.get(container, ())
-        if steps.find(container, "migrate_to") is None:
-            yield from link(evidence, steps.of(top, "start"), PRECEDES)
+        yield from link(evidence, steps.of(top, "start"), PRECEDES)
     for node in cluster.nodes if cluster.policy.promotion_awaits_probe else ():
         if node.is_guest_interrupted and (machine := container_of(node)) is not None and not machine.running_on:
             for top in dict.fromkeys(rsc.top for rsc in (*node.running_resources, *outlook.unknown.get(node, ()))):

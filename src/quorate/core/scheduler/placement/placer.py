@@ -111,9 +111,9 @@ class Placer:
         primaries = (tie.primary for tie in self._problem.followed[uplink])
         if host.is_remote and not decisions.is_decided(uplink) and all(map(decisions.is_decided, primaries)):
             self.apply(decisions, list_entries(self._problem, uplink))
-        if decisions.is_decided(uplink):
+        if routers := [decisions.node_of(uplink)] if decisions.is_decided(uplink) else uplink.running_on:
             scores = decisions.scores[connection]
-            others = [node for node in scores.by_node if node is not decisions.node_of(uplink)]
+            others = [node for node in scores.by_node if node not in routers]
             self._rescore(decisions, connection, scores.ban(others, Cause.COLOCATION, uplink))
 
     def _promote(self, clone: Resource) -> None:

@@ -27,6 +27,27 @@ def ban_futile_instances(draft: Draft) -> Restrictions:
     return replace(draft.restrictions, futile_bans=bans | (_ban_unsupported(draft) - bans or _ban_stuck(draft)))
 
 
+def free_idle_capacity(draft: Draft) -> Restrictions:
+    """Ban what cannot start from the nodes on which a running service has to stop for lack of room."""
+    cluster, placement, plan = draft.cluster, draft.placement, draft.plan
+    is_waiting = not cluster.has_quorum or any(node.unclean or node.pending for node in cluster.nodes)
+    if not cluster.policy.idle_capacity or cluster.options.placement_strategy == "default" or is_waiting:
+        return draft.restrictions
+    crowded = {
+        node
+        for rsc, assignment in placement.assignments.items()
+        for node in rsc.running_on
+        if assignment.node is None and rsc.utilization and assignment.reported_scores.get(node, -1) >= 0
+    }
+    bans = set(draft.restrictions.futile_bans)
+    for rsc in cluster.resources if crowded else ():
+        starts = work_of(plan.steps, rsc, "start") if rsc.kind in (PRIMITIVE, GROUP) else ()
+        if all(start in plan.impossible for start in starts):
+            users = (start for start in starts if start.resource and start.resource.utilization and not start.is_pseudo)
+            bans.update((rsc.id, start.node.name) for start in users if start.node and start.node in crowded)
+    return replace(draft.restrictions, futile_bans=frozenset(bans))
+
+
 def _ban_unsupported(draft: Draft) -> set[tuple[str, str]]:
     """Return bans for the instances that lack their interleaved provider, if placement has relied on one of them.
 

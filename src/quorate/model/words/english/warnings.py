@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    "cannot-fence": "Node {node} is unclean but cannot be fenced",
+    "cannot-fence": "The state of {node} is uncertain, and the cluster cannot fence it",
     "no-integrity": (
         "Without working fencing, a lost node may still run services and write to shared data. "
         "Set up a fence device, and try it"
