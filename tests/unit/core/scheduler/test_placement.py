@@ -9,7 +9,7 @@ from lxml import etree
 from quorate.core.scheduler import schedule, unpack
 from quorate.core.scheduler.cluster import Cause, Role
 from quorate.core.scheduler.constraints import read_constraints
-from quorate.core.scheduler.placement import Restrictions, influence, place
+from quorate.core.scheduler.placement import Restrictions, place, wishes
 from quorate.model.values import INFINITY
 from quorate.tools.explain.causes import explain_placement
 from quorate.tools.explain.text import format_lines
@@ -113,11 +113,11 @@ def test_a_primary_takes_a_node_with_room_for_its_dependents():
 
 
 def test_a_long_chain_is_summed_once(monkeypatch):
-    names, weighed, weigh = [f"r{number}" for number in range(1200)], [], influence._weigh
-    monkeypatch.setattr(influence, "_weigh", lambda *arguments: weighed.append(arguments) or weigh(*arguments))
+    names, weighed, weigh = [f"r{number}" for number in range(1200)], [], wishes.Wish.weigh
+    monkeypatch.setattr(wishes.Wish, "weigh", lambda *arguments: weighed.append(arguments) or weigh(*arguments))
     chain = "".join(colocated(dependent, primary, "INFINITY") for dependent, primary in pairwise(names))
     assert set(Placed(build(primitives(names), chain + location("r0", "n1", -5))).nodes.values()) == {"n2"}
-    assert len(weighed) <= len(names)
+    assert len(weighed) <= 4 * len(names)  # On each of two nodes, the sum and the one wish outside it.
 
 
 @pytest.mark.parametrize("seed", range(40))
@@ -128,8 +128,17 @@ def test_summaries_change_no_score(seed, monkeypatch):
     constraints += "".join(location(name, rng.choice(["n1", "n2", "n3"]), rng.choice(scores)) for name in names)
     root = build(primitives("ab") + group(primitives("cde")) + clone("xs", primitive("x")), constraints, n3="")
     summed = Placed(root).scores
-    monkeypatch.setattr(influence, "_is_plain", lambda link: False)
+    monkeypatch.setattr(wishes, "_merge", lambda wish: None)
     assert Placed(root).scores == summed
+
+
+@pytest.mark.parametrize("own, expected", [(50, 1), (-5, -INFINITY)])
+def test_a_clone_is_spared_only_on_a_node_that_was_open_to_it(own, expected):
+    constraints = colocated("a", "xs", "INFINITY") + colocated("b", "a", "INFINITY")
+    constraints += location("xs", "n1", own) + location("a", "n1", 10) + location("b", "n1", -100)
+    placed = Placed(build(clone("xs", primitive("x")) + primitives("ab"), constraints))
+    (scores,) = placed.placement.collective_scores.values()
+    assert list(scores.by_node.values()) == [expected, 0]
 
 
 @pytest.mark.parametrize("count, node", [(1, "n2"), (2, "n1")])

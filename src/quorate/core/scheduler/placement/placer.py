@@ -11,12 +11,13 @@ from .capacity import Demands
 from .choice import choose
 from .decisions import NOWHERE, Choice, Decisions
 from .following import follow, lacks_counterpart
-from .influence import Influence, link_to_dependent
+from .influence import consider, obey
 from .instances import Outcome, Vacancies, confine, is_scattered, list_needless_swaps, spread
 from .precedence import rank_instance
 from .promotion import elect, read_promotion_scores
 from .readiness import ban_unstarted_nodes
 from .scores import Scores
+from .wishes import Wishes, link_to_dependent
 
 
 class Placer:
@@ -26,7 +27,7 @@ class Placer:
         self.promotion_scores: dict[Resource, int] = {}
         self._decisions = decisions
         self._problem = problem = decisions.problem
-        self._dependents = Influence(problem.heeded, link_to_dependent)
+        self._dependents = Wishes(problem.heeded, link_to_dependent)
         self._demands = Demands(problem.cluster, problem.constraints)
 
     def apply(self, decisions: Decisions, entries: Iterable[Entry], home: Node | None = None) -> None:
@@ -42,8 +43,11 @@ class Placer:
                     table = follow(decisions, rsc, entry.colocation)
                     self._rescore(decisions, rsc, scores.replace(table, Cause.COLOCATION, entry.colocation))
                 case Heed():
-                    link = link_to_dependent(entry.colocation)
-                    table = self._dependents.add(decisions, scores.by_node, link, may_ban=rsc.clone is None)
+                    tree = self._dependents.build(decisions, link_to_dependent(entry.colocation))
+                    if rsc.clone is None:
+                        table = obey(scores.by_node, tree, decisions.available)
+                    else:
+                        table = consider(scores.by_node, tree, decisions.available, hosts={})
                     self._rescore(decisions, rsc, scores.replace(table, Cause.COLOCATION, entry.colocation))
                 case AwaitClones():
                     self._rescore(decisions, rsc, ban_unstarted_nodes(decisions, rsc, scores))

@@ -8,12 +8,12 @@ import msgspec
 
 from quorate.model.values import INFINITY
 
-from ..cluster import GROUP, Node, Resource
+from ..cluster import GROUP, Resource
 from ..cluster.queries import current_node, primitives_below
 from .decisions import Decisions
-from .influence import Influence, link_to_dependent, link_to_primary
+from .influence import measure_pull, obey
 from .ranking import sort_nodes
-from .scores import ScoreTable
+from .wishes import Wishes, link_to_dependent, link_to_primary
 
 
 class InstanceRank(msgspec.Struct, frozen=True, order=True):
@@ -34,14 +34,14 @@ def rank_resources(decisions: Decisions) -> Sequence[Resource]:
     problem, cluster = decisions.problem, decisions.problem.cluster
     if cluster.options.placement_strategy == "default":
         return cluster.resources
-    primaries = Influence(problem.followed, link_to_primary)
+    primaries = Wishes(problem.followed, link_to_primary)
     nodes = sort_nodes(decisions, {node: node.base_score for node in cluster.ordered_nodes})
 
     def rank(rsc: Resource) -> list[int]:
         origin = rsc.children[-1] if rsc.kind is GROUP and rsc.children else rsc  # It follows all other members.
         table = decisions.scores[origin].by_node
         for colocation in problem.followed[origin]:
-            table = primaries.add(decisions, table, link_to_primary(colocation), origin=origin)
+            table = obey(table, primaries.build(decisions, link_to_primary(colocation)), decisions.available, origin)
         return [
             rsc.priority,
             *(table.get(node, -INFINITY) if node else -INFINITY for node in (current_node(rsc), *nodes)),
@@ -50,7 +50,7 @@ def rank_resources(decisions: Decisions) -> Sequence[Resource]:
     return sorted(cluster.resources, key=rank, reverse=True)
 
 
-def rank_instance(decisions: Decisions, dependents: Influence, instance: Resource, priority: int) -> InstanceRank:
+def rank_instance(decisions: Decisions, dependents: Wishes, instance: Resource, priority: int) -> InstanceRank:
     node = current_node(instance)
     number = instance.replica.offset if instance.replica else instance.instance_number
     is_banned = node is not None and decisions.scores[instance].by_node.get(node, -1) < 0
@@ -60,15 +60,7 @@ def rank_instance(decisions: Decisions, dependents: Influence, instance: Resourc
     if node is None or is_banned:
         return InstanceRank(*basics, number=number)
     has_failed = any(part.failed for part in primitives_below(instance))
-    pull = _measure_pull(decisions, dependents, instance, node)
+    followed = [dependents.build(decisions, link_to_primary(tie)) for tie in decisions.problem.followed[instance]]
+    heeded = [dependents.build(decisions, link_to_dependent(tie)) for tie in decisions.problem.heeded[instance]]
+    pull = measure_pull(node, followed, heeded, decisions.available)
     return InstanceRank(*basics, node not in decisions.available, has_failed, -pull, number)
-
-
-def _measure_pull(decisions: Decisions, dependents: Influence, instance: Resource, node: Node) -> int:
-    """Return how much the node is wanted by the instance's primaries, and by its own and their dependents."""
-    table: ScoreTable = {node: 0}
-    for colocation in decisions.problem.followed[instance]:
-        table = dependents.add(decisions, table, link_to_primary(colocation), is_binding=True)
-    for colocation in decisions.problem.heeded[instance]:
-        table = dependents.add(decisions, table, link_to_dependent(colocation), may_ban=False, is_binding=True)
-    return table[node]

@@ -18,9 +18,10 @@ from ..constraints import Colocation
 from .base import is_frozen
 from .decisions import Decisions, Problem
 from .following import find_hosts, is_by_role, is_pairwise, list_partners, site_of
-from .influence import Influence, link_to_dependent
+from .influence import consider
 from .precedence import rank_instance
 from .scores import Scores, ScoreTable
+from .wishes import Wishes, link_to_dependent
 
 
 class Election(msgspec.Struct, frozen=True):
@@ -41,7 +42,7 @@ class _Candidate(NamedTuple):
     is_eligible: bool = False
 
 
-def elect(decisions: Decisions, dependents: Influence, clone: Resource) -> Election:
+def elect(decisions: Decisions, dependents: Wishes, clone: Resource) -> Election:
     """Return which of the clone's placed instances are promoted."""
     tables = read_promotion_scores(decisions, clone)
     candidates = [_nominate(decisions, instance, table) for instance, table in tables.items()]
@@ -116,9 +117,7 @@ def _list_constraint_terms(decisions: Decisions, instance: Resource, node: Node)
     return terms
 
 
-def _rate_nodes(
-    decisions: Decisions, clone: Resource, candidates: Sequence[_Candidate], dependents: Influence
-) -> Scores:
+def _rate_nodes(decisions: Decisions, clone: Resource, candidates: Sequence[_Candidate], dependents: Wishes) -> Scores:
     """Return the clone's scores for the promoted role."""
     problem, scores, owner = decisions.problem, decisions.scores[clone], clone.top_with_bundle
     if owner.bundle is not None:
@@ -133,9 +132,8 @@ def _rate_nodes(
     }
     for colocation in problem.heeded[owner]:
         if colocation.primary_role is Role.PROMOTED:
-            table = dependents.add(
-                decisions, table, link_to_dependent(colocation), origin=clone, may_ban=False, hosts=hosts
-            )
+            tree = dependents.build(decisions, link_to_dependent(colocation))
+            table = consider(table, tree, decisions.available, hosts, clone)
     scores = scores.replace(table, Cause.PROMOTION)
     for need in problem.constraints.tickets.get(owner, ()):
         if need.role is Role.PROMOTED and not need.is_met:
