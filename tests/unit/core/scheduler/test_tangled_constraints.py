@@ -4,19 +4,19 @@ from unittest import mock
 
 from lxml import etree
 
-from quorate.core.scheduler.placement import influence
+from quorate.core.scheduler.placement import wishes
 from tests.build import primitive
 from tests.unit.core.scheduler.policy_helpers import Calls, build
 from tests.unit.tools.bad_input_helpers import verify
 
 
-def test_a_set_of_rivals_is_not_weighed_once_for_each_path():
+def test_a_set_of_rivals_is_not_read_once_for_each_path():
     names = [f"r{number}" for number in range(13)]
     members = "".join(f'<resource_ref id="{name}"/>' for name in names)
     apart = f'<rsc_colocation id="c" score="-INFINITY"><resource_set id="s">{members}</resource_set></rsc_colocation>'
-    with mock.patch.object(influence, "_weigh", wraps=influence._weigh) as weigh:
+    with mock.patch.object(wishes, "_read_wish", wraps=wishes._read_wish) as read:
         assert Calls(build("".join(map(primitive, names)), apart)).changes == {"r0 start n1", "r1 start n2"}
-    assert 0 < weigh.call_count < len(names) ** 3
+    assert 0 < read.call_count < len(names) ** 2
 
 
 def test_a_cycle_in_the_present_plan_does_not_fail_the_configuration():
