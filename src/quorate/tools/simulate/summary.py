@@ -155,7 +155,7 @@ def _format_change(role: Role, node: Node | None, next_role: Role, target: Node 
 
 def _format_reason(plan: Plan, step: Step, is_wanted: bool) -> str:
     start = plan.steps.find(step.resource, "start")
-    reason = _explain(plan, start if start in plan.impossible else step)
+    reason = _explain(plan, start if start and start in plan.impossible else step)
     if step in plan.impossible:
         return f"  due to {reason} (blocked)" if reason else "  blocked"
     return f"  due to {reason}" if reason and is_wanted else ""
