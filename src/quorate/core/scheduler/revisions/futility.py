@@ -62,7 +62,8 @@ def _ban_unsupported(draft: Draft) -> set[tuple[str, str]]:
     ):
         return set()
     bans = {(gap.clone.id, gap.node.name) for gap in gaps}
-    return bans | {(gap.provider.id, gap.node.name) for gap in gaps if _has_spare_node(cluster, gap.provider)}
+    sparse = [gap for gap in gaps if len(instances_of(gap.provider)) < len(cluster.nodes)]
+    return bans | {(gap.provider.id, gap.node.name) for gap in sparse}
 
 
 def _ban_stuck(draft: Draft) -> set[tuple[str, str]]:
