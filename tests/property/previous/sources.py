@@ -13,7 +13,7 @@ from unittest.mock import Mock, patch
 
 from lxml import etree
 
-from quorate.campaigns.random_faults.pairs import generate_scripts
+from quorate.campaigns.random_faults.pairs import generate_scripts, run_script
 from quorate.cli.simulate import simulate
 from quorate.core import scheduler
 from quorate.core.scheduler.pipeline import Schedule
@@ -50,29 +50,41 @@ def _vary_case(seed: int) -> list[Input]:
     return [(vary(cib, now, rng), now)]
 
 
-def _record_simulation(options: tuple[str, ...], seed: int) -> list[Input]:
-    """Run one seed of `quorate simulate`, and return all that its scheduler was given."""
+def _record_inputs(run: Callable[[], object]) -> list[Input]:
+    """Run a simulation, and return all that its scheduler was given."""
     with TemporaryFile(buffering=0) as log:  # A campaign may fork.
 
         def record(cib: etree._Element, now: int) -> Schedule:
             log.write(b"%d %s\0" % (now, etree.tostring(cib)))
             return scheduler.schedule(cib, now)
 
-        recorder = Mock(wraps=scheduler, schedule=record)
-        with patch("quorate.simulation.node.scheduler", recorder), redirect_stdout(io.StringIO()) as output:
-            try:
-                simulate([*options, "--seeds", "1", "--first", str(seed), "--jobs", "1"])
-            except SystemExit as ending:
-                assert not ending.code, output.getvalue()
+        with patch("quorate.simulation.node.scheduler", Mock(wraps=scheduler, schedule=record)):
+            run()
         log.seek(0)
         records = [entry.split(b" ", 1) for entry in dict.fromkeys(log.read().split(b"\0")) if entry]
     assert records, "the scheduler has not run"
     return [(etree.fromstring(cib), int(now)) for now, cib in records]
 
 
+def _record_simulation(options: tuple[str, ...], seed: int) -> list[Input]:
+    def run() -> None:
+        with redirect_stdout(io.StringIO()) as output:
+            try:
+                simulate([*options, "--seeds", "1", "--first", str(seed), "--jobs", "1"])
+            except SystemExit as ending:
+                assert not ending.code, output.getvalue()
+
+    return _record_inputs(run)
+
+
 def _record_pair(seed: int) -> list[Input]:
-    """Pairs of faults are numbered, so the seed draws one of them."""
-    return _record_simulation(("--pairs",), Random(seed).randint(1, len(list(generate_scripts()))))
+    """Run a drawn pair of faults directly. Its command starts a pool of processes, which a pool's worker may not do."""
+
+    def run() -> None:
+        outcome = run_script(Random(seed).choice(list(generate_scripts())))
+        assert not outcome.violation, outcome.violation
+
+    return _record_inputs(run)
 
 
 SOURCES = {
