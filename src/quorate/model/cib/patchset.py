@@ -1,3 +1,5 @@
+# Derived from Pacemaker (patchset.c): _apply_changes, _create_and_move.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Create a version 2 patch set from two documents, and apply one to a document.
 
 `reconcile_element` turns one document into another with a small `Edit`, and the patch set is the record of that edit.

@@ -1,3 +1,5 @@
+# Derived from Pacemaker (pe_actions.c): operation_meta, find_operation.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """The one reader of what a resource's configuration means: its agent, parameters, meta attributes and operations.
 
 A value may come from the resource, its template, its group, clone or bundle, or the defaults. It may be written in

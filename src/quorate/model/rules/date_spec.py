@@ -1,3 +1,5 @@
+# Derived from Pacemaker (rules.c): phase_of_the_moon.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Evaluates a `<date_spec>`: whether the calendar fields of a local time are in the given ranges, and when that changes
 next.
 

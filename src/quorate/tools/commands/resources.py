@@ -1,3 +1,5 @@
+# Derived from Pacemaker (unpack.c): _select_present_run.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Resource operations that the command-line tools share: lookup by name, locations, parameters and operation history.
 
 Configuration changes go through the CIB. Whatever needs the running cluster (cleanup, refresh, fail, wait) is sent to

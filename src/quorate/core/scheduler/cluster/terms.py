@@ -1,3 +1,5 @@
+# Derived from Pacemaker (roles.h, resources_internal.h, actions_internal.h): Role, ResourceVariant, OnFail.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """The closed sets of values that describe nodes and resources. Source: Pacemaker Explained."""
 
 from __future__ import annotations

@@ -1,3 +1,5 @@
+# Derived from Pacemaker (bundle.c): build_clone, build_address, build_container, build_connection.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Reads a `<bundle>`, and writes the XML of its implicit resources.
 
 Their parameters must equal Pacemaker's to the letter, or an imported container would restart for a changed digest.

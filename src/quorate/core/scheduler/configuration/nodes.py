@@ -1,3 +1,5 @@
+# Derived from Pacemaker (unpack.c): merge_node_attributes.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Reads the configured nodes, and those that remote connections and guests imply."""
 
 from __future__ import annotations

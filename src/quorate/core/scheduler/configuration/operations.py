@@ -1,3 +1,5 @@
+# Derived from Pacemaker (pe_actions.c): _find_role_limit, _read_operation, _read_delay_ms.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Reads the parameters of a resource, and the settings of its operations."""
 
 from __future__ import annotations

@@ -1,3 +1,5 @@
+# Derived from Pacemaker (pe_actions.c): _find_request.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Chooses the response to a failure of an operation: the first candidate that the resource can carry out.
 
 Source: docs/dev/scheduler/configuration.md, "The choice of a response".

@@ -1,3 +1,5 @@
+# Derived from Pacemaker (pcmk_sched_group.c): list_member_edges.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """The milestones and edges of groups, clones and bundles. See "Collectives" in docs/dev/scheduler/order.md."""
 
 from __future__ import annotations

@@ -1,3 +1,5 @@
+# Derived from Pacemaker (pcmk_sched_primitive.c, pcmk_sched_utilization.c): choose, _pick_node.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Chooses a primitive's node from its final scores. See "Choosing" in docs/dev/scheduler/placement.md."""
 
 from __future__ import annotations

@@ -1,3 +1,5 @@
+# Derived from Pacemaker (pcmk_sched_colocation.c, pcmk_sched_instances.c): obey, consider, measure_pull, _offer.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Decides which wishes of a tree are granted. See "Heeding" in docs/dev/scheduler/placement.md."""
 
 from __future__ import annotations

@@ -1,3 +1,5 @@
+# Derived from Pacemaker (pcmk_sched_instances.c): spread, confine, _find_home, _evaluate_stay.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Spreads the instances of a clone, or the containers of a bundle. See "Instances" in docs/dev/scheduler/placement.md."""
 
 from __future__ import annotations

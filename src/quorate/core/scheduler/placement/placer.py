@@ -1,3 +1,5 @@
+# Derived from Pacemaker (pcmk_sched_promotable.c): _rank.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Works through the agenda. It is the only code that records what the rules return."""
 
 from __future__ import annotations

@@ -1,3 +1,5 @@
+# Derived from Pacemaker (pcmk_sched_instances.c, pcmk_sched_resource.c): InstanceRank, rank_instance, rank_resources.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """The sort keys that decide who chooses first. See "The agenda" and "Instances" in docs/dev/scheduler/placement.md."""
 
 from __future__ import annotations

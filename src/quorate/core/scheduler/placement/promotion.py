@@ -1,3 +1,6 @@
+# Derived from Pacemaker (pcmk_sched_promotable.c, pcmk_sched_colocation.c): elect, _nominate, _list_constraint_terms,
+# _rate_nodes, _is_promotable, _list_colocation_terms.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Decides which instances of a clone are promoted. See "Promotion" in docs/dev/scheduler/placement.md."""
 
 from __future__ import annotations

@@ -1,3 +1,5 @@
+# Derived from Pacemaker (pcmk_sched_colocation.c, pcmk_sched_group.c): weigh, _read_wish, _is_cornered, _first_member.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Turns colocations into trees of what their far ends want. See "Heeding" in docs/dev/scheduler/placement.md."""
 
 from __future__ import annotations

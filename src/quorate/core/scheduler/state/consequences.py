@@ -1,3 +1,5 @@
+# Derived from Pacemaker (unpack.c, native.c): apply_verdict, _handle_absence, _add_failure, apply_multiple_active.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Adds the verdict on one history to the tallies of its resource and its node.
 
 Source: docs/dev/scheduler/state.md, "Responses" and "Absent nodes".

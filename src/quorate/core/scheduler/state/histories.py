@@ -1,3 +1,5 @@
+# Derived from Pacemaker (unpack.c): _note_migration, _has_failed_already.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Judges one history: finds the effect of each entry, and notes what is in flight or migrating.
 
 Source: docs/dev/scheduler/state.md, "Verdicts" and "Migrations".

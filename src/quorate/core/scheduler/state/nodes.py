@@ -1,3 +1,5 @@
+# Derived from Pacemaker (unpack.c): is_readable, read_remote_node, judge_link, read_cluster_node.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Reads the state of nodes.
 
 Source: docs/dev/scheduler/state.md, "Cluster nodes" and "Remote and guest nodes".

@@ -1,3 +1,5 @@
+# Derived from Pacemaker (unpack.c): _offer, _is_reserved, find_primitive, assign, _add_removed.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Decides to which resource a history belongs.
 
 Source: docs/dev/scheduler/state.md, "Owners".

@@ -1,3 +1,5 @@
+# Derived from Pacemaker (unpack.c): fold, _settles, find_failure_effect.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Folds the history of one resource on one node into a verdict.
 
 Each entry has an effect, which does not depend on the entries before it. `fold` combines the effects in their order.

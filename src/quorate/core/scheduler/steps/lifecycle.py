@@ -1,3 +1,6 @@
+# Derived from Pacemaker (pcmk_sched_primitive.c, pcmk_sched_migration.c, pe_actions.c): list_lifecycle_steps,
+# migration_meta, _descent, _ascent, _find_veto.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """The demotions, stops, migrations, starts and promotions along a route. See "Life cycle" in docs/dev/scheduler/steps.md."""
 
 from __future__ import annotations
