@@ -239,34 +239,47 @@ def move_resource(
 
     With `force`, also ban the node on which the resource runs now, unless that is `node`, and return the ban.
     """
-    node = require_node(cluster, node)
-    if promoted and not rsc.promotable:
-        if rsc.top.promotable:
-            rsc = rsc.top
-        else:
-            promoted = False  # as in Pacemaker, ignore the option if the resource is not promotable
-    name = display_id(rsc)
-    active_nodes = _active_nodes(rsc, promoted or rsc.promotable)
-    if len(active_nodes) > 1 and rsc.kind is not ResourceVariant.CLONE:
-        raise CommandFailed(
-            Exit.MULTIPLE,
-            f"{name} is active on {len(active_nodes)} nodes, so it cannot be moved to one: ban it from the others",
-        )
-    if len(active_nodes) == 1 and active_nodes[0] == node and not force:
+    if promoted and rsc.top.promotable:
+        rsc = rsc.top  # The role belongs to the clone.
+    node, name = require_node(cluster, node), display_id(rsc)
+    origin = _origin_of_move(rsc)
+    if origin == node and not force:
         raise CommandFailed(Exit.EXISTS, f"{name} is already active on {node}: Requested item already exists")
-    _delete_conflicting(backend, name, delete_preference=True, banned_nodes=(node,), cluster=cluster)
-    location = _new_location(f"cli-prefer-{name}", name, promoted)
+    promoted = promoted and rsc.promotable
+    _delete_existing(backend, f"cli-prefer-{name}", f"cli-ban-{name}-on-{node}")
+    preference = _new_preference(name, node, promoted, until)
+    backend.change("modify", section="constraints", xml=_serialize_in_section(preference), allow_create=True)
+    if not force or origin is None or origin == node:
+        return None
+    return ban_resource(backend, cluster, rsc, origin, promoted=promoted, until=until)
+
+
+def _origin_of_move(rsc: Resource) -> str | None:
+    """Return the one node that a move takes a resource from, if there is one. Of a promotable clone, only the promoted
+    instances count. Raises CommandFailed if anything but a clone is active on several nodes.
+    """
+    match _active_nodes(rsc, rsc.promotable):
+        case [node]:
+            return node
+        case nodes if nodes and rsc.kind is not ResourceVariant.CLONE:
+            raise CommandFailed(
+                Exit.MULTIPLE,
+                f"{display_id(rsc)} is active on {len(nodes)} nodes, so it cannot be moved to one: "
+                "ban it from the others",
+            )
+    return None
+
+
+def _new_preference(resource: str, node: str, promoted: bool, until: int | None) -> etree._Element:
+    location = _new_location(f"cli-prefer-{resource}", resource, promoted)
     if until is None:
         location.set("node", node)
         location.set("score", "INFINITY")
     else:
-        rule = _add_rule(location, f"cli-prefer-rule-{name}", "INFINITY", promoted)
-        _add_node_expression(rule, f"cli-prefer-expr-{name}", node)
-        _add_end_date(rule, f"cli-prefer-lifetime-end-{name}", until)
-    backend.change("modify", section="constraints", xml=_serialize_in_section(location), allow_create=True)
-    if force and len(active_nodes) == 1 and active_nodes[0] != node:
-        return ban_resource(backend, cluster, rsc, active_nodes[0], promoted=promoted, until=until)
-    return None
+        rule = _add_rule(location, f"cli-prefer-rule-{resource}", "INFINITY", promoted)
+        _add_node_expression(rule, f"cli-prefer-expr-{resource}", node)
+        _add_end_date(rule, f"cli-prefer-lifetime-end-{resource}", until)
+    return location
 
 
 def ban_from_current_node(
@@ -342,15 +355,10 @@ def _is_move_or_ban(location: etree._Element, resource: str | None) -> bool:
     return id == f"cli-prefer-{resource}" or id.startswith(f"cli-ban-{resource}-on-")
 
 
-def _delete_conflicting(
-    backend: Backend, resource: str, *, delete_preference: bool, banned_nodes: tuple[str, ...], cluster: Cluster
-) -> None:
-    """Delete the constraints that conflict with a new preference: the old preference, and any ban of the target node."""
+def _delete_existing(backend: Backend, *ids: str) -> None:
+    """Delete those of these location constraints that exist."""
     existing_ids = {str(e.get("id")) for e in _constraints_section(backend).iterfind("rsc_location")}
-    conflicting_ids = [f"cli-prefer-{resource}"] * delete_preference + [
-        f"cli-ban-{resource}-on-{node}" for node in banned_nodes
-    ]
-    for id in conflicting_ids:
+    for id in ids:
         if id in existing_ids:
             backend.change("delete", section="constraints", xml=etree.tostring(etree.Element("rsc_location", id=id)))
 
