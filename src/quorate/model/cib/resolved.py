@@ -33,6 +33,8 @@ _PARENT_TAGS = ("group", "clone", "master", "bundle")
 _RESOURCE_TAGS = ("primitive", "template", *_PARENT_TAGS)
 _NEW_META_NAMES = (("master-max", "promoted-max"), ("master-node-max", "promoted-node-max"))
 _DISTINCT_ROLES = {"promoted": "Promoted", "master": "Promoted", "stopped": "Stopped"}
+# For an action without an `op` of its own, the name and interval of an enabled `op` that configures it instead.
+_STAND_INS = {("migrate_to", 0): ("migrate", 0), ("migrate_from", 0): ("migrate", 0)}
 
 
 class ResolvedOperation(msgspec.Struct, frozen=True):
@@ -406,33 +408,40 @@ class ResolvedResource:
 
     def find_operation(self, name: str, interval_ms: int = 0) -> ResolvedOperation | None:
         """Return the `op` that configures an action, enabled or not."""
+        wanted, stand_in = _STAND_INS.get((name, interval_ms)), None
         for op in self.operations:
             if op.name == name and op.interval_ms == interval_ms:
                 return op
-        if interval_ms == 0 and name in ("migrate_to", "migrate_from"):
-            migration = self.find_operation("migrate")
-            return migration if migration is not None and migration.is_enabled else None
-        return None
+            if wanted and (op.name, op.interval_ms) == wanted:
+                stand_in = stand_in or op
+        return stand_in if stand_in is not None and stand_in.is_enabled else None
 
     def operation_meta(self, name: str, interval_ms: int = 0, *, with_defaults: bool = True) -> dict[str, str]:
         """Return the options of an action: the XML attributes of its `op`, then its meta attributes, then the defaults.
 
         A probe without a timeout gets that of the most frequent monitor.
         """
-        meta: dict[str, str] = {}
-        op, resolver = self.find_operation(name, interval_ms), self._resolver
-        if op is not None:
-            if len(op.xml):
-                resolver.merge(resolver.sets(op.xml, META), meta, self.rule_input(None, name, interval_ms))
-            meta.update(attributes_of(op.xml))
-        if name == "monitor" and interval_ms == 0 and "timeout" not in meta:
-            monitor = min(self.monitors, key=lambda op: op.interval_ms, default=None)
-            if monitor is not None and (timeout := monitor.xml.get("timeout")) is not None:
-                meta["timeout"] = timeout
-        if with_defaults and (defaults := resolver.defaults("op_defaults")).sets:
-            resolver.merge(defaults, meta, self.rule_input(None, name, interval_ms) if defaults.has_rules else None)
-        meta.pop("id", None)
-        return meta
+        op = self.find_operation(name, interval_ms)
+        values = {} if op is None else self._written_options(op, name, interval_ms)
+        if name == "monitor" and not interval_ms and "timeout" not in values:
+            values |= self._options_lent_to_probe()
+        if with_defaults and (sets := self._resolver.defaults("op_defaults")).sets:
+            self._resolver.merge(sets, values, self.rule_input(None, name, interval_ms) if sets.has_rules else None)
+        values.pop("id", None)
+        return values
+
+    def _written_options(self, op: ResolvedOperation, name: str, interval_ms: int) -> dict[str, str]:
+        """Return the options that an `op` itself gives to an action."""
+        values: dict[str, str] = {}
+        if len(op.xml):
+            self._resolver.merge(self._resolver.sets(op.xml, META), values, self.rule_input(None, name, interval_ms))
+        values.update(attributes_of(op.xml))
+        return values
+
+    def _options_lent_to_probe(self) -> dict[str, str]:
+        monitors = self.monitors
+        timeout = min(monitors, key=lambda op: op.interval_ms).xml.get("timeout") if monitors else None
+        return {} if timeout is None else {"timeout": timeout}
 
     def operation_parameters(self, op: ResolvedOperation, name: str) -> dict[str, str]:
         """Return the parameters that an `op` adds for the action `name`, such as `OCF_CHECK_LEVEL`."""
