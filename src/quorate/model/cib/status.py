@@ -73,11 +73,19 @@ _FAILED_STATUS = frozenset(
         OP_STATUS_NO_SECRETS,
     }
 )
+# For these op-statuses, whether the operation has failed does not depend on its return code.
+_IS_FAILURE_BY_STATUS = dict.fromkeys(_FAILED_STATUS, True) | {OP_STATUS_PENDING: False, OP_STATUS_CANCELLED: False}
 
 _RESULT_ORIGIN = "do_update_resource"  # The crm-debug-origin of a completed operation, as Pacemaker writes it.
 _UNRECORDED_OPERATIONS = frozenset({"notify", "cancel", "delete", "meta-data"})
 _MIGRATIONS = frozenset({"migrate_to", "migrate_from"})
-_RELOADS = frozenset({"reload", "reload-agent"})
+# The operations that the history knows by another name, which depends on whether the agent ran to its end.
+_RECORDED_AS = {
+    ("reload", True): "start",
+    ("reload", False): "monitor",
+    ("reload-agent", True): "start",
+    ("reload-agent", False): "monitor",
+}
 
 
 def _compile_query(path: str) -> Callable[..., list[Element]]:
@@ -231,12 +239,8 @@ def is_failed_result(rc: int, status: int, transition_key: str) -> bool:
     """Return whether a result is a failure, because of its op-status or because its return code is not the expected
     one.
     """
-    if status in (OP_STATUS_CANCELLED, OP_STATUS_PENDING):
-        return False
-    if status in _FAILED_STATUS:
-        return True
-    expected_rc = expected_rc_of(transition_key)
-    return rc != (0 if expected_rc is None else expected_rc)
+    verdict = _IS_FAILURE_BY_STATUS.get(status)
+    return rc != (expected_rc_of(transition_key) or 0) if verdict is None else verdict
 
 
 def effective_rc(rc: int) -> int:
@@ -300,45 +304,69 @@ def record_result(cib: Cib, result: ActionResult, feature_set: str = FEATURE_SET
 
 def write_result(history: Element, result: ActionResult, feature_set: str) -> bool:
     """Write the records of a result into an `lrm_resource`."""
-    operation, interval_ms = result.operation, result.interval_ms
-    if operation in _RELOADS:  # A reload is recorded as a new start, or as a failed monitor.
-        operation = "start" if result.status == OP_STATUS_COMPLETE else "monitor"
+    changed = False
+    for record_id, values in _result_records(result, feature_set):
+        changed |= write_operation(history, record_id, values) if values else _drop_if_pending(history, record_id)
+    return changed
+
+
+def _drop_if_pending(history: Element, record_id: str) -> bool:
+    records = _operation_by_id(history, id=record_id)
+    pending = [record for record in records if record.get("op-status") == str(OP_STATUS_PENDING)]
+    for record in pending:
+        history.remove(record)
+    return bool(pending)
+
+
+def _result_records(result: ActionResult, feature_set: str) -> list[tuple[str, dict[str, str] | None]]:
+    """Return the new attributes of the records that a result affects, by ID. None only ends a pending record.
+
+    A result takes the place of its pending record. A failure also goes to a record that later successes leave alone,
+    and that of a recurring operation goes only there. The steps of a migration never use that record.
+    """
     is_failure = is_failed_result(result.rc, result.status, result.key)
-    values = operation_values(
-        resource=result.resource,
-        operation=operation,
-        interval_ms=interval_ms,
-        key=result.key,
-        feature_set=feature_set,
-        rc=result.rc,
-        status=result.status,
-        reason=result.reason if is_failure else "",
-        executor=result.executor,
-        call_id=result.call_id,
-    )
-    changed_at = (result.changed_at or result.started_at) if interval_ms else (result.started_at or result.changed_at)
-    values |= {
-        "last-rc-change": str(changed_at),
+    operation = _RECORDED_AS.get((result.operation, result.status == OP_STATUS_COMPLETE), result.operation)
+    values = _result_values(result, operation, feature_set, with_reason=is_failure)
+    own_id = success_record_id(result.resource, operation, result.interval_ms)
+    if not is_failure:
+        return [(own_id, values)]
+    failure_id = own_id if operation in _MIGRATIONS else f"{result.resource}_last_failure_0"
+    return [(failure_id, values), (own_id, None if result.interval_ms else values)]
+
+
+def _result_values(result: ActionResult, operation: str, feature_set: str, *, with_reason: bool) -> dict[str, str]:
+    """Return the attributes of a result's record. Their order is part of the format, which all replicas must share."""
+    localized = status_marks.localized_reason_attribute(result.localized_reason) if with_reason else {}
+    return {
+        **operation_values(
+            resource=result.resource,
+            operation=operation,
+            interval_ms=result.interval_ms,
+            key=result.key,
+            feature_set=feature_set,
+            rc=result.rc,
+            status=result.status,
+            reason=result.reason if with_reason else "",
+            executor=result.executor,
+            call_id=result.call_id,
+        ),
+        "last-rc-change": str((result.interval_ms and result.changed_at) or result.started_at or result.changed_at),
         "exec-time": str(result.execution_ms),
         "queue-time": str(result.queue_ms),
+        **migration_attributes(operation, result.migrate_source, result.migrate_target),
+        "op-digest": result.digest,
+        **(
+            {"op-force-restart": result.restart_parameters or "", "op-restart-digest": result.restart_digest}
+            if result.restart_digest is not None
+            else {}
+        ),
+        **{name: xml_text(text) for name, text in localized.items()},
+        **(
+            {"op-secure-params": result.secure_parameters or "", "op-secure-digest": result.secure_digest}
+            if result.secure_digest is not None
+            else {}
+        ),
     }
-    values |= migration_attributes(result.operation, result.migrate_source, result.migrate_target)
-    values |= {"op-digest": result.digest}
-    if result.restart_digest is not None:
-        values |= {"op-force-restart": result.restart_parameters or "", "op-restart-digest": result.restart_digest}
-    if is_failure:
-        values |= {
-            name: xml_text(value)
-            for name, value in status_marks.localized_reason_attribute(result.localized_reason).items()
-        }
-    if result.secure_digest is not None:
-        values |= {"op-secure-params": result.secure_parameters or "", "op-secure-digest": result.secure_digest}
-    changed = False
-    for record_id in _record_ids(result.resource, operation, interval_ms, is_failure):
-        changed |= write_operation(history, record_id, values)
-    if is_failure and interval_ms:
-        changed |= _drop_pending(history, success_record_id(result.resource, operation, interval_ms))
-    return changed
 
 
 def record_cancel(cib: Cib, cancel: ActionCancel) -> bool:
@@ -408,14 +436,16 @@ def operation_values(
     executor: str,
     call_id: int,
 ) -> dict[str, str]:
+    """Return the attributes with which every operation record begins, in the order of the format."""
+    key = xml_text(key)
     return {
         "operation_key": f"{resource}_{operation}_{interval_ms}",
         "operation": operation,
         "crm-debug-origin": PENDING_ORIGIN if status == OP_STATUS_PENDING else _RESULT_ORIGIN,
         "crm_feature_set": feature_set,
-        "transition-key": xml_text(key),
-        "transition-magic": f"{status}:{rc};{xml_text(key)}",
-        "exit-reason": xml_text(reason),
+        "transition-key": key,
+        "transition-magic": f"{status}:{rc};{key}",
+        "exit-reason": reason and xml_text(reason),
         "on_node": executor,
         "call-id": str(call_id),
         "rc-code": str(rc),
@@ -438,19 +468,6 @@ def success_record_id(resource: str, operation: str, interval_ms: int) -> str:
     if interval_ms or operation in _MIGRATIONS:
         return f"{resource}_{operation}_{interval_ms}"
     return f"{resource}_last_0"
-
-
-def _record_ids(resource: str, operation: str, interval_ms: int, is_failure: bool) -> tuple[str, ...]:
-    """Return the IDs of the records that a result is written to.
-
-    A migration has its own record. A failure is stored separately and, unless the operation is recurring, also as the
-    last operation.
-    """
-    success_id = success_record_id(resource, operation, interval_ms)
-    if not is_failure or operation in _MIGRATIONS:
-        return (success_id,)
-    failure_id = f"{resource}_last_failure_0"
-    return (failure_id,) if interval_ms else (failure_id, success_id)
 
 
 def write_operation(history: Element, record_id: str, values: dict[str, str]) -> bool:
