@@ -16,6 +16,7 @@ from quorate.campaigns.plan_checker import Violation, check_plan, parse_graph
 from quorate.core.scheduler import policy, schedule
 from quorate.core.scheduler.cluster import Role
 from quorate.core.scheduler.output.scores import list_score_lines
+from quorate.core.scheduler.placement import choice
 from tests.machines.previous_scheduler import plan_with_previous
 from tests.property.drawn.plans import PacemakerCrashError, run_pacemaker, without_live_marks
 from tests.property.previous import node_corrections
@@ -151,20 +152,9 @@ def _explain_partial_promotion(comparison: Comparison) -> set[Fact]:
 
 
 def _explain_self_hosting(comparison: Comparison) -> set[Fact]:
-    """Return the changes in each bundle of which the previous plan has started a container inside itself."""
-    resources = comparison.result.placement.assignments
-    bundles = {
-        rsc.parent
-        for rsc in resources
-        if rsc.replica is not None and rsc is rsc.replica.container and rsc.replica.node is not None
-        if Fact("action", f"start:{rsc.id}_start_0@{rsc.replica.node.name}") in comparison.previous_facts
-    }
-    names = {name for rsc in resources if rsc.top_with_bundle in bundles for name in (rsc.id, rsc.history_id)}
-    return {
-        fact
-        for fact, name in product(comparison.changes, names)
-        if fact.subject.startswith(f"{name} ") or f":{name}_" in fact.subject + fact.detail
-    }
+    """Return the changes that vanish if a container may choose a node inside itself."""
+    with patch.object(choice, "_is_inside", return_value=False):
+        return comparison.changes - Comparison(comparison.cib, comparison.now).changes
 
 
 def _explain_idle_scores(comparison: Comparison) -> set[Fact]:
@@ -182,6 +172,16 @@ def _explain_idle_scores(comparison: Comparison) -> set[Fact]:
         if node.remote_resource is not None and node.remote_resource.removed
     }
     return {fact for fact in comparison.changes if fact.subject in subjects} | (bans & comparison.facts)
+
+
+def _explain_withdrawn_group(comparison: Comparison) -> set[Fact]:
+    """Return the promotion scores of groups without a node, if only the node that the line names has changed."""
+    placement, explained = comparison.result.placement, set()
+    for group in placement.promotion_scores:
+        lines = {fact for fact in comparison.changes if fact.subject == f"{group.id} promotion score"}
+        if group.children and not placement.nodes_of(group) and len(lines) == 2:
+            explained |= lines if len({fact.detail.split()[-1] for fact in lines}) == 1 else set()
+    return explained
 
 
 CORRECTIONS = (
@@ -234,6 +234,11 @@ CORRECTIONS = (
         partial(_explain_by_rule, "idle_capacity"),
     ),
     Correction(
+        "blocked-restart",
+        "A restart that cannot begin does not stop what is colocated with the resource.",
+        partial(_explain_by_rule, "blocked_restart"),
+    ),
+    Correction(
         "awaited-collective",
         "An order with a minimum waits until a group or clone has started.",
         partial(_explain_by_rule, "awaited_collective"),
@@ -253,6 +258,7 @@ CORRECTIONS = (
         "A service on a disconnected remote node does not start elsewhere without a stop or a fencing.",
         _explain_unstopped_remote,
     ),
+    Correction("withdrawn-group", "A cloned group that gets no node is shown as inactive.", _explain_withdrawn_group),
     Correction("self-hosting", "A container is not placed on the node inside itself.", _explain_self_hosting),
     Correction(
         "idle-score",

@@ -13,10 +13,10 @@ from quorate.core.scheduler.placement import Restrictions, place, wishes
 from quorate.model.values import INFINITY
 from quorate.tools.explain.causes import explain_placement
 from quorate.tools.explain.text import format_lines
-from tests.build import NOW, attribute_set, clone, meta, primitive
+from tests.build import NOW, attribute_set, clone, meta, op, operations, primitive
 
 from .colocated_clones_helpers import colocated
-from .policy_helpers import FAILED, PROMOTED, STARTED, STOPPED, Calls, add_attributes, build, ran
+from .policy_helpers import FAILED, MONITORED, PROMOTED, STARTED, STOPPED, Calls, add_attributes, build, ran
 from .stepping_helpers import location
 
 
@@ -261,3 +261,32 @@ def test_on_fail_stop_bans_the_other_instances_only_where_they_have_a_score():
         clone("as", primitive("a", operations)) + bundle(1).replace('"a"', '"b"'), n1=ran("a", STARTED | FAILED)
     )
     assert Placed(root).scores["a:1"] == [-INFINITY, -INFINITY]
+
+
+def test_two_containers_are_not_placed_inside_each_other():
+    bans = location("box", "n1", "-INFINITY") + location("box", "n2", "-INFINITY")
+    nodes = Placed(build(bundle(2), location("box", "box-0", 50) + location("box", "box-1", 50) + bans)).nodes
+    assert (nodes["box-podman-0"], nodes["box-podman-1"]) != ("box-1", "box-0")
+
+
+def test_an_attraction_to_a_role_counts_even_if_it_opens_no_node():
+    resources = clone("as", meta("as", promotable="true") + primitive("a")) + primitive("b")
+    constraints = colocated("b", "as", "10", 'with-rsc-role="Promoted"')
+    root = build(resources, constraints + location("b", "n1", -20) + location("b", "n2", -20))
+    assert Placed(add_attributes(root, "n1", {"master-a": "10"})).scores["b"] == [-10, -20]
+
+
+def test_a_failure_that_does_not_block_pins_nothing():
+    root = build(primitive("a"), n1=ran("a", STARTED, MONITORED | FAILED), n2=ran("a", STOPPED | FAILED))
+    assert Placed(root).scores["a"][0] == 0
+
+
+@pytest.mark.parametrize(("monitor_rc", "is_promoted"), [(8, True), (9, False)])
+def test_a_blocked_primary_supports_no_promotion(monitor_rc, is_promoted):
+    monitor = operations(op("a", on_fail="block", role="Promoted"))
+    resources = clone("as", meta("as", promotable="true") + primitive("a", monitor))
+    resources += clone("bs", meta("bs", promotable="true") + primitive("b"))
+    constraints = colocated("bs", "as", "INFINITY", 'rsc-role="Promoted" with-rsc-role="Promoted"')
+    history = ran("a", PROMOTED, MONITORED | {"rc": monitor_rc, "target": 8}) + ran("b", STARTED)
+    placed = Placed(add_attributes(build(resources, constraints, n1=history), "n1", {"master-a": "5", "master-b": "5"}))
+    assert (placed.placement.role_of(placed.cluster.resource_by_id["bs"]) is Role.PROMOTED) == is_promoted

@@ -117,7 +117,9 @@ def _list_pinning_nodes(rsc: Resource) -> Iterable[Node]:
         culprits += [node for node in rsc.running_on if node.pending and not rsc.is_arriving_on(node)]
         is_doubled = any(len(part.running_on) > 1 for part in primitives_below(rsc.parent or rsc))
         if not (is_doubled and rsc.multiple_active is MultipleActive.BLOCK):
-            culprits += [failure.node for failure in rsc.failures]
+            may_block = any(op.xml.get("on-fail") == "block" for op in rsc.configured_operations)
+            failed_stops = [failure for failure in rsc.failures if failure.task == "stop" and not may_block]
+            culprits += [failure.node for failure in failed_stops or rsc.failures]
     elif not culprits or not is_true(rsc.meta.get("is-managed"), True) or is_true(rsc.meta.get("maintenance")):
         return rsc.running_on
     return dropwhile(lambda node: node not in culprits, rsc.running_on)

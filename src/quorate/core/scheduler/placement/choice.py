@@ -30,8 +30,9 @@ def choose(decisions: Decisions, demands: Demands, rsc: Resource, favourite: Nod
         return Choice(current, rsc.role, reported) if current else nowhere, scores.note(Cause.UNMANAGED)
     if cluster.stop_all:
         return nowhere, scores.note(Cause.OPTION, "stop-all-resources")
-    if (replica := rsc.replica) and rsc is replica.container and replica.node and replica.node in scores.by_node:
-        scores = scores.ban([replica.node], Cause.OPTION, "container")  # A location can name the node inside it.
+    if rsc.replica and rsc is rsc.replica.container:  # A location can name the nodes inside it.
+        inner_nodes = [node for node in scores.by_node if _is_inside(decisions, node, rsc)]
+        scores = scores.ban(inner_nodes, Cause.OPTION, "container")
     if cluster.options.placement_strategy != "default":
         fits = demands.measure_fits(decisions, rsc, decisions.open_nodes(scores.by_node))
         required = max([Fit.PRIMITIVE, *fits.values()])
@@ -43,6 +44,16 @@ def choose(decisions: Decisions, demands: Demands, rsc: Resource, favourite: Nod
     node = _pick_node(decisions, rsc, scores.by_node, favourite)
     role = min(rsc.role_limit, rsc.role) if is_frozen(cluster) else rsc.role_limit
     return nowhere if node is None else Choice(node, role, reported), scores
+
+
+def _is_inside(decisions: Decisions, node: Node | None, container: Resource) -> bool:
+    """Return whether the node is the container's own, or that of another container that is placed inside it."""
+    while node and node.remote_resource and (replica := node.remote_resource.replica):
+        if replica.container is container:
+            return True
+        is_chosen = replica.container not in decisions.problem.unmanaged  # The chosen nodes never form a cycle.
+        node = decisions.node_of(replica.container) if is_chosen else None
+    return False
 
 
 def _pick_node(decisions: Decisions, rsc: Resource, table: ScoreTable, favourite: Node | None) -> Node | None:

@@ -143,5 +143,5 @@ def _rate_all_hosts(decisions: Decisions, colocation: Colocation) -> _Effect:
             passes_score = is_by_role(colocation) and lead not in decisions.problem.unmanaged
             terms[site] = decisions.scores[lead].by_node[node] if passes_score else 0
     # An instance that cannot be promoted may still run.
-    is_strict = colocation.mandatory and colocation.dependent_role is not Role.PROMOTED
+    is_strict = (colocation.mandatory or colocation.score > 0) and colocation.dependent_role is not Role.PROMOTED
     return _Effect(terms, -INFINITY if is_confined else 0, is_strict)

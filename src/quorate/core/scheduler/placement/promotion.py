@@ -205,6 +205,8 @@ def _list_colocation_terms(decisions: Decisions, colocation: Colocation, node: N
         hosts = find_hosts(decisions, colocation)
         neighbours = hosts.get(node, [])
         if is_by_role(colocation) and is_for_promoted:
+            if colocation.score > -INFINITY:  # A blocked instance supports no promotion, but may still rule one out.
+                hosts = {host: own for host, own in hosts.items() if not decisions.problem.unreliable.issuperset(own)}
             yield reward if site_of(node, colocation) in [site_of(host, colocation) for host in hosts] else penalty
             return
         units = (

@@ -5,19 +5,23 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from ..cluster import CLONE, GROUP, PRIMITIVE, Cluster, Node, Resource
-from ..cluster.queries import instances_of, is_active_now
+from ..cluster.queries import instances_of, is_active_now, primitives_below
 from ..constraints.inheritance import as_primary
+from ..order.edges import BLOCKS
 from ..order.phases import work_of
 from ..order.plan import Plan
 from ..order.providers import find_kept_providers
 from ..placement import Restrictions
+from ..placement.base import is_frozen
 from . import Draft
 
 
 def keep_providers(draft: Draft) -> Restrictions:
-    """Block the providers that would have to stop beneath a blocked resource."""
+    """Block the providers that would have to stop beneath a blocked resource, or that cannot restart."""
     plan, places = draft.plan, find_kept_providers(draft.cluster, draft.constraints)
     names = {rsc.id for rsc, node in places if plan.steps.find(rsc, "stop", node) in plan.needed}
+    if draft.cluster.policy.blocked_restart and plan.impossible and names <= draft.restrictions.kept:
+        names = {rsc.id for rsc in draft.constraints.by_primary if _has_futile_restart(draft, rsc)}
     return replace(draft.restrictions, kept=draft.restrictions.kept | names)
 
 
@@ -28,24 +32,50 @@ def ban_futile_instances(draft: Draft) -> Restrictions:
 
 
 def free_idle_capacity(draft: Draft) -> Restrictions:
-    """Ban what cannot start from the nodes on which a running service has to stop for lack of room."""
+    """Ban what cannot start from the nodes on which a running service has to stop for lack of room.
+
+    An instance that lacks its interleaved provider also yields its room to a service that has yet to start.
+    """
     cluster, placement, plan = draft.cluster, draft.placement, draft.plan
     is_waiting = not cluster.has_quorum or any(node.unclean or node.pending for node in cluster.nodes)
+    is_waiting = is_waiting and not is_frozen(cluster)  # A frozen partition is to keep what it runs.
     if not cluster.policy.idle_capacity or cluster.options.placement_strategy == "default" or is_waiting:
         return draft.restrictions
-    crowded = {
-        node
+    withdrawn = {part: gap for gap in draft.gaps for part in primitives_below(gap.instance) if part.utilization}
+    shortages = [
+        (rsc, node)
         for rsc, assignment in placement.assignments.items()
-        for node in rsc.running_on
-        if assignment.node is None and rsc.utilization and assignment.reported_scores.get(node, -1) >= 0
-    }
+        if assignment.node is None and rsc.utilization and rsc not in withdrawn
+        for node, score in assignment.reported_scores.items()
+        if score >= 0
+    ]
+    crowded = {node for rsc, node in shortages if node in rsc.running_on}
     bans = set(draft.restrictions.futile_bans)
+    for gap in withdrawn.values():
+        if gap.clone.kind is CLONE and any(node is gap.node and rsc.top is not gap.clone for rsc, node in shortages):
+            bans.add((gap.clone.id, gap.node.name))
     for rsc in cluster.resources if crowded else ():
-        starts = work_of(plan.steps, rsc, "start") if rsc.kind in (PRIMITIVE, GROUP) else ()
+        starts = work_of(plan.steps, rsc, "start") if rsc.kind in (PRIMITIVE, GROUP, CLONE) else ()
         if all(start in plan.impossible for start in starts):
             users = (start for start in starts if start.resource and start.resource.utilization and not start.is_pseudo)
             bans.update((rsc.id, start.node.name) for start in users if start.node and start.node in crowded)
     return replace(draft.restrictions, futile_bans=frozenset(bans))
+
+
+def _has_futile_restart(draft: Draft, rsc: Resource) -> bool:
+    """Return whether a healthy primitive cannot stop for a restart in place, which only stops its dependents."""
+    plan = draft.plan
+    if rsc.kind is not PRIMITIVE or rsc.parent or rsc.failed or len(rsc.running_on) != 1:
+        return False
+    stop, start = (plan.steps.find(rsc, task, rsc.running_on[0]) for task in ("stop", "start"))
+    cause = plan.impossible.get(start) if start else None
+    if cause is None or cause.kind is not BLOCKS or cause.first is not stop:
+        return False
+    successors = (edge.then for edge in plan.edges if edge.first is stop)
+    if any(step.task in ("stop", "demote") and step in plan.needed for step in successors):
+        return False  # To block it would hold up a provider's recovery.
+    dependents = (tie.dependent for tie in as_primary(draft.constraints, rsc) if tie.mandatory and tie.score > 0)
+    return any(plan.is_taken(step) for dependent in dependents for step in work_of(plan.steps, dependent, "stop"))
 
 
 def _ban_unsupported(draft: Draft) -> set[tuple[str, str]]:

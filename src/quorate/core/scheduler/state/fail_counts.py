@@ -83,8 +83,9 @@ def drop_expired(tallies: Tallies, rsc: ResourceTally, node: NodeTally, entries:
     now, total, lifetime_ms = tallies.cluster.now, count_failures(tallies, rsc, node), _find_lifetime_ms(rsc)
     expiries = {entry: time for entry in entries if (time := _find_entry_expiry(entry, lifetime_ms)) is not None}
     unexpected = [entry for entry in expiries if entry.rc != entry.target_rc]
-    for entry in unexpected:
-        tallies.reader.request_recheck(expiries[entry])
+    for entry in entries:
+        if entry.rc != entry.target_rc:
+            tallies.reader.request_recheck(_find_entry_expiry(entry, rsc.settings.failure_timeout_ms))
     if _awaits_recovery(tallies, rsc, node, entries):
         if total.is_expired:
             node.fail_counts = {**node.fail_counts, count_name(rsc): FailCount(total.count, now)}

@@ -7,8 +7,6 @@ Source: docs/dev/scheduler/state.md, "Verdicts" and "Migrations".
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 from ..cluster import Entry, Role
 from ..cluster.healing import has_default_recovery
 from .entries import History, Result, classify, is_in_flight, is_last_failure
@@ -36,7 +34,7 @@ def judge_history(tallies: Tallies, rsc: ResourceTally, node: NodeTally, history
     effects: list[tuple[Entry, Effect]] = []
     for entry in entries:
         result = classify(entry, rsc.settings.managed, rsc.slot.number >= 0 and rsc.slot.top.parent is not None)
-        if result is Result.PENDING and _has_failed_already(entry, entries):
+        if result is Result.PENDING and _has_failed_already(entry, effects):
             continue
         if result >= Result.SOFT:
             effect = find_failure_effect(entry, result, _describe(tallies, rsc, node))
@@ -69,8 +67,8 @@ def _describe(tallies: Tallies, rsc: ResourceTally, node: NodeTally) -> Circumst
     )
 
 
-def _has_failed_already(pending: Entry, entries: Sequence[Entry]) -> bool:
-    """Return whether a failure was recorded for the pending operation without replacing its entry."""
+def _has_failed_already(pending: Entry, earlier: Effects) -> bool:
+    """Return whether a failure that counts was recorded for the pending operation without replacing its entry."""
     return (
         not is_in_flight(pending)
         and pending.last_change is not None
@@ -78,7 +76,8 @@ def _has_failed_already(pending: Entry, entries: Sequence[Entry]) -> bool:
             other.key == pending.key
             and (other.last_change or 0) >= pending.last_change
             and classify(other) >= Result.SOFT
-            for other in entries[: entries.index(pending)]
+            for other, effect in earlier
+            if not effect.is_ignored
         )
     )
 

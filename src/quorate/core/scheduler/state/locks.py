@@ -26,7 +26,9 @@ def settle_locks(tallies: Tallies, is_planning: bool) -> None:
         new = _find_new_lock(rsc, now) if is_running and not valid else {}
         in_force = new if is_running or is_exempt else valid
         rsc.lock = next(reversed(in_force.items()), None)
-        tallies.expired_locks += [(rsc, node) for node in recorded if is_running or node not in valid]
+        ended = (node for node in recorded if is_running or node not in valid)
+        # The history goes with the lock, and may be the only record of a copy that no probe can find again.
+        tallies.expired_locks += [(rsc, node) for node in ended if node.online or node not in rsc.running_on]
         for since in (valid | new).values() if limit else ():
             tallies.reader.request_recheck(since + limit + 1)
 
