@@ -27,6 +27,10 @@ RUNNING_GUEST = ran("vm", STARTED) + connected("guest", STARTED)
 NO_GUEST = ran("vm", ABSENT) + connected("guest", ABSENT)
 
 
+def group(name, members):
+    return f'<group id="{name}">{members}</group>'
+
+
 def banned(rsc, *nodes):
     return "".join(f'<rsc_location id="{rsc}-{node}" rsc="{rsc}" node="{node}" score="-INFINITY"/>' for node in nodes)
 
@@ -120,3 +124,39 @@ def test_no_cancellation_is_sent_through_a_lost_host():
     status = {"n2": connected("far", STARTED), "states": {2: LOST}, "quorum": False}
     root = build(POWER + FAR + primitive("a"), **status, **FENCING)
     assert "a cancel far" not in Calls(add_remote(root, "far", ran("a", STARTED, MONITORED)))
+
+
+def test_a_provider_stops_after_the_probes_in_a_group_that_cannot_stop():
+    resources = primitive("a") + group("g", primitive("b", meta("b", is_managed="false")))
+    order = '<rsc_order id="o" first="a" then="g" kind="Optional"/>'
+    calls = Calls(build(resources, order + banned("a", "n1"), n1=ran("a", STARTED) + ran("b", STARTED)))
+    assert calls.in_order("b probe n2", "a stop n1")
+
+
+def test_the_dependents_of_a_contained_resource_stop_after_the_probe_of_its_container():
+    resources = primitive("a") + primitive("b", meta("b", container="a")) + clone("upper", primitive("c"))
+    constraints = ordered("b", "upper") + banned("a", "n1", "n2") + banned("b", "n1", "n2")
+    calls = Calls(build(resources, constraints, n1="".join(ran(name, STARTED) for name in "abc")))
+    assert calls.in_order("a probe n2", "c stop n1")
+
+
+def test_a_refreshed_member_of_a_cloned_group_gets_an_unreachable_remote_node_fenced():
+    resources = POWER + FAR + clone("c", group("g", primitive("a")))
+    root = build(resources, banned("far", "n1", "n2"), n1=connected("far", STOPPED), **FENCING)
+    assert Calls(add_remote(root, "far", ran("a", sought="true"))).in_order("reboot far", "a start n1")
+
+
+def test_a_fenced_remote_node_is_unfenced_once_it_is_connected_again():
+    resources = primitive("f", meta("f", provides="unfencing"), "stonith:fence_x") + FAR + primitive("a")
+    constraints = banned("a", "n1", "n2") + banned("far", "n2")
+    before, after = (build(resources, constraints, n1=connected("far", last), **FENCING) for last in (STOPPED, STARTED))
+    assert "a start far" not in Calls(add_remote(before, "far", node_fenced="1"))
+    assert Calls(add_remote(after, "far", node_fenced="0")).in_order("on far", "a start far")
+
+
+def test_an_interrupted_guest_is_not_taken_for_the_node_of_a_probed_resource():
+    resources = MACHINE + primitive("a") + clone("upper", primitive("b"), interleave="true")
+    constraints = ordered("a", "upper") + banned("a", "n1", "n2", "guest") + banned("upper", "n2")
+    histories = ran("vm", STARTED) + connected("guest", sought="true") + ran("b", STARTED)
+    root = build(resources, constraints + banned("vm", "n2"), n1=histories, n2=NO_GUEST)
+    assert Calls(add_remote(root, "guest", ran("b", STARTED), in_ccm="true")).in_order("a probe n2", "b stop n1")

@@ -161,7 +161,7 @@ class _Rules:
 
     def _rank_by_load(self, node: Node) -> tuple[bool, int, str]:
         """Return a key by which the likeliest node for a resource without one sorts first."""
-        return node.maintenance, self._loads[node], node.name
+        return node.maintenance or node.is_guest_interrupted, self._loads[node], node.name
 
     def _list_dependents(self, effect: _Effect) -> list[_Effect]:
         dependents = self._dependents.get((effect.rsc, effect.kind), ())
@@ -186,7 +186,11 @@ def _list_restarts(
         if order.is_dependency and not order.firsts_min and order.then_task in _UNDOING_TASK and not stops_anyway:
             yield (order.first, order.first_task), (order.then, order.then_task)
     for rsc in cluster.all_resources:
-        pairs = [(rsc, inner) for inner in list_contents(rsc) if not _stops_anyway(placement, inner)]
+        pairs = [
+            (rsc, inner)
+            for inner in list_contents(rsc)
+            if is_wanted(placement, inner) or not inner.is_remote_connection
+        ]
         if rsc.kind is GROUP and is_ordered(rsc):
             pairs += pairwise(rsc.children)
             yield from (((first, "promote"), (then, "promote")) for first, then in pairwise(rsc.children))

@@ -102,15 +102,27 @@ def _list_beginnings(plan: Plan, rsc: Resource, task: str) -> list[Step]:
     return plan.taken(rsc, task) + (plan.taken(rsc, "migrate_to") if task in ("start", "stop") else [])
 
 
+def _is_unstoppable(plan: Plan, rsc: Resource) -> bool:
+    """Return whether a member keeps this group from stopping, or no instance of this clone could stop."""
+    if rsc.kind is GROUP and not any(stop in plan.impossible for stop in work_of(plan.steps, rsc, "stop")):
+        return False
+    if rsc.top.kind is not CLONE:
+        return rsc.kind is GROUP
+    active = [stops for instance in rsc.top.children if (stops := work_of(plan.steps, instance, "stop"))]
+    return bool(active) and all(any(stop in plan.impossible for stop in stops) for stops in active)
+
+
 def _pair_members(constraints: Constraints, plan: Plan, probes: Sequence[Step]) -> Iterator[tuple[Step, Step]]:
-    """Yield the probes in a refreshed collective or an idle clone with what is ordered after its stop."""
+    """Yield the probes in a refreshed, idle or unstoppable collective with what is ordered after its stop."""
+    parents = {probe.resource.parent for probe in probes if probe.resource is not None}
+    unstoppable = {rsc for rsc in parents if rsc is not None and _is_unstoppable(plan, rsc)}
     by_collective: dict[Resource, list[Step]] = {}
     for probe in probes:
         rsc, node = probe.resource, probe.node
         if rsc is not None and node is not None and not plan.inputs[probe]:
             top = rsc.top_with_bundle
             is_idle_clone = (top.kind is BUNDLE or is_plain_clone(top)) and not top.running_on
-            if is_refreshed(rsc, node) or (is_idle_clone and rsc in instances_of(top)):
+            if is_refreshed(rsc, node) or rsc.parent in unstoppable or (is_idle_clone and rsc in instances_of(top)):
                 by_collective.setdefault(top, []).append(probe)
     followers: dict[tuple[Resource, str], list[tuple[Resource, str]]] = {}
     for order in constraints.orders if by_collective else ():
