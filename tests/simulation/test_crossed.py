@@ -1,6 +1,7 @@
 """The campaign `quorate simulate --crossed`: its draws, its report, its rule about resets, and its mutants."""
 
 import contextlib
+from unittest.mock import patch
 
 import pytest
 
@@ -16,6 +17,7 @@ from quorate.simulation.faults.surroundings import RemoteNodeCut
 from quorate.simulation.world import Violation
 from tests.simulation import hash_seeds
 from tests.simulation.crossed_cluster import form_cluster
+from tests.simulation.regressions import assert_catches
 
 USUAL = ("watchdog", "token-1s", "time-auto", "views", "at-rest")
 # `make planted-crossed` finds the mutants without this help.
@@ -128,4 +130,5 @@ def test_a_seed_gives_the_same_run_under_any_hash_seed():
 
 
 def test_a_guest_may_restart_after_its_source_has_lost_quorum_and_given_up_the_migration():
-    assert run_seed(6018, run_crm).violation == ""
+    mutant = patch("quorate.campaigns.service_rules.causes._CauseSearch._is_abandoned_arrival", return_value=False)
+    assert_catches(mutant, lambda: run_seed(6018, run_crm).violation, "stopped-in-vain")

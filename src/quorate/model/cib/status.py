@@ -1,5 +1,4 @@
-# Derived from Pacemaker (pcmk_sched_actions.c, actions.c): write_result, operation_values, _record_ids,
-# is_failed_result.
+# Derived from Pacemaker (pcmk_sched_actions.c, actions.c): write_result, operation_values, is_failed_result.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Read and write the status section in Pacemaker's format: node states, operation history, transient attributes and
 fail counts.
