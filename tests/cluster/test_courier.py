@@ -91,6 +91,7 @@ def test_a_node_gets_the_secrets_that_were_set_while_it_was_offline(live: Live) 
         return result[0] == 0 and result[1] == "secondthird"
 
     until(retrying(knows), "n3 has the new values")
+    wait_until_idle(live.stack, live.lab)  # The probe on n3 still reads both secrets.
     live.ok("cibsecret", "delete", "d", "other", node="n2")
     assert [live.run("ls", f"{SECRETS}/d/other", node=node)[0] for node in NODES] == [2, 2, 2]
 
