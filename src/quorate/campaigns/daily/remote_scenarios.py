@@ -171,6 +171,7 @@ def remote_decides(day: SimulatedDay) -> str:
         or not day.wait_healthy()
         or "site" not in remote_node.machine.services
         or remote_node.daemon is None
+        or not remote_node.daemon.host
     ):
         return ""
     host = remote_node.daemon.host
@@ -216,6 +217,8 @@ def remote_private(day: SimulatedDay) -> str:
     """
     remote_node, member = _reachable_remote(day), day.pick_node(joined=True)
     if remote_node is None or remote_node.daemon is None or member is None or not day.wait_healthy():
+        return ""
+    if not remote_node.daemon.host:  # The cluster counts as healthy while an interrupted session may still resume.
         return ""
     serial, request = day.cluster.new_request("private")
     attribute_name = f"pingd-{serial}"
