@@ -12,6 +12,7 @@ import msgspec
 from quorate.model.cib.document import Element
 from quorate.model.cib.holdings import ARRIVING_FROM_ATTRIBUTE, HOLDING_ATTRIBUTE, RETURN_AWAITED_ATTRIBUTE
 from quorate.model.cib.resolved import Resolver, builtin_node_attributes
+from quorate.model.cib.status_marks import is_awaiting_probe
 from quorate.model.cib.update_marks import drained_node
 from quorate.model.return_codes import OP_STATUS_NOT_CONNECTED
 from quorate.model.values import is_true
@@ -146,6 +147,16 @@ class Cluster:
                 if resource in active and any(history.has_failed for history in active.values()):
                     return True
         return False
+
+    def unsearched_remotes(self, resource: str) -> list[str]:
+        """Return the disconnected remote nodes where the resource may have been active when its history was cleared."""
+        return [
+            node.name
+            for node in self.nodes.values()
+            if node.is_remote and not node.container and node.presence is Presence.OFFLINE
+            for instance, history in self._parse_histories(node)
+            if instance.resource == resource and is_awaiting_probe(history.xml)
+        ]
 
     def _read_nodes(self) -> dict[str, Node]:
         entries = {entry.get("uname", ""): entry for entry in self.cib.iterfind("configuration/nodes/node")}

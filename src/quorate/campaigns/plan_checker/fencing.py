@@ -7,7 +7,7 @@ from quorate.model.cib.status_marks import RETRY_COUNT_ATTRIBUTE
 
 from .cluster import Cluster, Presence
 from .history import History
-from .placement import is_frozen, loss_policies
+from .placement import is_frozen, is_unmanaged, loss_policies
 from .plan import Plan
 from .state import Instance, Role
 from .verdict import Rule, Verdict
@@ -56,6 +56,8 @@ def is_fencing_due(cluster: Cluster, name: str) -> bool:
     node = cluster.nodes[name]
     if not (cluster.has_fence_device and cluster.options.stonith_enabled and cluster.has_quorum) or node.is_awaited:
         return False
+    if not _manages_anything(cluster):
+        return False  # As in Pacemaker, there is then nothing that a fencing would allow to recover.
     managed = [
         history
         for instance, history in cluster.histories.items()
@@ -67,6 +69,14 @@ def is_fencing_due(cluster: Cluster, name: str) -> bool:
         )
         return (bool(managed) or not may_be_idle) and not (node.is_remote and not _is_connection_managed(cluster, name))
     return node.presence is Presence.ONLINE and (node.has_flag("terminate") or any(map(_has_failed_stop, managed)))
+
+
+def _manages_anything(cluster: Cluster) -> bool:
+    return any(
+        not is_unmanaged(cluster, Instance(id, node))
+        for id in cluster.resources
+        for node in cluster.active_nodes(id) or cluster.nodes
+    )
 
 
 def _is_connection_managed(cluster: Cluster, name: str) -> bool:

@@ -134,11 +134,18 @@ def _judge_executor(plan: Plan, step: Step) -> Finding:
     if node.is_remote:
         if not During(plan, step).ready_nodes(node.name, Role.STARTED):
             return f"can get a {step.operation} while the node is not connected"
-    elif node.presence is not Presence.ONLINE:
+    elif node.presence is not Presence.ONLINE and not _empties_joining_node(plan, step):
         return f"gets a {step.operation} although the node is {node.presence.value}"
     elif not all(plan.is_before(step, end) for end in plan.find_steps("", "fence", "do_shutdown", node=node.name)):
         return f"can get a {step.operation} after the node is shut down or fenced"
     return None
+
+
+def _empties_joining_node(plan: Plan, step: Step) -> bool:
+    """Return whether the step serves the shutdown of a joining node. As in Pacemaker, it need not wait for the join."""
+    node = plan.cluster.nodes[step.instance.node]
+    is_leaving = node.presence is Presence.JOINING and node.has_flag("shutdown")
+    return is_leaving and plan.cluster.options.stonith_enabled and step.operation in ("demote", "stop")
 
 
 def _judge_life_cycle(plan: Plan, step: Step) -> Finding:

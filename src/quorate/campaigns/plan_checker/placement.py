@@ -177,6 +177,7 @@ def _has_lasting_failure(cluster: Cluster, resource: Resource, node: Node) -> bo
     return any(
         failure.record.rc == OCF_NOT_CONFIGURED
         or failure.on_fail == "stop"
+        or (failure.on_fail == "fence" and not cluster.options.stonith_enabled)
         or (name == node.name and failure.record.is_hard_error)
         for name, history in cluster.histories_of(resource.id).items()
         for failure in history.failures

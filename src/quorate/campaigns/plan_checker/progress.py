@@ -20,6 +20,7 @@ from .placement import (
     is_in_foreign_bundle,
     is_satisfied,
     is_shutdown_locked,
+    is_unmanaged,
     location_score,
     nodes_in_role,
     promotion_score,
@@ -142,8 +143,10 @@ def _judge_missing(plan: Plan, state: State, resource: Resource, role: Role) -> 
 
 def _is_available(plan: Plan, state: State, name: str) -> bool:
     node = plan.cluster.nodes[name]
-    if node.is_remote:
-        return bool(state.ready_nodes(name, Role.STARTED))
+    if node.is_remote:  # It is in maintenance while its connection is unmanaged.
+        return any(
+            not is_unmanaged(plan.cluster, Instance(name, host)) for host in state.ready_nodes(name, Role.STARTED)
+        )
     return node.presence is Presence.ONLINE and not plan.is_doomed(name)
 
 
@@ -181,6 +184,8 @@ def _find_doubt(plan: Plan, state: State, instance: Instance, role: Role) -> Fin
         return Unjudged.NEXT_PLAN  # A remote node that was fenced gets nothing until it is connected.
     if cluster.awaits_remote_stop(resource.id):
         return Unjudged.NEXT_PLAN  # A start would make a second copy.
+    if any(plan.find_steps(name, "start") for name in cluster.unsearched_remotes(resource.id)):
+        return Unjudged.NEXT_PLAN  # Only a probe over the new connection shows whether it still runs there.
     for need in configuration.needs[resource.id]:
         has_provider = any(Instance(id, instance.node) in state.phases for id in need.providers)
         if role is Role.STARTED and need.role is Role.PROMOTED and need.is_local and not has_provider:
