@@ -52,6 +52,7 @@ PACEMAKER = {
         "'test-primitive' overrides 'is-managed' of its clone 'test-clone', so the change goes to 'test-primitive'",
 }  # fmt: skip
 CRMSH = {
+    "due to unrunnable ms-st notified": "due to unrunnable ms-st promoted",
     "referenced node nosuch does not exist":
         "the cluster has no node nosuch; check the name with `crm node show`",
     "target nodex not a node":

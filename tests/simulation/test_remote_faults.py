@@ -187,7 +187,7 @@ def test_a_guest_that_leaves_during_a_refresh_is_drained():
         cluster.wait(10 * SECOND)
         assert_drained(cluster)
 
-    assert_catches(without_rule("usable_connection"), scenario, "two-owners")
+    assert_catches(without_rule("usable_connection"), scenario, "not drained")
 
 
 def test_a_remote_node_that_is_deleted_during_a_refresh_is_drained():

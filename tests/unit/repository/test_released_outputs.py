@@ -17,7 +17,9 @@ CORRECTIONS = {
         r" (harmless.frozen|unknown.change-by-force)$": "These partitions can now change the configuration.",
         r"/why .nodes.moves.said.fields reasons.rc": "A client would offer the command twice. `reasons` has the code.",
     },
-    "0.3.0": {},
+    "0.3.0": {
+        r"its stop has failed: \S+/why \S+ why.best$": "The node of a failed stop has -INFINITY, and is not the best.",
+    },
 }
 
 
