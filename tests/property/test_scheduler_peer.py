@@ -17,23 +17,22 @@ from msgspec.structs import replace
 
 from quorate.campaigns import scheduler_mutants
 from quorate.core.scheduler import schedule
-from quorate.core.scheduler.facts.nodes import is_quorate_cib
+from quorate.core.scheduler.policy import PACEMAKER, QUORATE
 from tests.property.drawn.campaign import judge_input
 from tests.property.drawn.comparison import compare
 from tests.property.drawn.differences import DIFFERENCES
 from tests.property.drawn.inputs import NOW, draw_input
-from tests.property.drawn.plans import PEER, without_live_marks
+from tests.property.drawn.plans import needs_peer, without_live_marks
 
 SEEDS = range(1, 151)
 
 cached_input = cache(draw_input)
-needs_peer = pytest.mark.skipif(not PEER.exists(), reason="Pacemaker 3 is missing: run tests/machines/pacemaker3.sh")
 
 
 def test_an_input_is_a_live_clusters_cib_until_its_marks_are_removed() -> None:
     cib = cached_input(1).cib
-    assert is_quorate_cib(schedule(cib, NOW).working_set)
-    assert not is_quorate_cib(schedule(without_live_marks(cib), NOW).working_set)
+    assert schedule(cib, NOW).cluster.policy is QUORATE
+    assert schedule(without_live_marks(cib), NOW).cluster.policy is PACEMAKER
 
 
 @needs_peer

@@ -13,7 +13,8 @@ from quorate.analysis.proof.configured import read_services
 from quorate.core.quorum.stop_timeouts import clean_stop_ms, stop_timeout_ms
 from quorate.core.remotes.rights import TRUSTED_META_ATTRIBUTE, is_trusted
 from quorate.core.scheduler import unpack
-from quorate.core.scheduler.facts.operations import operation_parameters, operation_settings
+from quorate.core.scheduler.cluster.digests import operation_parameters
+from quorate.core.scheduler.cluster.queries import operation_settings
 from quorate.diagnosis.doctor.facts import planned_promises
 from quorate.model.cib import Cib, options_at, validate
 from quorate.model.cib.start_requirements import requires_nothing
@@ -47,16 +48,16 @@ def configuration(speller: Speller) -> Cib:
 
 
 def meaning(cib: Cib) -> dict[str, object]:
-    ws = unpack(cib.root, NOW)
+    cluster = unpack(cib.root, NOW)
     return {
         "calls": {
             (rsc.id, node.name, task): (
-                operation_parameters(ws, rsc, node, task, interval_ms),
-                operation_settings(ws, rsc, node, task, interval_ms).timeout_ms,
+                operation_parameters(rsc, node, task, interval_ms),
+                operation_settings(rsc, node, task, interval_ms).timeout_ms,
             )
-            for rsc in ws.all_resources
+            for rsc in cluster.all_resources
             if rsc.agent_type
-            for node in ws.nodes
+            for node in cluster.nodes
             for task, interval_ms in (("start", 0), ("stop", 0), ("monitor", 0), ("monitor", 10_000))
         },
         "devices": [(read_devices(cib, node, NOW), disabled_devices(cib, node, NOW)) for node in (None, "n1")],

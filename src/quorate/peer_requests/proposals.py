@@ -3,23 +3,26 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import TYPE_CHECKING
 
 import msgspec
 
-from quorate.core.scheduler import WorkingSet
 from quorate.model.readiness import Candidate, CouldStart, Look, ParameterTrial, Readiness
 from quorate.model.sentences import say
+
+if TYPE_CHECKING:  # Until its reload, an earlier release runs this file with its own scheduler.
+    from quorate.core.scheduler import Cluster
 
 
 def validate_proposals(
     request: CouldStart,
     plan: Look,
-    working_set: WorkingSet,
+    cluster: Cluster,
     describe: Callable[..., Candidate],
     run_check: Callable[[Look], Readiness],
 ) -> Readiness:
     """Return the verdicts on the proposals for this node. Only the agent of a resource that runs here is asked."""
-    node = working_set.node_by_name.get(plan.node)
+    node = cluster.node_by_name.get(plan.node)
     running = {rsc.id.partition(":")[0]: rsc for rsc in (node.running_resources if node is not None else ())}
     trials, verdicts = [], []
     for proposal in request.proposals:

@@ -13,6 +13,7 @@ from lxml import etree
 from tests.property.drawn import predicates, restatements
 from tests.property.drawn.plans import Case, Deviation
 
+Predicate = Callable[[Case, Deviation], bool]
 SCHEDULER_CRASH = "scheduler-crash"
 
 
@@ -21,9 +22,13 @@ class Difference(NamedTuple):
 
     name: str
     reason: str
-    explains: Callable[[Case, Deviation], bool] | None = None
+    explains: Predicate | None = None
     restate: Callable[[Case, etree._Element], None] | None = None
     is_live_only: bool = True
+
+
+def _any_of(*alternatives: Predicate) -> Predicate:
+    return lambda case, deviation: any(explains(case, deviation) for explains in alternatives)
 
 
 DIFFERENCES = (
@@ -95,9 +100,16 @@ DIFFERENCES = (
         restatements.forbid_deadlocked_migrations,
     ),
     Difference(
+        "fencing-deadlock",
+        "Pacemaker's graph has a cycle if a failed guest node runs a resource that is ordered after its bundle.",
+        predicates.is_fencing_deadlock,
+    ),
+    Difference(
         "blocked-dependent",
         "A resource whose stop has failed may still use what is beneath it.",
-        predicates.is_beneath_blocked,
+        _any_of(
+            predicates.is_beneath_blocked, predicates.is_start_on_kept_provider, predicates.is_start_beyond_node_limit
+        ),
         restatements.block_held_instances,
     ),
     Difference(
@@ -121,7 +133,7 @@ DIFFERENCES = (
     Difference(
         "needless-restart",
         "Pacemaker can restart dependents for an instance that has no node, or for a bundle's new replica.",
-        predicates.is_needless_restart,
+        _any_of(predicates.is_needless_restart, predicates.is_exchange_of_instances),
         is_live_only=False,
     ),
     Difference(
@@ -146,6 +158,12 @@ DIFFERENCES = (
         "instance-order",
         "The instances of an anonymous clone are equal, so any order of their nodes will do.",
         predicates.is_other_instance_order,
+        is_live_only=False,
+    ),
+    Difference(
+        "move-during-join",
+        "Pacemaker can count a cloned group that moves as a new instance, which has to wait for a joining node.",
+        predicates.is_move_during_join,
         is_live_only=False,
     ),
     Difference(

@@ -35,8 +35,8 @@ FILES_BY_REASON = {
         console/reading/inherited.py migration/keepalived/director.py
     """,
     "shows, masks or checks what is written": """
-        cli/import_.py console/reading/definitions.py core/access/changes.py core/scheduler/facts/configuration.py
-        core/scheduler/facts/resources.py model/cib/grammar.py model/options/lookup.py
+        cli/import_.py console/reading/definitions.py core/access/changes.py core/scheduler/configuration/checks.py
+        core/scheduler/configuration/resources.py model/cib/grammar.py model/options/lookup.py
         tools/commands/retired.py tools/pacemaker_commands/crm_verify.py tools/pacemaker_commands/resource_lists.py
         model/cib/stored_secrets.py tools/report/logged_secrets.py
         tools/report/recordings.py tools/shell/advice.py tools/shell/agent_checks.py tools/shell/checks.py
@@ -46,12 +46,13 @@ FILES_BY_REASON = {
         cli/history.py core/manager/clients/promise_status.py core/quorum/agreement.py core/remotes/rights.py
         model/cib/acl_changes.py model/options/reading.py model/cib/private.py model/cib/status.py
         model/fencing/stored_times.py migration/core/configuration.py peer_requests/visitors/console_socket.py
-        core/incidents/entries.py tools/shell/levels/configure_load.py tools/shell/levels/node.py core/scheduler/execution.py
+        core/incidents/entries.py tools/shell/levels/configure_load.py tools/shell/levels/node.py
         core/replication/provisional_scope.py core/replication/agent_attributes.py
     """,
     "only looks whether a name occurs at all, to save work": """
         model/cib/overlap.py model/cib/recovery.py model/cib/start_requirements.py
-        tools/pacemaker_commands/resource_request.py
+        tools/pacemaker_commands/resource_request.py core/scheduler/configuration/__init__.py
+        core/scheduler/configuration/options.py
     """,
     "finds `remote-node`, which counts only where it is written": """
         core/manager/clients/writes.py model/cib/remotes.py model/fencing/advice.py

@@ -147,3 +147,9 @@ def test_site_grants_and_shows_tickets(place: Place) -> None:
     assert place.crm("site", "ticket", "grant", "t1")[0] == 0
     assert "t1" in place.crm("site", "ticket", "show", "t1")[1]
     assert "did you mean grant?" in place.crm("site", "ticket", "gramt", "t1")[2]
+
+
+def test_a_quiet_status_has_no_times(place: Place) -> None:
+    assert "Last updated" in place.crm("status")[1]
+    code, out, _ = place.crm("status", "quiet")
+    assert code == 0 and "node1" in out and "Last updated" not in out

@@ -8,7 +8,7 @@ is always true or always false. Expired failures are removed.
 from __future__ import annotations
 
 from quorate.core.scheduler import unpack
-from quorate.core.scheduler.facts.failcounts import FailCountFlags, fail_count, fail_count_name
+from quorate.core.scheduler.cluster.queries import fail_count_name
 from quorate.core.scheduler.outcome import primitives
 from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
@@ -65,17 +65,16 @@ def resource_of_fail_count(attribute_name: str) -> str:
 def _expired_failures(cib: Cib, now: int) -> list[Element]:
     if not fail_counts(cib):
         return []
-    ws = unpack(cib.root, now)
+    cluster = unpack(cib.root, now)
     primitives_by_name = {
         primitive_id(fail_count_name(primitive)): primitive
-        for resource in ws.resources
+        for resource in cluster.resources
         for primitive in primitives(resource)
     }
     return [
         pair
-        for node in ws.nodes
+        for node in cluster.nodes
         for name, rsc in primitives_by_name.items()
-        if (pairs := fail_counts(cib, name, node.name))
-        and not fail_count(ws, node, rsc, FailCountFlags.EFFECTIVE).count
-        for pair in pairs
+        if (own := rsc.fail_counts.get(node.index)) is None or own.is_expired or not own.count
+        for pair in fail_counts(cib, name, node.name)
     ]

@@ -12,6 +12,7 @@ import msgspec
 from quorate.model.cib.document import Element
 from quorate.model.cib.holdings import ARRIVING_FROM_ATTRIBUTE, HOLDING_ATTRIBUTE, RETURN_AWAITED_ATTRIBUTE
 from quorate.model.cib.resolved import Resolver, builtin_node_attributes
+from quorate.model.cib.status_marks import is_awaiting_probe
 from quorate.model.cib.update_marks import drained_node
 from quorate.model.return_codes import OP_STATUS_NOT_CONNECTED
 from quorate.model.values import is_true
@@ -130,6 +131,32 @@ class Cluster:
     def is_idle(self, node: Node) -> bool:
         """Return whether the node's history shows nothing active."""
         return all(history.role is None for _, history in self._parse_histories(node))
+
+    def awaits_remote_stop(self, resource: str) -> bool:
+        """Return whether the resource is active on a disconnected remote node that has a failure, and no fencing."""
+        for node in () if self.options.stonith_enabled else self.nodes.values():
+            if (
+                node.is_remote
+                and not node.container
+                and node.presence is Presence.OFFLINE
+                and self.active_nodes(node.name)
+            ):
+                active = {
+                    each.resource: history for each, history in self._parse_histories(node) if history.role is not None
+                }
+                if resource in active and any(history.has_failed for history in active.values()):
+                    return True
+        return False
+
+    def unsearched_remotes(self, resource: str) -> list[str]:
+        """Return the disconnected remote nodes where the resource may have been active when its history was cleared."""
+        return [
+            node.name
+            for node in self.nodes.values()
+            if node.is_remote and not node.container and node.presence is Presence.OFFLINE
+            for instance, history in self._parse_histories(node)
+            if instance.resource == resource and is_awaiting_probe(history.xml)
+        ]
 
     def _read_nodes(self) -> dict[str, Node]:
         entries = {entry.get("uname", ""): entry for entry in self.cib.iterfind("configuration/nodes/node")}

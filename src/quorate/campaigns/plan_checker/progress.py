@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from .capacity import demand_of, has_room
 from .cluster import Cluster, Presence
-from .configuration import rival_instances, unmet_needs
+from .configuration import reachable_ids, rival_instances, unmet_needs
 from .definitions import has_changed_definition
 from .dependents import has_frozen_dependent, outlasts_other_promotion
 from .fencing import has_fencing_cause, is_fencing_due
@@ -20,6 +20,7 @@ from .placement import (
     is_in_foreign_bundle,
     is_satisfied,
     is_shutdown_locked,
+    is_unmanaged,
     location_score,
     nodes_in_role,
     promotion_score,
@@ -61,6 +62,8 @@ def _waits_for_itself(cluster: Cluster, instance: Instance) -> bool:
     """Return whether the instance is ordered before itself, or before the bundle on whose node it is to run."""
     if instance.resource and cluster.nodes[instance.node].container == instance.resource:
         return True  # A location rule has put a container on its own node.
+    if cluster.configuration.has_promotion_cycle(instance.resource):
+        return True
     later_ids = cluster.configuration.later_ids(instance.resource)
     return any(id == instance.resource or instance.node in cluster.resources[id].bundle_nodes for id in later_ids)
 
@@ -140,8 +143,10 @@ def _judge_missing(plan: Plan, state: State, resource: Resource, role: Role) -> 
 
 def _is_available(plan: Plan, state: State, name: str) -> bool:
     node = plan.cluster.nodes[name]
-    if node.is_remote:
-        return bool(state.ready_nodes(name, Role.STARTED))
+    if node.is_remote:  # It is in maintenance while its connection is unmanaged.
+        return any(
+            not is_unmanaged(plan.cluster, Instance(name, host)) for host in state.ready_nodes(name, Role.STARTED)
+        )
     return node.presence is Presence.ONLINE and not plan.is_doomed(name)
 
 
@@ -177,6 +182,10 @@ def _find_doubt(plan: Plan, state: State, instance: Instance, role: Role) -> Fin
     node = cluster.nodes[instance.node]
     if cluster.is_live and node.is_remote and not node.container and plan.find_steps(node.name, "start"):
         return Unjudged.NEXT_PLAN  # A remote node that was fenced gets nothing until it is connected.
+    if cluster.awaits_remote_stop(resource.id):
+        return Unjudged.NEXT_PLAN  # A start would make a second copy.
+    if any(plan.find_steps(name, "start") for name in cluster.unsearched_remotes(resource.id)):
+        return Unjudged.NEXT_PLAN  # Only a probe over the new connection shows whether it still runs there.
     for need in configuration.needs[resource.id]:
         has_provider = any(Instance(id, instance.node) in state.phases for id in need.providers)
         if role is Role.STARTED and need.role is Role.PROMOTED and need.is_local and not has_provider:
@@ -204,15 +213,22 @@ def _find_doubt(plan: Plan, state: State, instance: Instance, role: Role) -> Fin
         return Exemption.BLOCKED_BY_DEPENDENT
     if any(cluster.has_failure(other) and is_frozen(cluster, other) for other in state.phases if other.resource in ids):
         return Unjudged.UNCLEAR_HISTORY
-    # A resource that waits for another may already have been given its room.
-    competitors = [
-        id for id in cluster.resources if configuration.needs[id] and not state.active_nodes(id, Role.STARTED)
-    ]
+    competitors = _list_waiting_ids(cluster, state)  # These may already have been given their room.
     if not has_room(cluster, state, instance.node, configuration.colocated_ids(resource.id)):
         return Unjudged.CAPACITY
     if demand_of(cluster, resource.id) and not has_room(cluster, state, instance.node, [resource.id, *competitors]):
         return Unjudged.CAPACITY
     return _find_avoidance(cluster, state, instance)
+
+
+def _list_waiting_ids(cluster: Cluster, state: State) -> list[str]:
+    """Return the stopped resources that may be waiting for another or for quorum, and their stopped followers."""
+    needs, followers = cluster.configuration.needs, cluster.configuration.followers
+    stopped = {id: resource for id, resource in cluster.resources.items() if not state.active_nodes(id, Role.STARTED)}
+    return reachable_ids(
+        (id for id, resource in stopped.items() if needs[id] or (resource.needs_quorum and not cluster.has_quorum)),
+        lambda id: (colocation.dependent for colocation in followers[id] if colocation.dependent in stopped),
+    )
 
 
 def _find_avoidance(cluster: Cluster, state: State, instance: Instance) -> Finding:

@@ -11,9 +11,10 @@ import time
 
 from lxml import etree
 
-from quorate.core.scheduler.working_set import Node, Resource, ResourceVariant
+from quorate.core.scheduler.cluster import Node, Resource, ResourceVariant
+from quorate.core.scheduler.cluster.queries import is_active_now
 from quorate.model.values import parse_score
-from quorate.tools.monitor.resources import bundle_parts, display_id, is_active, shown_state
+from quorate.tools.monitor.resources import Activity, activity_of, bundle_parts, display_id, shown_state
 from quorate.tools.monitor.status import (
     ClusterStatus,
     constrained_resources,
@@ -66,14 +67,14 @@ LOCATION_CONSTRAINTS = MetricFamily(
 
 
 def add_samples(samples: MetricSamples, status: ClusterStatus) -> None:
-    working_set = status.ws
-    samples.put(STONITH_ENABLED, working_set.fencing_enabled)
-    samples.put(MAINTENANCE, working_set.maintenance_mode)
+    cluster = status.cluster
+    samples.put(STONITH_ENABLED, cluster.fencing_enabled)
+    samples.put(MAINTENANCE, cluster.maintenance_mode)
     dc = status.reply.dc if status.reply is not None else None
-    for node in sorted_nodes(working_set):
+    for node in sorted_nodes(cluster):
         _add_node_samples(samples, node, dc)
-    for rsc in working_set.resources:
-        if not rsc.removed or is_active(rsc, fully=True):
+    for rsc in cluster.resources:
+        if not rsc.removed or activity_of(rsc) is Activity.FULL:
             _add_resource_samples(samples, rsc)
     _add_fail_count_samples(samples, status)
     for location in status.cib.iterfind("configuration/constraints/rsc_location"):
@@ -119,7 +120,7 @@ def _add_resource_samples(samples: MetricSamples, rsc: Resource, group: str = ""
 
 def _add_primitive_samples(samples: MetricSamples, rsc: Resource, group: str, clone: str) -> None:
     states = {
-        "active": is_active(rsc, fully=True),
+        "active": is_active_now(rsc),
         "orphaned": rsc.removed,
         "blocked": rsc.blocked,
         "failed": rsc.failed,
@@ -159,8 +160,8 @@ def _add_constraint_samples(samples: MetricSamples, status: ClusterStatus, locat
             LOCATION_CONSTRAINTS, score, constraint=location.get("id", ""), node=node, resource=resource, role=role
         )
         return
-    names = [resource] if resource else [rsc.id for rsc in constrained_resources(status.ws, location)]
-    for constraint_id, target_node, weight, is_promoted in location_scores(status.ws, location):
+    names = [resource] if resource else [rsc.id for rsc in constrained_resources(status.cluster, location)]
+    for constraint_id, target_node, weight, is_promoted in location_scores(status.cluster, location):
         for name in names:
             samples.put(
                 LOCATION_CONSTRAINTS,

@@ -12,9 +12,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from typing import Literal
 
-from quorate.core.scheduler.facts.history_entries import is_masked_probe
-from quorate.core.scheduler.working_set import BundleReplica, Resource, ResourceVariant, Role, WorkingSet
-from quorate.core.scheduler.working_set.parts import current_role, is_ordered
+from quorate.core.scheduler.cluster import BundleReplica, Cluster, Resource, ResourceVariant, Role
+from quorate.core.scheduler.cluster.queries import current_role, is_masked_probe, is_ordered
 from quorate.model.cib.off_hours import OffHours
 
 OverallState = Literal[
@@ -30,12 +29,12 @@ _STATE_BY_PENDING_TASK: Mapping[str, OverallState] = {
 _BAD_STATES: tuple[OverallState, ...] = ("blocked", "unknown", "failed", "stopped")  # the worst first
 
 
-def failed_resource_ids(ws: WorkingSet) -> frozenset[str]:
+def failed_resource_ids(cluster: Cluster) -> frozenset[str]:
     """Return the history ids of the resources that have failed on an online node. A probe that reports "cannot run
     here" is not a failure.
     """
     return frozenset(
-        failure.history_id for failure in ws.failures if failure.node.online and not is_masked_probe(failure)
+        failure.history_id for failure in cluster.failures if failure.node.online and not is_masked_probe(failure)
     )
 
 
@@ -73,7 +72,7 @@ def enabled_members(group: Resource) -> list[Resource]:
 def state_of(rsc: Resource, failed_ids: Collection[str]) -> OverallState:
     """Return the overall state of a resource.
 
-    `failed_ids` is the result of `failed_resource_ids` for its working set.
+    `failed_ids` is the result of `failed_resource_ids` for its cluster.
     """
     if rsc.kind is ResourceVariant.PRIMITIVE:
         return _primitive_state(rsc, rsc.history_id in failed_ids)

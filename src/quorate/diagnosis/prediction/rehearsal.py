@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from typing import TYPE_CHECKING
 
-from quorate.core.scheduler import WorkingSet, schedule
-from quorate.core.scheduler.execution import TransitionSimulator
+from quorate.core.scheduler import Cluster, schedule
+from quorate.core.scheduler.execution import Outcome, walk_graph, write_outcome
 from quorate.model.cib import Cib, options_at, status
 from quorate.model.cib.clearing import clear_history
 from quorate.model.cib.remotes import remote_names
@@ -39,10 +39,10 @@ _CLEANUPS = ("clear_failcount", "delete", "lrm_delete")
 
 
 class Rehearsal:
-    """The course of one event on a private copy of the CIB. `initial_ws` is the unpacked CIB of the live state."""
+    """The course of one event on a private copy of the CIB. `initial_cluster` is the unpacked CIB of the live state."""
 
-    def __init__(self, state: LiveState, initial_ws: WorkingSet, cib: Cib, keys: Collection[LeaderKey]) -> None:
-        self.state, self.initial_ws, self.cib = state, initial_ws, cib
+    def __init__(self, state: LiveState, initial_cluster: Cluster, cib: Cib, keys: Collection[LeaderKey]) -> None:
+        self.state, self.initial_cluster, self.cib = state, initial_cluster, cib
         self.transitions: list[Schedule] = []
         self.failing_primitive = ""  # the primitive whose next stop fails
         self.has_stop_failed = False
@@ -54,24 +54,22 @@ class Rehearsal:
         # (operation, history ID, node) of each executed action that changes the state of a resource
         self.operations: set[tuple[str, str, str]] = set()
         self.holders = {key: key.node for key in keys}  # "" once no node holds the key
-        self.has_quorum = initial_ws.has_quorum
+        self.has_quorum = initial_cluster.has_quorum
         self.needed_arbiters: tuple[str, ...] = ()
         self.is_settled = False
 
     @property
-    def final_ws(self) -> WorkingSet:
-        """The working set of the last scheduler run."""
-        ws = self.transitions[-1].working_set
-        assert ws is not None
-        return ws
+    def final_cluster(self) -> Cluster:
+        """The cluster of the last scheduler run."""
+        return self.transitions[-1].cluster
 
     def run(self) -> None:
         """Execute transitions until one changes nothing."""
         self._apply_departures()
         while not self.is_settled and len(self.transitions) < TRANSITIONS_MAX:
             self.transitions.append(schedule(self.cib.copy().root, self.state.now))
-            executor = _Executor(self.cib, self.final_ws, self._may_succeed)
-            executor.run(self.transitions[-1].graph)
+            executor = _Executor(self.cib, self.final_cluster, self._may_succeed)
+            walk_graph(self.transitions[-1].graph, executor.attempt)
             has_changed = any([self._record(action) for action in executor.completed_actions])
             has_changed |= self._complete_shutdowns() if not has_changed and not executor.has_failed_stop else False
             self.is_settled = not has_changed and not executor.has_failed_stop
@@ -79,7 +77,7 @@ class Rehearsal:
 
     def mark_off(self, name: str) -> None:
         """Record that the node is known to be off, with everything that ran on it."""
-        node = self.initial_ws.node_by_name.get(name)
+        node = self.initial_cluster.node_by_name.get(name)
         self.lost_nodes.add(name)
         status.erase_node_history_and_attributes(self.cib, name)
         if node is not None and not node.is_guest:  # a guest returns with its container
@@ -94,7 +92,7 @@ class Rehearsal:
         if (has_watchdog and is_member and self.state.status is None) or self.will_self_fence(node):
             return True
         executors = {
-            member.name for member in self.initial_ws.nodes if member.online and not member.is_remote_or_guest
+            member.name for member in self.initial_cluster.nodes if member.online and not member.is_remote_or_guest
         } - {*self.lost_nodes, *self.down_nodes}
         return any(
             way and all(executors - device.banned_nodes for device in way)
@@ -128,7 +126,7 @@ class Rehearsal:
             if action.kind is not ActionKind.PSEUDO and action.node not in self.fenced_nodes:
                 self.fenced_nodes.append(action.node)
             for node_id in action.downed_nodes or (action.node,):
-                node = self.final_ws.node_by_id.get(node_id)
+                node = self.final_cluster.node_by_id.get(node_id)
                 self.mark_off(node.name if node is not None else node_id)
             return True
         if action.operation in _CLEANUPS:
@@ -142,11 +140,16 @@ class Rehearsal:
 
     def _complete_shutdowns(self) -> bool:
         """Let the leaving nodes go on which nothing is left to stop. Return whether that can change anything."""
+        assignments = self.transitions[-1].placement.assignments
         gone_nodes = [
             node
-            for node in self.final_ws.nodes
+            for node in self.final_cluster.nodes
             if node.name in self.leaving_nodes - self.down_nodes
-            and not any(rsc.managed or rsc.blocked for rsc in node.running_resources if not rsc.is_fencing_device)
+            and not any(
+                assignments[rsc].managed or assignments[rsc].blocked
+                for rsc in node.running_resources
+                if not rsc.is_fencing_device
+            )
         ]
         self.down_nodes.update(node.name for node in gone_nodes)
         for node in gone_nodes:
@@ -159,9 +162,10 @@ class Rehearsal:
         gone_nodes = self.lost_nodes | self.down_nodes
         before = (self.has_quorum, dict(self.holders))
         if any(
-            node.name in gone_nodes and node.online and not node.is_remote_or_guest for node in self.initial_ws.nodes
+            node.name in gone_nodes and node.online and not node.is_remote_or_guest
+            for node in self.initial_cluster.nodes
         ):
-            self.has_quorum, self.needed_arbiters = quorum_after(self.state, self.initial_ws, gone_nodes)
+            self.has_quorum, self.needed_arbiters = quorum_after(self.state, self.initial_cluster, gone_nodes)
             self.cib.root.set("have-quorum", "1" if self.has_quorum else "0")
         for key, holder in self.holders.items():
             if key.node not in gone_nodes:
@@ -179,16 +183,15 @@ class Rehearsal:
         return before != (self.has_quorum, self.holders)
 
 
-class _Executor(TransitionSimulator):
+class _Executor:
     """Executes one transition on the CIB. An action fails if `may_succeed` says so."""
 
-    def __init__(self, cib: Cib, ws: WorkingSet, may_succeed: Callable[[Action], bool]) -> None:
-        super().__init__(cib.root, ws, lambda _: None, now=ws.now)
-        self._cib, self._may_succeed = cib, may_succeed
+    def __init__(self, cib: Cib, cluster: Cluster, may_succeed: Callable[[Action], bool]) -> None:
+        self._cib, self._cluster, self._may_succeed = cib, cluster, may_succeed
         self.completed_actions: list[Action] = []
         self.has_failed_stop = False
 
-    def _execute_action(self, action: Action) -> bool:
+    def attempt(self, action: Action) -> bool:
         if self.has_failed_stop:  # a failure aborts the transition
             return False
         if self._may_succeed(action):
@@ -197,13 +200,13 @@ class _Executor(TransitionSimulator):
                     self.completed_actions.append(action)
                 return True
             self.completed_actions.append(action)
-            is_done = super()._execute_action(action)
+            write_outcome(self._cib, self._cluster, Outcome(action))
             if action.kind is ActionKind.RESOURCE and action.node is not None and action.resource is not None:
                 lock_time = action.attributes.get(f"CRM_meta_{SHUTDOWN_LOCK_META}", "")
                 update_lock(self._cib, action.node, action.resource, {SHUTDOWN_LOCK_META: lock_time})
-            return is_done
+            return True
         if action.operation == "stop" and action.node is not None:
-            self.record_result(action.node, action, OCF_ERROR, 0, False, "")
+            write_outcome(self._cib, self._cluster, Outcome(action, OCF_ERROR))
             self.has_failed_stop = True
         return False
 

@@ -31,7 +31,7 @@ SHUTDOWN_LOCK_META = "shutdown_lock"
 #
 # This is safe only if the cluster cannot have started the resource there unnoticed. It therefore requires
 # `LOGGED_SINCE_BOOT_ATTRIBUTE`, which says that the cluster's record of the node has no gap since the node booted.
-# `core/replication/unseen` writes the marks, and `core/scheduler/facts/unseen` interprets them.
+# `core/replication/unseen` writes the marks, and `core/scheduler/state/survey` interprets them.
 
 LOGGED_SINCE_BOOT_ATTRIBUTE = "followed-since-boot"  # An attribute of a node_state.
 NEVER_SEEN_ATTRIBUTE = "never-seen"  # An attribute of an operation record.
@@ -72,7 +72,7 @@ def is_running_elsewhere(history: Element) -> bool:
 # is probed wherever it has no history. But one that was deleted or renamed while running would not be probed, and its
 # history may have been the last trace of it. So the history stays as an empty `lrm_resource` with the sought mark,
 # until the next operation there is recorded. The scheduler probes the resource with the agent that it had when it ran
-# (`core/scheduler/actions/probes`).
+# (`core/scheduler/steps/probes`).
 
 SOUGHT_ATTRIBUTE = "sought"  # An attribute of an `lrm_resource`: it may run there, and nothing else is known.
 DISMISSED = "dismissed"  # Its value if an administrator has cleaned up a failed probe or stop there. Else it is "true".

@@ -19,9 +19,9 @@ import msgspec
 from lxml import etree
 
 from quorate.core.scheduler import unpack
-from quorate.core.scheduler.constraints.defence import REFUSED, TWO_NODE_DEFENCE_OPTION
 from quorate.model.cib import Cib, agent_state
 from quorate.model.cib.masks import find_new_masks
+from quorate.model.options.cluster import REFUSED, TWO_NODE_DEFENCE_OPTION
 from quorate.model.self_fencing.promises import AUTO, FAILOVER_TIME
 from quorate.model.words import in_words
 
@@ -464,10 +464,8 @@ def _check_running_removals(staged: StagedCib, now: int, force: bool) -> Iterato
     A resource without a definition is stopped in arbitrary order, and in maintenance mode it is not stopped at all.
     """
     removed_ids = staged.removed_resources()
-    working_set = unpack(staged.original.copy().root, now) if removed_ids else None
-    running_ids = [
-        name for name in removed_ids if working_set is not None and resources.running_nodes(working_set, name)
-    ]
+    cluster = unpack(staged.original.copy().root, now) if removed_ids else None
+    running_ids = [name for name in removed_ids if cluster is not None and resources.running_nodes(cluster, name)]
     if running_ids and not force:
         raise CommandFailed(
             Exit.UNSAFE,

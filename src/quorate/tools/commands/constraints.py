@@ -1,8 +1,9 @@
+# Derived from Pacemaker (crm_resource_runtime.c): move_resource.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """List the constraints that affect a resource (crm_resource --constraints), and manage the constraints that move or ban
 it.
 
-The command-line tools and the crm shell share these functions. `ws` is the scheduler's working set (the unpacked CIB),
-and a `Backend` is the live cluster or a CIB file.
+The command-line tools and the crm shell share these functions. A `Backend` is the live cluster or a CIB file.
 """
 
 from __future__ import annotations
@@ -12,8 +13,8 @@ from collections.abc import Iterator
 import msgspec
 from lxml import etree
 
-from quorate.core.scheduler import WorkingSet
-from quorate.core.scheduler.working_set import Resource, ResourceVariant, Role
+from quorate.core.scheduler import Cluster
+from quorate.core.scheduler.cluster import Resource, ResourceVariant, Role
 from quorate.model.cib import parse_fragment
 from quorate.model.dates.time import add_duration, calendar_moment, parse_duration
 from quorate.model.node_names import is_same_name
@@ -65,16 +66,16 @@ def outermost_resource(rsc: Resource) -> Resource:
     return rsc.top_with_bundle
 
 
-def constraint_tree(ws: WorkingSet, rsc: Resource, *, recursive: bool) -> ConstraintTree:
-    links = list(all_colocations(ws))
-    root = ConstraintTree(resource=rsc.id, locations=node_preferences(ws, rsc.id))
-    root.dependents = _colocation_branches(ws, links, rsc.id, True, recursive, {rsc.id})
-    root.primaries = _colocation_branches(ws, links, rsc.id, False, recursive, {rsc.id})
+def constraint_tree(cluster: Cluster, rsc: Resource, *, recursive: bool) -> ConstraintTree:
+    links = list(all_colocations(cluster))
+    root = ConstraintTree(resource=rsc.id, locations=node_preferences(cluster, rsc.id))
+    root.dependents = _colocation_branches(cluster, links, rsc.id, True, recursive, {rsc.id})
+    root.primaries = _colocation_branches(cluster, links, rsc.id, False, recursive, {rsc.id})
     return root
 
 
 def _colocation_branches(
-    ws: WorkingSet,
+    cluster: Cluster,
     links: list[ColocationLink],
     resource_id: str,
     follows_dependents: bool,
@@ -89,9 +90,9 @@ def _colocation_branches(
         if target in path_ids:
             branches.append((link, ConstraintTree(resource=target, is_loop=True)))
             continue
-        subtree = ConstraintTree(resource=target, locations=node_preferences(ws, target))
+        subtree = ConstraintTree(resource=target, locations=node_preferences(cluster, target))
         if recursive:
-            sub_branches = _colocation_branches(ws, links, target, follows_dependents, True, path_ids | {target})
+            sub_branches = _colocation_branches(cluster, links, target, follows_dependents, True, path_ids | {target})
             if follows_dependents:
                 subtree.dependents = sub_branches
             else:
@@ -100,25 +101,25 @@ def _colocation_branches(
     return branches
 
 
-def node_preferences(ws: WorkingSet, resource_id: str) -> list[NodePreference]:
+def node_preferences(cluster: Cluster, resource_id: str) -> list[NodePreference]:
     """Return a resource's location scores by constraint and node, evaluated at the current time."""
     preferences = []
     # in the order that Pacemaker lists them
-    for location in reversed(ws.cib.findall("configuration/constraints/rsc_location")):
-        if not any(rsc.id == resource_id for rsc in constrained_resources(ws, location)):
+    for location in reversed(cluster.cib.findall("configuration/constraints/rsc_location")):
+        if not any(rsc.id == resource_id for rsc in constrained_resources(cluster, location)):
             continue
-        for id, node, weight, _ in reversed(list(location_scores(ws, location))):
+        for id, node, weight, _ in reversed(list(location_scores(cluster, location))):
             preferences.append(NodePreference(id=id, resource=resource_id, node=node.name, score=format_score(weight)))
     return preferences
 
 
-def all_colocations(ws: WorkingSet) -> Iterator[ColocationLink]:
+def all_colocations(cluster: Cluster) -> Iterator[ColocationLink]:
     """Yield all colocations in configuration order. In a resource set, each member is colocated with the previous one."""
-    for constraint in ws.cib.iterfind("configuration/constraints/rsc_colocation"):
+    for constraint in cluster.cib.iterfind("configuration/constraints/rsc_colocation"):
         id, score = constraint.get("id", ""), format_score(parse_score(constraint.get("score"), 1_000_000) or 0)
         if constraint.get("rsc") and constraint.get("with-rsc"):
-            for dependent in _expand_name(ws, constraint.get("rsc", "")):
-                for primary in _expand_name(ws, constraint.get("with-rsc", "")):
+            for dependent in _expand_name(cluster, constraint.get("rsc", "")):
+                for primary in _expand_name(cluster, constraint.get("with-rsc", "")):
                     yield ColocationLink(
                         id=id,
                         dependent=dependent,
@@ -131,10 +132,10 @@ def all_colocations(ws: WorkingSet) -> Iterator[ColocationLink]:
             continue
         sets = constraint.findall("resource_set")
         for resource_set in sets:
-            yield from _colocations_within_set(ws, id, score, resource_set)
+            yield from _colocations_within_set(cluster, id, score, resource_set)
         for left, right in zip(sets, sets[1:], strict=False):
-            for dependent in _set_members(ws, left):
-                for primary in _set_members(ws, right):
+            for dependent in _set_members(cluster, left):
+                for primary in _set_members(cluster, right):
                     yield ColocationLink(
                         id=id,
                         dependent=dependent,
@@ -146,11 +147,11 @@ def all_colocations(ws: WorkingSet) -> Iterator[ColocationLink]:
 
 
 def _colocations_within_set(
-    ws: WorkingSet, id: str, score: str, resource_set: etree._Element
+    cluster: Cluster, id: str, score: str, resource_set: etree._Element
 ) -> Iterator[ColocationLink]:
     if not is_true(resource_set.get("sequential"), True):
         return
-    members = _set_members(ws, resource_set)
+    members = _set_members(cluster, resource_set)
     for earlier, later in zip(members, members[1:], strict=False):
         yield ColocationLink(
             id=id,
@@ -162,13 +163,13 @@ def _colocations_within_set(
         )
 
 
-def _set_members(ws: WorkingSet, resource_set: etree._Element) -> list[str]:
-    return [name for ref in resource_set.iterfind("resource_ref") for name in _expand_name(ws, ref.get("id", ""))]
+def _set_members(cluster: Cluster, resource_set: etree._Element) -> list[str]:
+    return [name for ref in resource_set.iterfind("resource_ref") for name in _expand_name(cluster, ref.get("id", ""))]
 
 
-def _expand_name(ws: WorkingSet, name: str) -> list[str]:
+def _expand_name(cluster: Cluster, name: str) -> list[str]:
     """Return the resources that a tag or template stands for, or else `name` itself."""
-    return ws.tags.get(name) or ws.templates.get(name) or [name]
+    return list(cluster.tags.get(name) or cluster.templates.get(name) or [name])
 
 
 def _normalize_role(text: str | None) -> str | None:
@@ -210,11 +211,11 @@ def lifetime_end(text: str | None, now: float) -> int | None:
     return end
 
 
-def require_node(ws: WorkingSet, name: str) -> str:
+def require_node(cluster: Cluster, name: str) -> str:
     """Return a node's name as the cluster spells it. Raises NotFound."""
-    if name not in ws.node_by_name:
+    if name not in cluster.node_by_name:
         raise NotFound(f"Node '{name}' not found")
-    return ws.node_by_name[name].name
+    return cluster.node_by_name[name].name
 
 
 def _active_nodes(rsc: Resource, promoted: bool) -> list[str]:
@@ -226,7 +227,7 @@ def _active_nodes(rsc: Resource, promoted: bool) -> list[str]:
 
 def move_resource(
     backend: Backend,
-    ws: WorkingSet,
+    cluster: Cluster,
     rsc: Resource,
     node: str,
     *,
@@ -238,38 +239,51 @@ def move_resource(
 
     With `force`, also ban the node on which the resource runs now, unless that is `node`, and return the ban.
     """
-    node = require_node(ws, node)
-    if promoted and not rsc.promotable:
-        if rsc.top.promotable:
-            rsc = rsc.top
-        else:
-            promoted = False  # as in Pacemaker, ignore the option if the resource is not promotable
-    name = display_id(rsc)
-    active_nodes = _active_nodes(rsc, promoted or rsc.promotable)
-    if len(active_nodes) > 1 and rsc.kind is not ResourceVariant.CLONE:
-        raise CommandFailed(
-            Exit.MULTIPLE,
-            f"{name} is active on {len(active_nodes)} nodes, so it cannot be moved to one: ban it from the others",
-        )
-    if len(active_nodes) == 1 and active_nodes[0] == node and not force:
+    if promoted and rsc.top.promotable:
+        rsc = rsc.top  # The role belongs to the clone.
+    node, name = require_node(cluster, node), display_id(rsc)
+    origin = _origin_of_move(rsc)
+    if origin == node and not force:
         raise CommandFailed(Exit.EXISTS, f"{name} is already active on {node}: Requested item already exists")
-    _delete_conflicting(backend, name, delete_preference=True, banned_nodes=(node,), ws=ws)
-    location = _new_location(f"cli-prefer-{name}", name, promoted)
+    promoted = promoted and rsc.promotable
+    _delete_existing(backend, f"cli-prefer-{name}", f"cli-ban-{name}-on-{node}")
+    preference = _new_preference(name, node, promoted, until)
+    backend.change("modify", section="constraints", xml=_serialize_in_section(preference), allow_create=True)
+    if not force or origin is None or origin == node:
+        return None
+    return ban_resource(backend, cluster, rsc, origin, promoted=promoted, until=until)
+
+
+def _origin_of_move(rsc: Resource) -> str | None:
+    """Return the one node that a move takes a resource from, if there is one. Of a promotable clone, only the promoted
+    instances count. Raises CommandFailed if anything but a clone is active on several nodes.
+    """
+    match _active_nodes(rsc, rsc.promotable):
+        case [node]:
+            return node
+        case nodes if nodes and rsc.kind is not ResourceVariant.CLONE:
+            raise CommandFailed(
+                Exit.MULTIPLE,
+                f"{display_id(rsc)} is active on {len(nodes)} nodes, so it cannot be moved to one: "
+                "ban it from the others",
+            )
+    return None
+
+
+def _new_preference(resource: str, node: str, promoted: bool, until: int | None) -> etree._Element:
+    location = _new_location(f"cli-prefer-{resource}", resource, promoted)
     if until is None:
         location.set("node", node)
         location.set("score", "INFINITY")
     else:
-        rule = _add_rule(location, f"cli-prefer-rule-{name}", "INFINITY", promoted)
-        _add_node_expression(rule, f"cli-prefer-expr-{name}", node)
-        _add_end_date(rule, f"cli-prefer-lifetime-end-{name}", until)
-    backend.change("modify", section="constraints", xml=_serialize_in_section(location), allow_create=True)
-    if force and len(active_nodes) == 1 and active_nodes[0] != node:
-        return ban_resource(backend, ws, rsc, active_nodes[0], promoted=promoted, until=until)
-    return None
+        rule = _add_rule(location, f"cli-prefer-rule-{resource}", "INFINITY", promoted)
+        _add_node_expression(rule, f"cli-prefer-expr-{resource}", node)
+        _add_end_date(rule, f"cli-prefer-lifetime-end-{resource}", until)
+    return location
 
 
 def ban_from_current_node(
-    backend: Backend, ws: WorkingSet, rsc: Resource, *, promoted: bool = False, until: int | None = None
+    backend: Backend, cluster: Cluster, rsc: Resource, *, promoted: bool = False, until: int | None = None
 ) -> CreatedBan:
     """Ban a resource from the node on which it runs. Fail with CommandFailed(64) unless there is exactly one such node."""
     name = display_id(rsc)
@@ -283,13 +297,13 @@ def ban_from_current_node(
             f"{' (promoted in ' + str(len(_active_nodes(rsc, True))) + ')' if rsc.promotable else ''}.\n"
             f"Name the node that it should avoid: crm_resource --resource {name} --ban --node NODE",
         )
-    return ban_resource(backend, ws, rsc, active_nodes[0], promoted=promoted, until=until)
+    return ban_resource(backend, cluster, rsc, active_nodes[0], promoted=promoted, until=until)
 
 
 def ban_resource(
-    backend: Backend, ws: WorkingSet, rsc: Resource, node: str, *, promoted: bool = False, until: int | None = None
+    backend: Backend, cluster: Cluster, rsc: Resource, node: str, *, promoted: bool = False, until: int | None = None
 ) -> CreatedBan:
-    node = require_node(ws, node)
+    node = require_node(cluster, node)
     name = display_id(rsc)
     id = f"cli-ban-{name}-on-{node}"
     location = _new_location(id, name, promoted)
@@ -306,7 +320,7 @@ def ban_resource(
 
 def clear_move_constraints(
     backend: Backend,
-    ws: WorkingSet,
+    cluster: Cluster,
     resource: str | None,
     *,
     node: str | None = None,
@@ -318,7 +332,7 @@ def clear_move_constraints(
     ids: list[str] = []
     for location in constraints.iterfind("rsc_location"):
         id = str(location.get("id", ""))
-        if not _is_move_or_ban(location, resource) or (only_expired and not _has_expired(location, ws.now)):
+        if not _is_move_or_ban(location, resource) or (only_expired and not _has_expired(location, cluster.now)):
             continue
         if node is None or _refers_to_node(location, node) or (force and id.startswith("cli-prefer-")):
             ids.append(id)
@@ -341,15 +355,10 @@ def _is_move_or_ban(location: etree._Element, resource: str | None) -> bool:
     return id == f"cli-prefer-{resource}" or id.startswith(f"cli-ban-{resource}-on-")
 
 
-def _delete_conflicting(
-    backend: Backend, resource: str, *, delete_preference: bool, banned_nodes: tuple[str, ...], ws: WorkingSet
-) -> None:
-    """Delete the constraints that conflict with a new preference: the old preference, and any ban of the target node."""
+def _delete_existing(backend: Backend, *ids: str) -> None:
+    """Delete those of these location constraints that exist."""
     existing_ids = {str(e.get("id")) for e in _constraints_section(backend).iterfind("rsc_location")}
-    conflicting_ids = [f"cli-prefer-{resource}"] * delete_preference + [
-        f"cli-ban-{resource}-on-{node}" for node in banned_nodes
-    ]
-    for id in conflicting_ids:
+    for id in ids:
         if id in existing_ids:
             backend.change("delete", section="constraints", xml=etree.tostring(etree.Element("rsc_location", id=id)))
 

@@ -13,9 +13,10 @@ import msgspec
 from lxml import etree
 
 from quorate.core.scheduler import schedule
-from quorate.core.scheduler.outcome import primitives
+from quorate.core.scheduler.cluster import Resource, Role
+from quorate.core.scheduler.outcome import present_role, primitives
 from quorate.core.scheduler.pipeline import Schedule
-from quorate.core.scheduler.working_set import Resource, Role
+from quorate.core.scheduler.prospects import apply_ticket_losses
 from quorate.diagnosis.doctor import (
     OverallState,
     VerdictPoint,
@@ -64,7 +65,7 @@ class OverviewLine(msgspec.Struct, frozen=True, kw_only=True):
 def format_overview(root: etree._Element, now: int, status: StatusReply | None, as_json: bool) -> str:
     """Return the complete output. `status` is None if the CIB comes from a file."""
     points = summarize_health(Cib(root), now, status) if status is not None else ()
-    lines = [] if _are_nodes_hidden(points) else list(overview_lines(schedule(root, now, record_causes=True)))
+    lines = [] if _are_nodes_hidden(points) else list(overview_lines(schedule(root, now)))
     # Notes on processes that a resource started and that were deliberately not killed when it stopped.
     left_running_notes = [
         in_words(sentence)
@@ -103,15 +104,13 @@ def _are_nodes_hidden(points: tuple[VerdictPoint, ...]) -> bool:
 
 def overview_lines(plan: Schedule) -> Iterator[OverviewLine]:
     """Yield a line for each configured resource, and for each removed one that still runs. Problems come first."""
-    ws = plan.working_set
-    assert ws is not None
-    failed_ids = failed_resource_ids(ws)
+    cluster = plan.cluster
+    failed_ids = failed_resource_ids(cluster)
+    states = {rsc.id: state_of(rsc, failed_ids) for rsc in apply_ticket_losses(cluster).resources}
     lines = [
-        _overview_line(plan, rsc, state_of(rsc, failed_ids))
-        for rsc in ws.resources
-        if not rsc.removed or rsc.running_on
+        _overview_line(plan, rsc, states[rsc.id]) for rsc in cluster.resources if not rsc.removed or rsc.running_on
     ]
-    unreachable = unreachable_resources(ws)
+    unreachable = unreachable_resources(cluster)
     lines = [
         msgspec.structs.replace(line, is_serving=False, cause=in_words(unreachable[line.resource]))
         if line.resource in unreachable
@@ -125,9 +124,8 @@ def overview_lines(plan: Schedule) -> Iterator[OverviewLine]:
 
 def _overview_line(plan: Schedule, rsc: Resource, state: OverallState) -> OverviewLine:
     parts = list(primitives(rsc))
-    promoted_nodes = {node.name for part in parts if part.role is Role.PROMOTED for node in part.running_on}
-    assert plan.working_set is not None
-    names = dict.fromkeys(node.name for part in parts for node in plan.working_set.present_nodes(part))
+    promoted_nodes = {node.name for part in parts if present_role(part) is Role.PROMOTED for node in part.running_on}
+    names = dict.fromkeys(node.name for part in parts for node in plan.cluster.present_nodes(part))
     nodes = tuple(f"{name} (promoted)" if name in promoted_nodes else name for name in names)
     failed_on = dict.fromkeys(
         failure.node.name for part in parts for failure in part.failures if failure.node.name not in names
@@ -147,7 +145,7 @@ def _overview_line(plan: Schedule, rsc: Resource, state: OverallState) -> Overvi
 def _format_main_cause(plan: Schedule, parts: list[Resource]) -> str:
     """Return the cause, as text, for the first primitive that does not run or has a problem."""
     explanations = [causes.explain_placement(plan, part) for part in parts]
-    if all(part.next_role is not Role.PROMOTED for part in parts):
+    if all(plan.placement.role_of(part) is not Role.PROMOTED for part in parts):
         for obstacle in (candidate for explanation in explanations for candidate in explanation.not_promoted):
             if obstacle.kind.startswith(drbd.CAUSE_KIND_PREFIX):
                 return text.format_cause(obstacle)

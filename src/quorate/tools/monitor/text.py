@@ -1,3 +1,5 @@
+# Derived from Pacemaker (pe_output.c): format_node_state.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Render the cluster status as text, in the layout of Pacemaker 3's crm_mon.
 
 Banners are quorate's addition: warning lines that begin with "!!" and come before all sections. `fence_level` is the
@@ -7,7 +9,7 @@ level of --fence-history: 0 shows none, 1 failed and pending fencing, 2 also suc
 from __future__ import annotations
 
 from quorate.base.manual import with_installed_pages
-from quorate.core.scheduler.working_set import Node, WorkingSet
+from quorate.core.scheduler.cluster import Cluster, Node
 from quorate.diagnosis.promise_summary import summarize_promises
 from quorate.model.cib.failures import failed_resource
 from quorate.model.messages import protocol
@@ -23,11 +25,12 @@ from .formatting import (
     format_interval,
     format_iso_time,
     format_resolved_suffix,
+    name_lists,
     newest_first,
     rc_text,
     status_text,
 )
-from .resource_text import ResourceListWriter
+from .resource_text import ResourceOutline, agent_counts_on_node
 from .resources import display_id, format_primitive, is_bundle_connection
 from .status import (
     ClusterStatus,
@@ -51,6 +54,16 @@ from .summary import summarize_cluster
 BANNER_PREFIX = "!!"
 RECENT_FENCING_S = 24 * 3600  # how long a fencing caused by a failed resource is shown by default
 
+# The list that names a node of this kind and state, if there is no more to say about it. Offline guests are in none.
+_NODE_LISTS = {
+    ("Node", "online"): "Online",
+    ("Node", "OFFLINE"): "OFFLINE",
+    ("RemoteNode", "online"): "RemoteOnline",
+    ("RemoteNode", "OFFLINE"): "RemoteOFFLINE",
+    ("GuestNode", "online"): "GuestOnline",
+    ("GuestNode", "OFFLINE"): "",
+}
+
 
 def render(status: ClusterStatus) -> str:
     """Return the status as text: the banners first, then the sections in crm_mon's order."""
@@ -63,7 +76,7 @@ def render(status: ClusterStatus) -> str:
     if options.has_section("nodes"):
         _write_nodes(status, writer)
     if options.has_section("resources"):
-        _resource_writer(status, writer).write_list()
+        ResourceOutline(status.cluster, options).write_section(writer, status.selection)
         resource_text.write_storage_sets(status, writer)
     if options.has_section("attributes"):
         _write_attributes(status, writer)
@@ -93,12 +106,6 @@ def render(status: ClusterStatus) -> str:
     ):
         _write_fencing(status, writer, "Fencing History", successful_fencings)
     return writer.text
-
-
-def _resource_writer(status: ClusterStatus, writer: ListWriter) -> ResourceListWriter:
-    return ResourceListWriter(
-        status.ws, writer, status.options, only_nodes=status.node_names, only_resources=status.resource_names
-    )
 
 
 def _write_summary(status: ClusterStatus, writer: ListWriter) -> None:
@@ -149,7 +156,7 @@ def _format_inactive_counts(disabled: int, blocked: int) -> str:
 
 
 def _write_options(status: ClusterStatus, writer: ListWriter) -> None:
-    ws = status.ws
+    cluster = status.cluster
     policy_labels = {
         "ignore": "Ignore",
         "demote": "Demote non-remote promotable resources",
@@ -158,43 +165,39 @@ def _write_options(status: ClusterStatus, writer: ListWriter) -> None:
         "fence": "Fence",
         "suicide": "Suicide",
     }
-    writer.add_item(f"STONITH of failed nodes {'enabled' if ws.fencing_enabled else 'disabled'}")
-    writer.add_item(f"Cluster is {'symmetric' if ws.symmetric else 'asymmetric'}")
-    writer.add_item(f"No quorum policy: {policy_labels.get(ws.quorum_policy.value, ws.quorum_policy.value)}")
+    writer.add_item(f"STONITH of failed nodes {'enabled' if cluster.fencing_enabled else 'disabled'}")
+    writer.add_item(f"Cluster is {'symmetric' if cluster.symmetric else 'asymmetric'}")
+    writer.add_item(f"No quorum policy: {policy_labels.get(cluster.quorum_policy.value, cluster.quorum_policy.value)}")
 
 
 def _write_maintenance_notice(status: ClusterStatus, writer: ListWriter) -> None:
-    if status.ws.maintenance_mode:
+    if status.cluster.maintenance_mode:
         writer.add_line("")
         writer.add_line("              *** Resource management is DISABLED ***")
         writer.add_line("  The cluster will not attempt to start, stop or recover services")
-    elif status.ws.stop_all:
+    elif status.cluster.stop_all:
         writer.add_line("")
         writer.add_line("    *** Resource management is DISABLED ***")
         writer.add_line("  The cluster will keep all resources stopped")
 
 
 def format_node_state(node: Node) -> str:
-    if node.unclean:
-        state = "online" if node.online else ("pending" if node.pending else "offline")
-        return f"UNCLEAN ({state})"
-    if node.pending:
-        return "pending"
-    if node.standby_onfail and node.online:
-        return "standby (on-fail)"
-    if node.standby:
-        if not node.online:
-            return "OFFLINE (standby)"
-        return "standby (with active resources)" if node.running_resources else "standby"
-    if node.maintenance:
-        return "maintenance" if node.online else "OFFLINE (maintenance)"
-    return "online" if node.online else "OFFLINE"
+    # The first condition that holds gives the texts for an online and an offline node.
+    rows = (
+        (node.unclean, "UNCLEAN (online)", "UNCLEAN (pending)" if node.pending else "UNCLEAN (offline)"),
+        (node.pending, "pending", "pending"),
+        (node.standby_onfail and node.online, "standby (on-fail)", ""),
+        (node.standby, "standby (with active resources)" if node.running_resources else "standby", "OFFLINE (standby)"),
+        (node.maintenance, "maintenance", "OFFLINE (maintenance)"),
+        (True, "online", "OFFLINE"),
+    )
+    return next(online if node.online else offline for holds, online, offline in rows if holds)
 
 
-def node_health(ws: WorkingSet, node: Node) -> str:
+def node_health(cluster: Cluster, node: Node) -> str:
     """Return the worst of the node's health attributes, or "green" if node-health-strategy is "none"."""
     worst = "green"
-    if ws.options.node_health_strategy == "none":
+    if cluster.options.node_health_strategy == "none":
         return worst
     for name, value in node.attributes.items():
         if not name.startswith("#health"):
@@ -211,34 +214,17 @@ def node_kind(node: Node) -> str:
 
 
 def _write_nodes(status: ClusterStatus, writer: ListWriter) -> None:
-    options = status.options
-    names_by_state: dict[str, list[str]] = {}
-    nodes = shown_nodes(status)
-    if not nodes:
+    health = {node: node_health(status.cluster, node) for node in shown_nodes(status)}
+    if not health:
         return
+    lists = {} if status.options.by_node or status.options.detail else _NODE_LISTS
+    states = {node: (node_kind(node), format_node_state(node)) for node in health if health[node] == "green"}
+    entries = {node: (lists[state], node.name) for node, state in states.items() if state in lists}
     writer.begin_section("Node List")
-    for node in nodes:
-        health = node_health(status.ws, node)
-        needs_own_line = (
-            node.unclean
-            or node.pending
-            or (node.standby_onfail and node.online)
-            or node.standby
-            or node.maintenance
-            or options.by_node
-            or options.detail
-            or health != "green"
-        )
-        if needs_own_line:
-            _write_node(status, writer, node, health)
-        elif node.online:
-            key = "GuestOnline" if node.is_guest else "RemoteOnline" if node.is_remote else "Online"
-            names_by_state.setdefault(key, []).append(node.name)
-        elif not node.is_guest:
-            names_by_state.setdefault("RemoteOFFLINE" if node.is_remote else "OFFLINE", []).append(node.name)
-    for key in ("Online", "OFFLINE", "RemoteOnline", "RemoteOFFLINE", "GuestOnline"):
-        if key in names_by_state:
-            writer.add_item(f"{key}: [ {' '.join(names_by_state[key])} ]")
+    for node in health:
+        if node not in entries:
+            _write_node(status, writer, node, health[node])
+    writer.add_items(name_lists(filter(None, lists.values()), entries.values()))
     writer.end_section()
 
 
@@ -247,7 +233,7 @@ def _write_node(status: ClusterStatus, writer: ListWriter, node: Node, health: s
     text = f"{node_kind(node)} {display_name(node, detail=options.detail)}: {format_node_state(node)}"
     if health != "green":
         text += f" (health is {health.upper()})"
-    feature_set = feature_set_of(node)
+    feature_set = feature_set_of(status, node)
     if options.detail and node.online and feature_set:
         text += f", feature set {feature_set}"
     if not options.by_node:
@@ -259,10 +245,10 @@ def _write_node(status: ClusterStatus, writer: ListWriter, node: Node, health: s
     writer.begin_list(f"{text}:")
     writer.begin_list("Resources:")
     if options.brief:
-        _resource_writer(status, writer).write_brief(running_resources, by_node=True)
+        writer.add_items(agent_counts_on_node(running_resources))
     else:
         for rsc in (r for r in running_resources if not is_bundle_connection(r)):
-            writer.add_item(format_primitive(status.ws, rsc, display_id(rsc), None, with_node=False))
+            writer.add_item(format_primitive(status.cluster, rsc, display_id(rsc), None, with_node=False))
     writer.end_list()
     writer.end_list()
 
@@ -444,10 +430,10 @@ def _write_fencing(status: ClusterStatus, writer: ListWriter, title: str, record
 
 
 def _write_tickets(status: ClusterStatus, writer: ListWriter) -> None:
-    if not all_tickets(status.ws):
+    if not all_tickets(status.cluster):
         return
     writer.begin_section("Tickets")
-    for ticket in all_tickets(status.ws):
+    for ticket in all_tickets(status.cluster):
         text = f"{ticket.id}: {'granted' if ticket.granted else 'revoked'}{' [standby]' if ticket.standby else ''}"
         if ticket.last_granted is not None and ticket.last_granted >= 0:
             text += f' last-granted="{format_ctime(ticket.last_granted)}"'
@@ -461,7 +447,7 @@ def _write_bans(status: ClusterStatus, writer: ListWriter) -> None:
         return
     writer.begin_section("Negative Location Constraints")
     for ban in shown_bans:
-        node = status.ws.node_by_name[ban.node]
+        node = status.cluster.node_by_name[ban.node]
         role_text = "as promoted " if ban.promoted_only else ""
         writer.add_item(
             f"{ban.id}\tprevents {ban.resource} from running {role_text}on "
@@ -474,16 +460,16 @@ def format_simple_status(status: ClusterStatus) -> str:
     """Return the one-line status for monitoring systems (crm_mon --simple-status). As in Pacemaker, standby is not a
     warning.
     """
-    ws = status.ws
-    has_node_states = status.reply is None or ws.cib.find("status/node_state") is not None
-    offline_names = [node.name for node in sorted_nodes(ws) if not node.online and has_node_states]
+    cluster = status.cluster
+    has_node_states = status.reply is None or cluster.cib.find("status/node_state") is not None
+    offline_names = [node.name for node in sorted_nodes(cluster) if not node.online and has_node_states]
     problems = ["No DC"] * (summarize_cluster(status).dc is None)
     if offline_names:
         problems.append(" ".join(f"offline node: {name}" for name in offline_names))
     problems += status.outages
     if problems:
         return escape_one_line(f"CLUSTER WARN: {', '.join(problems)}") + "\n"
-    online_nodes = [node for node in ws.nodes if node.online]
+    online_nodes = [node for node in cluster.nodes if node.online]
     standby_count = sum(node.standby for node in online_nodes)
     maintenance_count = sum(node.maintenance and not node.standby for node in online_nodes)
     parts = [f"{format_count(len(online_nodes) - standby_count - maintenance_count, 'node')} online"]
@@ -491,7 +477,9 @@ def format_simple_status(status: ClusterStatus) -> str:
     parts += [format_count(maintenance_count, "maintenance node")] * bool(maintenance_count)
     parts.append(f"{format_count(summarize_cluster(status).instance_count, 'resource instance')} configured")
     # Maintenance is no warning in Pacemaker either, but the line must not vouch for what nobody checks.
-    unmonitored_count = sum(rsc.maintenance and bool(rsc.running_on) and not rsc.children for rsc in ws.all_resources)
+    unmonitored_count = sum(
+        rsc.maintenance and bool(rsc.running_on) and not rsc.children for rsc in cluster.all_resources
+    )
     if unmonitored_count and status.reply is not None:
         parts.append(f"{unmonitored_count} not monitored (maintenance)")
     return f"CLUSTER OK: {', '.join(parts)}\n"

@@ -1,4 +1,7 @@
-"""crm_simulate: show the actions that the scheduler would take for a CIB, and the status that would result."""
+"""crm_simulate: show the actions that the scheduler would take for a CIB, and the status that would result.
+
+Start-up takes most of the time for a small cluster, so each part of the output imports what it needs.
+"""
 
 from __future__ import annotations
 
@@ -11,10 +14,10 @@ from copy import deepcopy
 import msgspec
 from lxml import etree
 
-from quorate.core.scheduler import schedule, unpack
-from quorate.core.scheduler.execution import TransitionSimulator
+from quorate.core.scheduler import schedule
+from quorate.core.scheduler.cluster import Assumptions, Cluster
 from quorate.core.scheduler.pipeline import Schedule
-from quorate.core.scheduler.working_set import WorkingSet
+from quorate.core.scheduler.state import unpack
 from quorate.model.cib import Cib, validate
 from quorate.model.dates.time import clamp_to_calendar, format_utc_moment, parse_rule_time
 from quorate.model.dates.zones import LocalTime
@@ -38,9 +41,6 @@ from ..command_line.options import (
 )
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..simulate import summary as simulate_summary
-from ..simulate import xml as simulate_xml
-from ..simulate.injection import inject_events, parse_operation_spec
 from .output import CommandOutput, run_with_output
 
 TABLE = OptionTable(
@@ -124,6 +124,7 @@ TABLE = OptionTable(
     ),
 )
 ERRORS_SHOWN_MAX = 10
+_EVENT_PREFIXES = ("quorum", "watchdog", "node-", "ticket-", "op-inject")  # Of the options that change the input.
 # The options that require a scheduler run, besides --simulate and --in-place.
 _SCHEDULER_OPTIONS = ("run", "show-scores", "show-utilization", "save-graph", "save-dotfile", "save-output", "json")
 
@@ -233,7 +234,40 @@ def _run(simulation: _Simulation) -> int:
         simulation.print_line(simulation.time_notice)
     if simulation.is_verbose:
         _print_status(simulation, unpack(root, simulation.now), "Current cluster status")
-    events = inject_events(parsed.items, root, simulation.now)
+    if simulation.xml_result is not None or any(key.startswith(_EVENT_PREFIXES) for key, _ in parsed.items):
+        _inject(simulation)
+    should_simulate = "simulate" in parsed or "in-place" in parsed
+    needs_scheduler = should_simulate or any(key in parsed for key in _SCHEDULER_OPTIONS)
+    if parsed.get("save-input"):
+        _write_file(call, parsed.get_text("save-input"), etree.tostring(root))
+    if not needs_scheduler:
+        return Exit.OK
+    show_scores, show_utilization = "show-scores" in parsed, "show-utilization" in parsed
+    decisions = schedule(root, simulation.now)
+    if show_scores or show_utilization:
+        _print_scores(simulation, decisions, show_scores, show_utilization)
+    if parsed.get("save-graph"):
+        with open(call.resolve_path(parsed.get_text("save-graph")), "wb") as file:
+            file.writelines(iter_xml_chunks(decisions.graph))
+    if parsed.get("save-dotfile"):
+        from ..simulate.dot import format_dot
+
+        text = format_dot(decisions.plan, with_all_steps="all-actions" in parsed)
+        _write_file(call, parsed.get_text("save-dotfile"), text.encode())
+    if "json" in parsed:
+        call.print(msgspec.json.format(msgspec.json.encode(as_json(decisions)), indent=2).decode())
+    if simulation.is_verbose:
+        _print_plan(simulation, decisions)
+    if not should_simulate and not parsed.get("save-output"):
+        return Exit.OK
+    return _simulate(simulation, decisions, should_simulate)
+
+
+def _inject(simulation: _Simulation) -> None:
+    from ..simulate import xml as simulate_xml
+    from ..simulate.injection import inject_events
+
+    events = inject_events(simulation.parsed.items, simulation.root, simulation.now)
     if simulation.xml_result is not None:
         simulate_xml.add_modifications(simulation.xml_result, events)
     elif events:
@@ -243,73 +277,63 @@ def _run(simulation: _Simulation) -> int:
             simulation.print_line(f"  * {event.text}")
         if simulation.time_notice:
             simulation.print_line(simulation.time_notice)  # repeated, because the modified CIB is evaluated again
-    should_simulate = "simulate" in parsed or "in-place" in parsed
-    needs_scheduler = should_simulate or any(key in parsed for key in _SCHEDULER_OPTIONS)
-    if parsed.get("save-input"):
-        _write_file(call, parsed.get_text("save-input"), etree.tostring(root))
-    if not needs_scheduler:
-        return Exit.OK
-    show_scores, show_utilization = "show-scores" in parsed, "show-utilization" in parsed
-    decisions = schedule(
-        root, simulation.now, show_scores=show_scores or "json" in parsed, show_utilization=show_utilization
-    )
-    ws = decisions.working_set
-    assert ws is not None
-    if show_scores or show_utilization:
-        _print_scores(simulation, decisions, show_scores, show_utilization)
-    if parsed.get("save-graph"):
-        with open(call.resolve_path(parsed.get_text("save-graph")), "wb") as file:
-            file.writelines(iter_xml_chunks(decisions.graph))
-    if parsed.get("save-dotfile"):
-        text = (
-            simulate_summary.format_full_dot(ws) if "all-actions" in parsed else simulate_summary.format_dot(decisions)
-        )
-        _write_file(call, parsed.get_text("save-dotfile"), text.encode())
-    if "json" in parsed:
-        call.print(msgspec.json.format(msgspec.json.encode(as_json(decisions)), indent=2).decode())
+
+
+def _print_plan(simulation: _Simulation, decisions: Schedule) -> None:
+    from ..simulate import summary as simulate_summary
+    from ..simulate import xml as simulate_xml
+
     if simulation.xml_result is not None:
-        simulate_xml.add_actions(simulation.xml_result, ws)
-    elif simulation.is_verbose:
+        simulate_xml.add_actions(simulation.xml_result, decisions)
+    else:
         simulation.print_line()
         simulation.print_line("Transition Summary:")
-        for line in simulate_summary.format_summary(ws):
+        for line in simulate_summary.format_summary(decisions):
             simulation.print_line(f"  * {line}")
-    if not should_simulate and not parsed.get("save-output"):
-        return Exit.OK
-    return _simulate(simulation, decisions, should_simulate)
 
 
 def _simulate(simulation: _Simulation, decisions: Schedule, show_status: bool) -> int:
-    ws = decisions.working_set
-    assert ws is not None
+    from quorate.core.scheduler.execution import is_complete, list_outcomes, write_outcome
+
+    from ..simulate import xml as simulate_xml
+    from ..simulate.events import Event, describe_action, describe_attributes
+    from ..simulate.injection import parse_operation_spec
+
     resulting_cib = deepcopy(simulation.root)
     simulation.print_line()
     simulation.print_line("Executing Cluster Transition:")
     failures = tuple(parse_operation_spec(text) for key, text in simulation.parsed.items if key == "op-fail")
-    execution = TransitionSimulator(resulting_cib, ws, simulation.print_line, failures, simulation.now)
-    is_complete = execution.run(decisions.graph)
+    outcomes, cib = list_outcomes(decisions.graph, failures), Cib(resulting_cib)
+    history_names = {rsc.history_id for rsc in decisions.cluster.all_resources}
+    events: list[Event] = []
+    for outcome in outcomes:
+        action_event = describe_action(outcome, history_names)
+        count_events = describe_attributes(outcome, write_outcome(cib, decisions.cluster, outcome))
+        events += [action_event, *count_events]
+        simulation.print_line(f"  * {action_event.text}")
+        if outcome.forced_rc is not None:
+            simulation.print_line(f"Pretending action {outcome.action.id} failed with rc={outcome.forced_rc}")
+        for event in count_events:
+            simulation.print_line(f"  * {event.text}")
     if simulation.xml_result is not None:
-        simulate_xml.add_transition(simulation.xml_result, execution.events)
+        simulate_xml.add_transition(simulation.xml_result, events)
     if simulation.parsed.get("save-output"):
         _write_file(simulation.call, simulation.parsed.get_text("save-output"), etree.tostring(resulting_cib))
     if "in-place" in simulation.parsed and simulation.parsed.get("xml-file"):
         _write_file(simulation.call, simulation.parsed.get_text("xml-file"), etree.tostring(resulting_cib))
-    if not is_complete and not failures:
+    if not failures and not is_complete(decisions.graph, outcomes):
         simulation.print_line("Transition failed: terminated")
         simulation.print_line("An invalid transition was produced")
     if show_status and simulation.is_verbose:
         if simulation.time_notice:
             simulation.print_line(simulation.time_notice)
         simulation.print_line()
-        revised_ws = unpack(resulting_cib, simulation.now)
-        for rsc in revised_ws.all_resources:
-            rsc.pending_task = None  # no action is pending after the simulation
-        _print_status(simulation, revised_ws, "Revised Cluster Status")
+        revised = unpack(resulting_cib, simulation.now, Assumptions(hides_pending_tasks=True))
+        _print_status(simulation, revised, "Revised Cluster Status")
     return Exit.OK
 
 
-def _print_status(simulation: _Simulation, ws: WorkingSet, title: str) -> None:
-    # imported late: a --quiet run does not need it, and the import would take a fifth of that run's time
+def _print_status(simulation: _Simulation, cluster: Cluster, title: str) -> None:
     from ..simulate import status as simulate_status
 
     is_current = title.startswith("Current")
@@ -321,29 +345,37 @@ def _print_status(simulation: _Simulation, ws: WorkingSet, title: str) -> None:
     }
     if simulation.xml_result is not None:
         tag = "cluster_status" if is_current else "revised_cluster_status"
-        simulate_status.add_status_xml(simulation.xml_result, ws, simulation.now, sections, tag)
+        simulate_status.add_status_xml(simulation.xml_result, cluster, simulation.now, sections, tag)
         return
-    for line in simulate_status.format_status(ws, simulation.now, sections, title, with_notices=is_current):
+    for line in simulate_status.format_status(cluster, simulation.now, sections, title, with_notices=is_current):
         simulation.print_line(line)
 
 
 def _print_scores(simulation: _Simulation, decisions: Schedule, show_scores: bool, show_utilization: bool) -> None:
+    from quorate.core.scheduler.output.scores import list_score_lines
+
+    from ..simulate import xml as simulate_xml
+
+    lines = list_score_lines(
+        decisions.cluster, decisions.placement, with_scores=show_scores, with_utilization=show_utilization
+    )
     if simulation.xml_result is not None:
-        simulate_xml.add_scores(simulation.xml_result, decisions, show_scores, show_utilization)
+        simulate_xml.add_scores(simulation.xml_result, lines, show_scores, show_utilization)
         return
     if not simulation.quiet:
         titles = ["Assignment Scores"] * show_scores + ["Utilization Information"] * show_utilization
         simulation.call.print()
         simulation.call.print(f"{' and '.join(titles)}:")
-    for line in simulate_xml.scores_and_utilization(decisions):
-        text = line if isinstance(line, str) else line.text
-        simulation.call.print_line(text if simulation.quiet else f"  * {text}")
+    for line in lines:
+        simulation.call.print_line(line.text if simulation.quiet else f"  * {line.text}")
 
 
 def as_json(decisions: Schedule) -> dict[str, object]:
     """Return the scheduler's decisions as plain values for JSON."""
-    ws = decisions.working_set
-    assert ws is not None
+    from quorate.core.scheduler.output.scores import list_score_lines
+
+    from ..simulate import summary as simulate_summary
+
     return {
         "actions": [
             {
@@ -358,7 +390,7 @@ def as_json(decisions: Schedule) -> dict[str, object]:
             for synapse in decisions.graph.synapses
             for action in synapse.actions
         ],
-        "nodes": [in_words(node_change) for node_change in simulate_summary.fencing_messages(ws)],
+        "nodes": [in_words(node_change) for node_change in simulate_summary.fencing_messages(decisions)],
         "resources": [
             {
                 "verb": change.verb,
@@ -366,9 +398,9 @@ def as_json(decisions: Schedule) -> dict[str, object]:
                 "details": change.details,
                 "reason": change.reason.strip(),
             }
-            for change in simulate_summary.resource_changes(ws)
+            for change in simulate_summary.resource_changes(decisions)
         ],
-        "scores": decisions.scores,
+        "scores": [line.text for line in list_score_lines(decisions.cluster, decisions.placement)],
         "messages": [
             {"level": m.level, "code": m.code, "text": m.text, "place": m.object_id} for m in decisions.messages
         ],

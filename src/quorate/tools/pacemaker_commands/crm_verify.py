@@ -8,6 +8,7 @@ from contextlib import closing
 from lxml import etree
 
 from quorate.core.scheduler import schedule
+from quorate.core.scheduler.outcome import find_unclean_nodes
 from quorate.diagnosis.doctor import format_dangerous_settings
 from quorate.model.cib import Cib, CibError, validate
 from quorate.model.cib.acl import unsupported_xpaths
@@ -35,12 +36,10 @@ from ..invocation import Invocation
 from .output import CommandOutput, with_output
 
 # Scheduler messages that describe the cluster's current state rather than its configuration. They are not reported.
-_RUNTIME_CODES = frozenset(
-    ("cannot-fence", "no-integrity", "no-quorum-fencing", "shutdown-blocked", "unplaced-action", "node-state")
-)
+_RUNTIME_CODES = frozenset(("cannot-fence", "no-integrity", "no-quorum-fencing", "shutdown-blocked", "node-state"))
 # "constraint-node": a location constraint names an unknown node. That is only a notice, because the node may join
-# later.
-_NOTICE_CODES = frozenset(("constraint-node",))
+# later. "plan-cycle" depends on the present state, so it must not fail a check of the configuration.
+_NOTICE_CODES = frozenset(("constraint-node", "plan-cycle"))
 TABLE = OptionTable(
     "crm_verify",
     "Find mistakes in a configuration before they affect a service",
@@ -133,8 +132,7 @@ def verify_cib(data: bytes, now: float) -> tuple[list[str], list[str], list[str]
     warnings += [f"{id}: {in_words(problem)}" for id, problem in unsupported_xpaths(cib.configuration)]
     if not errors:
         decisions = schedule(cib.root, int(now))
-        ws = decisions.working_set
-        assert ws is not None
+        cluster = decisions.cluster
         for message in decisions.messages:
             if message.code in _RUNTIME_CODES or message.level == "info":
                 continue
@@ -151,10 +149,10 @@ def verify_cib(data: bytes, now: float) -> tuple[list[str], list[str], list[str]
         notices += format_dangerous_settings(cib, int(now))
         # without a status section, the nodes' state is unknown
         if etree.fromstring(data).find("status") is not None:
-            warnings += [f"Node {node.name} is unclean" for node in ws.nodes if node.unclean]
+            warnings += [f"Node {node.name} is unclean" for node in find_unclean_nodes(decisions)]
         warnings += [
             f"Resource {rsc.id} is active but no longer configured"
-            for rsc in ws.resources
+            for rsc in cluster.resources
             if rsc.removed and rsc.running_on
         ]
     return errors, warnings, notices

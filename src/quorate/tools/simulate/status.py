@@ -8,21 +8,24 @@ from collections.abc import Iterator
 
 from lxml import etree
 
-from quorate.core.scheduler.working_set import Resource, ResourceVariant, Role, WorkingSet
+from quorate.core.scheduler.cluster import Cluster
 from quorate.tools.monitor import xml as monitor_xml
 from quorate.tools.monitor.formatting import ListWriter
 from quorate.tools.monitor.options import DisplayOptions
+from quorate.tools.monitor.resource_text import ResourceOutline
+from quorate.tools.monitor.resources import is_disabled
 from quorate.tools.monitor.status import ClusterStatus
-from quorate.tools.monitor.text import _resource_writer, _write_attributes, _write_histories, _write_nodes
+from quorate.tools.monitor.summary import counted_instances
+from quorate.tools.monitor.text import _write_attributes, _write_histories, _write_nodes
 
 
 def _display_options(sections: set[str]) -> DisplayOptions:
     return DisplayOptions(sections=sections, inactive=True, fence_level=0)
 
 
-def add_status_xml(root: etree._Element, ws: WorkingSet, now: int, sections: set[str], tag: str) -> None:
+def add_status_xml(root: etree._Element, cluster: Cluster, now: int, sections: set[str], tag: str) -> None:
     """Add the cluster status as XML to `root`, under a new element named `tag`."""
-    status = ClusterStatus(ws=ws, now=now, reply=None, options=_display_options({*sections, "failures"}))
+    status = ClusterStatus(cluster=cluster, now=now, reply=None, options=_display_options({*sections, "failures"}))
     container = etree.SubElement(root, tag)
     monitor_xml.add_status_sections(container, status)
     # crm_simulate's XML schema has no `summary` here, and it would only say that there is no DC
@@ -30,15 +33,15 @@ def add_status_xml(root: etree._Element, ws: WorkingSet, now: int, sections: set
         container.remove(summary)
 
 
-def format_status(ws: WorkingSet, now: int, sections: set[str], title: str, *, with_notices: bool) -> Iterator[str]:
+def format_status(cluster: Cluster, now: int, sections: set[str], title: str, *, with_notices: bool) -> Iterator[str]:
     """Yield the cluster status as lines of text.
 
     `sections` is a subset of "nodes", "resources", "attributes" and "failcounts". With `with_notices`, notices about
     disabled, blocked and unmanaged resources come first.
     """
     if with_notices:
-        yield from _format_notices(ws)
-    status = ClusterStatus(ws=ws, now=now, reply=None, options=_display_options(sections))
+        yield from _format_notices(cluster)
+    status = ClusterStatus(cluster=cluster, now=now, reply=None, options=_display_options(sections))
     yield f"{title}:"
     needs_separator = False
     for section in ("nodes", "resources", "attributes", "failcounts"):
@@ -48,7 +51,7 @@ def format_status(ws: WorkingSet, now: int, sections: set[str], title: str, *, w
         if section == "nodes":
             _write_nodes(status, output)
         elif section == "resources":
-            _resource_writer(status, output).write_list()
+            ResourceOutline(cluster, status.options).write_section(output)
         elif section == "attributes":
             _write_attributes(status, output)
         else:
@@ -62,34 +65,14 @@ def format_status(ws: WorkingSet, now: int, sections: set[str], title: str, *, w
             yield f"  {'* ' if not line.startswith(' ') else ''}{line}" if line else ""
 
 
-def _format_notices(ws: WorkingSet) -> Iterator[str]:
-    counts = [_count_instances(rsc) for rsc in ws.resources]
-    instances, disabled, blocked = (sum(count[column] for count in counts) for column in range(3))
-    if ws.maintenance_mode:
+def _format_notices(cluster: Cluster) -> Iterator[str]:
+    instances = counted_instances(cluster)
+    disabled, blocked = sum(map(is_disabled, instances)), sum(rsc.blocked for rsc in instances)
+    if cluster.maintenance_mode:
         yield ""
         yield "              *** Resource management is DISABLED ***"
         yield "  The cluster will not attempt to start, stop or recover services"
         yield ""
     if disabled or blocked:
-        yield f"{disabled} of {instances} resource instances DISABLED and {blocked} BLOCKED from further action due to failure"
+        yield f"{disabled} of {len(instances)} resource instances DISABLED and {blocked} BLOCKED from further action due to failure"
         yield ""
-
-
-def _count_instances(rsc: Resource) -> tuple[int, int, int]:
-    """Return the number of primitive instances in a resource as (total, disabled, blocked)."""
-    if rsc.kind is ResourceVariant.BUNDLE and rsc.bundle is not None:
-        parts = [
-            part
-            for replica in rsc.bundle.replicas
-            for part in (replica.ip, replica.child, replica.container, replica.remote)
-            if part is not None
-        ]
-        counts = [_count_instances(part) for part in parts]
-    elif rsc.children:
-        counts = [_count_instances(child) for child in rsc.children]
-    elif rsc.removed and rsc.role <= Role.STOPPED:
-        return 0, 0, 0
-    else:
-        disabled = rsc.target_role is Role.STOPPED or rsc.target_role is Role.UNPROMOTED and rsc.top.promotable
-        return 1, int(disabled), int(rsc.blocked)
-    return sum(count[0] for count in counts), sum(count[1] for count in counts), sum(count[2] for count in counts)

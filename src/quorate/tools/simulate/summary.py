@@ -1,286 +1,172 @@
-# Derived from Pacemaker: lib/pacemaker/pcmk_output.c.
-# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later.
-# The quorate project translated it into Python and changed it in 2026 and 2027. See NOTICE.
-"""Descriptions of what a transition will do: crm_simulate's "Transition Summary", with a line per resource and node,
-and Graphviz graphs.
-
-Source: crm_simulate's output on its own regression cases.
-"""
+"""Describes a plan with one line for each change. See "The summary" in docs/dev/scheduler/output.md."""
 
 from __future__ import annotations
 
-import msgspec
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
 
+from quorate.core.scheduler.cluster import PRIMITIVE, ROLE_TEXT, Node, Resource, Role
+from quorate.core.scheduler.cluster.queries import current_node, lineage_of
+from quorate.core.scheduler.order.notifications import role_before
+from quorate.core.scheduler.order.plan import Plan
 from quorate.core.scheduler.pipeline import Schedule
-from quorate.core.scheduler.working_set import Action, Node, Resource, ResourceVariant, Role, WorkingSet
-from quorate.core.scheduler.working_set.actions import find_actions, op_key
-from quorate.core.scheduler.working_set.parts import current_node_and_counts
-from quorate.core.scheduler.working_set.terms import ADDED_TO_GRAPH, OPTIONAL, RUNNABLE
+from quorate.core.scheduler.steps.connections import container_of
+from quorate.core.scheduler.steps.terms import Step
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
 
+_COLUMN_WIDTH_MIN = 5
+_STATE_TASKS = frozenset({"start", "stop", "promote", "demote", "migrate_from", "reload-agent"})
 
-class SummaryLine(msgspec.Struct, frozen=True, kw_only=True):
-    """One line: what happens to a resource, where, and why."""
 
+class SummaryLine(NamedTuple):
     verb: str
     resource: str
-    details: str
-    reason: str
+    details: str  # The roles and nodes, such as "Unpromoted -> Promoted node1".
+    reason: str  # The end of the line, such as "  due to no quorum (blocked)".
 
 
-def fencing_messages(ws: WorkingSet) -> list[Sentence]:
-    """Return a message for each scheduled fencing action, the most recently scheduled first.
-
-    Node shutdowns are not listed. They show up as the resource stops that they cause.
-    """
-    messages: list[Sentence] = []
-    for action in reversed(ws.actions):
-        if action.rsc is not None or action.flags & OPTIONAL or action.node is None:
-            continue
-        name = action.node.name
-        if action.node.is_guest and action.node.remote_resource is not None:
-            container = action.node.remote_resource.container
-            if container is not None:
-                name = f"{name} (resource: {container.id})"
-        if action.task == "stonith":
-            fence_action = action.meta.get("stonith_action", ws.fencing_action)
-            messages.append(
-                say("reasons.fence-why", action=fence_action, node=name, reason=action.reason)
-                if action.reason
-                else say("reasons.fence", action=fence_action, node=name)
-            )
-    return messages
+class _Row(NamedTuple):
+    facts: set[str]  # The tasks that must be needed, and what else `_collect_facts` must find.
+    verb: str
+    task: str  # The line is about the steps with this task.
+    has_reason: bool = False  # Otherwise a reason is shown only if the step is impossible.
 
 
-def resource_changes(ws: WorkingSet) -> list[SummaryLine]:
-    """Return the summary lines of all resources that the transition changes."""
-    changes: list[SummaryLine] = []
-    for migration in ws.begun_migrations.values():
-        if ws.assumed_arrival(migration.rsc) is not None:
-            arrival = _find_action(migration.rsc, migration.target, "migrate_from")
-            if _is_runnable(arrival):
-                _add_line(changes, "Migrate", migration.rsc, migration.source, migration.target, arrival, None)
-    for rsc in ws.resources:
-        _collect_changes(rsc, changes)
-    return changes
+_ROWS = (
+    _Row({"stop", "ends"}, "Stop", "stop", has_reason=True),
+    _Row({"begins", "promote"}, "Promote", "promote"),
+    _Row({"begins", "start"}, "Start", "start"),
+    _Row({"stop", "start", "failed"}, "Recover", "stop"),
+    _Row({"stop", "start", "moves"}, "Move", "stop"),
+    _Row({"stop", "start"}, "Restart", "start", has_reason=True),
+    _Row({"reload-agent"}, "Reload", "reload-agent"),
+    _Row({"demote", "promote"}, "Re-promote", "promote"),
+    _Row({"demote"}, "Demote", "demote"),
+    _Row({"promote"}, "Promote", "promote"),
+)
 
 
-def format_summary(ws: WorkingSet) -> list[str]:
-    """Return the whole summary as lines. The column widths are computed exactly as in Pacemaker."""
-    changes = resource_changes(ws)
-    name_width = detail_width = 5
+def format_summary(schedule: Schedule) -> list[str]:
+    """Return the lines of crm_simulate's "Transition Summary"."""
+    changes = resource_changes(schedule)
+    name_width = _COLUMN_WIDTH_MIN
     for change in changes:
         if len(change.resource) > name_width:
             name_width = len(change.resource) + 2
-        detail_width = max(detail_width, len(change.details))
-    return [in_words(message) for message in fencing_messages(ws)] + [
-        f"{change.verb:<8}   {change.resource:<{name_width}}   ( {change.details:>{detail_width}} ){change.reason}"
-        for change in changes
+    details_width = max([_COLUMN_WIDTH_MIN, *(len(change.details) for change in changes)])
+    return [
+        *map(in_words, fencing_messages(schedule)),
+        *(
+            f"{verb:<8}   {name:<{name_width}}   ( {details:>{details_width}} ){reason}"
+            for verb, name, details, reason in changes
+        ),
     ]
 
 
-def _collect_changes(rsc: Resource, changes: list[SummaryLine]) -> None:
-    """Append the summary lines of all primitives in `rsc` to `changes`."""
-    if rsc.kind is ResourceVariant.PRIMITIVE:
-        _add_primitive_lines(rsc, changes)
-        return
-    if rsc.kind is ResourceVariant.BUNDLE and rsc.bundle is not None:
-        for replica in rsc.bundle.replicas:
-            for part in (replica.ip, replica.container, replica.remote, replica.child):
-                if part is not None:
-                    _collect_changes(part, changes)
-        return
-    for child in rsc.children:
-        _collect_changes(child, changes)
+def fencing_messages(schedule: Schedule) -> list[Sentence]:
+    """Return a message for each fencing and unfencing that is needed. Guest nodes come first, unfencings last."""
+    plan, nodes = schedule.plan, reversed(schedule.cluster.ordered_nodes)
+    fencings = [step for step in plan.steps.of(None, "stonith") if step in plan.needed]
+    targets = [(node, step) for node in nodes for step in fencings if step.node is node]
+    targets.sort(key=lambda target: (not target[0].is_guest, target[1].meta["stonith_action"] == "on"))
+    return [_describe_fencing(plan, node, step) for node, step in targets]
 
 
-def _find_action(rsc: Resource, node: Node | None, task: str) -> Action | None:
-    """Return the resource's action for `task`, or None. If `node` is given, actions on other nodes are ignored."""
-    if node is None:
-        actions = find_actions(rsc, op_key(rsc.id, task))
-    else:
-        actions = [
-            action
-            for action in reversed(rsc.action_by_key.get(op_key(rsc.id, task), ()))
-            if action.node is None or action.node is node
-        ]
-    return actions[0] if actions else None
+def _describe_fencing(plan: Plan, node: Node, step: Step) -> Sentence:
+    container, action = container_of(node), step.meta["stonith_action"]
+    name = f"{node.name} (resource: {container.id})" if container else node.name
+    if reason := step.reason or _explain(plan, step):
+        return say("reasons.fence-why", action=action, node=name, reason=reason)
+    return say("reasons.fence", action=action, node=name)
 
 
-def _is_runnable(action: Action | None) -> bool:
-    return action is not None and bool(action.flags & RUNNABLE)
+def resource_changes(schedule: Schedule) -> list[SummaryLine]:
+    """Return what happens to each primitive, and what should happen but cannot."""
+    return [line for rsc in _list_primitives(schedule.placement.resources) for line in _describe(schedule, rsc)]
 
 
-def _add_line(
-    changes: list[SummaryLine],
-    verb: str,
-    rsc: Resource,
-    origin: Node | None,
-    destination: Node | None,
-    action: Action | None,
-    reason_action: Action | None,
-) -> None:
-    """Append the summary line for `action` to `changes`, unless `action` is None.
-
-    The reason is taken from `reason_action`, which defaults to `action`.
-    """
-    if action is None:
-        return
-    if reason_action is None:
-        reason_action = action
-    role, next_role = rsc.role.text, rsc.next_role.text
-    shows_role = rsc.role > Role.STARTED or rsc.next_role > Role.UNPROMOTED
-    is_same_node = origin is not None and origin is destination
-    is_same_role = rsc.role is rsc.next_role
-    origin_name = origin.name if origin is not None else ""
-    destination_name = destination.name if destination is not None else ""
-    if shows_role and origin is None:
-        details = f"{role} -> {next_role} {destination_name}"
-    elif origin is None:
-        details = destination_name
-    elif shows_role and destination is None:
-        details = f"{role} {origin_name}"
-    elif destination is None:
-        details = origin_name
-    elif shows_role and is_same_role and is_same_node:
-        details = f"{role} {origin_name}"
-    elif is_same_role and is_same_node:
-        details = origin_name
-    elif shows_role and is_same_role:
-        details = f"{origin_name} -> {destination_name} {role}"
-    elif is_same_role:
-        details = f"{origin_name} -> {destination_name}"
-    elif is_same_node:
-        details = f"{role} -> {next_role} {origin_name}"
-    else:
-        details = f"{role} {origin_name} -> {next_role} {destination_name}"
-    if reason_action.reason is not None and not action.flags & RUNNABLE:
-        reason = f"  due to {in_words(reason_action.reason)} (blocked)"
-    elif reason_action.reason is not None:
-        reason = f"  due to {in_words(reason_action.reason)}"
-    elif not action.flags & RUNNABLE:
-        reason = "  blocked"
-    else:
-        reason = ""
-    changes.append(SummaryLine(verb=verb, resource=rsc.id, details=details, reason=reason))
-
-
-def _add_primitive_lines(rsc: Resource, changes: list[SummaryLine]) -> None:
-    """Work out what happens to a primitive (start, stop, move, recover and so on), and append its summary lines to
-    `changes`.
-    """
-    next_node = rsc.assigned_node
-    current_node = current_node_and_counts(rsc)[0]
-    if not rsc.managed or (current_node is None and next_node is None):
-        return
-    is_moving = current_node is not None and next_node is not None and current_node is not next_node
-    start = _find_action(rsc, next_node, "start") if next_node is not None else _find_action(rsc, None, "start")
-    # with multiple-active=stop_unexpected, the stop is on a node other than the assigned one
-    if start is None or not start.flags & RUNNABLE or rsc.stop_unexpected:
-        stop = _find_action(rsc, None, "stop")
-    else:
-        stop = _find_action(rsc, current_node, "stop") if current_node is not None else None
-    promote = _find_action(rsc, next_node, "promote") if next_node is not None else _find_action(rsc, None, "promote")
-    demote = _find_action(rsc, next_node, "demote") if next_node is not None else _find_action(rsc, None, "demote")
-    if rsc.role is rsc.next_role:
-        migrate = _find_action(rsc, next_node, "migrate_from")
-        if migrate is not None and _is_runnable(migrate) and start is not None and start.pseudo:
-            _add_line(changes, "Migrate", rsc, current_node, next_node, start, None)
-        elif rsc.is_reload_scheduled:
-            _add_line(
-                changes, "Reload", rsc, current_node, next_node, start or _find_action(rsc, None, "reload-agent"), None
-            )
-        elif start is None or start.flags & OPTIONAL:
-            if (
-                demote is not None
-                and promote is not None
-                and not demote.flags & OPTIONAL
-                and not promote.flags & OPTIONAL
-            ):
-                _add_line(changes, "Re-promote", rsc, current_node, next_node, promote, demote)
-        elif not start.flags & RUNNABLE:
-            _add_line(
-                changes,
-                "Stop",
-                rsc,
-                current_node,
-                None,
-                stop,
-                stop if stop is not None and stop.reason is not None else start,
-            )
-        elif is_moving:
-            _add_line(changes, "Recover" if rsc.failed else "Move", rsc, current_node, next_node, stop, None)
-        elif rsc.failed:
-            _add_line(changes, "Recover", rsc, current_node, next_node, stop, None)
+def _list_primitives(resources: Sequence[Resource]) -> Iterator[Resource]:
+    for rsc in resources:
+        if rsc.kind is PRIMITIVE:
+            yield rsc
+        elif rsc.bundle is None:
+            yield from _list_primitives(rsc.children)
         else:
-            _add_line(changes, "Restart", rsc, current_node, next_node, start, None)
+            for replica in rsc.bundle.replicas:
+                yield from filter(None, (replica.ip, replica.container, replica.remote, replica.child))
+
+
+def _describe(schedule: Schedule, rsc: Resource) -> Iterator[SummaryLine]:
+    plan, wanted = schedule.plan, schedule.placement.assignments[rsc]
+    steps = [step for step in plan.steps.of(rsc) if step.task in _STATE_TASKS and step in plan.needed and step.node]
+    if not steps or not wanted.managed:
         return
-    if stop is not None and (rsc.next_role is Role.STOPPED or (start is not None and not start.flags & RUNNABLE)):
-        for node in rsc.running_on:
-            node_stop = _find_action(rsc, node, "stop")
-            if node_stop is not None:
-                _add_line(
-                    changes, "Stop", rsc, node, None, node_stop, node_stop if node_stop.reason is not None else start
-                )
-    elif stop is not None and rsc.failed and rsc.stop_on_failure:
-        _add_line(changes, "Recover", rsc, current_node, next_node, stop, start)
-    elif is_moving:
-        _add_line(changes, "Move", rsc, current_node, next_node, stop, None)
-    elif rsc.is_reload_scheduled:
-        _add_line(changes, "Reload", rsc, current_node, next_node, start, None)
-    elif stop is not None and not stop.flags & OPTIONAL:
-        _add_line(changes, "Restart", rsc, current_node, next_node, start, None)
-    elif rsc.role is Role.PROMOTED:
-        _add_line(changes, "Demote", rsc, current_node, next_node, demote, None)
-    elif rsc.next_role is Role.PROMOTED:
-        _add_line(changes, "Promote", rsc, current_node, next_node, promote, None)
-    elif rsc.next_role > Role.STOPPED:
-        _add_line(changes, "Start", rsc, current_node, next_node, start, None)
+    # A begun migration comes first. Its steps were added last.
+    arrivals = [step for step in reversed(steps) if step.task == "migrate_from"]
+    for step in arrivals:
+        details = f"{step.meta['migrate_source']} -> {step.meta['migrate_target']}"
+        yield SummaryLine("Migrate", rsc.id, details, _format_reason(plan, step, False))
+    if arrivals:
+        return
+    role = role_before(plan, rsc)
+    node = current_node(rsc) if role > Role.STOPPED else None
+    if rsc.half_migration and node is rsc.half_migration.source:  # The migration is abandoned.
+        node = rsc.running_on[0]
+    facts = _collect_facts(plan, rsc, steps, node, wanted.node)
+    if (row := next((row for row in _ROWS if row.facts <= facts), None)) is None:
+        return
+    subjects = [step for step in steps if step.task == row.task] or steps
+    if row.verb == "Stop":
+        lines = [(step, _format_state(role, step.node)) for step in subjects if step.node in rsc.running_on]
+    elif row.verb == "Start":
+        lines = [(subjects[0], _format_state(Role.STARTED, wanted.node))]
+    else:
+        lines = [(subjects[0], _format_change(role, node, wanted.role, wanted.node))]
+    for step, details in lines:
+        yield SummaryLine(row.verb, rsc.id, details, _format_reason(plan, step, row.has_reason))
 
 
-def _escape_label(text: str) -> str:
-    """Escape a text for use inside a quoted Graphviz string."""
-    return text.replace("\\", "\\\\").replace('"', '\\"')
+def _collect_facts(
+    plan: Plan, rsc: Resource, steps: Sequence[Step], node: Node | None, target: Node | None
+) -> set[str]:
+    conditions = {
+        "begins": node is None and target is not None,
+        "ends": target is None or any(start in plan.impossible for start in plan.steps.of(rsc, "start")),
+        "moves": target is not node,
+        "failed": rsc.failed and rsc.needs_restart,
+    }
+    return {step.task for step in steps} | {name for name, holds in conditions.items() if holds}
 
 
-def format_dot(result: Schedule) -> str:
-    """Return the transition graph in Graphviz's dot format."""
-    lines = [' digraph "g" {']
-    label_by_id: dict[int, str] = {}
-    for synapse in result.graph.synapses:
-        for action in synapse.actions:
-            label_by_id[action.id] = _escape_label(f"{action.key} {action.node}" if action.node else action.key)
-    edges: list[str] = []
-    for synapse in result.graph.synapses:
-        for action in synapse.actions:
-            for input_id in synapse.inputs:
-                edges.append(f'"{label_by_id[input_id]}" -> "{label_by_id[action.id]}" [ style = bold]')
-            color = "orange" if action.kind.value == "pseudo_event" else "black"
-            edges.append(f'"{label_by_id[action.id]}" [ style=bold color="green" fontcolor="{color}"]')
-    return "\n".join([*lines, *sorted(edges), "}"]) + "\n"
+def _format_state(role: Role, node: Node | None) -> str:
+    name = node.name if node else ""
+    return f"{ROLE_TEXT[role]} {name}" if role > Role.STARTED else name
 
 
-def format_full_dot(ws: WorkingSet) -> str:
-    """Return all actions and orderings in dot format. Those that are not part of the transition are dashed."""
-    lines = [' digraph "g" {']
-    edges: list[str] = []
+def _format_change(role: Role, node: Node | None, next_role: Role, target: Node | None) -> str:
+    is_move = node is not None and node is not target
+    source_name, target_name = node.name if node else "", target.name if target else ""
+    if role is next_role or max(role, next_role) <= Role.STARTED:
+        role_suffix = f" {ROLE_TEXT[role]}" if role > Role.STARTED else ""
+        return f"{source_name} -> {target_name}{role_suffix}" if is_move else _format_state(role, node)
+    return f"{ROLE_TEXT[role]}{f' {source_name}' if is_move else ''} -> {ROLE_TEXT[next_role]} {target_name}"
 
-    def format_vertex(action: Action) -> str:
-        if action.pseudo or action.node is None and action.rsc is None:
-            return f'"{_escape_label(action.key)}"'
-        node = action.node.name if action.node is not None else "<none>"
-        return f'"{_escape_label(f"{action.key} {node}")}"'
 
-    for action in ws.actions:
-        in_transition = bool(action.flags & ADDED_TO_GRAPH)
-        style, color = ("bold", "green") if in_transition else ("dashed", "red" if not action.optional else "blue")
-        lines.append(
-            f'{format_vertex(action)} [ style={style} color="{color}" fontcolor="{"orange" if action.pseudo else "black"}"]'
-        )
-        for relation in action.before:
-            is_active = in_transition and relation.action.flags & ADDED_TO_GRAPH and relation.flags
-            edges.append(
-                f"{format_vertex(relation.action)} -> {format_vertex(action)} [ style = {'bold' if is_active else 'dashed'}]"
-            )
-    return "\n".join([*lines, *dict.fromkeys(edges), "}"]) + "\n"
+def _format_reason(plan: Plan, step: Step, is_wanted: bool) -> str:
+    start = plan.steps.find(step.resource, "start")
+    reason = _explain(plan, start if start and start in plan.impossible else step)
+    if step in plan.impossible:
+        return f"  due to {reason} (blocked)" if reason else "  blocked"
+    return f"  due to {reason}" if reason and is_wanted else ""
+
+
+def _explain(plan: Plan, step: Step) -> str:
+    """Return why the step is impossible, or else why it is needed. Its own and its parents' steps are no cause."""
+    lineage = list(lineage_of(step.resource)) if step.resource else []
+    while edge := plan.impossible[step] if step in plan.impossible else plan.needed.get(step):
+        step = edge.first
+        if step.resource not in lineage:
+            subject = f"{step.resource.id} {step.task}" if step.resource else step.key
+            return f"{'unrunnable' if step in plan.impossible else 'required'} {subject}"
+    return step.obstacle or in_words(step.reason or "")

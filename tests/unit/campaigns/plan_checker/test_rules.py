@@ -241,3 +241,49 @@ def test_a_settled_cluster_is_judged_by_what_really_runs() -> None:
     assert list(map(str, check_settled(cib, NOW, State({})).violations)) == [
         "PROGRESS: a on n1 could be started, but is not."
     ]
+
+
+def test_the_follower_of_a_waiting_resource_may_hold_the_capacity() -> None:
+    cpu = pairs("utilization", cpu=1)
+    resources = primitive("off", target_role="Stopped") + A + primitive("b", cpu) + primitive("c", cpu)
+    options = {"placement_strategy": "balanced"}
+    verdict = judge(build_cib(resources, order("off", "a") + colocation("b", "a"), options=options, n1=cpu), "")
+    assert (verdict.violations, verdict.unjudged) == ([], {Unjudged.CAPACITY: 1})
+    assert broken(build_cib(resources, order("off", "a") + colocation("b", "off"), options=options, n1=cpu), "") == {
+        "PROGRESS c"
+    }
+
+
+def test_a_resource_that_waits_for_quorum_may_hold_the_capacity() -> None:
+    cpu = pairs("utilization", cpu=1)
+    free, settings = primitive("b", cpu, requires="nothing"), {"options": {"placement_strategy": "balanced"}, "n1": cpu}
+    assert not broken(build_cib(primitive("a", cpu) + free, has_quorum=False, **settings), "")
+    assert broken(build_cib(A + free, has_quorum=False, **settings), "") == {"PROGRESS b"}
+
+
+def test_a_start_inside_a_bundle_is_a_cause_for_what_follows_the_bundle() -> None:
+    resources = f'<bundle id="box"><docker image="image"/><network control-port="3121"/>{A}</bundle>{B}'
+    cib = build_cib(resources, order("box", "b"), "start:box-docker-0@n1 start:box-0@n1 start:b@n1")
+    assert "CAUSE b" not in broken(cib, "stop:b@n1 start:a@box-0 start:b@n1")
+    assert "CAUSE b" in broken(cib, "stop:b@n1 start:b@n1")
+
+
+def test_a_configured_cycle_of_promotions_is_not_judged() -> None:
+    resources, history = DATABASE + clone("log", promotable=True), "start:db@n1 start:log@n1"
+    plan = "promote:db@n1 promote:log@n1 promote:db@n1"
+    forward, back = (
+        order(*ids, 'first-action="promote"') for ids in (("db-clone", "log-clone"), ("log-clone", "db-clone"))
+    )
+    assert judge(build_cib(resources, forward + back, history), plan).unjudged == {Unjudged.CYCLE: 1}
+    assert broken(build_cib(resources, forward, history), plan) == {"PROGRESS db", "PROGRESS log"}
+
+
+def test_only_what_is_active_on_a_failed_remote_node_may_wait_for_its_stop() -> None:
+    connection = '<primitive id="r" class="ocf" provider="pacemaker" type="remote"/>'
+    cib = build_cib(connection + A + B, history="start:r@n1=1", options={"stonith_enabled": False})
+    assert {"PROGRESS a", "PROGRESS b"} <= broken(cib, "stop:r@n1 start:r@n2")
+    state = """<node_state id="r" uname="r" remote_node="true"><lrm><lrm_resources><lrm_resource id="a">
+        <lrm_rsc_op operation="start" call-id="1" rc-code="1" op-status="0"/>
+        </lrm_resource></lrm_resources></lrm></node_state>"""
+    cib.find("status").append(etree.fromstring(state))
+    assert broken(cib, "stop:r@n1 start:r@n2") == {"PROGRESS b"}

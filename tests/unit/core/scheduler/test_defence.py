@@ -6,8 +6,9 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.scheduler import resources_refused_without_protection, schedule
-from quorate.core.scheduler.constraints.defence import TWO_NODE_DEFENCE_OPTION
+from quorate.core.scheduler import schedule
+from quorate.core.scheduler.outcome import resources_refused_without_protection
+from quorate.model.options.cluster import TWO_NODE_DEFENCE_OPTION
 from quorate.tools.explain import causes, trials
 from quorate.tools.explain.text import format_cause
 from quorate.tools.shell.agents import AgentRegistry
@@ -127,9 +128,8 @@ def test_group_members_before_the_lock_are_not_protected() -> None:
 
 
 def test_the_refusal_is_explained_and_its_end_was_tried() -> None:
-    done = schedule(live_cib(primitive("a"), nodes=2, options=REFUSED), NOW, record_causes=True)
-    assert done.working_set is not None
-    rsc = done.working_set.resource_by_id["a"]
+    done = schedule(live_cib(primitive("a"), nodes=2, options=REFUSED), NOW)
+    rsc = done.cluster.resource_by_id["a"]
     view = causes.explain_placement(done, rsc)
     assert [because.kind for because in view.not_running] == ["undefended"]
     assert has_message(format_cause(view.not_running[0]), "why.undefended")

@@ -185,13 +185,8 @@ def test_after_a_cleanup_a_service_may_move_at_once() -> None:
                 b'name="resource-stickiness" value="100"', b'name="resource-stickiness" value="0"'
             )
         )
-        working_set = schedule(cib.root, NOW).working_set
-        assert working_set is not None
-        return {
-            rsc.assigned_node.name
-            for rsc in working_set.resources
-            if rsc.id in ("app", "disk") and rsc.assigned_node is not None
-        }
+        assignments = schedule(cib.root, NOW).placement.assignments
+        return {wanted.node.name for rsc, wanted in assignments.items() if rsc.id in ("app", "disk") and wanted.node}
 
     assert (places(fails={"app": (2, 3), "disk": (2, 3)}), len(places())) == ({"n1"}, 2)
     assert in_words(points("it has failed on the other nodes")[0].next_step).endswith(

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    "cannot-fence": "Node {node} is unclean but cannot be fenced",
+    "cannot-fence": "The state of {node} is uncertain, and the cluster cannot fence it",
     "no-integrity": (
         "Without working fencing, a lost node may still run services and write to shared data. "
         "Set up a fence device, and try it"
@@ -103,6 +103,7 @@ SENTENCES: Mapping[str, str] = {
         "order constraints form a loop ({names:row}) between {resources:row}: none of them will ever start; remove or reverse one of the "
         "constraints"
     ),
+    "plan-cycle": "the actions {actions:row} wait for one another, so none of them will run; check the order constraints",
     "order-kind": "order constraint '{name}': '{kind}' is not a kind; using Mandatory",
     "order-instance": "order constraint '{name}': {resource} is not a clone",
     "order-inverse": "order constraint '{name}' has no inverse",

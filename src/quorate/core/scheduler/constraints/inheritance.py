@@ -1,0 +1,55 @@
+"""Decides which colocations a resource has through its collective. See "Colocations" in docs/dev/scheduler/placement.md."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from itertools import dropwhile
+
+from quorate.model.values import INFINITY
+
+from ..cluster import CLONE, GROUP, Resource
+from ..cluster.queries import instances_of, is_colocated
+from .values import Colocation, Constraints, End, Relation
+
+_SPEAKING_MEMBER = {End.DEPENDENT: slice(1), End.PRIMARY: slice(-1, None)}  # It stands for its group at that end.
+
+
+def index_colocations(colocations: Iterable[Colocation], end: End) -> tuple[Relation, Relation]:
+    """Return the ranked colocations by the resource that they name at this end, and by all who bear that end."""
+    named: dict[Resource, list[Colocation]] = {}
+    borne: dict[Resource, list[Colocation]] = {}
+    for tie in sorted(colocations, key=lambda tie: _rank(*tie.seen_from(end))):
+        rsc, _ = tie.seen_from(end)
+        named.setdefault(rsc, []).append(tie)
+        for bearer in {rsc, *_list_heirs(tie, end)}:
+            borne.setdefault(bearer, []).append(tie)
+    return named, borne
+
+
+def as_dependent(constraints: Constraints, rsc: Resource) -> Sequence[Colocation]:
+    """Return the colocations whose primaries the resource follows, by rank."""
+    return constraints.followed.get(rsc, ())
+
+
+def as_primary(constraints: Constraints, rsc: Resource) -> Sequence[Colocation]:
+    """Return the colocations whose dependents follow the resource, by rank."""
+    return constraints.led.get(rsc, ())
+
+
+def _list_heirs(tie: Colocation, end: End) -> Sequence[Resource]:
+    (rsc, other), speaker = tie.seen_from(end), _SPEAKING_MEMBER[end]
+    if rsc.kind >= CLONE:
+        return [heir for instance in instances_of(rsc) for heir in (instance, *instance.children[speaker])]
+    if rsc.kind is GROUP:
+        # An unmanaged member cannot move, so it does not lead the later ones to the primary.
+        is_needed = end is End.DEPENDENT and tie.score >= INFINITY and rsc.parent is None
+        unled = list(dropwhile(lambda member: member.managed, rsc.children))[1:] if is_needed else []
+        return [*rsc.children[speaker], *unled]
+    group = rsc.parent
+    if group is not None and group.kind is GROUP and other.parent is not group and is_colocated(group):
+        return group.children[speaker]
+    return ()
+
+
+def _rank(rsc: Resource, other: Resource) -> tuple[int, int, bool, str, int]:
+    return -other.priority, -other.kind, not other.promotable, other.id, rsc.index

@@ -1,0 +1,65 @@
+"""Finds the paths and, by Kosaraju's algorithm, the cycles of a directed graph in linear time."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterable, Mapping
+from typing import TypeVar
+
+Vertex = TypeVar("Vertex", bound=Hashable)
+
+
+def find_cycles(neighbours: Mapping[Vertex, Iterable[Vertex]]) -> list[list[Vertex]]:
+    """Return each largest set of two or more vertices that can all reach one another."""
+    # Most vertices of a plan are dead ends, such as probes.
+    inner = {vertex for vertex, others in neighbours.items() if others}
+    neighbours = {
+        vertex: [other for other in others if other in inner] for vertex, others in neighbours.items() if others
+    }
+    reverse: dict[Vertex, list[Vertex]] = {}
+    for vertex, others in neighbours.items():
+        for other in others:
+            reverse.setdefault(other, []).append(vertex)
+    cycles, assigned = [], set()
+    for root in reversed(_list_postorder(neighbours)):
+        if root in assigned:
+            continue
+        assigned.add(root)
+        component = [root]
+        for vertex in component:  # The list grows during the loop.
+            for other in reverse.get(vertex, ()):
+                if other not in assigned:
+                    assigned.add(other)
+                    component.append(other)
+        if len(component) > 1:
+            cycles.append(component)
+    return cycles
+
+
+def list_reachable(neighbours: Mapping[Vertex, Iterable[Vertex]], roots: Iterable[Vertex]) -> list[Vertex]:
+    """Return the roots and all vertices to which a path leads from them, the nearest first."""
+    vertices = list(dict.fromkeys(roots))
+    visited = set(vertices)
+    for vertex in vertices:  # The list grows during the loop.
+        for other in neighbours.get(vertex, ()):
+            if other not in visited:
+                visited.add(other)
+                vertices.append(other)
+    return vertices
+
+
+def _list_postorder(neighbours: Mapping[Vertex, Iterable[Vertex]]) -> list[Vertex]:
+    finished: list[Vertex] = []
+    path: list[Vertex] = []
+    visited, branches = set(), [iter(neighbours)]
+    while branches:
+        for vertex in branches[-1]:
+            if vertex not in visited:
+                visited.add(vertex)
+                path.append(vertex)
+                branches.append(iter(neighbours.get(vertex, ())))
+                break
+        else:
+            branches.pop()
+            if path:
+                finished.append(path.pop())
+    return finished

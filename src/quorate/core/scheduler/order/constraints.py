@@ -1,0 +1,163 @@
+# Derived from Pacemaker (pcmk_sched_instances.c): _interleave.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
+"""Expands orders into edges. See "Orders" in docs/dev/scheduler/order.md."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from functools import cache, partial
+
+from quorate.model.sentences import say
+
+from ..cluster import BUNDLE, CLONE, PRIMITIVE, Message, Node, Resource
+from ..cluster.queries import is_blocked, role_bearing_resource
+from ..constraints.orders import Order, OrderKind
+from ..placement import Placement
+from ..policy import Policy
+from ..steps.lifecycle import UNMANAGED
+from ..steps.routes import Routes
+from ..steps.terms import PHASE_ENDS, Step, StepIndex
+from .edges import ENABLES, FORCES, PRECEDES, SUPPORTS, Addition, Edge, link, require_when_needed
+from .interleaving import is_order_interleaved, pair_instances
+from .phases import (
+    ASCENTS,
+    ROLE_CHANGES,
+    confirmations_of,
+    ends_of,
+    is_idle_clone,
+    milestone,
+    proofs_of,
+    sole_node,
+    work_of,
+)
+
+
+def expand_orders(
+    policy: Policy, orders: Sequence[Order], placement: Placement, routes: Routes, steps: StepIndex
+) -> Addition:
+    expansion = _Expansion(policy, placement, routes, steps)
+    edges: list[Edge] = []
+    quotas, messages = [], []
+    for order in orders:
+        if inside := _list_steps_inside(steps, order):
+            text = say("warnings.guest-ordering", resource=order.first.id, guest=order.then.id)
+            messages.append(Message("guest-ordering", text, order.then.id))
+        if order.firsts_min:
+            quotas.append(milestone(None, "one-or-more", order.firsts_min, name=f"one-or-more:{order.id}"))
+            edges += _list_quota_edges(policy, steps, order, quotas[-1])
+        else:
+            edges += (edge for edge in expansion.expand(order) if edge.first not in inside)
+    return Addition(quotas, edges, messages)
+
+
+def _list_quota_edges(policy: Policy, steps: StepIndex, order: Order, quota: Step) -> Iterator[Edge]:
+    """Put a milestone between the two sides that needs enough of the firsts."""
+    for first in order.firsts:
+        beginnings, ends = steps.of(first, order.first_task), confirmations_of(steps, first, order.first_task)
+        yield from link(ends, [quota], SUPPORTS)
+        yield from link((*beginnings, *ends) if policy.awaited_collective else beginnings, [quota], PRECEDES, FORCES)
+    kinds = (PRECEDES, ENABLES) if order.is_mandatory else (PRECEDES,)
+    yield from link([quota], steps.of(order.then, order.then_task), *kinds)
+
+
+def _list_steps_inside(steps: StepIndex, order: Order) -> list[Step]:
+    """Return the steps of `first` on the guest node that `then` provides."""
+    contents = order.then.contained_resources
+    firsts = steps.of(order.first, order.first_task) if contents and steps.of(order.then, order.then_task) else ()
+    return [step for step in firsts if step.node is not None and step.node.remote_resource in contents]
+
+
+class _Expansion:
+    """Expands orders, and lets all dependents of a clone share the conditions that describe it."""
+
+    def __init__(self, policy: Policy, placement: Placement, routes: Routes, steps: StepIndex) -> None:
+        self._policy, self._placement, self._routes, self._steps = policy, placement, routes, steps
+        self._work_of = cache(partial(work_of, steps))
+        self._renewals: dict[tuple[Resource, str], dict[Node | None, Step]] = {}
+
+    def expand(self, order: Order) -> Iterator[Edge]:
+        yield from self._sequence(order, order.first, order.then)
+        if is_order_interleaved(order):
+            yield from self._interleave(order)
+        elif order.first is not order.then or order.first_task != order.then_task:
+            yield from self._bind(order, order.first, order.then)
+
+    def _interleave(self, order: Order) -> Iterator[Edge]:
+        """Relate the instances on each node. That of a bundle is a container, and the service in it."""
+        if order.is_dependency:
+            yield from self._enable(order, order.first, order.then)
+        for partner, instance, _ in pair_instances(self._placement, order):
+            if partner is None:
+                continue
+            service = role_bearing_resource(partner)
+            first = partner if order.first_task == "start" else service
+            then = role_bearing_resource(instance) if order.then_task in ROLE_CHANGES else instance
+            if not self._is_unawaited(order.first):
+                yield from self._sequence(order, first, then)
+            for provider in dict.fromkeys((first, service)):
+                yield from self._bind(order, provider, then)
+            if order.is_dependency and is_blocked(then):  # It cannot restart, but its clone passes the wait on.
+                yield from self._renew(first, order.first_task, then, self._steps.of(then, order.then_task))
+
+    def _sequence(self, order: Order, first: Resource, then: Resource) -> Iterator[Edge]:
+        if (
+            order.kind is OrderKind.OPTIONAL
+            and order.first_task == "stop"
+            and (self._is_migrating(first) or self._is_unawaited(first))
+        ):
+            return
+        steps, task = self._steps, order.then_task
+        firsts = confirmations_of(steps, first, order.first_task)
+        if self._is_unawaited(first):
+            firsts = steps.of(first, order.first_task)
+        if self._policy.partial_stop and task == "demote" and steps.of(then, task) and not self._work_of(then, task):
+            task = "stop"  # The dependent has outlived the promotion, and must not outlive the instances too.
+        yield from link(firsts, steps.of(then, task), PRECEDES)
+        if self._policy.partial_stop and task == "stop" and is_idle_clone(steps, then):
+            yield from link(firsts, ends_of(steps, then, task), FORCES)  # Its providers still have to wait.
+
+    def _bind(self, order: Order, first: Resource, then: Resource) -> Iterator[Edge]:
+        """Yield what a mandatory order says beyond the sequence."""
+        if not order.is_mandatory:
+            return
+        steps, task = self._steps, order.first_task
+        if not order.is_symmetric:
+            needs_instance = first.kind is CLONE and not self._policy.partial_stop
+            proofs = (needs_instance and ends_of(steps, first, task)) or proofs_of(steps, first, task)
+            for step in self._work_of(then, order.then_task):
+                yield from require_when_needed(proofs, step)
+            return
+        if order.is_dependency:
+            yield from self._enable(order, first, then)
+        elif task == "stop" and first.kind is PRIMITIVE and self._routes[first].blocked:
+            if then.kind is PRIMITIVE or not self._policy.partial_stop:
+                yield from link(steps.of(first, task), steps.of(then, order.then_task), ENABLES)
+        if not order.is_inverse and not self._is_migrating(first):
+            yield from self._renew(first, task, then, self._work_of(then, order.then_task))
+
+    def _enable(self, order: Order, first: Resource, then: Resource) -> list[Edge]:
+        task = order.then_task
+        thens = self._steps.of(then, task) if task in ASCENTS else self._work_of(then, task)
+        return link(proofs_of(self._steps, first, order.first_task), thens, ENABLES)
+
+    def _renew(self, first: Resource, task: str, then: Resource, thens: Sequence[Step]) -> Iterator[Edge]:
+        """Let the steps be repeated with the phase of `first`. An uncloned dependent sees only its node's instances."""
+        if first.kind < CLONE and task in ASCENTS:
+            yield from link(confirmations_of(self._steps, first, task), thens, FORCES)
+            return
+        renewals = self._renewals.setdefault((first, task), {})
+        node = sole_node(self._placement.nodes_of(then)) if then.kind < CLONE <= first.kind else None
+        if node not in renewals:
+            renewals[node] = milestone(first, PHASE_ENDS.get(task, task))
+            causes = [step for step in self._work_of(first, task) if node is None or step.node is node]
+            if not causes and task == "start" and first.kind is BUNDLE:
+                causes = self._work_of(first, task)  # Without a replica on its node, the dependent uses the others.
+            yield from link((step for step in causes if step.obstacle != UNMANAGED), [renewals[node]], FORCES)
+        yield from link([renewals[node]], thens, FORCES)
+
+    def _is_unawaited(self, rsc: Resource) -> bool:
+        """Return whether orders wait only for the beginnings of the resource's phases."""
+        return rsc.kind is BUNDLE and rsc.notify and not self._policy.notifying_bundle
+
+    def _is_migrating(self, rsc: Resource) -> bool:
+        return rsc.kind is PRIMITIVE and self._routes[rsc].migration_source is not None

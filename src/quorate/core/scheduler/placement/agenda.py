@@ -1,0 +1,123 @@
+"""The order of all decisions, as a value. See "The agenda" in docs/dev/scheduler/placement.md."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+import msgspec
+
+from ..cluster import GROUP, PRIMITIVE, Resource
+from ..constraints import Colocation
+from .decisions import Problem
+
+
+class Follow(msgspec.Struct, frozen=True):
+    """The primitive's scores take account of where a primary has been placed."""
+
+    rsc: Resource
+    colocation: Colocation
+
+
+class Heed(msgspec.Struct, frozen=True):
+    """The resource's scores take account of where a dependent would like to run."""
+
+    rsc: Resource
+    colocation: Colocation
+
+
+class AwaitClones(msgspec.Struct, frozen=True):
+    """The harmless primitive keeps off the nodes on which its clones do not run yet."""
+
+    rsc: Resource
+
+
+class Nest(msgspec.Struct, frozen=True):
+    """If the container of a bundle's connection is on a remote node, the connection joins that node's."""
+
+    rsc: Resource
+
+
+class Choose(msgspec.Struct, frozen=True):
+    """The primitive gets its node."""
+
+    rsc: Resource
+
+
+class Rank(msgspec.Struct, frozen=True):
+    """The instances of the clone or bundle are put in the order in which they get their nodes."""
+
+    rsc: Resource
+
+
+class Distribute(msgspec.Struct, frozen=True):
+    """The instances of the clone, or the containers of the bundle, get their nodes."""
+
+    rsc: Resource
+
+
+class Promote(msgspec.Struct, frozen=True):
+    """The instances of the promotable clone get their roles."""
+
+    rsc: Resource
+
+
+Entry = Follow | Heed | AwaitClones | Nest | Choose | Rank | Distribute | Promote
+
+
+def build_agenda(problem: Problem, resources: Sequence[Resource]) -> list[Entry]:
+    """Return the entries for these top-level resources. Each resource is expanded where it is first needed."""
+    agenda: list[Entry] = []
+    expanded: set[Resource] = set()
+    pending: list[Entry | Resource] = [*reversed(resources)]
+    while pending:
+        item = pending.pop()
+        if not isinstance(item, Resource):
+            agenda.append(item)
+        elif item not in expanded:
+            expanded.add(item)
+            pending += reversed(list(_expand(problem, item)))
+    return agenda
+
+
+def list_entries(problem: Problem, primitive: Resource) -> list[Entry]:
+    """Return the primitive's own entries."""
+    mandatory: list[Entry] = [Nest(primitive)] if primitive.is_remote_connection and primitive.replica else []
+    optional: list[Entry] = []
+    for colocation in problem.followed[primitive]:
+        (mandatory if colocation.mandatory else optional).append(Follow(primitive, colocation))
+    if primitive.is_harmless:
+        mandatory.append(AwaitClones(primitive))
+    for colocation in problem.heeded[primitive]:
+        (mandatory if colocation.mandatory else optional).append(Heed(primitive, colocation))
+    return [*mandatory, *optional, Choose(primitive)]
+
+
+def _expand(problem: Problem, rsc: Resource) -> Iterator[Entry | Resource]:
+    if rsc.kind is GROUP:
+        yield from rsc.children
+    elif rsc.kind is PRIMITIVE:
+        for entry in list_entries(problem, rsc):
+            if isinstance(entry, Follow):
+                yield from _list_prerequisites(entry.colocation)
+            yield entry
+    elif rsc.bundle is not None:
+        yield Rank(rsc)
+        for colocation in sorted(problem.followed[rsc], key=lambda colocation: not colocation.mandatory):
+            yield from _list_prerequisites(colocation)
+        yield Distribute(rsc)
+        for replica in rsc.bundle.replicas:
+            for part in filter(None, (replica.ip, replica.remote, replica.child)):
+                yield from list_entries(problem, part)
+    else:
+        for colocation in problem.followed[rsc]:
+            yield from _list_prerequisites(colocation)
+        yield from (Heed(rsc, colocation) for colocation in problem.heeded[rsc])
+        yield from (Rank(rsc), Distribute(rsc))
+    if (clone := rsc.bundle.child if rsc.bundle else rsc) is not None and clone.promotable:
+        yield Promote(clone)
+
+
+def _list_prerequisites(colocation: Colocation) -> list[Resource]:
+    """Return what is placed for the sake of a colocation. A member goes out of turn only if its group has begun."""
+    top = colocation.primary.top_with_bundle
+    return [top, colocation.primary] if top.kind is GROUP else [top]

@@ -1,0 +1,145 @@
+# Derived from Pacemaker (unpack.c): is_readable, read_remote_node, judge_link, read_cluster_node.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
+"""Reads the state of nodes.
+
+Source: docs/dev/scheduler/state.md, "Cluster nodes" and "Remote and guest nodes".
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from quorate.model.sentences import LocalizedText, say
+from quorate.model.values import is_true
+
+from ..cluster import QuorumPolicy, Role
+from ..configuration.nodes import merge_node_attributes
+from .fail_counts import read_fail_counts
+from .findings import FenceDemand, Link
+from .membership import find_join_deadline, judge_membership
+from .tallies import NodeTally, ResourceTally, Tallies
+
+if TYPE_CHECKING:
+    from lxml import etree
+
+
+def read_cluster_node(tallies: Tallies, node: NodeTally, state: etree._Element) -> None:
+    cluster = tallies.cluster
+    _read_attributes(tallies, node, state)
+    node.membership = judge_membership(cluster, node.marks, node.settings.attributes)
+    node.demands = ()  # Of several states of one node, the last counts.
+    if node.membership.fence_reason is not None:
+        demand_fencing(node, node.membership.fence_reason)
+    if node.pending:
+        tallies.reader.request_recheck(find_join_deadline(cluster, node.marks))
+    if node.online and not cluster.has_quorum and cluster.quorum_policy is QuorumPolicy.FENCE:
+        demand_fencing(node, say("reasons.peer-quorum"))
+
+
+def read_remote_node(tallies: Tallies, node: NodeTally, state: etree._Element | None) -> None:
+    """Judge a remote or guest node by the histories read so far. `state` is None if its own do not count."""
+    connection = node.connection
+    if connection is not None:
+        node.link = judge_link(tallies, node, connection)
+        node.is_disconnecting |= connection.role is Role.STARTED and connection.role_limit[0] is Role.STOPPED
+    if state is not None:
+        _read_attributes(tallies, node, state)
+        # The failure of a connection that is left alone says less about the node than its own state does.
+        node.demands = tuple(demand for demand in node.demands if demand.is_enforceable)
+        node.is_beyond_fencing = holds_when_unreachable(tallies, node)
+
+
+def judge_link(tallies: Tallies, node: NodeTally, connection: ResourceTally) -> Link:
+    container = connection.container
+    is_intact = all(part.role > Role.STOPPED and not part.failed for part in (connection, container) if part)
+    if container is None:
+        is_returning = tallies.cluster.policy.fenced_remote and node.remote_was_fenced and connection.start_pending
+        return Link.UP if is_intact and not is_returning else Link.DOWN
+    if not is_intact:
+        return Link.BROKEN if container.failed else Link.DOWN
+    return Link.BROKEN if [host.unclean and not host.online for host in container.running_on] == [True] else Link.UP
+
+
+def is_readable(tallies: Tallies, node: NodeTally) -> bool:
+    """Return whether the histories that have been read so far give a reason to read those of this node."""
+    cluster, connection, container = tallies.cluster, node.connection, node.container
+    if not node.settings.is_remote_or_guest:
+        return node.online or node.may_hold or cluster.fencing_enabled or cluster.options.shutdown_lock
+    if connection is None:
+        return False
+    if container is None:
+        return connection.role is Role.STARTED or cluster.options.shutdown_lock
+    return connection.role is container.role is Role.STARTED
+
+
+def holds_when_unreachable(tallies: Tallies, node: NodeTally) -> bool:
+    """Return whether this is a remote node that nothing can fence, in a cluster that relies on watchdogs."""
+    cluster = tallies.cluster
+    is_remote = node.settings.is_remote_or_guest and node.container is None
+    return (
+        is_remote
+        and cluster.policy.unreachable_remote
+        and cluster.options.have_watchdog
+        and not cluster.fencing_enabled
+    )
+
+
+def is_guest_being_probed(tallies: Tallies, node: NodeTally) -> bool:
+    """Return whether a guest only appears to be offline, because its container or connection is being probed."""
+    if node.connection is None or node.container is None or not tallies.cluster.policy.disconnected_guest:
+        return False
+    parts = (node.connection, node.container)
+    if any(part.failed or any(host.unclean for host in part.running_on) for part in parts):
+        return False
+    unknown_ids = {part.slot.id for part in parts if part.role is not Role.STARTED}
+    sought_ids = {name for host in tallies.nodes if host.is_healthy for name in host.sought_ids}
+    machine_id = node.container.slot.id
+    is_unprobed = any(host.is_healthy and machine_id not in host.elements for host in node.connection.running_on)
+    if is_unprobed and not tallies.cluster.fencing_enabled:
+        sought_ids.add(machine_id)  # Otherwise, what the guest runs would count as stopped.
+    return bool(unknown_ids) and unknown_ids <= sought_ids
+
+
+def is_guest_migrating(tallies: Tallies, node: NodeTally) -> bool:
+    """Return whether a guest only appears to be offline, because its connection is stopped for a live migration."""
+    connection, machine = node.connection, node.container
+    if connection is None or machine is None or connection.failed or connection.role is not Role.STOPPED:
+        return False
+    is_healthy = not machine.failed and bool(machine.running_on) and all(host.is_healthy for host in machine.running_on)
+    return (
+        is_healthy
+        and machine.settings.migratable
+        and machine.settings.managed
+        and tallies.cluster.policy.disconnected_guest
+    )
+
+
+def demand_fencing(node: NodeTally, reason: LocalizedText, *, is_revocable: bool = False) -> None:
+    provider = node.container or node.connection
+    node.demands += (FenceDemand(reason, provider is None or provider.settings.managed, is_revocable),)
+
+
+def is_fenceable(tallies: Tallies, node: NodeTally) -> bool:
+    hosts = [node] if node.container is None else node.container.running_on
+    return all(
+        (host.online and host is not node) or tallies.cluster.may_fence(host.settings, host.online) for host in hosts
+    )
+
+
+def _read_attributes(tallies: Tallies, node: NodeTally, state: etree._Element) -> None:
+    attributes = dict(node.settings.attributes)
+    for element in state.iterchildren("transient_attributes"):
+        merge_node_attributes(tallies.reader, attributes, element, overwrite=True)
+    node.settings = replace(node.settings, attributes=attributes)
+    node.fail_counts = read_fail_counts(attributes)
+    is_unmanaged = node.connection is not None and not node.connection.settings.managed
+    node.maintenance = is_unmanaged or is_true(attributes.get("maintenance"))
+    if not is_true(attributes.get("resource-discovery-enabled", "true")):
+        if not node.settings.is_remote_or_guest:
+            tallies.reader.warn("resource-discovery", say("warnings.discovery-cluster", node=node.name), node.name)
+        elif node.container is None and not tallies.cluster.fencing_enabled:
+            tallies.reader.warn("resource-discovery", say("warnings.discovery-remote", node=node.name), node.name)
+        else:
+            node.discovery_enabled = False

@@ -1,0 +1,313 @@
+"""The explained differences from the previous scheduler. Any other is a fault."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from functools import cached_property, partial
+from itertools import product
+from typing import NamedTuple
+from unittest.mock import patch
+
+from lxml import etree
+from msgspec.structs import replace
+
+from quorate.campaigns.plan_checker import Violation, check_plan, parse_graph
+from quorate.core.scheduler import policy, schedule
+from quorate.core.scheduler.cluster import Role
+from quorate.core.scheduler.output.scores import list_score_lines
+from quorate.core.scheduler.placement import choice
+from tests.machines.previous_scheduler import plan_with_previous
+from tests.property.drawn.plans import PacemakerCrashError, run_pacemaker, without_live_marks
+from tests.property.previous import node_corrections
+from tests.property.previous.facts import Fact, find_changes, list_facts
+
+
+class Comparison:
+    """The plans of both schedulers for one input. The other judges are asked only when needed."""
+
+    def __init__(self, cib: etree._Element, now: int) -> None:
+        self.cib, self.now = cib, now
+        self.result = schedule(cib, now)
+        score_lines = list_score_lines(self.result.cluster, self.result.placement)
+        self.facts = list_facts(self.result.graph, (line.text for line in score_lines))
+        self.previous_graph, previous_scores = plan_with_previous(etree.tostring(cib), now)
+        self.previous_facts = list_facts(self.previous_graph, previous_scores)
+        self.changes = find_changes(self.previous_facts, self.facts)
+
+    @cached_property
+    def violations(self) -> set[Violation]:
+        return set(check_plan(self.cib, self.now, self.result.graph).violations)
+
+    @cached_property
+    def previous_violations(self) -> set[Violation]:
+        return set(check_plan(self.cib, self.now, self.previous_graph).violations)
+
+
+class Correction(NamedTuple):
+    name: str
+    reason: str
+    explain: Callable[[Comparison], set[Fact]]  # It returns the changes that the correction accounts for.
+
+
+def _explain_by_checker(comparison: Comparison) -> set[Fact]:
+    return comparison.changes if comparison.violations < comparison.previous_violations else set()
+
+
+def _find_confirmed_changes(comparison: Comparison) -> set[Fact]:
+    """Return the changes in which Pacemaker 3 sides with the present plan."""
+    cib = without_live_marks(comparison.cib)
+    cib.set("validate-with", "none")  # The corpus has older syntax than Pacemaker 3.0.0, and newer names of options.
+    for option in cib.iterfind("configuration/crm_config/*/nvpair[@name]"):
+        option.set("name", re.sub("^fencing-", "stonith-", option.get("name")))
+    try:
+        graph, scores = run_pacemaker(etree.tostring(cib), comparison.now)
+    except PacemakerCrashError:
+        return set()
+    theirs = list_facts(parse_graph(graph), scores.splitlines())
+    actions = {fact.subject for fact in theirs if fact.kind == "action"}
+
+    def is_answered(fact: Fact) -> bool:
+        if fact.kind == "order":
+            return {fact.subject, fact.detail} <= actions
+        return fact.subject in actions and fact.detail[0] != "." if fact.kind == "parameter" else fact.kind != "option"
+
+    return set(filter(is_answered, comparison.changes)) - (theirs ^ comparison.facts)
+
+
+def _explain_by_pacemaker(comparison: Comparison) -> set[Fact]:
+    """A change must also occur without the live marks. Otherwise the loss of a deliberate difference would pass."""
+    unmarked = Comparison(without_live_marks(comparison.cib), comparison.now)
+    return _find_confirmed_changes(comparison) & unmarked.changes
+
+
+def _explain_opened_cycle(comparison: Comparison) -> set[Fact]:
+    """Return the lost waits of actions that a cycle kept from ever running, if the present plan has no cycle."""
+    if any(message.code == "plan-cycle" for message in comparison.result.messages):
+        return set()
+    waits = {fact for fact in comparison.previous_facts if fact.kind == "order"}
+    entangled = {fact.subject for fact in waits if fact.subject == fact.detail}
+    stuck = {fact.subject for fact in waits if fact.detail in entangled}
+    return {fact for fact in comparison.changes & waits if fact.subject in stuck}
+
+
+def _explain_by_rule(field: str, comparison: Comparison) -> set[Fact]:
+    """Return the changes that vanish without a rule of the policy that the previous scheduler lacked."""
+    with patch.object(policy, "QUORATE", replace(policy.QUORATE, **{field: False})):
+        return comparison.changes - Comparison(comparison.cib, comparison.now).changes
+
+
+def _explain_repeated_promotion(comparison: Comparison) -> set[Fact]:
+    """Return the further orders that lead through the promotion of a bundled instance that was promoted before."""
+    facts = comparison.facts
+    promotions = [
+        f"promote:{rsc.history_id}_promote_0@{node.name}"
+        for rsc in comparison.result.placement.assignments
+        if rsc.is_bundled and rsc.role is Role.PROMOTED
+        for node in rsc.running_on
+    ]
+    return {
+        fact
+        for fact, promotion in product(comparison.changes & facts, promotions)
+        if fact.kind == "order"
+        and Fact("order", promotion, fact.detail) in facts
+        and (fact.subject == promotion or Fact("order", fact.subject, promotion) in facts)
+    }
+
+
+def _explain_possible_copy(comparison: Comparison) -> set[Fact]:
+    """Return the further stops on a node where only a broken migration suggests a copy."""
+    cluster, copies = comparison.result.cluster, []
+    for rsc in comparison.result.placement.assignments:
+        copies += [(rsc, node.name) for node in rsc.running_on if rsc.role is Role.STOPPED]
+    for rsc in cluster.all_resources:
+        doomed = (op for op in rsc.operations if op.task == "migrate_to" and op.is_pending and op.node.unclean)
+        copies += [(rsc, op.xml.get("migrate_target")) for op in doomed]
+    stops = {f"stop:{rsc.history_id}_stop_0@{name}" for rsc, name in copies}
+    return {fact for fact in comparison.changes & comparison.facts if fact.kind == "action" and fact.subject in stops}
+
+
+def _explain_unstopped_remote(comparison: Comparison) -> set[Fact]:
+    """Return the lost starts and monitors of what is still active on an unclean remote node that nothing fences."""
+    cluster = comparison.result.cluster
+    prefixes = tuple(
+        f"{task}:{rsc.history_id}_{task}_"
+        for node in cluster.nodes
+        if node.is_remote and node.unclean and not cluster.fencing_enabled
+        for rsc, task in product(node.running_resources, ("start", "monitor"))
+    )
+    lost = comparison.changes - comparison.facts
+    return {fact for fact in lost if fact.kind == "action" and fact.subject.startswith(prefixes)}
+
+
+def _explain_partial_promotion(comparison: Comparison) -> set[Fact]:
+    """Return the further waits for a demotion in a cloned group whose last member is not promoted."""
+    demotions = {
+        f"demote:{rsc.history_id}_demote_0@{node.name}"
+        for rsc in comparison.result.placement.assignments
+        if rsc.top.promotable and rsc.parent is not rsc.top and rsc.parent.children[-1].role is not Role.PROMOTED
+        for node in rsc.running_on
+    }
+    return {fact for fact in comparison.changes & comparison.facts if fact.kind == "order" and fact.detail in demotions}
+
+
+def _explain_self_hosting(comparison: Comparison) -> set[Fact]:
+    """Return the changes that vanish if a container may choose a node inside itself."""
+    with patch.object(choice, "_is_inside", return_value=False):
+        return comparison.changes - Comparison(comparison.cib, comparison.now).changes
+
+
+def _explain_idle_scores(comparison: Comparison) -> set[Fact]:
+    """Return the scores of a failed resource on a node that is fenced for it, and new bans from a removed node."""
+    cluster = comparison.result.cluster
+    subjects = {
+        f"{rsc.id} allocation score on {failure.node.name}"
+        for rsc in cluster.all_resources
+        for failure in rsc.failures
+        if failure.node.name in cluster.assumptions.fenced
+    }
+    bans = {
+        Fact("score", f"{rsc.id} allocation score on {node.name}", "-INFINITY")
+        for rsc, node in product(cluster.all_resources, cluster.nodes)
+        if node.remote_resource is not None and node.remote_resource.removed
+    }
+    return {fact for fact in comparison.changes if fact.subject in subjects} | (bans & comparison.facts)
+
+
+def _explain_withdrawn_group(comparison: Comparison) -> set[Fact]:
+    """Return the promotion scores of groups without a node, if only the node that the line names has changed."""
+    placement, explained = comparison.result.placement, set()
+    for group in placement.promotion_scores:
+        lines = {fact for fact in comparison.changes if fact.subject == f"{group.id} promotion score"}
+        if group.children and not placement.nodes_of(group) and len(lines) == 2:
+            explained |= lines if len({fact.detail.split()[-1] for fact in lines}) == 1 else set()
+    return explained
+
+
+CORRECTIONS = (
+    Correction("checker", "The previous plan breaks a rule that the present one keeps.", _explain_by_checker),
+    Correction("pacemaker", "Pacemaker 3 agrees with the present plan on this point.", _explain_by_pacemaker),
+    Correction(
+        "stray-monitor",
+        "A reconnected node gets only the monitors of what runs there.",
+        node_corrections.explain_stray_monitor,
+    ),
+    Correction(
+        "lost-connection",
+        "No action is sent over a connection that is gone by then.",
+        node_corrections.explain_lost_connection,
+    ),
+    Correction(
+        "unmanaged-notification",
+        "No action of an unmanaged instance is announced.",
+        node_corrections.explain_unmanaged_notification,
+    ),
+    Correction(
+        "named-cancellation",
+        "Every cancellation names its monitor and the newest call.",
+        node_corrections.explain_named_cancellation,
+    ),
+    Correction(
+        "refreshed-member",
+        "A group's stops wait for the probe of any refreshed member on their node.",
+        node_corrections.explain_refreshed_member,
+    ),
+    Correction("ended-monitor", "A stop leaves no monitor to cancel.", node_corrections.explain_ended_monitor),
+    Correction("begun-stop", "A stop that has begun cannot wait for a fencing.", node_corrections.explain_begun_stop),
+    Correction(
+        "foreign-replica",
+        "The node of another bundle is not announced as available.",
+        node_corrections.explain_foreign_replica,
+    ),
+    Correction(
+        "certain-stop", "A stop need not wait for a probe that cannot avert it.", node_corrections.explain_certain_stop
+    ),
+    Correction("opened-cycle", "Actions no longer wait for one another for ever.", _explain_opened_cycle),
+    Correction(
+        "blocked-unfencing",
+        "A blocked resource does not keep its node from being unfenced.",
+        node_corrections.explain_blocked_unfencing,
+    ),
+    Correction(
+        "idle-capacity",
+        "No running service stops to make room for one that cannot start.",
+        partial(_explain_by_rule, "idle_capacity"),
+    ),
+    Correction(
+        "blocked-restart",
+        "A restart that cannot begin does not stop what is colocated with the resource.",
+        partial(_explain_by_rule, "blocked_restart"),
+    ),
+    Correction(
+        "awaited-collective",
+        "An order with a minimum waits until a group or clone has started.",
+        partial(_explain_by_rule, "awaited_collective"),
+    ),
+    Correction(
+        "outdated-migration",
+        "A wrong clock does not revive a migration that has been given up.",
+        partial(_explain_by_rule, "outdated_migration"),
+    ),
+    Correction(
+        "possible-copy",
+        "A guest is stopped where a broken migration may have left it, unless it is to run there.",
+        _explain_possible_copy,
+    ),
+    Correction(
+        "unstopped-remote",
+        "A service on a disconnected remote node does not start elsewhere without a stop or a fencing.",
+        _explain_unstopped_remote,
+    ),
+    Correction("withdrawn-group", "A cloned group that gets no node is shown as inactive.", _explain_withdrawn_group),
+    Correction("self-hosting", "A container is not placed on the node inside itself.", _explain_self_hosting),
+    Correction(
+        "idle-score",
+        "A failed resource is not pinned to a fenced node, and a ban from all nodes covers a removed one.",
+        _explain_idle_scores,
+    ),
+    Correction(
+        "blocked-instance",
+        "No instance starts beside a blocked one if that would exceed clone-node-max.",
+        partial(_explain_by_rule, "blocked_instance"),
+    ),
+    Correction(
+        "scattered-group",
+        "The members of a cloned group obey clone-node-max even if they are not colocated.",
+        partial(_explain_by_rule, "scattered_group"),
+    ),
+    Correction(
+        "needless-restart",
+        "An anonymous instance is not replaced by a new one on the same node.",
+        partial(_explain_by_rule, "needless_restart"),
+    ),
+    Correction(
+        "notifying-bundle",
+        "An order waits for a bundle's work even if the bundle itself has notify.",
+        partial(_explain_by_rule, "notifying_bundle"),
+    ),
+    Correction(
+        "fencing-deadlock",
+        "No stop waits for a guest node's fencing that waits for this stop.",
+        partial(_explain_by_rule, "fencing_deadlock"),
+    ),
+    Correction(
+        "repeated-promotion",
+        "A promotion in a bundle waits after a restart as at first. It used to ignore optional and asymmetric orders.",
+        _explain_repeated_promotion,
+    ),
+    Correction(
+        "partial-promotion",
+        "A clone waits for the demotion of a partly promoted group. It used to promote another instance beside it.",
+        _explain_partial_promotion,
+    ),
+)
+
+
+def explain_changes(comparison: Comparison) -> tuple[list[str], set[Fact]]:
+    """Return the names of the corrections that apply, and the changes that none of them explains."""
+    names, unexplained = [], set(comparison.changes)
+    for correction in CORRECTIONS:
+        if unexplained and (explained := correction.explain(comparison) & unexplained):
+            names.append(correction.name)
+            unexplained -= explained
+    return names, unexplained
