@@ -5,10 +5,11 @@ from unittest import mock
 import pytest
 
 from quorate.campaigns.crossed.faults import isolation
+from quorate.core.remotes import RemoteNode
 from quorate.core.replication import apply, establish
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
-from quorate.simulation.faults.nodes import PowerCut
+from quorate.simulation.faults.nodes import KillManager, PowerCut
 from quorate.simulation.faults.surroundings import RemoteNodeCut
 from tests.simulation.crossed_cluster import form_cluster
 from tests.simulation.regressions import assert_catches
@@ -67,3 +68,22 @@ def test_a_remote_node_that_was_fenced_is_probed():
         assert cluster.owners("site") == ["edge"]
 
     assert_catches(keep_stale_status(apply), scenario, "two-owners")
+
+
+@pytest.mark.parametrize("isolated", ["n1", "n2"], ids=["the host loses", "the host wins and dies"])
+def test_the_survivor_connects_although_its_peer_has_counted_more_views(isolated):
+    def scenario():
+        cluster = form_pair()
+        cuts = isolation(cluster, isolated)
+        for cut in cuts:
+            cut.inject(cluster)
+        cluster.wait(SECOND * 5 // 4 if isolated == "n1" else 15 * SECOND)
+        KillManager(node="n1").inject(cluster)
+        cluster.wait(3 * SECOND)
+        PowerCut(node="n1").inject(cluster)
+        for cut in cuts:
+            cut.repair(cluster)
+        assert cluster.wait_until(lambda: cluster.remotes["edge"].daemon.host == "n2", 90 * SECOND), "refused"
+        assert cluster.wait_until(lambda: cluster.owners("site"), 5 * SECOND)
+
+    assert_catches(mock.patch.object(RemoteNode, "_is_surviving_minority", lambda *_: False), scenario, "refused")

@@ -470,6 +470,7 @@ class RemoteConnections(ManagerPart):
                     host=self.node,
                     token=self._epoch(),
                     start_kind=connection.session_kind,
+                    may_take_over=self._sent_permissions.may_start_services,
                 )
                 self._outputs.append(fx.ToRemote(node=connection.name, message=begin))
             case remote.Ready() if connection.greeting is not None:

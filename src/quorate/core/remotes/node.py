@@ -81,7 +81,7 @@ class RemoteNode:
         self._executor = Executor(
             name, lambda resource: STOP_TIMEOUT_MS, predict_recovery=read_recovery, is_remote=True
         )
-        # The highest generation number of the replicated log that any host has sent (`token` in messages).
+        # The highest generation number of the replicated log that the last host has sent (`token` in messages).
         self._highest_host_epoch = 0
         # Results not known to be in the log, by transition key.
         self._unacknowledged_results: dict[str, entries.ActionResult] = {}
@@ -118,7 +118,7 @@ class RemoteNode:
         """Accept or refuse a caller as the host. A caller with an older cluster state is refused, because another host
         has superseded it.
         """
-        if begin.token < self._highest_host_epoch:
+        if begin.token < self._highest_host_epoch and not self._is_surviving_minority(begin):
             reason = (
                 f"{self.name} was served by this cluster in a later state than {begin.host} has; "
                 "if the cluster was set up anew, restart"
@@ -148,6 +148,16 @@ class RemoteNode:
         if self.is_leaving:
             outputs.append(SendToHost(remote.RemoteShutdownRequest()))
         return outputs
+
+    def _is_surviving_minority(self, begin: remote.Begin) -> bool:
+        """Return whether the caller takes over from another minority, such as the other node of a pair.
+
+        Each minority counts its own views since the last majority, so their epochs do not say which is newer.
+        """
+        majority_count, minority_count = divmod(begin.token, entries.MAJORITY_STEP)
+        is_unordered = minority_count > 0 and majority_count == self._highest_host_epoch // entries.MAJORITY_STEP
+        is_failover = begin.may_take_over and begin.start_kind is remote.SessionStartKind.START
+        return is_unordered and is_failover and not self.host
 
     def on_session_lost(self, now: int) -> list[RemoteOutput]:
         """Handle the end of the session, whatever its cause."""

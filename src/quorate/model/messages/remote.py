@@ -55,9 +55,11 @@ class Begin(msgspec.Struct, frozen=True, kw_only=True, tag="begin"):
     version: int
     host: str  # The name of the cluster node.
     # A fencing token: the epoch of the host's replicated log, which is like a Raft term. A session with an older token
-    # is refused.
+    # is refused, with one exception (`core/remotes/node`).
     token: int
     start_kind: SessionStartKind = msgspec.field(name="how")
+    # The host knows that every node outside its partition has stopped. Releases up to 0.3.0 neither send nor read this.
+    may_take_over: bool = False
 
 
 class Ready(msgspec.Struct, frozen=True, kw_only=True, tag="ready"):

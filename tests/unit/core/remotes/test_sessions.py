@@ -9,7 +9,7 @@ import pytest
 
 from quorate.core import events as ev
 from quorate.core.remotes.hosts import PENDING_RESULTS_MAX, RECONNECT_GRACE_NS
-from quorate.model.entries import ActionResult, AttributeUpdate
+from quorate.model.entries import MAJORITY_STEP, ActionResult, AttributeUpdate
 from quorate.model.ids import SECOND
 from quorate.model.messages import remote
 from quorate.model.return_codes import OCF_REFUSED, OP_STATUS_ERROR, OP_STATUS_NOT_CONNECTED
@@ -17,6 +17,7 @@ from tests.unit.core.remotes.wire import ALL, Far, Near, situation
 
 from .sessions_helpers import connected
 
+MAJORITY = MAJORITY_STEP  # The epoch of the first view with a majority.
 PATIENCE_S = RECONNECT_GRACE_NS // SECOND
 
 
@@ -188,6 +189,31 @@ def test_a_host_of_an_older_cluster_state_is_sent_away() -> None:
     assert far.begun == ["web start"]
 
 
+@pytest.mark.parametrize(
+    ("changes", "is_accepted"),
+    [
+        ({}, True),
+        ({"may_take_over": False}, False),
+        ({"token": 2 * MAJORITY}, False),
+        ({"token": MAJORITY + 9}, False),
+        ({"start_kind": remote.SessionStartKind.RESUME}, False),
+        ({"start_kind": remote.SessionStartKind.MOVE}, False),
+    ],
+    ids=["survivor", "loser or 0.3.0", "before the split", "missed a majority", "resumes", "migrates"],
+)
+def test_only_the_survivor_of_a_split_may_have_a_lower_epoch(changes: dict[str, object], is_accepted: bool) -> None:
+    far = Far()
+    former = Near(far, epoch=2 * MAJORITY + 2)
+    former.connection("start", "s")
+    former.cut()
+    begin = remote.Begin(
+        version=1, host="n2", token=2 * MAJORITY + 1, start_kind=remote.SessionStartKind.START, may_take_over=True
+    )
+    far.node.on_begin(msgspec.structs.replace(begin, **changes), far.now)
+    former.heal()
+    assert far.node.host == ("n2" if is_accepted else "n1")
+
+
 def test_a_former_host_that_returns_does_not_take_the_connection() -> None:
     near, far = connected()
     near.cut()
@@ -267,7 +293,7 @@ def test_the_drain_request_outlives_a_view_change() -> None:
 
 def test_a_cluster_that_was_set_up_again_learns_what_to_do() -> None:
     far = Far()
-    former, anew = Near(far, "n1", epoch=900), Near(far, "n1", epoch=1)
+    former, anew = Near(far, "n1", epoch=9 * MAJORITY), Near(far, "n1", epoch=MAJORITY)
     assert former.connection("start", "s") is not None and former.connection("stop", "x") is not None
     assert anew.connection("start", "s") is None
     anew.passes(30)
