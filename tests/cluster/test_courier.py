@@ -91,9 +91,10 @@ def test_a_node_gets_the_secrets_that_were_set_while_it_was_offline(live: Live) 
         return result[0] == 0 and result[1] == "secondthird"
 
     until(retrying(knows), "n3 has the new values")
-    wait_until_idle(live.stack, live.lab)  # The probe on n3 still reads both secrets.
     live.ok("cibsecret", "delete", "d", "other", node="n2")
     assert [live.run("ls", f"{SECRETS}/d/other", node=node)[0] for node in NODES] == [2, 2, 2]
+    wait_until_idle(live.stack, live.lab)  # The probe on n3 may have been planned with both secrets.
+    assert "Failed" not in live.ok("crm_mon", "-1")
 
 
 def test_a_service_starts_on_a_node_that_was_offline_when_its_secret_was_set(live: Live) -> None:

@@ -8,6 +8,7 @@ Errors carry localized messages.
 
 from __future__ import annotations
 
+import contextlib
 import os
 import threading
 from collections.abc import Iterable, Mapping
@@ -36,6 +37,8 @@ _DIGEST_SUFFIX, _TOMBSTONE_SUFFIX, _NEW_SUFFIX = ".sign", ".gone", ".new"
 class SecretError(LocalizedError):
     """A secret cannot be read or stored. The message never contains the value."""
 
+    deleted_at = -1  # The version of the secret's tombstone, or -1 if it has none.
+
 
 class SecretStore:
     def __init__(self, directory: Path) -> None:
@@ -53,7 +56,10 @@ class SecretStore:
             stored_digest = path.with_name(parameter + _DIGEST_SUFFIX).read_text(encoding="ascii").strip()
         except FileNotFoundError as error:
             problem = say("secrets.missing", parameter=parameter, resource=resource, file=str(error.filename))
-            raise SecretError(with_remedy(problem, say("secrets.set-or-bring"))) from None
+            absence = SecretError(with_remedy(problem, say("secrets.set-or-bring")))
+            with contextlib.suppress(OSError):
+                absence.deleted_at = _mtime_ns(path.with_name(parameter + _TOMBSTONE_SUFFIX))
+            raise absence from None
         except (OSError, UnicodeError) as error:
             raise SecretError(say("secrets.unread", parameter=parameter, resource=resource, error=str(error))) from None
         if digest(value) != stored_digest:

@@ -285,10 +285,14 @@ class AgentRunner:
         self, effect: _Action, error: Exception, attempted_at: int, has_waited: bool, run: Callable[..., None]
     ) -> None:
         """Fail an action of a service or a fence device whose command could not be built, or `run` it again later."""
+        resource = effect.resource if isinstance(effect, fx.RunAgent) else effect.device
+        may_refuse = not effect.interval_ms if isinstance(effect, fx.RunAgent) else effect.monitor_tries > 0
         if isinstance(error, TryAgain):
             self._retry_later(effect, attempted_at, error, partial(run, has_waited=has_waited))
+        elif isinstance(error, SecretError) and may_refuse and self._secret_values.note_deletion(resource, error):
+            # The DC requests it again, with the current parameters.
+            self._deliver_soon(ev.AgentExited(key=effect.key, rc=OCF_ERROR, is_refused=True, **reason_fields(error)))
         elif isinstance(error, SecretError) and not has_waited:
-            resource = effect.resource if isinstance(effect, fx.RunAgent) else effect.device
             resume = partial(self._perform_late, partial(run, has_waited=True), effect)
             self._secret_values.wait(effect.key, resource, effect.parameters, effect.timeout_ms, resume)
         else:

@@ -36,6 +36,7 @@ class SecretValues:
         self._store = store
         self._last_values: dict[tuple[str, str], str] = {}  # by resource and parameter, until the resource's stop
         self._timers: dict[str, Timer] = {}  # by the key of the waiting action
+        self._refused_deletions: dict[str, int] = {}  # by resource: the tombstone for which an action was last refused
 
     @property
     def waiting_count(self) -> int:
@@ -59,6 +60,16 @@ class SecretValues:
                 self._last_values.pop(key, MARK) if action.operation == "stop" else self._last_values[key]
             )
         return parameters
+
+    def note_deletion(self, resource: str, error: SecretError) -> bool:
+        """Return whether this is the resource's first action to find that the secret was deleted.
+
+        It may have been planned before the parameter left the configuration. The next one was not.
+        """
+        if error.deleted_at in (-1, self._refused_deletions.get(resource)):
+            return False
+        self._refused_deletions[resource] = error.deleted_at
+        return True
 
     def wait(
         self, key: str, resource: str, parameters: Mapping[str, str], timeout_ms: int, resume: Callable[[int], None]

@@ -203,6 +203,21 @@ START = agent("start", parameters=LATE)
 FENCING = msgspec.structs.replace(DEVICE_CHECK, action="off", monitor_tries=0)
 
 
+@pytest.mark.parametrize("action", [PROBE, DEVICE_CHECK, START])
+def test_an_action_whose_secret_is_deleted_while_it_waits_is_refused(joining: AgentRig, action: fx.Effect) -> None:
+    def delete(_: AgentRunner) -> None:
+        store_late_secret(joining, None)
+        secret_exchange.write_senders(joining.settings.run_directory, ["n2"])
+
+    assert joining.exited(msgspec.structs.replace(action, timeout_ms=2_000), after=delete).is_refused
+
+
+def test_an_action_fails_if_it_is_requested_again_with_the_deleted_secret(secretive: AgentRig) -> None:
+    store_late_secret(secretive, None)
+    results = secretive.run(*(agent("monitor", key=key, timeout_ms=200, parameters=LATE) for key in "ab"))
+    assert [(result.is_refused, result.rc) for result in results] == [(True, 1), (False, 4)]
+
+
 @pytest.mark.parametrize(
     ("action", "dc", "waits"),
     [
