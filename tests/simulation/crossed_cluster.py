@@ -8,8 +8,8 @@ from quorate.campaigns.crossed.plan import draw_plan
 from quorate.model.ids import SECOND
 
 
-def form_cluster(workload, fencing, nodes="pair-lock", token="token-1s"):
-    plan = draw_plan(1, (workload, fencing, nodes, token, "time-auto", "views"))
+def form_cluster(workload, fencing, nodes="pair-lock", token="token-1s", engine="views"):
+    plan = draw_plan(1, (workload, fencing, nodes, token, "time-auto", engine))
     cluster = CrossedCluster(1, msgspec.structs.replace(plan, voters=nodes), run_crm)
     cluster.agents.duration_override = lambda node, effect: SECOND // 20
     for node in cluster.all_nodes.values():

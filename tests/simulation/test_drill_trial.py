@@ -17,7 +17,6 @@ from quorate.core.effects import RunFenceAgent
 from quorate.model.ids import SECOND
 from quorate.model.messages.protocol import FenceNodeRequest
 from quorate.model.state.drills import Drill
-from quorate.simulation import cluster
 from quorate.tools.backends.live import LiveBackend
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history.text import format_drill
@@ -103,7 +102,7 @@ def test_a_home_that_boots_at_once_does_not_spare_the_takeover(
     def tells_late(by: str, effect: RunFenceAgent, done: Callable[[int], None]) -> None:
         fence(by, effect, lambda code: site.world.after(told_after_s * SECOND, lambda: done(code)))
 
-    monkeypatch.setattr(cluster, "BOOT_DELAY_RANGE_NS", (1, 2))
+    site.cluster.boot_delay_range_ns = (1, 2)
     monkeypatch.setattr(site.cluster, "fence", tells_late)
     done = site.drilled(is_hard=True)
     assert done.outcome == "done" and [step.target for step in done.steps] == [site.target, site.home]

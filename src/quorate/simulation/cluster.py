@@ -97,6 +97,7 @@ class SimulatedCluster:
         self.agents = SimulatedAgents(self.random_between)
         self.agent_faults = AgentFaults()
         self.devices: dict[str, FenceDevice] = {}
+        self.boot_delay_range_ns = BOOT_DELAY_RANGE_NS  # The time from a fencing to the node's next start.
         self.outlets: dict[
             str, str
         ] = {}  # For machines that were renamed: the name on the fence device -> the current name.
@@ -243,7 +244,7 @@ class SimulatedCluster:
             self.notify(lambda observer: observer.on_fence_power_off(requesting_node, node.name, requested_at))
             node.power_off()
         if action != "off":
-            self.world.after(self.random_between(*BOOT_DELAY_RANGE_NS), node.boot)
+            self.world.after(self.random_between(*self.boot_delay_range_ns), node.boot)
 
     def fence_list_output(self, device: str) -> str:
         """Return the nodes that a fence device knows, as its agent prints them."""
