@@ -15,6 +15,8 @@ from msgspec.structs import replace
 from quorate.campaigns.plan_checker import Violation, check_plan, parse_graph
 from quorate.core.scheduler import policy, schedule
 from quorate.core.scheduler.cluster import Role
+from quorate.core.scheduler.order import migrations
+from quorate.core.scheduler.order.phases import work_of
 from quorate.core.scheduler.output.scores import list_score_lines
 from quorate.core.scheduler.placement import choice
 from tests.machines.previous_scheduler import plan_with_previous
@@ -157,6 +159,33 @@ def _explain_self_hosting(comparison: Comparison) -> set[Fact]:
         return comparison.changes - Comparison(comparison.cib, comparison.now).changes
 
 
+def _explain_rebooted_target(comparison: Comparison) -> set[Fact]:
+    """Return the changes that vanish if a resource may migrate to a guest node whose container then stops."""
+    with patch.object(migrations, "_is_rebooted", return_value=False):
+        return comparison.changes - Comparison(comparison.cib, comparison.now).changes
+
+
+def _explain_early_migration(comparison: Comparison) -> set[Fact]:
+    """Return the further orders from a migration's wait for its target's unfencing, or for a partly stopped group."""
+    facts, plan, waits = comparison.facts, comparison.result.plan, []
+    for step in (step for step in plan.inputs if step.task == "migrate_to"):
+        target, departure = step.meta["migrate_target"], f"migrate_to:{step.key}@{step.node.name}"
+        waits.append((f"stonith:stonith-{target}-on@{target}", departure))
+        for end in (first for first in plan.inputs[step] if first.task == "stopped"):
+            stops = work_of(plan.steps, end.resource, "stop")
+            if any(stop in plan.impossible for stop in stops):
+                waits += [(f"stop:{stop.resource.history_id}_stop_0@{stop.node.name}", departure) for stop in stops]
+
+    def leads_to(first: str, then: str) -> bool:
+        return first == then or Fact("order", then, first) in facts
+
+    return {
+        fact
+        for fact, (first, then) in product(comparison.changes & facts, waits)
+        if fact.kind == "order" and all(map(leads_to, (fact.detail, first, then), (first, then, fact.subject)))
+    }
+
+
 def _explain_idle_scores(comparison: Comparison) -> set[Fact]:
     """Return the scores of a failed resource on a node that is fenced for it, and new bans from a removed node."""
     cluster = comparison.result.cluster
@@ -259,6 +288,12 @@ CORRECTIONS = (
         _explain_unstopped_remote,
     ),
     Correction("withdrawn-group", "A cloned group that gets no node is shown as inactive.", _explain_withdrawn_group),
+    Correction("rebooted-target", "Nothing migrates to a guest node that is about to stop.", _explain_rebooted_target),
+    Correction(
+        "early-migration",
+        "A migration waits for its target's unfencing, and for the possible stops of a dependent group.",
+        _explain_early_migration,
+    ),
     Correction("self-hosting", "A container is not placed on the node inside itself.", _explain_self_hosting),
     Correction(
         "idle-score",

@@ -160,3 +160,10 @@ def test_an_interrupted_guest_is_not_taken_for_the_node_of_a_probed_resource():
     histories = ran("vm", STARTED) + connected("guest", sought="true") + ran("b", STARTED)
     root = build(resources, constraints + banned("vm", "n2"), n1=histories, n2=NO_GUEST)
     assert Calls(add_remote(root, "guest", ran("b", STARTED), in_ccm="true")).in_order("a probe n2", "b stop n1")
+
+
+def test_a_stop_beneath_a_blocked_dependent_is_announced_in_a_cib_of_pacemaker():
+    resources = clone("lower", primitive("a"), notify="true") + primitive("b")
+    histories = {"n1": ran("a", STARTED), "n2": ran("a", STARTED) + ran("b", STARTED, STOPPED | FAILED)}
+    calls = Calls(build(resources, ordered("lower", "b") + banned("lower", "n2"), **histories, dc_version="3.0.0"))
+    assert calls.meta("a notify n2", "notify_type") == "pre"

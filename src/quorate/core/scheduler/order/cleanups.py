@@ -15,6 +15,7 @@ from ..steps.lifecycle import UNMANAGED
 from ..steps.probes import is_refreshed
 from ..steps.terms import Step, StepIndex
 from .edges import FORCES, PRECEDES, Addition, Edge, link
+from .plan import Plan
 
 
 def add_clearings(
@@ -25,19 +26,24 @@ def add_clearings(
     reasons = {(rsc, node): reason for rsc, node, reason in cleanups}
     clearings, edges = [], []
     for (rsc, node), reason in reasons.items():
-        if node.is_guest and not is_wanted(placement, container_of(node)):
+        if node.is_guest and not ((node.online or rsc.removed) and is_wanted(placement, container_of(node))):
             continue  # Its counts go with it.
         obstacle = outlook.obstacle("clear_failcount", node) if placement.assignments[rsc].managed else UNMANAGED
         clearing = Step("clear_failcount", rsc, node, obstacle=obstacle, reason=reason, meta={"op_no_wait": "true"})
         clearings.append(clearing)
-        if rsc.removed and fail_count(rsc, node).count:
-            edges += link([clearing], steps.of(rsc, "stop"), PRECEDES)
         if rsc.is_remote_connection:
             edges += link([clearing], steps.of(rsc, "start"), PRECEDES)
         # The failure is the only record of why the remote node must be fenced.
         if rsc.remote_reconnect_ms and (remote := cluster.node_by_name.get(rsc.id)) and remote in outlook.fenced:
             edges.append(Edge(outlook.fenced[remote], PRECEDES, clearing))
     return Addition(clearings, edges)
+
+
+def list_clearing_waits(plan: Plan) -> Iterator[tuple[Step, Step]]:
+    """Yield the clearing of each removed resource's fail count with the stops that should wait for it."""
+    for step in plan.inputs:
+        if step.task == "clear_failcount" and (rsc := step.resource) and rsc.removed and step.node:
+            yield from ((step, stop) for stop in plan.taken(rsc, "stop") if fail_count(rsc, step.node).count)
 
 
 def add_deletions(

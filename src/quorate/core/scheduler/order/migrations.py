@@ -12,6 +12,7 @@ from ..cluster.queries import is_descendant_of, primitives_below
 from ..constraints.orders import Order
 from ..cycles import find_cycles, list_reachable
 from ..policy import Policy
+from ..steps.connections import container_of
 from ..steps.routes import Routes
 from ..steps.terms import Step, confirmation_task
 from .edges import PRECEDES, Addition, link
@@ -39,7 +40,9 @@ def find_cold_moves(
         cache(partial(_find_shift, policy, plan)),
     )
     cold += [order.first for order in orders if order.first in guests and _loses_promotion(plan, order)]
-    cold += [guest for guest, route in guests.items() if _is_disconnected(routes, route.migration_source)]
+    cold += [guest for guest, route in guests.items() if _is_disconnected(routes, plan, route.migration_source)]
+    if policy.migration_deadlock:
+        cold += [guest for guest, route in guests.items() if _is_rebooted(plan, route.target)]
     unfencings = (step for step in plan.taken(None, "stonith") if step.meta.get("stonith_action") == "on")
     detached = {stop.resource for unfencing in unfencings for stop in plan.inputs[unfencing]}
     cold += [guest for guest in guests if guest in detached]
@@ -80,7 +83,8 @@ def add_migration_waits(policy: Policy, guests: Routes, reliances: Sequence[Reli
             if _connects(first, route.target):
                 continue
             if first.task == "stonith":
-                edges += link([first], beginnings if guest.requires >= Requires.FENCING else (), PRECEDES)
+                is_awaited = guest.requires >= Requires.FENCING and not (first.is_pseudo and first.node is route.target)
+                edges += link([first], beginnings if is_awaited else (), PRECEDES)
             elif first.task == "start" and first.resource in guests:
                 edges += link(plan.steps.of(first.resource, "migrate_from"), departures, PRECEDES)
             elif first.task not in _DESCENT_TASKS and (guest, first.resource) not in exempt:
@@ -89,15 +93,25 @@ def add_migration_waits(policy: Policy, guests: Routes, reliances: Sequence[Reli
 
 
 def _connects(step: Step, target: Node | None) -> bool:
-    """Return whether the step belongs to the healthy connection to the target, which only the arrival needs."""
-    rsc = step.resource
-    return rsc is not None and target is not None and rsc is target.remote_resource and not rsc.failed
+    """Return whether the step belongs to the target's container or healthy connection, which only the arrival needs."""
+    if (rsc := step.resource) is None or target is None:
+        return False
+    return rsc is container_of(target) or (rsc is target.remote_resource and not rsc.failed)
 
 
-def _is_disconnected(routes: Routes, node: Node | None) -> bool:
-    """Return whether this is a remote node whose connection ends for good."""
+def _is_disconnected(routes: Routes, plan: Plan, node: Node | None) -> bool:
+    """Return whether this is a remote node whose connection ends for good, or is stopped without migrating."""
     connection = node.remote_resource if node is not None and node.is_remote else None
-    return connection is not None and routes[connection].is_interrupted and routes[connection].target is None
+    if connection is None or (route := routes[connection]).migration_source is not None:
+        return False
+    stops = (stop for stop in plan.steps.of(connection, "stop") if stop in plan.needed)
+    return any(route.target is None or not stop.is_pseudo for stop in stops)
+
+
+def _is_rebooted(plan: Plan, node: Node | None) -> bool:
+    """Return whether this is a guest node whose container stops without migrating, which would kill what arrives."""
+    container = container_of(node) if node is not None else None
+    return container is not None and bool(plan.taken(container, "stop")) and not plan.taken(container, "migrate_from")
 
 
 def _list_outside_inputs(plan: Plan, guest: Resource, task: str) -> Iterator[Step]:

@@ -12,7 +12,7 @@ from ..steps.definitions import Changes
 from ..steps.fencing import Outlook, warn_of_unfenced
 from ..steps.terms import Step, StepIndex
 from ..steps.unseen import resolve_unseen
-from .cleanups import add_clearings, add_deletions, add_maintenance_notice
+from .cleanups import add_clearings, add_deletions, add_maintenance_notice, list_clearing_waits
 from .edges import PRECEDES, Addition, Edge
 from .fencing import add_fencings, add_shutdowns, add_unfencings, warn_of_blocked_shutdowns
 from .plan import Plan
@@ -50,6 +50,7 @@ def finish_node_steps(
     late_steps = (step for step in plan.inputs if step.interval_ms or step.task == "reload-agent")
     remote_edges = RemoteRules(cluster, placement, plan.steps).order_steps(late_steps)
     pairs = [(edge.first, edge.then) for edge in remote_edges if edge.kind is PRECEDES and plan.is_taken(edge.first)]
+    pairs += list_clearing_waits(plan)
     pairs += list_early_departures(placement, plan)
     pairs += list_probe_waits(cluster, constraints, placement, outlook, plan)
     edges = list(_link_without_cycles(plan, pairs))

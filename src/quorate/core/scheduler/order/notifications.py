@@ -89,14 +89,15 @@ def _notify_clone(
 def _notify_before(plan: Plan, phase: _Phase, confirmations: Sequence[Step]) -> Addition:
     """Return the `pre` notifications, which follow the confirmations of the earlier phases."""
     clone, task = phase.clone, phase.task
-    beginning = plan.taken(clone, task)
+    beginning = [step for step in plan.steps.of(clone, task) if step in plan.needed]
     is_in_flight = {step in plan.adopted for step in phase.steps if plan.is_taken(step)} == {True}
     if not beginning:
         return Addition()
     opening = _opening(clone, "pre", task)
     calls = _build_calls(() if is_in_flight else phase.before, "pre", task, task, phase.variables)
     closing = Step(f"confirmed-pre_notify_{task}", clone, is_pseudo=True)
-    return Addition([opening, *calls, closing], _chain(confirmations, [opening], calls, [closing], beginning))
+    followers = [*beginning, *plan.taken(clone, PHASE_ENDS[task])]
+    return Addition([opening, *calls, closing], _chain(confirmations, [opening], calls, [closing], followers))
 
 
 def _notify_after(outlook: Outlook, plan: Plan, phase: _Phase) -> Addition:

@@ -29,7 +29,7 @@ def list_early_departures(placement: Placement, plan: Plan) -> Iterator[tuple[St
     for rsc, assignment in placement.assignments.items():
         if (node := assignment.node) is not None and node.remote_resource is not None:
             departures = [stop for stop in plan.taken(rsc, "stop") if stop.node is not node]
-            if not (plan.taken(rsc, "migrate_to") and plan.taken(node.remote_resource, "migrate_to")):
+            if not plan.taken(rsc, "migrate_to"):
                 yield from product(plan.taken(node.remote_resource, "start"), departures)
 
 

@@ -1,0 +1,72 @@
+"""Tests for migrations and cleanups on a remote or guest node whose connection changes in the same plan."""
+
+import pytest
+
+from tests.build import LOST, NOW, meta, primitive
+from tests.unit.core.scheduler.policy_helpers import (
+    ABSENT,
+    FAILED,
+    FAR,
+    FENCING,
+    MONITORED,
+    OUTDATED,
+    POWER,
+    STARTED,
+    Calls,
+    add_attributes,
+    add_remote,
+    build,
+    connected,
+    message_codes,
+    ran,
+)
+
+MOBILE = primitive("a", meta("a", allow_migrate="true"))
+MACHINE = primitive("vm", meta("vm", remote_node="guest", allow_migrate="true"))
+FAIL_COUNT = {"fail-count-a#monitor_10000": "1", "last-failure-a#monitor_10000": str(NOW - 98)}
+
+
+def prefers(rsc, node):
+    return f'<rsc_location id="{rsc}-{node}" rsc="{rsc}" node="{node}" score="INFINITY"/>'
+
+
+def build_move_to_guest(machine_start, host, **options):
+    histories = {"n1": ran("a", STARTED), "n2": ran("vm", machine_start) + connected("guest", STARTED)}
+    root = build(MACHINE + MOBILE, prefers("a", "guest") + prefers("vm", host), **histories, **options)
+    return add_remote(root, "guest", ran("a", ABSENT))
+
+
+@pytest.mark.parametrize(
+    ("start", "host", "task"), [(STARTED | OUTDATED, "n2", "start"), (STARTED, "n1", "migrate_from")]
+)
+def test_a_migration_from_a_remote_node_needs_an_unbroken_connection(start, host, task):
+    root = build(FAR + MOBILE, prefers("a", "n1") + prefers("far", host), n2=connected("far", start))
+    assert f"a {task} n1" in Calls(add_remote(root, "far", ran("a", STARTED)))
+
+
+def test_nothing_migrates_to_a_guest_node_that_restarts():
+    assert Calls(build_move_to_guest(STARTED | OUTDATED, "n2")).in_order("vm start n2", "a stop n1", "a start guest")
+
+
+def test_a_guest_node_migrates_after_what_migrates_to_it():
+    calls = Calls(build_move_to_guest(STARTED, "n1"))
+    assert calls.in_order("a migrate_from guest", "vm migrate_to n2")
+    assert not calls.in_order("guest start n1", "a stop n1")
+
+
+@pytest.mark.parametrize("host", ["n1", "n2"])
+def test_the_fail_count_of_a_removed_resource_does_not_keep_its_connection_from_moving(host):
+    root = build(FAR, prefers("far", host), n2=connected("far", STARTED))
+    add_attributes(add_remote(root, "far", ran("a", STARTED, MONITORED | FAILED)), "far", FAIL_COUNT)
+    assert "plan-cycle" not in message_codes(root)
+    assert Calls(root).in_order("a clear_failcount far", "a stop far") == (host == "n2")
+
+
+@pytest.mark.parametrize("states", [None, {2: LOST}])
+def test_an_expired_fail_count_is_cleared_only_on_a_guest_node_that_is_up(states):
+    resources = POWER + MACHINE + primitive("a", meta("a", failure_timeout="5s"))
+    root = build(
+        resources, prefers("vm", "n2"), n2=ran("vm", STARTED) + connected("guest", STARTED), states=states, **FENCING
+    )
+    add_attributes(add_remote(root, "guest", ran("a", STARTED)), "guest", FAIL_COUNT)
+    assert ("a clear_failcount guest" in Calls(root)) == (states is None)
