@@ -52,7 +52,7 @@ def add_notifications(
     additions = [
         addition
         for clone in cluster.all_resources
-        if clone.notify and clone.kind is CLONE and any(plan.taken(clone, phase) for phase in PHASE_ENDS)
+        if clone.notify and clone.kind is CLONE and any(step in plan.needed for step in plan.steps.of(clone))
         for addition in _notify_clone(cluster, constraints, placement, outlook, plan, clone)
     ]
     return Addition(
