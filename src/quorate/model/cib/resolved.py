@@ -23,7 +23,7 @@ from quorate.model.options import read_options
 from quorate.model.rules import NvpairSets, RuleInput
 from quorate.model.values import is_true, parse_score
 
-from .document import Cib, Element, attributes_of
+from .document import Cib, Element
 from .old_defaults import old_default_sets
 from .options import options_at
 
@@ -33,8 +33,6 @@ _PARENT_TAGS = ("group", "clone", "master", "bundle")
 _RESOURCE_TAGS = ("primitive", "template", *_PARENT_TAGS)
 _NEW_META_NAMES = (("master-max", "promoted-max"), ("master-node-max", "promoted-node-max"))
 _DISTINCT_ROLES = {"promoted": "Promoted", "master": "Promoted", "stopped": "Stopped"}
-# For an action without an `op` of its own, the name and interval of an enabled `op` that configures it instead.
-_STAND_INS = {("migrate_to", 0): ("migrate", 0), ("migrate_from", 0): ("migrate", 0)}
 
 
 class ResolvedOperation(msgspec.Struct, frozen=True):
@@ -180,9 +178,8 @@ class Resolver:
     def rule_attributes(self, name: str) -> Mapping[str, str]:
         """Return the attributes of a node as a rule sees them, which includes built-in ones such as `#uname`."""
         if name not in self._rule_attributes:
-            values = self._rule_attributes[name] = self._builtin_attributes(name) | self.node_attributes(name)
-            if values.get("site-name"):
-                values["#site-name"] = values["site-name"]
+            self._rule_attributes[name] = self._builtin_attributes(name) | self.node_attributes(name)
+            apply_site_name(self._rule_attributes[name])
         return self._rule_attributes[name]
 
     def _builtin_attributes(self, name: str) -> dict[str, str]:
@@ -215,6 +212,12 @@ def builtin_node_attributes(
     if cluster_name:
         attributes["#cluster-name"] = attributes["#site-name"] = cluster_name
     return attributes
+
+
+def apply_site_name(attributes: dict[str, str]) -> None:
+    """Let a node's `site-name` override the built-in `#site-name`."""
+    if site_name := attributes.get("site-name"):
+        attributes["#site-name"] = site_name
 
 
 class ResolvedResource:
@@ -407,41 +410,31 @@ class ResolvedResource:
         return operations
 
     def find_operation(self, name: str, interval_ms: int = 0) -> ResolvedOperation | None:
-        """Return the `op` that configures an action, enabled or not."""
-        wanted, stand_in = _STAND_INS.get((name, interval_ms)), None
+        """Return the `op` of an action, even if it is disabled. An enabled `migrate` stands for both migration steps."""
         for op in self.operations:
             if op.name == name and op.interval_ms == interval_ms:
                 return op
-            if wanted and (op.name, op.interval_ms) == wanted:
-                stand_in = stand_in or op
-        return stand_in if stand_in is not None and stand_in.is_enabled else None
+        shared = self.find_operation("migrate") if name in ("migrate_to", "migrate_from") and not interval_ms else None
+        return shared if shared is not None and shared.is_enabled else None
 
     def operation_meta(self, name: str, interval_ms: int = 0, *, with_defaults: bool = True) -> dict[str, str]:
-        """Return the options of an action: the XML attributes of its `op`, then its meta attributes, then the defaults.
+        """Return the options of an action as they are written. Each comes from the most specific place that has it."""
+        op, resolver = self.find_operation(name, interval_ms), self._resolver
+        options = {} if op is None else dict(op.xml.items())
+        if op is not None and len(op.xml):
+            self._fill_options(options, resolver.sets(op.xml, META), name, interval_ms)
+        if name == "monitor" and not interval_ms and (monitors := self.monitors):
+            most_frequent = min(monitors, key=lambda monitor: monitor.interval_ms)
+            if (timeout := most_frequent.xml.get("timeout")) is not None:
+                options.setdefault("timeout", timeout)
+        if with_defaults:
+            self._fill_options(options, resolver.defaults("op_defaults"), name, interval_ms)
+        options.pop("id", None)
+        return options
 
-        A probe without a timeout gets that of the most frequent monitor.
-        """
-        op = self.find_operation(name, interval_ms)
-        values = {} if op is None else self._written_options(op, name, interval_ms)
-        if name == "monitor" and not interval_ms and "timeout" not in values:
-            values |= self._options_lent_to_probe()
-        if with_defaults and (sets := self._resolver.defaults("op_defaults")).sets:
-            self._resolver.merge(sets, values, self.rule_input(None, name, interval_ms) if sets.has_rules else None)
-        values.pop("id", None)
-        return values
-
-    def _written_options(self, op: ResolvedOperation, name: str, interval_ms: int) -> dict[str, str]:
-        """Return the options that an `op` itself gives to an action."""
-        values: dict[str, str] = {}
-        if len(op.xml):
-            self._resolver.merge(self._resolver.sets(op.xml, META), values, self.rule_input(None, name, interval_ms))
-        values.update(attributes_of(op.xml))
-        return values
-
-    def _options_lent_to_probe(self) -> dict[str, str]:
-        monitors = self.monitors
-        timeout = min(monitors, key=lambda op: op.interval_ms).xml.get("timeout") if monitors else None
-        return {} if timeout is None else {"timeout": timeout}
+    def _fill_options(self, options: dict[str, str], sets: NvpairSets, name: str, interval_ms: int) -> None:
+        if sets.sets:
+            self._resolver.merge(sets, options, self.rule_input(None, name, interval_ms) if sets.has_rules else None)
 
     def operation_parameters(self, op: ResolvedOperation, name: str) -> dict[str, str]:
         """Return the parameters that an `op` adds for the action `name`, such as `OCF_CHECK_LEVEL`."""

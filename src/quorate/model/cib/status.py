@@ -32,10 +32,7 @@ from quorate.model.return_codes import (
     OP_STATUS_CANCELLED,
     OP_STATUS_COMPLETE,
     OP_STATUS_ERROR,
-    OP_STATUS_INVALID,
-    OP_STATUS_NO_FENCE_DEVICE,
     OP_STATUS_NO_SECRETS,
-    OP_STATUS_NOT_CONNECTED,
     OP_STATUS_NOT_INSTALLED,
     OP_STATUS_NOT_SUPPORTED,
     OP_STATUS_PENDING,
@@ -60,31 +57,19 @@ SET_TYPES = ("instance_attributes", "utilization")
 PRIVATE_SET_TAG = "private_attributes"  # See the module `private`.
 # The children of a node_state that hold the node's history and attributes.
 _NODE_REPORTED_TAGS = ("lrm", "transient_attributes", PRIVATE_SET_TAG)
-_FAILED_STATUS = frozenset(
-    {
-        OP_STATUS_TIMEOUT,
-        OP_STATUS_NOT_SUPPORTED,
-        OP_STATUS_ERROR,
-        OP_STATUS_NOT_CONNECTED,
-        OP_STATUS_NOT_INSTALLED,
-        OP_STATUS_INVALID,
-        OP_STATUS_NO_FENCE_DEVICE,
-        OP_STATUS_NO_SECRETS,
-    }
-)
-# For these op-statuses, whether the operation has failed does not depend on its return code.
-_IS_FAILURE_BY_STATUS = dict.fromkeys(_FAILED_STATUS, True) | {OP_STATUS_PENDING: False, OP_STATUS_CANCELLED: False}
 
 _RESULT_ORIGIN = "do_update_resource"  # The crm-debug-origin of a completed operation, as Pacemaker writes it.
 _UNRECORDED_OPERATIONS = frozenset({"notify", "cancel", "delete", "meta-data"})
 _MIGRATIONS = frozenset({"migrate_to", "migrate_from"})
-# The operations that the history knows by another name, which depends on whether the agent ran to its end.
-_RECORDED_AS = {
-    ("reload", True): "start",
-    ("reload", False): "monitor",
-    ("reload-agent", True): "start",
-    ("reload-agent", False): "monitor",
-}
+# With these statuses, the agent gave no answer, so the return code means nothing.
+_UNANSWERED = frozenset(
+    {
+        OP_STATUS_TIMEOUT,
+        OP_STATUS_NOT_SUPPORTED,
+        OP_STATUS_ERROR,
+        *range(OP_STATUS_NOT_INSTALLED, OP_STATUS_NO_SECRETS + 1),
+    }
+)
 
 
 def _compile_query(path: str) -> Callable[..., list[Element]]:
@@ -234,19 +219,17 @@ def expected_rc_of(key: str) -> int | None:
         return None
 
 
-def is_failed_result(rc: int, status: int, transition_key: str) -> bool:
-    """Return whether a result is a failure, because of its op-status or because its return code is not the expected
-    one.
-    """
-    verdict = _IS_FAILURE_BY_STATUS.get(status)
-    return rc != (expected_rc_of(transition_key) or 0) if verdict is None else verdict
-
-
 def effective_rc(rc: int) -> int:
     """Map the degraded codes (OCF 190, 191) to their healthy ones. A degraded service is reported, but does not count
     as failed.
     """
     return {190: 0, 191: 8}.get(rc, rc)
+
+
+def is_failed_result(rc: int, status: int, transition_key: str) -> bool:
+    """Return whether an operation has ended without the answer that its transition key expects."""
+    has_ended = status not in (OP_STATUS_PENDING, OP_STATUS_CANCELLED)
+    return has_ended and (status in _UNANSWERED or rc != (expected_rc_of(transition_key) or 0))
 
 
 def record_pending(cib: Cib, request: ActionRequest, feature_set: str = FEATURE_SET, requested_at: int = 0) -> bool:
@@ -298,39 +281,31 @@ def record_result(cib: Cib, result: ActionResult, feature_set: str = FEATURE_SET
     if result.rc == OCF_REFUSED:
         return _forget_pending(cib, result.node, result.resource, result.key)
     history = ensure_history(cib, result.node, result.resource, result.agent_class, result.provider, result.agent)
-    return write_result(history, result, feature_set)
+    return _store_result(history, result, feature_set)
 
 
-def write_result(history: Element, result: ActionResult, feature_set: str) -> bool:
-    """Write the records of a result into an `lrm_resource`."""
-    changed = False
-    for record_id, values in _result_records(result, feature_set):
-        changed |= write_operation(history, record_id, values) if values else _drop_if_pending(history, record_id)
-    return changed
-
-
-def _drop_if_pending(history: Element, record_id: str) -> bool:
-    records = _operation_by_id(history, id=record_id)
-    pending = [record for record in records if record.get("op-status") == str(OP_STATUS_PENDING)]
+def _store_result(history: Element, result: ActionResult, feature_set: str) -> bool:
+    """Store a result in the operation's own record, and a failure also where no later success overwrites it."""
+    operation, has_failed = _recorded_operation(result), is_failed_result(result.rc, result.status, result.key)
+    values = _result_values(result, operation, feature_set, with_reason=has_failed)
+    own_id = success_record_id(result.resource, operation, result.interval_ms)
+    if not has_failed or operation in _MIGRATIONS:
+        return write_operation(history, own_id, values)
+    changed = write_operation(history, f"{result.resource}_last_failure_0", values)
+    if not result.interval_ms:
+        return write_operation(history, own_id, values) or changed
+    # The record of a recurring operation keeps its last success, if there was one.
+    pending = [record for record in _operation_by_id(history, id=own_id) if _is_pending(record)]
     for record in pending:
         history.remove(record)
-    return bool(pending)
+    return changed or bool(pending)
 
 
-def _result_records(result: ActionResult, feature_set: str) -> list[tuple[str, dict[str, str] | None]]:
-    """Return the new attributes of the records that a result affects, by ID. None only ends a pending record.
-
-    A result takes the place of its pending record. A failure also goes to a record that later successes leave alone,
-    and that of a recurring operation goes only there. The steps of a migration never use that record.
-    """
-    is_failure = is_failed_result(result.rc, result.status, result.key)
-    operation = _RECORDED_AS.get((result.operation, result.status == OP_STATUS_COMPLETE), result.operation)
-    values = _result_values(result, operation, feature_set, with_reason=is_failure)
-    own_id = success_record_id(result.resource, operation, result.interval_ms)
-    if not is_failure:
-        return [(own_id, values)]
-    failure_id = own_id if operation in _MIGRATIONS else f"{result.resource}_last_failure_0"
-    return [(failure_id, values), (own_id, None if result.interval_ms else values)]
+def _recorded_operation(result: ActionResult) -> str:
+    """Return the name under which a result is stored. A reload that ran to its end takes the place of the start."""
+    if result.operation not in ("reload", "reload-agent"):
+        return result.operation
+    return "start" if result.status == OP_STATUS_COMPLETE else "monitor"
 
 
 def _result_values(result: ActionResult, operation: str, feature_set: str, *, with_reason: bool) -> dict[str, str]:
@@ -382,10 +357,14 @@ def drop_pending_records(cib: Cib, node: str, running_keys: Collection[str] = ()
     state = find_node_state(cib, node)
     changed = False
     for record in list(state.iter("lrm_rsc_op")) if state is not None else []:
-        if record.get("op-status") == str(OP_STATUS_PENDING) and record.get("transition-key") not in running_keys:
+        if _is_pending(record) and record.get("transition-key") not in running_keys:
             _forget_record(record)
             changed = True
     return changed
+
+
+def _is_pending(record: Element) -> bool:
+    return record.get("op-status") == str(OP_STATUS_PENDING)
 
 
 def _forget_record(record: Element) -> None:
@@ -407,9 +386,7 @@ def pending_transition_keys(cib: Cib, node: str) -> tuple[str, ...]:
     if state is None:
         return ()
     records = state.iter("lrm_rsc_op")
-    return tuple(
-        record.get("transition-key", "") for record in records if record.get("op-status") == str(OP_STATUS_PENDING)
-    )
+    return tuple(record.get("transition-key", "") for record in records if _is_pending(record))
 
 
 def request_digest(request: ActionRequest, excluded_names: Collection[str] = ()) -> str:
@@ -578,7 +555,7 @@ def _forget_pending(cib: Cib, node: str, resource: str, transition_key: str) -> 
     if history is None:
         return False
     records = [record for record in history if record.get("transition-key") == transition_key]
-    records = [record for record in records if record.get("op-status") == str(OP_STATUS_PENDING)]
+    records = [record for record in records if _is_pending(record)]
     for record in records:
         _forget_record(record)
     return bool(records)
@@ -588,15 +565,8 @@ def drop_pending_monitors(cib: Cib, node: str, resource: str) -> None:
     """Drop the records of a resource's pending monitors. Once its monitors are stopped, these will never get a result."""
     history = find_history(cib, node, resource)
     for record in list(history) if history is not None else ():
-        if record.get("op-status") == str(OP_STATUS_PENDING) and record.get("interval", "0") != "0":
+        if _is_pending(record) and record.get("interval", "0") != "0":
             detach(record)
-
-
-def _drop_pending(history: Element, record_id: str) -> bool:
-    records = [r for r in _operation_by_id(history, id=record_id) if r.get("op-status") == str(OP_STATUS_PENDING)]
-    for record in records:
-        history.remove(record)
-    return bool(records)
 
 
 def is_known_failure(cib: Cib, result: ActionResult) -> bool:

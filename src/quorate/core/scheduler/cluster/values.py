@@ -145,15 +145,9 @@ class BundleInfo(msgspec.Struct, frozen=True, eq=False):
 
     agent: str  # "docker", "podman" or "rkt"
     image: str
-    replicas_max: int
     replicas_per_host: int
     promoted_max: int
-    # The attributes of the container element, and those of `<network>` with the prefix "network:".
-    settings: Mapping[str, str]
-    control_port: str | None
     has_quorate_daemon: bool  # The containers run `quorate remote`.
-    ports: Sequence[Mapping[str, str]]
-    mounts: Sequence[Mapping[str, str]]
     child: Resource | None = None  # The implicit clone of the primitive inside.
     replicas: Sequence[BundleReplica] = ()
 

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 
 from quorate.model.values import INFINITY
 
-from ..cluster import Discovery, NodeSettings
+from ..cluster import CLONE, Discovery, NodeSettings
 from .resources import Inventory, Slot
 
 
@@ -61,10 +61,11 @@ class AllowedNodes:
         return self._default.get(node.index)
 
     def _shows_ban(self, slot: Slot, node: NodeSettings) -> bool:
-        """Return whether the resource's scores list this bundle node, as those of Pacemaker's `crm_simulate -s` do."""
-        container, is_listed = self._containers[node], node.name in self._listed
-        if slot.parent is container.parent and slot.settings.clone is not None:
+        """Return whether `crm_simulate -s` lists a bundle's node for a resource that cannot run there."""
+        container = self._containers[node]
+        if slot.settings.kind is CLONE and slot.parent is container.parent:
             return True
+        is_listed, is_later = node.name in self._listed, slot.index > container.index
         if self._inventory.cluster.symmetric:
-            return is_listed and slot.index <= container.index and slot is not container.parent
-        return slot in self._is_supported and (is_listed or slot.index > container.index)
+            return is_listed and not is_later and slot is not container.parent
+        return slot in self._is_supported and (is_listed or is_later)

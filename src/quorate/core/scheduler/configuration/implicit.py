@@ -11,39 +11,39 @@ from lxml import etree
 
 from quorate.model.cib.resolved import META, PARAMETERS, ResolvedResource
 
+Pairs = Mapping[str, str | None]  # A pair without a value is left out.
+_MONITOR = {"name": "monitor", "interval": "60s"}
+_CONNECTION_MONITOR = {"name": "monitor", "interval": "30s", "timeout": "30s"}
 
-def add_nvpair_set(parent: etree._Element, tag: str, suffix: str, pairs: Mapping[str, str | None]) -> None:
-    """Add a set with the pairs that have a value, if there are any."""
-    if values := {name: value for name, value in pairs.items() if value is not None}:
-        identifier = f"{parent.get('id')}-{suffix}"
-        nvpair_set = etree.SubElement(parent, tag, id=identifier)
-        for name, value in values.items():
-            etree.SubElement(nvpair_set, "nvpair", id=f"{identifier}-{name}", name=name, value=value)
+
+def build_resource(tag: str, name: str, meta: Pairs, parameters: Pairs) -> etree._Element:
+    resource = etree.Element(tag, id=name)
+    for set_tag, pairs in ((META, meta), (PARAMETERS, parameters)):
+        if values := {key: value for key, value in pairs.items() if value is not None}:
+            pair_set = etree.SubElement(resource, set_tag, id=f"{name}-{set_tag}")
+            for key, value in values.items():
+                etree.SubElement(pair_set, "nvpair", id=f"{name}-{set_tag}-{key}", name=key, value=value)
+    return resource
+
+
+def build_primitive(
+    name: str, agent: str, meta: Pairs, parameters: Pairs, *operations: dict[str, str]
+) -> etree._Element:
+    """Return a primitive with the agent CLASS:PROVIDER:TYPE. By default, it is monitored every minute."""
+    primitive = build_resource("primitive", name, meta, parameters)
+    primitive.attrib.update(dict(zip(("class", "provider", "type"), agent.split(":"), strict=True)))
+    section = etree.SubElement(primitive, "operations")
+    for options in operations or [_MONITOR]:
+        etree.SubElement(section, "op", options, id=f"{name}-{options['name']}-{options['interval']}")
+    return primitive
 
 
 def build_connection(
-    name: str, container: str, options: Mapping[str, str], more_meta: Mapping[str, str]
+    node: str, container: str, meta: Pairs, parameters: Pairs, *operations: dict[str, str]
 ) -> etree._Element:
-    """Return the connection to a guest node. `options` has the meta attributes with which a resource defines one."""
-    primitive = etree.Element("primitive", {"id": name, "class": "ocf", "provider": "pacemaker", "type": "remote"})
-    options = {option: value for option, value in options.items() if value}
-    inherited = {"allow-migrate": options.get("remote-allow-migrate"), "is-managed": options.get("is-managed")}
-    add_nvpair_set(primitive, META, META, {"internal": "true", "container": container, **inherited, **more_meta})
-    operations = etree.SubElement(primitive, "operations")
-    etree.SubElement(operations, "op", id=f"{name}-monitor-interval-30s", name="monitor", interval="30s", timeout="30s")
-    if timeout := options.get("remote-connect-timeout"):
-        etree.SubElement(operations, "op", id=f"{name}-start-interval-0s", name="start", interval="0", timeout=timeout)
-    endpoint = {"addr": options.get("remote-addr"), "port": options.get("remote-port")}
-    add_nvpair_set(primitive, PARAMETERS, PARAMETERS, endpoint)
-    return primitive
-
-
-def build_monitored_primitive(name: str, agent_type: str, parameters: Mapping[str, str | None]) -> etree._Element:
-    primitive = etree.Element("primitive", {"id": name, "class": "ocf", "provider": "heartbeat", "type": agent_type})
-    add_nvpair_set(primitive, PARAMETERS, "attributes", parameters)
-    operations = etree.SubElement(primitive, "operations")
-    etree.SubElement(operations, "op", id=f"{name}-monitor-60s", name="monitor", interval="60s")
-    return primitive
+    """Return the connection to a guest node, which runs inside the resource `container`."""
+    meta = {"container": container, "internal": "true", **meta}
+    return build_primitive(node, "ocf:pacemaker:remote", meta, parameters, _CONNECTION_MONITOR, *operations)
 
 
 def apply_template(definition: ResolvedResource) -> etree._Element:

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from quorate.model.cib.resolved import builtin_node_attributes
+from quorate.model.cib.resolved import PARAMETERS, apply_site_name, builtin_node_attributes
 from quorate.model.node_names import ByNodeName
 from quorate.model.sentences import say
 from quorate.model.values import parse_score
@@ -54,10 +54,7 @@ class NodeList:
         return node
 
 
-def merge_node_attributes(
-    reader: Reader, attributes: dict[str, str], element: etree._Element, *, overwrite: bool
-) -> None:
-    """Add the attributes of a `node` or `transient_attributes` element."""
-    reader.merge(reader.sets(element, "instance_attributes"), attributes, reader.rule_input(attributes), overwrite)
-    if site := attributes.get("site-name"):
-        attributes["#site-name"] = site
+def merge_node_attributes(reader: Reader, attributes: dict[str, str], element: etree._Element, overwrite: bool) -> None:
+    """Add the attributes of a `node` or `transient_attributes` element. A rule sees those that are known so far."""
+    reader.merge(reader.sets(element, PARAMETERS), attributes, reader.rule_input(attributes), overwrite)
+    apply_site_name(attributes)

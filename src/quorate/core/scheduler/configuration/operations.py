@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from quorate.model.cib.resolved import DEFAULT_TIMEOUT_MS, ResolvedResource
+from quorate.model.cib.resolved import ResolvedResource, parse_timeout_ms
 from quorate.model.dates.time import parse_interval_ms, parse_moment
 from quorate.model.sentences import say
 
@@ -58,45 +58,46 @@ class AgentReader:
         self, rsc: ResourceSettings, node: NodeSettings | None, task: str, interval_ms: int
     ) -> OperationSettings:
         definition = self._definition
-        op, configured = definition.find_operation(task, interval_ms), definition.operation_meta(task, interval_ms)
-        timeout_ms = parse_interval_ms(configured.get("timeout"), None)
-        if rsc.is_fencing_device and is_start_or_probe(task, interval_ms):
-            timeout_ms = parse_interval_ms(self.parameters(node).get("pcmk_monitor_timeout"), timeout_ms)
-        timeout_ms = timeout_ms if timeout_ms is not None and timeout_ms > 0 else DEFAULT_TIMEOUT_MS
-        choice = choose_response(self._cluster, rsc, task, interval_ms, configured.get("on-fail"), self._has_container)
-        delay_ms, messages = _read_delay_ms(configured, interval_ms, self._cluster.now)
-        if choice.problem is not None:
-            messages.append(Message("on-fail", choice.problem, definition.id))
+        op, options = definition.find_operation(task, interval_ms), definition.operation_meta(task, interval_ms)
+        choice = choose_response(self._cluster, rsc, task, interval_ms, options.get("on-fail"), self._has_container)
+        messages = [Message("on-fail", choice.problem, definition.id)] if choice.problem else []
+        is_device_check = rsc.is_fencing_device and is_start_or_probe(task, interval_ms)
+        timeout_ms = parse_timeout_ms((is_device_check and self._device_timeout(node)) or options.get("timeout"))
         effective = {
-            "timeout": timeout_ms,
             "interval": interval_ms or None,
-            "start-delay": delay_ms,
-            "on-fail": choice.text,
+            "on-fail": "ignore" if task == "lrm_delete" else choice.text,  # No agent runs to delete a history.
+            "start-delay": _start_delay_ms(options, interval_ms // 1000, self._cluster.now, messages),
+            "timeout": timeout_ms,
         }
         return OperationSettings(
-            meta={name: str(value) for name, value in (configured | effective).items() if value is not None},
+            meta={name: str(value) for name, value in (options | effective).items() if value is not None},
             timeout_ms=timeout_ms,
             on_fail=choice.response,
             has_explicit_on_fail=choice.is_explicit,
-            role_after_failure=_find_role_limit(rsc, task, choice.response, configured.get("role_after_failure")),
+            role_after_failure=_role_after_failure(rsc, task, choice.response, options),
             parameters={} if op is None else definition.operation_parameters(op, task),
             messages=messages,
         )
 
+    def _device_timeout(self, node: NodeSettings | None) -> str | None:
+        text = self.parameters(node).get("pcmk_monitor_timeout")
+        return None if parse_interval_ms(text) is None else text
 
-def _find_role_limit(rsc: ResourceSettings, task: str, response: OnFail, configured: str | None) -> Role:
+
+def _start_delay_ms(options: Mapping[str, str], interval_s: int, now: int, messages: list[Message]) -> int | None:
+    """Return the configured delay, or else the time until the next run that `interval-origin` asks for."""
+    if "start-delay" in options:
+        return max(0, parse_interval_ms(options["start-delay"]) or 0)
+    if interval_s and (origin := options.get("interval-origin")) is not None:
+        try:
+            return (parse_moment(origin, now) - now) % interval_s * 1000
+        except ValueError:
+            messages.append(Message("interval-origin", say("warnings.no-date", value=origin)))
+    return None
+
+
+def _role_after_failure(rsc: ResourceSettings, task: str, response: OnFail, options: Mapping[str, str]) -> Role:
+    """Return the highest role that the resource may have after the operation has failed."""
     if response is OnFail.STOP or (response is OnFail.RESET_REMOTE and rsc.remote_reconnect_ms):
         return Role.STOPPED
-    return parse_role(configured) or (Role.UNPROMOTED if task == "promote" else Role.STARTED)
-
-
-def _read_delay_ms(meta: Mapping[str, str], interval_ms: int, now: int) -> tuple[int | None, list[Message]]:
-    """Return the delay of the first call, which may follow from `interval-origin`, and any problem with that."""
-    if "start-delay" in meta:
-        return max(0, parse_interval_ms(meta["start-delay"], 0) or 0), []
-    if interval_ms < 1000 or (origin := meta.get("interval-origin")) is None:
-        return None, []
-    try:
-        return (parse_moment(origin, now) - now) % (interval_ms // 1000) * 1000, []
-    except ValueError:
-        return None, [Message("interval-origin", say("warnings.no-date", value=origin))]
+    return parse_role(options.get("role_after_failure")) or (Role.UNPROMOTED if task == "promote" else Role.STARTED)

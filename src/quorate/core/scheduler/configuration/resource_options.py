@@ -6,7 +6,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from quorate.model.cib.bundles import INSTANCES_MAX
 from quorate.model.cib.resolved import ResolvedResource
 from quorate.model.dates.time import parse_interval_ms
 from quorate.model.options import resource_option_value
@@ -35,7 +34,6 @@ if TYPE_CHECKING:
     from lxml import etree
 
 KIND_OF_TAG = {"primitive": PRIMITIVE, "group": GROUP, "clone": CLONE, "master": CLONE, "bundle": BUNDLE}
-_REQUIRES = {requires.name.lower(): requires for requires in Requires}
 
 
 def read_resource_settings(
@@ -58,6 +56,9 @@ def read_resource_settings(
     failure_timeout = meta.get("failure-timeout") if reconnect_interval is None else reconnect_interval
     failure_timeout_ms = max(0, parse_interval_ms(failure_timeout, 0) or 0) if failure_timeout else 0
     is_suspended = bool(cluster.suspended_ids) and _is_requires_suspended(cluster, definition)
+    requires = _default_requires(cluster, is_device or is_connection, is_harmless)
+    if "requires" in meta and not is_suspended:
+        requires = _read_requires(reader, cluster, definition, requires)
     amounts = definition.own_values("utilization") if reader.has_utilization else {}
     return ResourceSettings(
         kind=kind,
@@ -84,9 +85,7 @@ def read_resource_settings(
         multiple_active=MultipleActive(resource_option_value("multiple-active", meta["multiple-active"]))
         if "multiple-active" in meta
         else MultipleActive.STOP_START,
-        requires=_read_requires(
-            reader, cluster, definition, None if is_suspended else meta.get("requires"), is_harmless
-        ),
+        requires=requires,
         is_requires_suspended=is_suspended,
         target_role=_read_target_role(reader, definition),
         critical=_is_left_on(meta, "critical"),
@@ -103,59 +102,6 @@ def read_resource_settings(
         if "allow-migrate" in meta
         else is_connection and "container" not in meta,
     )
-
-
-def read_clone(reader: Reader, definition: ResolvedResource, node_count: int) -> CloneInfo | None:
-    """Return the settings of a valid clone. Its meta attributes get the values in effect, which the instances inherit."""
-    name, meta, is_promotable = definition.id, definition.meta, definition.is_promotable
-    child = next(definition.xml.iterchildren("primitive", "group"), None)
-    if child is None:
-        reader.warn("clone-empty", say("warnings.clone-empty", clone=name), name, "error")
-        return None
-    other_classes = {primitive.get("class", "ocf") for primitive in child.iter("primitive")} - {"ocf"}
-    if is_promotable and other_classes:
-        reader.warn("clone-promotable", say("warnings.clone-promotable", clone=name), name, "error")
-        return None
-
-    def read_count(option: str, default: int) -> int:
-        count = parse_score(meta.get(option), default)
-        if count is None:
-            text = say("warnings.meta-number", value=meta[option], name=option, resource=name)
-            reader.warn("meta-value", text, name, "error")
-        return max(0, count or 0)
-
-    per_node, is_unique = read_count("clone-node-max", 1), definition.is_globally_unique
-    total = limit_instance_count(reader, name, read_count("clone-max", max(1, node_count)), node_count)
-    if is_unique and other_classes - {"stonith"}:
-        reader.warn("clone-unique", say("warnings.clone-unique", clone=name), name)
-        is_unique, per_node, total = False, 1, min(total, node_count)
-    if not is_unique and per_node > 1:
-        reader.warn("clone-node-max", say("warnings.clone-node-max", clone=name), name)
-        per_node = 1
-    if definition.xml.tag == "master":
-        meta["promotable"] = "true"
-    for option in ("resource-stickiness", *(("promoted-max", "promoted-node-max") if is_promotable else ())):
-        meta.setdefault(option, "1")
-    meta["clone-max"], meta["clone-node-max"] = str(total), str(per_node)
-    meta["globally-unique"], meta["notify"] = str(is_unique).lower(), str(is_true(meta.get("notify"))).lower()
-    return CloneInfo(
-        clone_max=total,
-        clone_node_max=per_node,
-        clone_min=read_count("clone-min", 0),
-        promoted_max=read_count("promoted-max", 1) if is_promotable else 0,
-        promoted_node_max=read_count("promoted-node-max", 1) if is_promotable else 0,
-        ordered=is_true(meta.get("ordered")),
-        child_xml=child,
-    )
-
-
-def limit_instance_count(reader: Reader, name: str, requested_count: int, node_count: int) -> int:
-    """Limit the instances of a clone or bundle. Each costs time in every run, whether or not it can ever start."""
-    limit = max(INSTANCES_MAX, node_count)
-    if requested_count > limit:
-        text = say("warnings.instances-max", resource=name, wanted=requested_count, most=limit)
-        reader.warn("instances-max", text, name)
-    return min(requested_count, limit)
 
 
 def _is_left_on(meta: dict[str, str], option: str) -> bool:
@@ -189,28 +135,9 @@ def _read_target_role(reader: Reader, definition: ResolvedResource) -> Role:
     return role
 
 
-def _read_requires(
-    reader: Reader, cluster: ClusterSettings, definition: ResolvedResource, text: str | None, is_harmless: bool
-) -> Requires:
-    """Return what the resource requires before it can start. An impossible requirement is lowered to a possible one."""
-    if text is None:
-        return _default_requires(cluster, definition, is_harmless)
-    name, requires = definition.id, _REQUIRES.get(text.lower())
-    if requires is None:
-        requires = _default_requires(cluster, definition, is_harmless)
-        problem = say("warnings.requires", value=text, resource=name, instead=requires.name.lower())
-        reader.warn("meta-value", problem, name, "error")
-    elif requires is Requires.UNFENCING and (definition.is_fence_device or not cluster.fencing_enabled):
-        code = "warnings.unfencing-of-device" if definition.is_fence_device else "warnings.unfencing-disabled"
-        reader.warn("meta-value", say(code, resource=name), name)
-        requires = Requires.QUORUM
-    elif requires is Requires.FENCING and not cluster.fencing_enabled:
-        reader.warn("meta-value", say("warnings.requires-fencing", resource=name), name)
-    return requires
-
-
-def _default_requires(cluster: ClusterSettings, definition: ResolvedResource, is_harmless: bool) -> Requires:
-    if definition.is_fence_device or definition.is_remote_connection:
+def _default_requires(cluster: ClusterSettings, is_infrastructure: bool, is_harmless: bool) -> Requires:
+    """Return the strongest protection that the cluster offers, unless the resource must not or need not wait for it."""
+    if is_infrastructure:  # Fence devices and remote connections are needed to recover a node.
         return Requires.QUORUM
     if is_harmless:
         return Requires.NOTHING
@@ -218,6 +145,27 @@ def _default_requires(cluster: ClusterSettings, definition: ResolvedResource, is
         return Requires.UNFENCING if cluster.enable_unfencing else Requires.FENCING
     needs_quorum = cluster.enable_unfencing or cluster.quorum_policy is not QuorumPolicy.IGNORE
     return Requires.QUORUM if needs_quorum else Requires.NOTHING
+
+
+def _read_requires(
+    reader: Reader, cluster: ClusterSettings, definition: ResolvedResource, default: Requires
+) -> Requires:
+    """Return the configured `requires`, or its replacement if it cannot be met."""
+    text, name = definition.meta["requires"], definition.id
+    match requires := Requires.__members__.get(text.upper()):
+        case None:
+            problem = say("warnings.requires", value=text, resource=name, instead=default.name.lower())
+            reader.warn("meta-value", problem, name, "error")
+            return default
+        case Requires.UNFENCING if definition.is_fence_device:
+            reader.warn("meta-value", say("warnings.unfencing-of-device", resource=name), name)
+            return Requires.QUORUM
+        case Requires.UNFENCING if not cluster.fencing_enabled:
+            reader.warn("meta-value", say("warnings.unfencing-disabled", resource=name), name)
+            return Requires.QUORUM
+        case Requires.FENCING if not cluster.fencing_enabled:
+            reader.warn("meta-value", say("warnings.requires-fencing", resource=name), name)
+    return requires
 
 
 def _is_requires_suspended(cluster: ClusterSettings, definition: ResolvedResource) -> bool:

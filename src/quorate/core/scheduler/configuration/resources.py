@@ -8,17 +8,18 @@ import msgspec
 from lxml import etree
 from msgspec.structs import replace
 
-from quorate.model.cib.bundles import NODE as GUEST_MARK
+from quorate.model.cib.bundles import NODE
 from quorate.model.cib.document import attributes_of, element_xpath
-from quorate.model.cib.resolved import ResolvedResource, guest_node_name
+from quorate.model.cib.resolved import META, ResolvedResource, guest_node_name
 from quorate.model.sentences import say
 
 from ..cluster import BUNDLE, CLONE, GROUP, BundleInfo, ClusterSettings, NodeSettings, ResourceSettings
-from .bundles import BundleParts, read_bundle
+from .bundles import Bundle, read_bundle
+from .clones import read_clone
 from .implicit import apply_template, build_connection
 from .nodes import NodeList
 from .reader import Reader
-from .resource_options import KIND_OF_TAG, read_clone, read_resource_settings
+from .resource_options import KIND_OF_TAG, read_resource_settings
 
 _find_possible_node_providers = element_xpath(
     "(configuration/resources | configuration/resources/group)"
@@ -140,7 +141,7 @@ class Inventory:
         if clone is not None:
             is_unique = definition.is_globally_unique
         elif bundle is not None:
-            is_unique = bundle.replicas_per_host > 1
+            is_unique = bundle.info.replicas_per_host > 1
         elif kind in (CLONE, BUNDLE):
             return None
         else:
@@ -156,7 +157,7 @@ class Inventory:
             for member in element.iterchildren("primitive"):
                 self._add(member, slot, number, is_removed)
         elif bundle is not None:
-            self.bundles[slot] = bundle, list(self._add_replicas(slot, bundle))
+            self.bundles[slot] = bundle.info, list(self._add_replicas(slot, bundle))
         elif clone is not None:
             if self._add(clone.child_xml, slot, 0, not clone.clone_max) is None:
                 del self.by_id[self.slots.pop().id]
@@ -166,6 +167,35 @@ class Inventory:
             for _ in range(1, clone.clone_max):
                 self.add_instance(slot)
         return slot
+
+    def _add_replicas(self, slot: Slot, bundle: Bundle) -> Iterator[ReplicaSlots]:
+        """Add the parts of a bundle, and yield each replica that has a container."""
+        clone = self._add(bundle.build_clone(), slot)
+        for replica in bundle.list_replicas(self.by_id):
+            ip = self._add(bundle.build_address(replica), slot)
+            container = self._add(bundle.build_container(replica), slot)
+            if container is None:
+                continue
+            connection = instance = node = None
+            if clone is not None:
+                instance, node = clone.children[replica.number], self.nodes.ensure_remote(replica.node)
+                connection = self._add(bundle.build_connection(replica), slot)
+            yield ReplicaSlots(replica.number, container, ip, connection, instance, node, replica.address)
+
+    def _add_guest_connection(self, machine: Slot) -> None:
+        """Add the connection that a virtual machine's `remote-node` implies."""
+        node = guest_node_name(machine.settings.xml)
+        if not node or node in self.by_id:
+            return
+        options = self.reader.values(machine.settings.xml, META)
+        meta = {
+            "is-managed": options.get("is-managed"),
+            "allow-migrate": options.get("remote-allow-migrate"),
+            NODE: node if self.cluster.policy.bundle_daemon else None,  # With it, the history names a deleted machine.
+        }
+        parameters = {"addr": options.get("remote-addr"), "port": options.get("remote-port")}
+        start = {"name": "start", "interval": "0", "timeout": options.get("remote-connect-timeout") or "60s"}
+        self._add(build_connection(node, machine.id, meta, parameters, start), None)
 
     def _resolve(self, element: etree._Element, parent: Slot | None, number: int) -> ResolvedResource | None:
         reader = self.reader
@@ -183,26 +213,3 @@ class Inventory:
                 self.templates.setdefault(template, []).append(definition.id)
             return definition
         return None
-
-    def _add_replicas(self, bundle: Slot, info: BundleInfo) -> Iterator[ReplicaSlots]:
-        parts = BundleParts(self.reader, bundle.settings.xml, info)
-        clone = self._add(parts.build_clone(), bundle)
-        children = dict(enumerate(clone.children if clone else ()))
-        for offset, address in enumerate(parts.addresses):
-            name = f"{bundle.id}-{offset}"
-            name = f"{bundle.id}-remote-{offset}" if name in self.by_id else name
-            ip = self._add(parts.build_address(offset), bundle)
-            if container := self._add(parts.build_container(offset, name), bundle):
-                child = children.get(offset)
-                node = self.nodes.ensure_remote(name) if child else None
-                remote = self._add(parts.build_connection(offset, name, container.id), bundle) if child else None
-                yield ReplicaSlots(offset, container, ip, remote, child, node, address)
-
-    def _add_guest_connection(self, machine: Slot) -> None:
-        name = guest_node_name(machine.settings.xml)
-        if name and name not in self.by_id:
-            options = self.reader.values(machine.settings.xml, "meta_attributes")
-            options["remote-connect-timeout"] = options.get("remote-connect-timeout") or "60s"
-            # With this mark, the history names the virtual machine even after that has been deleted.
-            mark = {GUEST_MARK: name} if self.cluster.policy.bundle_daemon else {}
-            self._add(build_connection(name, machine.id, options, mark), None)

@@ -1,6 +1,6 @@
 # Derived from Pacemaker (pe_actions.c): _find_request.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
-"""Chooses the response to a failure of an operation: the first candidate that the resource can carry out.
+"""Chooses the response to a failure of an operation: the first candidate that the resource can execute.
 
 Source: docs/dev/scheduler/configuration.md, "The choice of a response".
 """
@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.model.cib.resolved import ResolvedResource
 from quorate.model.sentences import LocalizedText, say
 
 from ..cluster import ClusterSettings, OnFail, ResourceSettings
@@ -44,7 +43,7 @@ _OTHER = _OperationClass(("demote",), (*_WHOLE_NODE, OnFail.RESTART))
 class Choice(msgspec.Struct, frozen=True):
     response: OnFail
     is_explicit: bool
-    text: str | None  # What the agent is told.
+    text: str | None  # The requested `on-fail`, or None if there is none or the operation refuses it.
     problem: LocalizedText | None
 
 
@@ -58,7 +57,8 @@ def choose_response(
         OnFail.FENCE: cluster.fencing_enabled,
     }
     kind = _classify(cluster, rsc, task, interval_ms)
-    text = _find_request(rsc.definition, task, text)
+    if text is None and task == "demote":
+        text = _promoted_monitor_on_fail(rsc)
     value = (text or "").lower()
     is_refused = value in kind.refused
     requested, defaults = (
@@ -74,6 +74,12 @@ def is_start_or_probe(task: str, interval_ms: int) -> bool:
     return task == "start" or (task == "monitor" and not interval_ms)
 
 
+def _promoted_monitor_on_fail(rsc: ResourceSettings) -> str | None:
+    """Return the `on-fail` that a demotion inherits. Another demotion would be no response to a failed one."""
+    texts = (op.xml.get("on-fail") for op in reversed(rsc.definition.monitors) if op.role == "Promoted")
+    return next((text for text in texts if text and text.lower() != "demote"), None)
+
+
 def _classify(cluster: ClusterSettings, rsc: ResourceSettings, task: str, interval_ms: int) -> _OperationClass:
     if is_start_or_probe(task, interval_ms):
         return _START_OR_PROBE
@@ -82,14 +88,6 @@ def _classify(cluster: ClusterSettings, rsc: ResourceSettings, task: str, interv
     op = rsc.definition.find_operation(task, interval_ms)
     is_promoted = op is not None and (op.name == "promote" or (op.name == "monitor" and op.role == "Promoted"))
     return _PROMOTED if is_promoted else _OTHER
-
-
-def _find_request(definition: ResolvedResource, task: str, configured: str | None) -> str | None:
-    """Return the `on-fail` that applies. A demotion inherits it, and a failed history deletion needs no recovery."""
-    if task == "demote" and configured is None:
-        texts = (op.xml.get("on-fail") for op in reversed(definition.monitors) if op.role == "Promoted")
-        return next((text for text in texts if text and text.lower() != "demote"), None)
-    return "ignore" if task == "lrm_delete" else configured
 
 
 def _describe_problem(
