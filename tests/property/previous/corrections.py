@@ -19,6 +19,7 @@ from quorate.core.scheduler.order import migrations
 from quorate.core.scheduler.order.phases import work_of
 from quorate.core.scheduler.output.scores import list_score_lines
 from quorate.core.scheduler.placement import choice
+from quorate.core.scheduler.steps.terms import confirmation_task
 from tests.machines.previous_scheduler import plan_with_previous
 from tests.property.drawn.plans import PacemakerCrashError, run_pacemaker, without_live_marks
 from tests.property.previous import node_corrections
@@ -83,14 +84,30 @@ def _explain_by_pacemaker(comparison: Comparison) -> set[Fact]:
     return _find_confirmed_changes(comparison) & unmarked.changes
 
 
-def _explain_opened_cycle(comparison: Comparison) -> set[Fact]:
-    """Return the lost waits of actions that a cycle kept from ever running, if the present plan has no cycle."""
-    if any(message.code == "plan-cycle" for message in comparison.result.messages):
-        return set()
-    waits = {fact for fact in comparison.previous_facts if fact.kind == "order"}
+def _find_stuck_actions(facts: set[Fact]) -> set[str]:
+    """Return the actions in or behind a cycle."""
+    waits = [fact for fact in facts if fact.kind == "order"]
     entangled = {fact.subject for fact in waits if fact.subject == fact.detail}
-    stuck = {fact.subject for fact in waits if fact.detail in entangled}
-    return {fact for fact in comparison.changes & waits if fact.subject in stuck}
+    return {fact.subject for fact in waits if fact.detail in entangled}
+
+
+def _explain_opened_cycle(comparison: Comparison) -> set[Fact]:
+    """Return the lost waits of the actions that a cycle kept from ever running, and that run now."""
+    freed = _find_stuck_actions(comparison.previous_facts) - _find_stuck_actions(comparison.facts)
+    return {fact for fact in comparison.changes - comparison.facts if fact.kind == "order" and fact.subject in freed}
+
+
+def _explain_indirect_dependent(comparison: Comparison) -> set[Fact]:
+    """Return the further orders that lead only through the stop of a notifying clone of which no instance can stop."""
+    plan, graph = comparison.result.plan, comparison.result.graph
+    keys = {
+        step.key
+        for step in plan.inputs
+        if step.task == confirmation_task("stop")
+        if not any(map(plan.is_taken, work_of(plan.steps, step.resource, "stop")))
+    }
+    synapses = tuple(synapse for synapse in graph.synapses if synapse.actions[0].key not in keys)
+    return {fact for fact in comparison.facts - list_facts(replace(graph, synapses=synapses)) if fact.kind == "order"}
 
 
 def _explain_by_rule(field: str, comparison: Comparison) -> set[Fact]:
@@ -252,6 +269,11 @@ CORRECTIONS = (
         "certain-stop", "A stop need not wait for a probe that cannot avert it.", node_corrections.explain_certain_stop
     ),
     Correction("opened-cycle", "Actions no longer wait for one another for ever.", _explain_opened_cycle),
+    Correction(
+        "indirect-dependent",
+        "A notifying clone that cannot stop passes an order of stops on, as any other clone does.",
+        _explain_indirect_dependent,
+    ),
     Correction(
         "blocked-unfencing",
         "A blocked resource does not keep its node from being unfenced.",

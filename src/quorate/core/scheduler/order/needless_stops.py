@@ -14,7 +14,7 @@ from typing import NamedTuple
 from quorate.model.values import INFINITY
 
 from ..cluster import CLONE, GROUP, PRIMITIVE, Cluster, Node, Resource
-from ..cluster.queries import instances_of, is_interleaved, is_ordered, primitives_below
+from ..cluster.queries import current_node, instances_of, is_interleaved, is_ordered, primitives_below
 from ..constraints import Constraints
 from ..placement import Placement
 from ..steps.connections import container_of, is_wanted
@@ -202,13 +202,13 @@ def _list_restarts(
 def _list_hosted(placement: Placement) -> Iterator[_Consequence]:
     """Yield what relies on a connection, a container or a bundle's address, without any constraint."""
     for rsc, assignment in placement.assignments.items():
-        if assignment.node is None:
+        if (node := assignment.node or (current_node(rsc) if rsc.replica else None)) is None:
             continue
         address = rsc.replica.ip if rsc.replica is not None and rsc.replica.container is rsc else None
-        for host in filter(None, (assignment.node.remote_resource, rsc.container, address)):
+        for host in filter(None, (node.remote_resource, rsc.container, address)):
             for kind in _REFRESH_KINDS:
                 yield (host.top_with_bundle, kind), (rsc, "anywhere")
-                if assignment.node not in rsc.running_on:
+                if node not in rsc.running_on:
                     yield (host.top_with_bundle, kind), (rsc.top, "here")
 
 
