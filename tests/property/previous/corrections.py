@@ -258,6 +258,7 @@ CORRECTIONS = (
         "A group's stops wait for the probe of any refreshed member on their node.",
         node_corrections.explain_refreshed_member,
     ),
+    Correction("locked-copy", "The end of a shutdown lock does not hide a copy.", node_corrections.explain_locked_copy),
     Correction("ended-monitor", "A stop leaves no monitor to cancel.", node_corrections.explain_ended_monitor),
     Correction("begun-stop", "A stop that has begun cannot wait for a fencing.", node_corrections.explain_begun_stop),
     Correction(

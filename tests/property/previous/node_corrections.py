@@ -161,13 +161,25 @@ def explain_ended_monitor(comparison: Comparison) -> set[Fact]:
 
 
 def explain_blocked_unfencing(comparison: Comparison) -> set[Fact]:
-    """Return the further unfencings of nodes with a blocked resource, if the previous plan starts something there."""
-    nodes = {call.node for call in _read_calls(comparison).values() if call.action.operation == "start"}
+    """Return the further unfencings of nodes with a blocked resource, if the previous plan starts or probes there."""
+    nodes = {
+        call.node for call in _read_calls(comparison).values() if call.action.key.endswith(("_start_0", "_monitor_0"))
+    }
     return comparison.facts & {
         Fact("action", f"stonith:stonith-{node.name}-on@{node.name}")
         for node in nodes
         if any(rsc.blocked for rsc in node.running_resources)
     }
+
+
+def explain_locked_copy(comparison: Comparison) -> set[Fact]:
+    """Return the lost deletions of a history that shows a copy on an offline node."""
+    return {
+        Fact("action", f"lrm_delete:{rsc.history_id}_lrm_delete_0@{node.name}")
+        for node in comparison.result.cluster.nodes
+        if not node.online
+        for rsc in node.running_resources
+    } - comparison.facts
 
 
 def explain_begun_stop(comparison: Comparison) -> set[Fact]:

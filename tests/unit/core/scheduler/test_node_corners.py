@@ -167,3 +167,16 @@ def test_a_stop_beneath_a_blocked_dependent_is_announced_in_a_cib_of_pacemaker()
     histories = {"n1": ran("a", STARTED), "n2": ran("a", STARTED) + ran("b", STARTED, STOPPED | FAILED)}
     calls = Calls(build(resources, ordered("lower", "b") + banned("lower", "n2"), **histories, dc_version="3.0.0"))
     assert calls.meta("a notify n2", "notify_type") == "pre"
+
+
+def test_a_probe_precedes_the_stop_of_the_nearest_active_member():
+    resources = group("all", primitive("a") + primitive("b") + primitive("c"))
+    calls = Calls(build(resources, banned("all", "n1"), n1=ran("a", STARTED) + ran("b", ABSENT) + ran("c", STARTED)))
+    assert calls.in_order("c probe n2", "a stop n1")
+
+
+def test_a_probe_precedes_the_stop_of_each_replica_of_a_dependent_bundle():
+    resources = primitive("a") + '<bundle id="box"><podman image="image" replicas="2"/></bundle>'
+    n1, n2 = (ran(f"box-podman-{number}", STARTED, agent="ocf:heartbeat:podman") for number in (0, 1))
+    calls = Calls(build(resources, ordered("a", "box") + banned("box", "n2"), n1=n1, n2=n2))
+    assert calls.in_order("a probe n1", "box-podman-1 stop n2")

@@ -26,8 +26,8 @@ def add_clearings(
     reasons = {(rsc, node): reason for rsc, node, reason in cleanups}
     clearings, edges = [], []
     for (rsc, node), reason in reasons.items():
-        if node.is_guest and not ((node.online or rsc.removed) and is_wanted(placement, container_of(node))):
-            continue  # Its counts go with it.
+        if not (node.online or rsc.removed) or (node.is_guest and not is_wanted(placement, container_of(node))):
+            continue  # The counts go with the node.
         obstacle = outlook.obstacle("clear_failcount", node) if placement.assignments[rsc].managed else UNMANAGED
         clearing = Step("clear_failcount", rsc, node, obstacle=obstacle, reason=reason, meta={"op_no_wait": "true"})
         clearings.append(clearing)

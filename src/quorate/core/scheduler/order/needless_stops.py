@@ -132,7 +132,9 @@ class _Rules:
         yield from self._list_dependents(effect)
         rsc, kind, origin = effect
         members = instances_of(rsc) if kind in _UNDOING_TASK else ()
-        if members and rsc.kind is not GROUP:
+        if members and rsc.bundle is not None and not is_interleaved(rsc):
+            members = list(primitives_below(rsc))
+        elif members and rsc.kind is not GROUP:
             members = [member for member in members if member.children or self._list_targets(member)]
             if is_interleaved(rsc):
                 node = origin or min(self._list_targets(rsc), key=self._rank_by_load, default=None)

@@ -70,15 +70,26 @@ def _list_stop_followers(
             yield from ((member, rsc, "stopped") for member in rsc.children)
         if rsc.clone is not None and rsc.clone.ordered:
             yield from ((later, earlier, "stop") for earlier, later in combinations(rsc.children, 2))
-        for earlier, later in pairwise(rsc.children) if rsc.kind is GROUP and is_ordered(rsc) else ():
-            yield later, earlier, "stop"
-            if later.running_on and not earlier.running_on:
-                yield later, earlier, "start"
+        if rsc.kind is GROUP and is_ordered(rsc):
+            yield from _list_member_followers(rsc)
         yield from ((inner, rsc, "migrate_to") for inner in rsc.contained_resources)
         for replica in replicas_of(rsc):
             yield replica.container, rsc, "stopped"
             if replica.ip is not None:
                 yield replica.container, replica.ip, "stop"
+
+
+def _list_member_followers(group: Resource) -> Iterator[tuple[Resource, Resource, str]]:
+    """Yield the same for an ordered group. An active member's stop also precedes that of the nearest active one."""
+    nearest_active = None
+    for earlier, later in pairwise(group.children):
+        yield later, earlier, "stop"
+        if earlier.running_on:
+            nearest_active = earlier
+        elif later.running_on:
+            yield later, earlier, "start"
+            if nearest_active is not None:
+                yield later, nearest_active, "stop"
 
 
 def _is_promoted(rsc: Resource) -> bool:
