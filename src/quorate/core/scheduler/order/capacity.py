@@ -4,51 +4,44 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 
-from ..cluster import Cluster, Node
+from ..cluster import Cluster
 from ..cluster.queries import primitives_below
 from ..cycles import find_cycles, list_reachable
 from ..placement import Placement
 from ..steps.routes import Routes
 from ..steps.terms import Step
-from .edges import PRECEDES, Addition, Edge
+from .edges import PRECEDES, Addition, Edge, link
 from .plan import Plan
 
 
 def add_capacity_waits(cluster: Cluster, placement: Placement, routes: Routes, plan: Plan) -> Addition:
+    """Put a barrier on each node between the stops that free capacity and the steps that claim it."""
     if cluster.options.placement_strategy == "default":
         return Addition()
-    parts = [part for rsc in placement.resources for part in primitives_below(rsc) if part.utilization]
-    users = [(step, step.node) for part in parts for step in plan.steps.of(part) if step.node and plan.is_taken(step)]
-    vacancies: dict[Node | None, Step] = {}
-    edges = []
-    for step, node in users:
-        if step.task == "stop":
-            name = f"load_stopped_{node.name}"
-            edges.append(Edge(step, PRECEDES, vacancies.setdefault(node, Step(name, is_pseudo=True))))
-    edges += [
-        Edge(vacancies[node], PRECEDES, step) for step, node in users if step.task == "start" and node in vacancies
-    ]
-    departures = {
-        step: vacancies[route.target]
-        for part in parts
-        if (route := routes[part]).migration_source is not None and route.target in vacancies
-        for step in plan.taken(part, "migrate_to", route.migration_source)
-    }
-    return Addition(list(vacancies.values()), edges + _list_feasible_waits(plan, edges, departures))
+    consumers = [rsc for top in placement.resources for rsc in primitives_below(top) if rsc.utilization]
+    stops = [(stop.node, stop) for rsc in consumers for stop in plan.taken(rsc, "stop") if stop.node]
+    barriers = {node: Step(f"load_stopped_{node.name}", is_pseudo=True) for node in dict(stops)}
+    waits = [Edge(stop, PRECEDES, barriers[node]) for node, stop in stops]
+    departures: list[Edge] = []
+    for rsc in consumers:
+        target, source = routes[rsc].target, routes[rsc].migration_source
+        if target in barriers:
+            waits += link([barriers[target]], plan.taken(rsc, "start", target), PRECEDES)
+            departures += link([barriers[target]], plan.taken(rsc, "migrate_to", source) if source else (), PRECEDES)
+    return Addition(list(barriers.values()), waits + _drop_cyclic(plan, waits, departures))
 
 
-def _list_feasible_waits(plan: Plan, edges: Sequence[Edge], departures: Mapping[Step, Step]) -> list[Edge]:
-    """Let each migration wait for room on its target. Of guests that would wait for one another, the last does not."""
-    if not departures:
+def _drop_cyclic(plan: Plan, waits: Sequence[Edge], optional_waits: Sequence[Edge]) -> list[Edge]:
+    """Return the optional waits that remain if, from the last to the first, each one on a cycle is dropped."""
+    if not optional_waits:
         return []
-    waits = [Edge(vacancy, PRECEDES, departure) for departure, vacancy in departures.items()]
-    inputs = {step: list(firsts) for step, firsts in plan.inputs.items()}
-    for edge in (*edges, *waits):
-        inputs.setdefault(edge.then, []).append(edge.first)
-    entangled = {step for cycle in find_cycles(inputs) for step in cycle}
-    for departure, vacancy in reversed(list(departures.items())):
-        if departure in entangled and departure in list_reachable(inputs, [vacancy]):
-            inputs[departure].remove(vacancy)
-    return [wait for wait in waits if wait.first in inputs[wait.then]]
+    inputs = {step: list(firsts) for step, firsts in plan.inputs.items() if firsts}
+    for wait in (*waits, *optional_waits):
+        inputs.setdefault(wait.then, []).append(wait.first)
+    cyclic = {step: inputs[step] for cycle in find_cycles(inputs) for step in cycle}
+    for wait in reversed(optional_waits):
+        if wait.then in cyclic and wait.then in list_reachable(cyclic, [wait.first]):
+            inputs[wait.then].remove(wait.first)  # `cyclic` shares this list.
+    return [wait for wait in optional_waits if wait.first in inputs[wait.then]]

@@ -10,7 +10,7 @@ from itertools import combinations, pairwise, product, takewhile
 from ..cluster import BUNDLE, CLONE, GROUP, Cluster, Resource
 from ..cluster.queries import is_ordered, replicas_of
 from ..policy import Policy
-from ..steps.routes import Route, Routes
+from ..steps.routes import Routes
 from ..steps.terms import PHASE_ENDS, Step, StepIndex, confirmation_task
 from .edges import BLOCKS, ENABLES, FORCES, PRECEDES, SUPPORTS, Addition, Edge, link
 from .phases import (
@@ -52,6 +52,33 @@ def list_collective_edges(policy: Policy, steps: StepIndex, rsc: Resource) -> It
             yield from link(steps.of(replica.container, "stop"), steps.of(replica.ip, "stop"), PRECEDES)
 
 
+def list_member_edges(
+    cluster: Cluster, steps: StepIndex, routes: Routes, pairs: Sequence[tuple[Resource, Resource]]
+) -> Iterator[Edge]:
+    """Treat each ordered group as a stack: a member needs the one below, which may not change beneath it."""
+    stops_below: dict[Resource, Sequence[Step]] = {}  # Those of the nearest lower member that has any.
+    for lower, upper in pairs:
+        route, lower_stops, upper_stops = routes[lower], steps.of(lower, "stop"), steps.of(upper, "stop")
+        kinds = (PRECEDES, ENABLES) if route.migration_source else (PRECEDES, ENABLES, FORCES)
+        yield from link(steps.of(lower, "start"), work_of(steps, upper, "start"), *kinds)
+        if lower.top.promotable:
+            yield from link(proofs_of(steps, lower, "promote"), steps.of(upper, "promote"), PRECEDES, ENABLES, FORCES)
+            yield from link(steps.of(upper, "demote"), steps.of(lower, "demote"), PRECEDES)
+        stops_below[upper] = lower_stops or stops_below.get(lower, ())
+        if not upper_stops:
+            continue
+        insertions = () if route.sources else steps.of(lower, "start")
+        yield from link(upper_stops, (*stops_below[upper], *insertions), PRECEDES)
+        preventable = lower_stops if route.awaited_task else (*lower_stops, *insertions)
+        yield from link(upper_stops, preventable, ENABLES if routes[upper].blocked else BLOCKS)
+        has_just_arrived = cluster.assumptions.counts_guests_as_arrived and lower.id in cluster.begun_migrations
+        if has_just_arrived and route.migration_source and upper.migratable:
+            continue  # It migrates on, and the upper member can follow.
+        for stop, upper_stop in product(lower_stops, upper_stops):
+            if route.is_interrupted or stop.node in (route.target, upper_stop.node):
+                yield Edge(stop, FORCES, upper_stop)
+
+
 def add_instance_waits(cluster: Cluster, plan: Plan) -> Addition:
     """Let the instances of ordered clones start and be promoted by ascending number, and do the opposite in reverse."""
     edges: list[Edge] = []
@@ -74,36 +101,6 @@ def list_member_pairs(group: Resource, named: Collection[Resource]) -> list[tupl
         *((address, member) for address in addresses for member in rest[:1]),
         *pairwise(rest),
     ]
-
-
-def list_member_edges(
-    cluster: Cluster, steps: StepIndex, routes: Routes, pairs: Sequence[tuple[Resource, Resource]]
-) -> Iterator[Edge]:
-    """Yield the edges between the members of ordered groups."""
-    stops_beneath: dict[Resource, Sequence[Step]] = {}  # For an inactive member: the stops of the nearest active one.
-    for earlier, later in pairs:
-        starts, stops, later_stops = steps.of(earlier, "start"), steps.of(earlier, "stop"), steps.of(later, "stop")
-        renewal = () if routes[earlier].migration_source else (FORCES,)
-        yield from link(starts, work_of(steps, later, "start"), PRECEDES, ENABLES, *renewal)
-        hold = ENABLES if routes[later].blocked else BLOCKS
-        yield from link(later_stops, stops, PRECEDES, hold)
-        is_returning = cluster.assumptions.counts_guests_as_arrived and earlier.id in cluster.begun_migrations
-        if renewal or not (is_returning and later.migratable):
-            yield from _force_stops(routes[earlier], stops, later_stops)
-        stops_beneath[later] = stops or stops_beneath.get(earlier, ())
-        if not routes[earlier].sources:
-            yield from link(later_stops, starts, PRECEDES, *(() if routes[earlier].awaited_task else (hold,)))
-            yield from link(later_stops, stops_beneath[later], PRECEDES)
-        if earlier.top.promotable:
-            yield from link(proofs_of(steps, earlier, "promote"), steps.of(later, "promote"), PRECEDES, ENABLES, FORCES)
-            yield from link(steps.of(later, "demote"), steps.of(earlier, "demote"), PRECEDES)
-
-
-def _force_stops(route: Route, stops: Sequence[Step], later_stops: Sequence[Step]) -> Iterator[Edge]:
-    """If a member stays where it is, its stop on another node concerns only that node."""
-    for stop, later_stop in product(stops, later_stops):
-        if route.is_interrupted or stop.node in (route.target, later_stop.node):
-            yield Edge(stop, FORCES, later_stop)
 
 
 def _list_phases(rsc: Resource) -> Sequence[str]:

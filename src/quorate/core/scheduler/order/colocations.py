@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import product
 
 from ..cluster import Resource, Role
 from ..cluster.queries import instances_of, is_blocked, primitives_below, replicas_of
 from ..constraints import Colocation, Constraints
+from ..constraints.orders import OPPOSITE_TASKS
 from ..steps.terms import Step, StepIndex
 from .edges import ENABLES, PRECEDES, SUPPORTS, Edge, link
 from .phases import confirmations_of, milestone, work_of
 
-_TASKS_LEAVING = {Role.PROMOTED: ("demote",), Role.UNPROMOTED: ("stop", "promote")}
-_TASKS_ENTERING = {Role.PROMOTED: ("promote",), Role.UNPROMOTED: ("start", "demote")}
+# The tasks that lead into a role, if that is not just the start. Their opposites lead out of it.
+_TASKS_INTO = {Role.PROMOTED: ("promote",), Role.UNPROMOTED: ("start", "demote")}
 
 
 def list_colocation_edges(constraints: Constraints, steps: StepIndex) -> Iterator[Edge]:
@@ -21,7 +23,7 @@ def list_colocation_edges(constraints: Constraints, steps: StepIndex) -> Iterato
         if not colocation.mandatory:
             continue
         if colocation.score < 0:
-            yield from _separate(steps, colocation)
+            yield from _keep_apart(steps, colocation)
         elif colocation.primary.parent is None:
             needed_task = "promote" if colocation.primary_role is Role.PROMOTED else "start"
             task = "promote" if colocation.dependent_role is Role.PROMOTED else "start"
@@ -38,16 +40,17 @@ def list_colocation_edges(constraints: Constraints, steps: StepIndex) -> Iterato
             yield from link([presence], thens, ENABLES)
 
 
+def _keep_apart(steps: StepIndex, colocation: Colocation) -> Iterator[Edge]:
+    """Let each resource leave its role on a node before the other enters its own there."""
+    exits, entries = [], []
+    for rsc, role in (colocation.dependent, colocation.dependent_role), (colocation.primary, colocation.primary_role):
+        tasks = _TASKS_INTO.get(role, ("start",))
+        exits.append([step for task in tasks for step in confirmations_of(steps, rsc, OPPOSITE_TASKS[task])])
+        entries.append([step for task in tasks for step in steps.of(rsc, task)])
+    for first, then in (*product(exits[0], entries[1]), *product(exits[1], entries[0])):
+        if first.node is None or then.node in (None, first.node):
+            yield Edge(first, PRECEDES, then)
+
+
 def _list_address_steps(steps: StepIndex, rsc: Resource, task: str) -> list[Step]:
     return [step for replica in replicas_of(rsc) if replica.ip for step in work_of(steps, replica.ip, task)]
-
-
-def _separate(steps: StepIndex, colocation: Colocation) -> Iterator[Edge]:
-    """Let each of two rivals leave its role on a node before the other enters its own there."""
-    ends = (colocation.dependent, colocation.dependent_role), (colocation.primary, colocation.primary_role)
-    for (leaver, old_role), (rival, new_role) in (ends, ends[::-1]):
-        entries = [step for task in _TASKS_ENTERING.get(new_role, ("start",)) for step in steps.of(rival, task)]
-        for task in _TASKS_LEAVING.get(old_role, ("stop",)):
-            for edge in link(confirmations_of(steps, leaver, task), entries, PRECEDES):
-                if edge.first.node is edge.then.node or edge.first.node is None or edge.then.node is None:
-                    yield edge

@@ -18,7 +18,7 @@ from ..steps.lifecycle import UNMANAGED
 from ..steps.routes import Routes
 from ..steps.terms import PHASE_ENDS, Step, StepIndex
 from .edges import ENABLES, FORCES, PRECEDES, SUPPORTS, Addition, Edge, link, require_when_needed
-from .interleaving import is_order_interleaved, pair_instances
+from .interleaving import holds_per_node, join_by_node
 from .phases import (
     ASCENTS,
     ROLE_CHANGES,
@@ -77,27 +77,26 @@ class _Expansion:
 
     def expand(self, order: Order) -> Iterator[Edge]:
         yield from self._sequence(order, order.first, order.then)
-        if is_order_interleaved(order):
-            yield from self._interleave(order)
+        if holds_per_node(order):
+            if order.is_dependency:
+                yield from self._enable(order, order.first, order.then)
+            for _, first, then in join_by_node(self._placement, order):
+                if first is not None:
+                    yield from self._relate_instances(order, first, then)
         elif order.first is not order.then or order.first_task != order.then_task:
             yield from self._bind(order, order.first, order.then)
 
-    def _interleave(self, order: Order) -> Iterator[Edge]:
-        """Relate the instances on each node. That of a bundle is a container, and the service in it."""
-        if order.is_dependency:
-            yield from self._enable(order, order.first, order.then)
-        for partner, instance, _ in pair_instances(self._placement, order):
-            if partner is None:
-                continue
-            service = role_bearing_resource(partner)
-            first = partner if order.first_task == "start" else service
-            then = role_bearing_resource(instance) if order.then_task in ROLE_CHANGES else instance
-            if not self._is_unawaited(order.first):
-                yield from self._sequence(order, first, then)
-            for provider in dict.fromkeys((first, service)):
-                yield from self._bind(order, provider, then)
-            if order.is_dependency and is_blocked(then):  # It cannot restart, but its clone passes the wait on.
-                yield from self._renew(first, order.first_task, then, self._steps.of(then, order.then_task))
+    def _relate_instances(self, order: Order, first: Resource, then: Resource) -> Iterator[Edge]:
+        """Apply the order to two instances on one node. In a bundle, they are containers with a service inside."""
+        service = role_bearing_resource(first)
+        first = first if order.first_task == "start" else service
+        then = role_bearing_resource(then) if order.then_task in ROLE_CHANGES else then
+        if not self._is_unawaited(order.first):
+            yield from self._sequence(order, first, then)
+        for provider in dict.fromkeys((first, service)):
+            yield from self._bind(order, provider, then)
+        if order.is_dependency and is_blocked(then):  # It cannot restart, but its clone passes the wait on.
+            yield from self._renew(first, order.first_task, then, self._steps.of(then, order.then_task))
 
     def _sequence(self, order: Order, first: Resource, then: Resource) -> Iterator[Edge]:
         if (

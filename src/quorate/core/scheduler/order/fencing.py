@@ -5,14 +5,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
+from functools import cache
 from itertools import pairwise
 
 from quorate.model.cib.holdings import may_be_running
 from quorate.model.return_codes import OP_STATUS_COMPLETE, OP_STATUS_ERROR
 from quorate.model.sentences import say
 
-from ..cluster import Cluster, Message, Node, Requires, Resource, Role
+from ..cluster import CLONE, PRIMITIVE, Cluster, Message, Node, Requires, Resource, Role
 from ..cluster.queries import fail_count_name, strip_instance_number
 from ..constraints.orders import OPPOSITE_TASKS
 from ..placement import Placement
@@ -29,15 +30,46 @@ _ANSWERED = (OP_STATUS_COMPLETE, OP_STATUS_ERROR)  # Old releases of Pacemaker r
 
 
 def add_fencings(cluster: Cluster, placement: Placement, outlook: Outlook, steps: StepIndex) -> Addition:
+    """Return the fencings, with what they wait for and what waits for them."""
     if not outlook.fenced:
         return Addition()
-    edges = [
-        *_order_targets(cluster, outlook, steps),
-        *_order_implied_steps(outlook, steps),
-        *_order_doomed_migrations(cluster, outlook, steps),
-        *_order_new_roles(cluster, placement, outlook, steps),
-    ]
+    real = [fencing for fencing in outlook.fenced.values() if not fencing.is_pseudo]
+    edges = _put_dc_last(cluster, real)
+    if not cluster.options.concurrent_fencing:
+        queue = (fencing for fencing in real if fencing.node is not cluster.dc)
+        edges += (Edge(first, PRECEDES, then) for first, then in pairwise(queue))
+    for guest in (node for node in outlook.fenced if node.is_guest):
+        edges += _await_container(outlook, steps, guest)
+    edges += _confirm_lost_copies(outlook, steps)
+    edges += _delay_recovery(cluster, placement, outlook, steps)
+    edges += _order_aborted_migrations(cluster, outlook, steps)
     return Addition(list(outlook.fenced.values()), edges)
+
+
+def add_shutdowns(cluster: Cluster, placement: Placement, outlook: Outlook, steps: StepIndex) -> Addition:
+    """Return the shutdowns of cluster nodes, each after the stops that vacate its node."""
+    shutdowns = {
+        node: Step("do_shutdown", None, node, meta={"op_no_wait": "true"}, name=f"do_shutdown-{node.name}")
+        for node in cluster.ordered_nodes
+        if node.shutdown and node.online and not (node.is_remote_or_guest or node in outlook.fenced)
+        if not has_unstoppable_resource_in_doubt(cluster, node)
+    }
+    fencings = [fencing for fencing in outlook.fenced.values() if not fencing.is_pseudo]
+    edges = _put_dc_last(cluster, [*shutdowns.values(), *fencings]) if cluster.dc in shutdowns else []
+    for node, stops in _find_vacating_stops(placement, steps, shutdowns).items():
+        edges += link(stops.values(), [shutdowns[node]], PRECEDES, ENABLES)
+        edges += link([shutdowns[node]], list(stops.values()), FORCES)
+    return Addition(list(shutdowns.values()), edges)
+
+
+def warn_of_blocked_shutdowns(cluster: Cluster, placement: Placement, plan: Plan) -> list[Message]:
+    leaving = (node for node in cluster.nodes if is_leaving(placement, node))
+    return [
+        Message("shutdown-blocked", say("warnings.shutdown-blocked", node=node.name, resource=rsc.id), rsc.id)
+        for node, stops in _find_vacating_stops(placement, plan.steps, leaving).items()
+        for rsc, stop in stops.items()
+        if stop in plan.needed and stop in plan.impossible
+    ]
 
 
 def add_unfencings(
@@ -66,32 +98,6 @@ def add_unfencings(
     return Addition(unfencings, edges)
 
 
-def add_shutdowns(cluster: Cluster, placement: Placement, outlook: Outlook, steps: StepIndex) -> Addition:
-    shutdowns = {
-        node: Step("do_shutdown", None, node, meta={"op_no_wait": "true"}, name=f"do_shutdown-{node.name}")
-        for node in cluster.ordered_nodes
-        if node.shutdown and node.online and not node.is_remote_or_guest
-        if node not in outlook.fenced and not has_unstoppable_resource_in_doubt(cluster, node)
-    }
-    edges = []
-    for node, shutdown in shutdowns.items():
-        stops = _list_stops_for_shutdown(placement, steps, node)
-        edges += link(stops, [shutdown], PRECEDES, ENABLES) + link([shutdown], stops, FORCES)
-        if node.is_dc:
-            others = [step for step in (*shutdowns.values(), *outlook.fenced.values()) if step is not shutdown]
-            edges += link((step for step in others if not step.is_pseudo), [shutdown], PRECEDES)
-    return Addition(list(shutdowns.values()), edges)
-
-
-def warn_of_blocked_shutdowns(cluster: Cluster, placement: Placement, plan: Plan) -> Iterator[Message]:
-    for node in cluster.nodes:
-        if is_leaving(placement, node):
-            for stop in _list_stops_for_shutdown(placement, plan.steps, node):
-                if stop.resource is not None and stop in plan.needed and stop in plan.impossible:
-                    text = say("warnings.shutdown-blocked", node=node.name, resource=stop.resource.id)
-                    yield Message("shutdown-blocked", text, stop.resource.id)
-
-
 def _only_demotes(placement: Placement, start: Step) -> bool:
     """Return whether the start is that of a promoted instance that is merely to lose this role."""
     rsc, container = start.resource, container_of(start.node) if start.node else None
@@ -99,88 +105,87 @@ def _only_demotes(placement: Placement, start: Step) -> bool:
     return is_idle and rsc is not None and placement.role_of(rsc) < rsc.role is Role.PROMOTED
 
 
-def _list_stops_for_shutdown(placement: Placement, steps: StepIndex, node: Node) -> list[Step]:
-    return [
-        stop
-        for rsc, assignment in placement.assignments.items()
-        if (assignment.managed or assignment.blocked) and not rsc.maintenance and not node.maintenance
-        for stop in steps.of(rsc, "stop")
-        if stop.node is node
-    ]
+def _put_dc_last(cluster: Cluster, steps: Sequence[Step]) -> list[Edge]:
+    """Let the step that takes the DC down follow the others, because it ends the transition."""
+    last = [step for step in steps if step.node is cluster.dc]
+    return link((step for step in steps if step not in last), last, PRECEDES)
 
 
-def _order_targets(cluster: Cluster, outlook: Outlook, steps: StepIndex) -> Iterator[Edge]:
-    """Yield what each fencing waits for."""
-    peers = [fencing for node, fencing in outlook.fenced.items() if not node.is_guest and not node.is_dc]
-    if not cluster.options.concurrent_fencing:
-        yield from (Edge(first, PRECEDES, then) for first, then in pairwise(peers))
-    for node, fencing in outlook.fenced.items():
-        if node.is_dc:
-            yield from link(peers, [fencing], PRECEDES)
-        elif (container := container_of(node)) is not None:
-            stops = steps.of(container, "stop")
-            stops = [stop for stop in stops if stop.node in container.running_on] or stops
-            proofs = [outlook.fenced.get(stop.node, stop) for stop in stops if stop.node is not None]
-            yield from link(proofs, [fencing], ENABLES)
-            # As in Pacemaker, the host's fencing is enough only if it comes first in the order of the names.
-            proofs += [
-                stop for stop in stops if stop.node and stop.node in outlook.fenced and stop.node.name > node.name
-            ]
-            yield from link(proofs or steps.of(node.remote_resource, "stop"), [fencing], PRECEDES)
+def _find_vacating_stops(
+    placement: Placement, steps: StepIndex, nodes: Iterable[Node]
+) -> dict[Node, dict[Resource, Step]]:
+    """Return the stops on each node, except of what the administrator has taken out of the cluster's control."""
+    stops: dict[Node, dict[Resource, Step]] = {node: {} for node in nodes if not node.maintenance}
+    for rsc, wanted in placement.assignments.items() if stops else ():
+        for stop in steps.of(rsc, "stop"):
+            if stop.node in stops and (wanted.managed or wanted.blocked) and not rsc.maintenance:
+                stops[stop.node][rsc] = stop
+    return stops
 
 
-def _order_implied_steps(outlook: Outlook, steps: StepIndex) -> Iterator[Edge]:
+def _await_container(outlook: Outlook, steps: StepIndex, guest: Node) -> Iterator[Edge]:
+    """Count a guest node as fenced once its container has stopped, or the container's host has been fenced."""
+    fencing, container = outlook.fenced[guest], container_of(guest)
+    if container is None or not (stops := steps.of(container, "stop")):
+        yield from link(steps.of(guest.remote_resource, "stop"), [fencing], PRECEDES)
+        return
+    for stop in [stop for stop in stops if stop.node in container.running_on] or stops:
+        proof = outlook.fenced.get(stop.node, stop) if stop.node else stop
+        yield from link([proof], [fencing], PRECEDES, ENABLES)
+        if stop.node and proof is not stop and guest.name < stop.node.name:  # Pacemaker's recorded plans wait so.
+            yield Edge(stop, PRECEDES, fencing)
+
+
+def _confirm_lost_copies(outlook: Outlook, steps: StepIndex) -> Iterator[Edge]:
+    """Count a copy on a fenced node as active until the fencing has succeeded, unless it may be written off."""
     for step in steps:
         rsc, node = step.resource, step.node
-        if (
-            rsc is None
-            or node is None
-            or not (outlook.is_implied(step.task, node) and _is_held_until_fenced(rsc, node))
-        ):
+        if node is None or rsc is None or not outlook.is_implied(step.task, node):
             continue
-        fencing = outlook.fenced[node]
-        yield Edge(fencing, ENABLES, step)
-        if not rsc.is_bundled:  # A bundle demotes before it stops the container, which is the fencing.
-            yield Edge(fencing, PRECEDES, step)
-        if step.task == "stop" and not step.is_latent:
-            *_, last_node = node, *dict.fromkeys((*rsc.must_stop_on, *rsc.running_on))
-            wholes = [stop for stop in steps.of(rsc.top, "stop") if stop.node in (None, last_node)]
-            yield from link([fencing], wholes, PRECEDES)
+        is_still_serving = rsc.is_harmless and node.online and len(rsc.running_on) == 1
+        if rsc.requires >= Requires.FENCING or node.is_guest or is_still_serving:
+            fencing = outlook.fenced[node]
+            yield Edge(fencing, ENABLES, step)
+            if not rsc.is_bundled:  # A bundle demotes before it stops the container, which is the fencing.
+                yield Edge(fencing, PRECEDES, step)
+            if step.task == "stop" and not step.is_latent and (stop := _find_overall_stop(steps, rsc.top, node)):
+                yield Edge(fencing, PRECEDES, stop)
 
 
-def _order_doomed_migrations(cluster: Cluster, outlook: Outlook, steps: StepIndex) -> Iterator[Edge]:
+def _find_overall_stop(steps: StepIndex, rsc: Resource, fenced_node: Node) -> Step | None:
+    """Return the step that stands for the stop of the whole resource: its milestone, or the stop of its last copy."""
+    if rsc.kind is not PRIMITIVE:
+        return steps.find(rsc, "stop")
+    nodes = [fenced_node, *rsc.must_stop_on, *(node for node in rsc.running_on if node not in rsc.must_stop_on)]
+    return steps.find(rsc, "stop", nodes[-1])
+
+
+def _delay_recovery(cluster: Cluster, placement: Placement, outlook: Outlook, steps: StepIndex) -> Iterator[Edge]:
+    """Let starts and promotions follow the fencing of the nodes that could hold a conflicting copy."""
+    find_stopped, fencings = cache(_find_stopped), list(outlook.fenced.values())
+
+    def is_safe(rsc: Resource, step: Step) -> bool:
+        is_restart = cluster.policy.restart_before_fencing and _restores_role(steps, rsc, step)
+        return is_restart and all(fail_count_name(rsc) in find_stopped(node) for node in outlook.unclean)
+
+    for rsc in placement.assignments:
+        if rsc.requires >= Requires.FENCING:
+            ascents = (*steps.of(rsc, "start"), *steps.of(rsc, "promote"))
+            yield from link(fencings, [step for step in ascents if not is_safe(rsc, step)], PRECEDES)
+        elif rsc.requires is Requires.QUORUM:
+            probed = rsc.parent if rsc.parent and rsc.parent.kind is CLONE and not rsc.unique else rsc
+            for node, fencing in outlook.fenced.items():
+                if node.index not in probed.known_on and node in placement.scores_of(rsc):
+                    yield from link([fencing], steps.of(rsc, "start"), PRECEDES)
+
+
+def _order_aborted_migrations(cluster: Cluster, outlook: Outlook, steps: StepIndex) -> Iterator[Edge]:
     """Stop a guest on its target only when the node that may still be sending it has been fenced."""
     for pending in cluster.pending_operations:
         source, target = pending.node, pending.migration_target
         if target is not None and source in outlook.fenced and (source.online or source.shutdown):
             if (stop := steps.find(pending.rsc, "stop", target)) is not None:
                 yield Edge(outlook.fenced[source], PRECEDES, stop)
-
-
-def _order_new_roles(cluster: Cluster, placement: Placement, outlook: Outlook, steps: StepIndex) -> Iterator[Edge]:
-    stopped_by_node = [_find_stopped(node) for node in outlook.unclean]
-    for rsc in placement.assignments:
-        name = fail_count_name(rsc)
-        is_absent = cluster.policy.restart_before_fencing and all(name in stopped for stopped in stopped_by_node)
-        for step in (*steps.of(rsc, "start"), *steps.of(rsc, "promote")):
-            if not (is_absent and _restores_role(steps, rsc, step)):
-                yield from link(_list_awaited_fencings(placement, outlook, rsc, step), [step], PRECEDES)
-
-
-def _is_held_until_fenced(rsc: Resource, node: Node) -> bool:
-    """Return whether the resource counts as active on the node until the fencing has succeeded."""
-    is_held_by_member = rsc.is_harmless and node.online and len(rsc.running_on) == 1
-    return rsc.requires >= Requires.FENCING or node.is_guest or is_held_by_member
-
-
-def _list_awaited_fencings(placement: Placement, outlook: Outlook, rsc: Resource, step: Step) -> Iterable[Step]:
-    if rsc.requires >= Requires.FENCING:
-        return outlook.fenced.values()
-    if rsc.requires is Requires.NOTHING or step.task != "start":
-        return ()
-    allowed = placement.scores_of(rsc)
-    known = rsc.parent.known_on if rsc.parent is not None and rsc.parent.clone and not rsc.unique else rsc.known_on
-    return [fencing for node, fencing in outlook.fenced.items() if node in allowed and node.index not in known]
 
 
 def _restores_role(steps: StepIndex, rsc: Resource, step: Step) -> bool:

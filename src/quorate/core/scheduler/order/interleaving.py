@@ -28,39 +28,39 @@ class Gap(msgspec.Struct, frozen=True):
     instance: Resource
 
 
-def is_order_interleaved(order: Order) -> bool:
-    dependent = order.then if order.then_task in ASCENTS else order.first
-    return order.first.kind >= CLONE and order.then.kind >= CLONE and not order.firsts_min and is_interleaved(dependent)
+def holds_per_node(order: Order) -> bool:
+    """Return whether the order is interleaved."""
+    if order.firsts_min or order.first.kind < CLONE or order.then.kind < CLONE:
+        return False
+    return is_interleaved(order.then if order.then_task in ASCENTS else order.first)
 
 
-def pair_instances(placement: Placement, order: Order) -> Iterator[tuple[Resource | None, Resource, Node]]:
-    """Yield each instance of `then` that has a node, after the instance of `first` there."""
+def join_by_node(placement: Placement, order: Order) -> list[tuple[Node, Resource | None, Resource]]:
+    """Return (node, instance of `first` there or None, instance of `then`) for each instance of `then` with a node."""
 
-    def locate(instance: Resource) -> Node | None:
-        return sole_node(placement.nodes_of(instance) if order.first_task in ASCENTS else instance.running_on)
+    def locate(collective: Resource) -> Iterator[tuple[Node, Resource]]:
+        for instance in instances_of(collective):
+            if node := sole_node(placement.nodes_of(instance) if order.first_task in ASCENTS else instance.running_on):
+                yield node, instance
 
-    partners = {
-        locate(instance): instance for instance in reversed(instances_of(order.first)) if not is_blocked(instance)
-    }
-    for instance in instances_of(order.then):
-        if (node := locate(instance)) is not None:
-            yield partners.get(node), instance, node
+    firsts = {node: first for node, first in reversed(list(locate(order.first))) if not is_blocked(first)}
+    return [(node, firsts.get(node), then) for node, then in locate(order.then)]
 
 
 def withdraw_unsupported(orders: Sequence[Order], placement: Placement) -> tuple[Placement, list[Gap]]:
-    """Return the placement without the instances that lack an interleaved provider, and where those were."""
-    orders = [order for order in orders if order.is_dependency and is_order_interleaved(order)]
+    """Return the largest part of the placement in which each instance has its interleaved providers, and the rest."""
+    dependencies = [order for order in orders if holds_per_node(order) and order.is_dependency]
     gaps: list[Gap] = []
-    while lonely := {
-        instance: Gap(order.then, order.first, node, instance)
-        for order in orders
-        for partner, instance, node in pair_instances(placement, order)
-        if partner is None
+    while unsupported := {
+        then: Gap(order.then, order.first, node, then)
+        for order in dependencies
+        for node, first, then in join_by_node(placement, order)
+        if first is None
     }:
-        gaps += lonely.values()
-        parts = (part for instance in lonely for part in primitives_below(instance))
-        withdrawn = {part: replace(placement.assignments[part], node=None, role=Role.STOPPED) for part in parts}
-        placement = replace(placement, assignments={**placement.assignments, **withdrawn})
+        gaps += unsupported.values()
+        parts = (part for instance in unsupported for part in primitives_below(instance))
+        stopped = {part: replace(placement.assignments[part], node=None, role=Role.STOPPED) for part in parts}
+        placement = replace(placement, assignments={**placement.assignments, **stopped})
     return placement, gaps
 
 

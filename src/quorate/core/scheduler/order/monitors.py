@@ -44,14 +44,14 @@ def add_monitors(cluster: Cluster, placement: Placement, outlook: Outlook, chang
     for rsc, wanted in placement.assignments.items():
         drifts = changes.drifts.get(rsc, ())
         remedies = [
-            each for drift in drifts for each in _list_remedies(plan, rsc, wanted, drift, rsc in changes.restarts)
+            remedy for drift in drifts for remedy in _list_remedies(plan, rsc, wanted, drift, rsc in changes.restarts)
         ]
         insertions += remedies
         if wanted.blocked or rsc.maintenance:
             continue
-        objections = {op: _find_objection(rsc, op) for op in rsc.configured_operations if op.interval_ms and op.name}
-        messages += filter(None, objections.values())
-        if recurring := [op for op, objection in objections.items() if op.enabled and objection is None]:
+        faults = {op: _find_fault(rsc, op) for op in rsc.configured_operations if op.name and op.interval_ms}
+        messages += filter(None, faults.values())
+        if recurring := [op for op, fault in faults.items() if op.enabled and fault is None]:
             reloads = [remedy.step for remedy in remedies if remedy.step.task == "reload-agent"]
             for node, role in _find_watched_roles(cluster, rsc, wanted, recurring).items():
                 if not node.maintenance and outlook.obstacle("monitor", node) is None:
@@ -64,15 +64,15 @@ def add_monitors(cluster: Cluster, placement: Placement, outlook: Outlook, chang
     return Addition([insertion.step for insertion in insertions], edges, messages)
 
 
-def _find_objection(rsc: Resource, op: ConfiguredOperation) -> Message | None:
-    """Return why a configured recurring operation is ignored, if it is."""
-    name = op.name or ""
+def _find_fault(rsc: Resource, op: ConfiguredOperation) -> Message | None:
+    """Return why a configured recurring operation is ignored."""
+    task, interval_ms = op.name or "", op.interval_ms
     for other in rsc.configured_operations:
-        if other is not op and other.name == name and other.interval_ms == op.interval_ms:
-            text = say("warnings.op-twice", operation=name, interval_ms=op.interval_ms, resource=rsc.id)
+        if other is not op and other.interval_ms == interval_ms and other.name == task:
+            text = say("warnings.op-twice", operation=task, interval_ms=interval_ms, resource=rsc.id)
             return Message("op-twice", text, rsc.id, "error")
-    if name in _ONE_TIME_TASKS:
-        return Message("op-recurring", say("warnings.op-recurring", operation=name, resource=rsc.id), rsc.id)
+    if task in _ONE_TIME_TASKS:
+        return Message("op-recurring", say("warnings.op-recurring", operation=task, resource=rsc.id), rsc.id)
     if op.role is Role.UNKNOWN and (role := op.xml.get("role")) is not None:
         return Message("role", say("warnings.operation-role", name=op.xml.get("id", ""), role=role), rsc.id)
     return None
@@ -131,7 +131,7 @@ def _adjust_monitors(
 
 
 def _renew_on_former_nodes(plan: Plan, rsc: Resource, target: Node) -> Iterator[_Insertion]:
-    """Start the monitors anew on a reconnected node that the resource leaves. Pacemaker's plans have these."""
+    """Start the monitors again on a reconnected node that the resource leaves. Pacemaker's plans have these."""
     for node in rsc.running_on:
         if node.online and node is not target and _is_reconnected(plan, node):
             for task, interval_ms in dict.fromkeys((op.task, op.interval_ms) for op in _list_active(rsc, node)):

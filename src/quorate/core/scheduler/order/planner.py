@@ -45,7 +45,7 @@ def make_plan(
     lost = {part: replace(routes[part], lost_node=gap.node) for gap in gaps for part in primitives_below(gap.instance)}
     routes, plan = planner.settle({**routes, **lost})
     if lasting := list_lasting(cluster, routes, plan):
-        routes, plan = planner.settle({**routes, **{each.rsc: rewind(routes[each.rsc], each) for each in lasting}})
+        routes, plan = planner.settle({**routes, **{op.rsc: rewind(routes[op.rsc], op) for op in lasting}})
     return planner.complete(routes, plan)
 
 

@@ -13,12 +13,12 @@ from quorate.model.cib.overlap import HARMLESS_META
 from quorate.model.cib.start_requirements import RELAXED_REQUIREMENTS, START_REQUIRES_META
 from quorate.model.cib.status_marks import SHUTDOWN_LOCK_META
 
-from ..cluster import PRIMITIVE, Cluster, Node, Resource
+from ..cluster import PRIMITIVE, Cluster, Resource
 from ..cluster.digests import needs_container_host_address
 from ..cluster.queries import current_node, operation_settings, parameters
 from ..order.plan import Plan
 from ..placement import Placement
-from ..steps.connections import container_of
+from ..steps.connections import DOWNWARD_TASKS, container_of
 from ..steps.definitions import container_host
 from ..steps.terms import Step
 
@@ -42,7 +42,7 @@ class AttributeWriter:
         if node is not None and (not step.is_pseudo or step.task == "stonith"):
             attributes |= self.node_parts[node]
             if rsc is not None and node.is_guest:
-                attributes |= self._as_variables(_host_meta(self._placement, step, rsc, node))
+                attributes |= self._guest_part(step, rsc, container_of(node))
             elif rsc is not None and rsc.lock_node is node and step.task == "stop":
                 attributes[META_PREFIX + SHUTDOWN_LOCK_META] = str(rsc.lock_time or self._cluster.now)
         if step.meta:
@@ -70,6 +70,15 @@ class AttributeWriter:
                 part[META_PREFIX + START_REQUIRES_META] = requirement
         part |= self._resource_parts[rsc]
         return part
+
+    def _guest_part(self, step: Step, rsc: Resource, container: Resource | None) -> dict[str, str]:
+        """Return the attributes that name the host on which the guest node runs at the time of the step."""
+        task = step.meta.get("notify_operation", step.task)
+        if container is None or task not in ("demote", "stop", "start", "promote", "monitor"):
+            return {}
+        host = current_node(container) if task in DOWNWARD_TASKS else self._placement.node_of(container)
+        meta = {name: rsc.meta[name] for name in ("container-attribute-target",) if rsc.meta.get(name)}
+        return self._as_variables({**meta, "physical_host": host.name}) if host else {}
 
     def _as_variables(self, meta: Mapping[str, str]) -> dict[str, str]:
         return dict(zip(map(self._variable_name, meta), meta.values(), strict=True))
@@ -100,16 +109,3 @@ def _relaxed_requirement(cluster: Cluster, rsc: Resource) -> str | None:
     is_explicit = rsc.is_harmless or rsc.meta.get("requires", "").lower() == requirement
     is_relaxed = is_explicit and requirement in RELAXED_REQUIREMENTS and not rsc.is_requires_suspended
     return requirement if is_relaxed and cluster.policy.start_requires and not rsc.is_remote_connection else None
-
-
-def _host_meta(placement: Placement, step: Step, rsc: Resource, guest: Node) -> dict[str, str]:
-    """Return the meta attributes that name the node on which the guest runs at the time of the step."""
-    container = container_of(guest)
-    task = step.meta.get("notify_operation", step.task)
-    if container is None or task not in ("demote", "stop", "start", "promote", "monitor"):
-        return {}
-    host = current_node(container) if task in ("demote", "stop") else placement.node_of(container)
-    if host is None:
-        return {}
-    target = rsc.meta.get("container-attribute-target")
-    return {"physical_host": host.name} | ({"container_attribute_target": target} if target else {})

@@ -40,7 +40,7 @@ def uses_next_session(placement: Placement, connection: Resource, task: str) -> 
     if task not in DOWNWARD_TASKS or (task == "migrate_from" and connection.failed):
         return True
     has_moved = connection.is_arriving_on(placement.node_of(connection))
-    # The next session of a guest may find it restarted, so even a doomed host has to serve.
+    # The next session of a guest may find it restarted, so even an unclean host has to serve.
     return has_moved or not any(is_healthy(host) or connection.container is not None for host in connection.running_on)
 
 

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence, Set
+from collections.abc import Mapping, Sequence, Set
 
 import msgspec
 
@@ -27,7 +27,7 @@ class Outlook(msgspec.Struct, frozen=True, eq=False, kw_only=True):
     reachable: Set[Node]
     unclean: Mapping[Node, LocalizedText]  # Each has the reason why it must be fenced.
     fenced: Mapping[Node, Step]  # The fencings, in the order of the node names.
-    obstacles: Mapping[Node, str]  # The nodes on which nothing can be executed, and why.
+    unavailable: Mapping[Node, str]  # Each has the reason why it executes nothing, even if it is clean.
     unknown: Mapping[Node, Sequence[Resource]]  # The primitives whose state on a node has to be established.
 
     def is_implied(self, task: str, node: Node | None) -> bool:
@@ -35,11 +35,11 @@ class Outlook(msgspec.Struct, frozen=True, eq=False, kw_only=True):
         return node in self.fenced and task in ("stop", "demote")
 
     def obstacle(self, task: str, node: Node | None) -> str | None:
-        """Return why the task cannot be done on the node."""
+        """Return why the node cannot execute the task. An unclean guest node is restarted after the stops."""
         if node is None or self.is_implied(task, node):
             return None
-        is_restarted = node.is_guest and task != "stop"
-        return "an unclean node" if node in self.unclean and not is_restarted else self.obstacles.get(node)
+        is_unclean = node in self.unclean and (task == "stop" or not node.is_guest)
+        return "an unclean node" if is_unclean else self.unavailable.get(node)
 
 
 def assess_nodes(cluster: Cluster, constraints: Constraints, placement: Placement) -> Outlook:
@@ -55,7 +55,7 @@ def assess_nodes(cluster: Cluster, constraints: Constraints, placement: Placemen
     for node in clean_nodes:
         if node not in reachable:
             unknown[node] = _list_unnoticed(cluster, node, unknown[node])
-        if node.is_remote and (reason := _find_remote_danger(cluster, placement, node, unknown[node])):
+        if node.is_remote and (reason := _explain_lost_control(cluster, placement, node, bool(unknown[node]))):
             unclean[node] = reason
     due = {node: reason for node, reason in unclean.items() if not node.is_guest}
     due |= {node: say("reasons.guest-unclean") for node in nodes if node.is_guest and node.remote_requires_reset}
@@ -64,22 +64,53 @@ def assess_nodes(cluster: Cluster, constraints: Constraints, placement: Placemen
         reachable=reachable,
         unclean=unclean,
         fenced={node: _create_fencing(cluster, placement, node, due[node]) for node in targets},
-        obstacles={node: obstacle for node in nodes if (obstacle := _find_obstacle(cluster, node, node in reachable))},
+        unavailable=_find_unavailable(cluster, reachable),
         unknown={node: resources for node, resources in unknown.items() if node.is_guest or node not in targets},
     )
 
 
-def warn_of_unfenced(cluster: Cluster, placement: Placement, outlook: Outlook) -> Iterator[Message]:
-    """Yield a warning for each unclean node that is not fenced, and one for the cause."""
-    nodes = [node for node in outlook.unclean if not node.is_guest and node not in outlook.fenced]
-    if not nodes or (cluster.overlaps.harmless_ids and all(rsc.skips_fencing for rsc in placement.assignments)):
-        return
-    for node in nodes:
-        yield Message("cannot-fence", say("warnings.cannot-fence", node=node.name), node.name)
+def warn_of_unfenced(cluster: Cluster, placement: Placement, outlook: Outlook) -> list[Message]:
+    """Return a warning of each node that stays unclean, and one of the cause, unless no resource waits for fencing."""
+    names = [node.name for node in outlook.unclean if not node.is_guest and node not in outlook.fenced]
+    if not names or (cluster.overlaps.harmless_ids and all(rsc.skips_fencing for rsc in placement.assignments)):
+        return []
+    messages = [Message("cannot-fence", say("warnings.cannot-fence", node=name), name) for name in names]
     if not cluster.fencing_enabled:
-        yield Message("no-integrity", say("warnings.no-integrity"))
+        messages.append(Message("no-integrity", say("warnings.no-integrity")))
     elif not cluster.has_quorum:
-        yield Message("no-quorum-fencing", say("warnings.no-quorum-fencing"))
+        messages.append(Message("no-quorum-fencing", say("warnings.no-quorum-fencing")))
+    return messages
+
+
+def _find_unavailable(cluster: Cluster, reachable: Set[Node]) -> dict[Node, str]:
+    reasons = {}
+    for node in cluster.nodes:
+        if node.pending:
+            reasons[node] = "a joining node"
+        elif node.is_guest and not can_fence(cluster, node):
+            reasons[node] = "a lost host"
+        elif node not in reachable and (node.remote_requires_reset or not node.is_guest):
+            reasons[node] = "an offline node"
+    return reasons
+
+
+def _explain_lost_control(
+    cluster: Cluster, placement: Placement, node: Node, has_unknown: bool
+) -> LocalizedText | None:
+    """Return why a remote node must be fenced: it may be running something that no connection will ever stop."""
+    connection = node.remote_resource
+    if connection is None or not connection.managed or is_wanted(placement, connection):
+        return None
+    if connection.removed and "container" in connection.meta:
+        return None  # No device fences a former guest node.
+    is_broken = connection.failed or any(host.unclean for host in connection.running_on)
+    if not node.online:
+        awaits_reconnect = node.remote_was_fenced and connection.remote_reconnect_ms
+        needs_probes = is_broken and cluster.options.enable_startup_probes and not awaits_reconnect
+        return say("reasons.connection-lost") if needs_probes or (has_unknown and cluster.fencing_enabled) else None
+    if is_broken and node.running_resources:
+        return say("reasons.remote-active")
+    return say("reasons.remote-unknown") if is_broken and has_unknown else None
 
 
 def _is_unclean(cluster: Cluster, placement: Placement, node: Node) -> bool:
@@ -103,37 +134,8 @@ def _list_unnoticed(cluster: Cluster, node: Node, unknown: Sequence[Resource]) -
     if any(host.online and is_refreshed(connection, host) for host in cluster.nodes):
         return []
     has_failed_start = any(f"fail-count-{connection.id}#start_0" in host.attributes for host in cluster.nodes)
-    is_stranger = has_failed_start and not node.is_followed_since_boot
-    return [rsc for rsc in unknown if rsc.managed and not rsc.is_bundled and (is_stranger or is_refreshed(rsc, node))]
-
-
-def _find_remote_danger(
-    cluster: Cluster, placement: Placement, node: Node, unknown: Sequence[Resource]
-) -> LocalizedText | None:
-    """Return why a remote node that the status shows as clean must be fenced."""
-    connection = node.remote_resource
-    if connection is None or not connection.managed or is_wanted(placement, connection):
-        return None
-    if connection.removed and "container" in connection.meta:
-        return None  # It was a guest node, for which there is no fence device.
-    is_broken = connection.failed or any(host.unclean for host in connection.running_on)
-    if node.online:
-        code = "reasons.remote-active" if node.running_resources else "reasons.remote-unknown"
-        return say(code) if is_broken and (node.running_resources or unknown) else None
-    awaits_retry = node.remote_was_fenced and connection.remote_reconnect_ms
-    is_unexplored = is_broken and cluster.options.enable_startup_probes and not awaits_retry
-    is_suspect = is_unexplored or (unknown and cluster.fencing_enabled)
-    return say("reasons.connection-lost") if is_suspect else None
-
-
-def _find_obstacle(cluster: Cluster, node: Node, can_be_reached: bool) -> str | None:
-    if node.pending:
-        return "a joining node"
-    if node.is_guest and not can_fence(cluster, node):
-        return "a lost host"
-    if not can_be_reached and (not node.is_guest or node.remote_requires_reset):
-        return "an offline node"
-    return None
+    is_unobserved = has_failed_start and not node.is_followed_since_boot
+    return [rsc for rsc in unknown if rsc.managed and not rsc.is_bundled and (is_unobserved or is_refreshed(rsc, node))]
 
 
 def _create_fencing(cluster: Cluster, placement: Placement, node: Node, reason: LocalizedText) -> Step:

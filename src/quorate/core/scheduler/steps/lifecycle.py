@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 import msgspec
+from msgspec.structs import replace
 
 from quorate.model.options.cluster import REFUSED, TWO_NODE_DEFENCE_OPTION
 
@@ -20,6 +21,7 @@ from .terms import Step
 NO_NODE = "node availability"
 MULTIPLY_ACTIVE = "being multiply active"
 UNMANAGED = "being unmanaged"
+_DESCENTS = ("demote", "stop")
 
 
 class Circumstances(msgspec.Struct, frozen=True):
@@ -33,31 +35,28 @@ class Circumstances(msgspec.Struct, frozen=True):
     demands: Mapping[tuple[Resource, str], list[Node]]  # Where the history demands a stop or a demotion.
 
 
-def list_lifecycle_steps(given: Circumstances, rsc: Resource, route: Route) -> Iterator[Step]:
-    yield from _list_demotions(given, rsc, route)
-    yield from _list_stops(given, rsc, route)
-    source, target = route.migration_source, route.target
-    if target is None:
-        yield Step(
-            "start",
+def list_lifecycle_steps(circumstances: Circumstances, rsc: Resource, route: Route) -> Iterator[Step]:
+    """Yield a full restart along the route. Its steps are latent as far as the primitive can do without them."""
+    for task, node in _list_operations(circumstances, rsc, route):
+        step = Step(
+            task,
             rsc,
-            route.lost_node,
-            is_latent=not (route.lost_node or (rsc.start_pending and route.managed)),
-            obstacle=NO_NODE,
+            node,
+            is_latent=not _is_needed(circumstances, rsc, route, task, node),
+            is_pseudo=circumstances.outlook.is_implied(task, node) or _is_in_effect(rsc, route, task, node),
+            is_repeated=task == "start" and rsc.start_pending,
+            obstacle=_find_obstacle(circumstances, rsc, route, task, node),
+            reason=_find_reason(circumstances, rsc, route, task),
         )
-        return
-    if source is not None:
-        meta = migration_meta(source, target)
-        if rsc.half_migration is None:
-            # If the source is lost, only the pending record shows where the guest may be.
-            recorded = meta if rsc.is_remote_connection else meta | {"record-pending": "true"}
-            yield Step("migrate_to", rsc, source, obstacle=given.outlook.obstacle("migrate_to", source), meta=recorded)
-        yield Step("migrate_from", rsc, target, obstacle=given.outlook.obstacle("migrate_from", target), meta=meta)
-    is_renewed = route.is_interrupted or not route.sources
-    yield _ascent(given, rsc, route, "start", target, is_renewed or rsc in given.restarts)
-    if route.target_role is Role.PROMOTED:
-        is_demoted = route.role < Role.PROMOTED or rsc.failed or (rsc, "demote") in given.demands
-        yield _ascent(given, rsc, route, "promote", target, is_renewed or is_demoted)
+        if route.migration_source and route.target and task in ("migrate_to", "migrate_from"):
+            meta = migration_meta(route.migration_source, route.target)
+            if task == "migrate_to" and not rsc.is_remote_connection:
+                meta["record-pending"] = "true"  # If the source is lost, only that record shows where the guest may be.
+            step = replace(step, meta=meta, reason=None)
+        yield step if route.managed or task == route.awaited_task else _as_unmanaged(route, step, node)
+    if route.target is None:
+        is_expected = route.lost_node is not None or (route.managed and rsc.start_pending)
+        yield Step("start", rsc, route.lost_node, is_latent=not is_expected, obstacle=NO_NODE)
 
 
 def migration_meta(source: Node, target: Node) -> dict[str, str]:
@@ -88,79 +87,86 @@ def is_abandoned_for_quorum(cluster: Cluster, guest: Resource) -> bool:
     return is_stopped and cluster.policy.possible_arrival and not guest.is_remote_connection
 
 
-def _list_demotions(given: Circumstances, rsc: Resource, route: Route) -> Iterator[Step]:
-    demanded = given.demands.get((rsc, "demote"), ())
-    for node in dict.fromkeys((*route.sources, *demanded) if route.role is Role.PROMOTED else demanded):
-        is_needed = route.is_interrupted or route.target_role < Role.PROMOTED or node in demanded
-        if node is not route.spared_node or route.target_role < Role.PROMOTED:
-            yield _descent(given, rsc, route, "demote", node, is_needed)
-
-
-def _list_stops(given: Circumstances, rsc: Resource, route: Route) -> Iterator[Step]:
-    demanded = given.demands.get((rsc, "stop"), ())
-    for node in dict.fromkeys((*route.sources, *demanded)) if demanded else route.sources:
+def _list_operations(circumstances: Circumstances, rsc: Resource, route: Route) -> dict[tuple[str, Node], None]:
+    """Return the task and node of each step, as an ordered set."""
+    demands, target, is_promoted_next = circumstances.demands, route.target, route.target_role is Role.PROMOTED
+    operations = []
+    for node in (*(route.sources if route.role is Role.PROMOTED else ()), *demands.get((rsc, "demote"), ())):
+        if node is not route.spared_node or not is_promoted_next:
+            operations.append(("demote", node))
+    demanded = demands.get((rsc, "stop"), ())
+    for node in (*route.sources, *demanded):
         if node is not route.spared_node or node in demanded:
-            yield _descent(given, rsc, route, "stop", node, route.is_interrupted or node in demanded)
+            operations.append(("stop", node))
+    if target and route.migration_source:
+        operations += [] if rsc.half_migration else [("migrate_to", route.migration_source)]
+        operations.append(("migrate_from", target))
+    if target:
+        operations += [("start", target), ("promote", target)] if is_promoted_next else [("start", target)]
+    return dict.fromkeys(operations)
 
 
-def _descent(given: Circumstances, rsc: Resource, route: Route, task: str, node: Node, is_needed: bool) -> Step:
-    """Return a stop or a demotion."""
-    reason = NO_NODE if route.target is None else MULTIPLY_ACTIVE if route.spared_node else None
-    if given.outlook.is_implied(task, node) and (route.managed or not node.is_holding):
-        return Step(task, rsc, node, is_latent=not route.managed, is_pseudo=True, reason=reason)
-    if not route.managed:
-        return Step(task, rsc, node, is_latent=True, obstacle=UNMANAGED)
-    dependent = given.kept.get((rsc, node))
-    obstacle = f"unrunnable {dependent.id} stop" if dependent else given.outlook.obstacle(task, node)
-    return Step(task, rsc, node, is_latent=not is_needed, obstacle=obstacle, reason=reason)
-
-
-def _ascent(given: Circumstances, rsc: Resource, route: Route, task: str, node: Node, is_needed: bool) -> Step:
-    """Return a start or a promotion. That of an unmanaged primitive only stands for the role that it has."""
-    is_executed = route.managed or route.awaited_task == task
-    is_serving = (route.blocked or node.is_holding) and not is_executed
+def _is_needed(circumstances: Circumstances, rsc: Resource, route: Route, task: str, node: Node) -> bool:
+    if route.is_interrupted or not route.sources:
+        return True
     if task == "start":
-        is_implied = route.migration_source is not None or (node is route.spared_node and node not in rsc.must_stop_on)
-    else:
-        is_implied = node is route.spared_node and route.role is Role.PROMOTED and not rsc.failed
-    return Step(
-        task,
-        rsc,
-        node,
-        is_latent=not (is_needed and is_executed),
-        is_pseudo=is_implied or not is_executed,
-        obstacle=None if is_serving else given.outlook.obstacle(task, node) or _find_veto(given, rsc, route, task),
-        reason=given.restarts.get(rsc),
-        is_repeated=task == "start" and rsc.start_pending and is_executed,
-    )
+        return rsc in circumstances.restarts
+    if task == "promote":
+        return route.role < Role.PROMOTED or rsc.failed or (rsc, "demote") in circumstances.demands
+    is_imposed = node in circumstances.demands.get((rsc, task), ()) or node in circumstances.outlook.fenced
+    return is_imposed or (task == "demote" and route.target_role < Role.PROMOTED)
 
 
-def _find_veto(given: Circumstances, rsc: Resource, route: Route, task: str) -> str | None:
-    """Return why this partition has no right to start or promote the primitive."""
-    cluster = given.cluster
-    if (
-        rsc in given.refused
-        and _is_new_role(rsc, route, task)
-        and (task == "promote" or has_instance_limit(cluster, rsc))
-    ):
+def _is_in_effect(rsc: Resource, route: Route, task: str, node: Node) -> bool:
+    """Return whether a migrated or spared copy has the role already to which this start or promotion leads."""
+    if task == "start":
+        return route.migration_source is not None or (node is route.spared_node and node not in rsc.must_stop_on)
+    return task == "promote" and node is route.spared_node and route.role is Role.PROMOTED and not rsc.failed
+
+
+def _find_reason(circumstances: Circumstances, rsc: Resource, route: Route, task: str) -> str | None:
+    if task not in _DESCENTS:
+        return circumstances.restarts.get(rsc)
+    return NO_NODE if route.target is None else MULTIPLY_ACTIVE if route.spared_node else None
+
+
+def _find_obstacle(circumstances: Circumstances, rsc: Resource, route: Route, task: str, node: Node) -> str | None:
+    outlook = circumstances.outlook
+    if task in _DESCENTS and (dependent := circumstances.kept.get((rsc, node))) and node not in outlook.fenced:
+        return f"unrunnable {dependent.id} stop"
+    if task in ("start", "promote"):
+        return outlook.obstacle(task, node) or _find_missing_right(circumstances, rsc, route, task, node)
+    return outlook.obstacle(task, node)
+
+
+def _find_missing_right(circumstances: Circumstances, rsc: Resource, route: Route, task: str, node: Node) -> str | None:
+    """Return why this partition may not start or promote the primitive."""
+    cluster = circumstances.cluster
+    is_refused = rsc in circumstances.refused and (task == "promote" or has_instance_limit(cluster, rsc))
+    if is_refused and not _holds_role(rsc, route, task, node):
         return f"{TWO_NODE_DEFENCE_OPTION}={REFUSED}"
     if not lacks_quorum(cluster, rsc):
         return None
     if cluster.quorum_policy is QuorumPolicy.FREEZE:
-        is_unconfirmed = rsc.failed and any(op.is_probe and op.node in rsc.running_on for op in rsc.failures)
-        is_frozen = (
-            _is_new_role(rsc, route, task)
-            or rsc in given.restarts
-            or (is_unconfirmed and cluster.policy.frozen_partition)
-        )
-        return "quorum freeze" if is_frozen else None
-    return (
-        None if cluster.quorum_policy is QuorumPolicy.DEMOTE and rsc.top.promotable and route.sources else "no quorum"
-    )
+        has_failed_probe = rsc.failed and any(op.is_probe and op.node in rsc.running_on for op in rsc.failures)
+        is_new = rsc in circumstances.restarts or (cluster.policy.frozen_partition and has_failed_probe)
+        return "quorum freeze" if is_new or not _holds_role(rsc, route, task, node) else None
+    may_stay = cluster.quorum_policy is QuorumPolicy.DEMOTE and rsc.top.promotable and route.sources
+    return None if may_stay else "no quorum"
 
 
-def _is_new_role(rsc: Resource, route: Route, task: str) -> bool:
+def _holds_role(rsc: Resource, route: Route, task: str, node: Node) -> bool:
+    """Return whether the primitive has the role now, on any node, to which this start or promotion leads."""
     if task == "promote":
-        return route.role < Role.PROMOTED
-    is_back_after_reset = any(node is route.target and node.is_guest for node in route.sources)
-    return not (is_back_after_reset or (route.sources and is_active_now(rsc)))
+        return route.role is Role.PROMOTED
+    return bool(route.sources) and (is_active_now(rsc) or (node.is_guest and node in route.sources))
+
+
+def _as_unmanaged(route: Route, step: Step, node: Node) -> Step:
+    """Return a step that executes nothing. An unmanaged primitive keeps its role, unless a fencing takes that away."""
+    if step.task not in _DESCENTS:
+        obstacle = None if route.blocked or node.is_holding else step.obstacle
+        return replace(step, is_latent=True, is_pseudo=True, is_repeated=False, obstacle=obstacle)
+    if step.is_pseudo and not node.is_holding:
+        return replace(step, is_latent=True)
+    return Step(step.task, step.resource, node, is_latent=True, obstacle=UNMANAGED)

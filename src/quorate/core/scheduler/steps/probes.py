@@ -24,12 +24,12 @@ def find_unknown(
     for top in cluster.resources:
         for rsc, unknown_nodes in _list_gaps(placement, top, nodes):
             forbidden, excluded = _find_undiscoverable(constraints, rsc, unknown_nodes)
-            for node in unknown_nodes:
+            for node in _select_possible_hosts(cluster, rsc, unknown_nodes):
                 if is_refreshed(rsc, node):
                     is_due = node not in forbidden or fail_count_name(rsc) not in node.dismissed_ids
                 else:
                     is_due = node in searched and not (rsc.removed or node in forbidden or node in excluded)
-                if is_due and _could_run(cluster, rsc, node):
+                if is_due:
                     unknown[node].append(rsc)
     return unknown
 
@@ -60,6 +60,20 @@ def _is_searched(cluster: Cluster, node: Node) -> bool:
     return cluster.options.enable_startup_probes and node.discovery_enabled and not is_removed
 
 
+def _select_possible_hosts(cluster: Cluster, rsc: Resource, nodes: Sequence[Node]) -> Sequence[Node]:
+    """Return those of the nodes on which a probe could find a primitive of this kind."""
+    if rsc.is_bundled and rsc.enclosing_clone:
+        return [node for node in nodes if rsc.replica and node is rsc.replica.node]
+    is_hidden = rsc.container is not None and not rsc.is_remote_connection
+    if is_hidden or (cluster.policy.bundle_daemon and is_unsupported_connection(rsc)):
+        return ()
+    if rsc.is_remote_connection or rsc.is_fencing_device:
+        return [node for node in nodes if not node.is_remote_or_guest]
+    if rsc.contained_resources and guest_connection_in(rsc):
+        return [node for node in nodes if not node.is_guest]
+    return nodes if rsc.removed else [node for node in nodes if not node.is_bundle_node]
+
+
 def _list_gaps(placement: Placement, rsc: Resource, nodes: Sequence[Node]) -> Iterator[tuple[Resource, list[Node]]]:
     """Yield the resource's primitives, each with those of the nodes for which it has to answer and has no state."""
     if rsc.kind is PRIMITIVE:
@@ -67,10 +81,10 @@ def _list_gaps(placement: Placement, rsc: Resource, nodes: Sequence[Node]) -> It
             yield rsc, unknown_nodes
     elif rsc.kind is CLONE and not rsc.unique and rsc.parent is None and rsc.children:
         instances = rsc.children[::-1]
-        speakers = {node: instance for instance in instances for node in placement.nodes_of(instance)}
-        speakers |= {node: instance for instance in instances for node in instance.known_on.values()}
+        probed = {node: instance for instance in instances for node in placement.nodes_of(instance)}
+        probed |= {node: instance for instance in instances for node in instance.known_on.values()}
         for node in nodes:
-            yield from _list_gaps(placement, speakers.get(node, rsc.children[0]), [node])
+            yield from _list_gaps(placement, probed.get(node, rsc.children[0]), [node])
     else:
         for child in rsc.children:
             yield from _list_gaps(placement, child, nodes)
@@ -88,14 +102,3 @@ def _find_undiscoverable(constraints: Constraints, rsc: Resource, nodes: Sequenc
         scope = scope.parent
     never, exclusive = named.get(Discovery.NEVER, set()), named.get(Discovery.EXCLUSIVE)
     return (never, set()) if exclusive is None else (never - exclusive, set(nodes) - exclusive)
-
-
-def _could_run(cluster: Cluster, rsc: Resource, node: Node) -> bool:
-    """Return whether a resource of this kind can be found on a node of this kind."""
-    if rsc.parent is not None and rsc.parent.kind is CLONE and rsc.is_bundled:
-        return rsc.replica is not None and rsc.replica.node is node
-    if rsc.is_remote_connection:
-        return not node.is_remote_or_guest and not (cluster.policy.bundle_daemon and is_unsupported_connection(rsc))
-    if rsc.container is not None or (node.is_bundle_node and not rsc.removed):
-        return False
-    return not (node.is_remote_or_guest and rsc.is_fencing_device) and not (node.is_guest and guest_connection_in(rsc))

@@ -4,14 +4,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 
 import msgspec
 from msgspec.structs import replace
 
 from ..cluster import Cluster, MultipleActive, Node, PendingOperation, QuorumPolicy, Requires, Resource, Role
 from ..cluster.queries import current_node
-from ..placement import Assignment, Placement
+from ..placement import Placement
+from .connections import is_healthy
 from .fencing import Outlook
 
 
@@ -32,16 +33,31 @@ class Route(msgspec.Struct, frozen=True):
 Routes = Mapping[Resource, Route]
 
 
-def find_routes(
-    cluster: Cluster, placement: Placement, outlook: Outlook, changed: Collection[Resource]
-) -> dict[Resource, Route]:
-    """Return the route of every primitive. The definitions of those in `changed` demand a restart."""
-    stopping = {p.rsc for p in cluster.pending_operations if p.op.task == "stop" and p.node in p.rsc.running_on}
-    return {
-        rsc: _find_route(cluster, outlook, rsc, assignment, rsc in changed, rsc in stopping)
-        for rsc in cluster.all_resources
-        if (assignment := placement.assignments.get(rsc)) is not None
-    }
+def find_routes(cluster: Cluster, placement: Placement, outlook: Outlook, changed: Container[Resource]) -> Routes:
+    """Return the least disruptive route for each primitive. `changed` has those whose definitions need a restart."""
+    stops = (pending for pending in cluster.pending_operations if pending.op.task == "stop")
+    stopping = {stop.rsc for stop in stops if stop.node in stop.rsc.running_on}
+    routes = {}
+    for rsc in filter(placement.assignments.__contains__, cluster.all_resources):
+        wanted, home = placement.assignments[rsc], current_node(rsc)
+        target = wanted.node if wanted.role > Role.STOPPED else None
+        route = Route(rsc.running_on, rsc.role, target, wanted.role, wanted.managed, wanted.blocked)
+        if not wanted.managed:
+            routes[rsc] = _leave_in_place(rsc, route)
+        elif home is None:
+            routes[rsc] = route
+        elif _has_duplicate(rsc, target):
+            is_spared = rsc.multiple_active is MultipleActive.STOP_UNEXPECTED and not rsc.half_migration
+            spared_node = target if is_spared and target in rsc.running_on else None
+            routes[rsc] = replace(route, is_interrupted=True, spared_node=spared_node)
+        elif target is home:
+            is_role_outdated = rsc.role > Role.STARTED and (rsc in changed or not rsc.top.promotable)
+            routes[rsc] = replace(route, is_interrupted=rsc.needs_restart or rsc in stopping or is_role_outdated)
+        elif _is_transferable(outlook, rsc, home, target) and not (rsc in changed and cluster.assumed_arrival(rsc)):
+            routes[rsc] = replace(route, is_interrupted=True, sources=[home], migration_source=home)
+        else:
+            routes[rsc] = replace(route, is_interrupted=True)
+    return routes
 
 
 def rewind(route: Route, pending: PendingOperation) -> Route:
@@ -57,48 +73,29 @@ def call_off(cluster: Cluster, rsc: Resource, route: Route) -> Route:
     return replace(route, migration_source=None, sources=rsc.running_on if may_have_arrived else route.sources)
 
 
-def _find_route(
-    cluster: Cluster, outlook: Outlook, rsc: Resource, assignment: Assignment, is_changed: bool, is_stopping: bool
-) -> Route:
-    sources, target = rsc.running_on, assignment.node if assignment.role > Role.STOPPED else None
-    route = Route(sources, rsc.role, target, assignment.role, assignment.managed, assignment.blocked)
-    if not assignment.managed:
-        return _hold_route(rsc, route)
-    if not sources:
-        return route
-    source = current_node(rsc)
-    copies = [node for node in sources if rsc.requires >= Requires.FENCING or (node.online and not node.unclean)]
-    if rsc.half_migration is not None:
-        is_single = rsc.is_arriving_on(target) and source is rsc.half_migration.source and len(sources) == 2
-    else:
-        is_single = len(copies) <= 1
-        if not is_single and rsc.multiple_active is MultipleActive.STOP_UNEXPECTED and target in sources:
-            route = replace(route, spared_node=target)
-    if source is target:
-        is_role_outdated = rsc.role > Role.STARTED and (is_changed or not rsc.top.promotable)
-        is_restarted = rsc.needs_restart or is_stopping or is_role_outdated or not is_single
-        return replace(route, is_interrupted=True) if is_restarted else route
-    is_stale = is_changed and cluster.assumed_arrival(rsc) is not None
-    if is_single and not is_stale and source and target and _can_migrate(outlook, rsc, source, target):
-        return replace(route, sources=(source,), is_interrupted=True, migration_source=source)
-    return replace(route, is_interrupted=True)
-
-
-def _can_migrate(outlook: Outlook, rsc: Resource, source: Node, target: Node) -> bool:
-    has_remains = any(node is not source for node in rsc.must_stop_on)
-    is_settled = not (rsc.failed or rsc.start_pending or has_remains)
-    return rsc.migratable and is_settled and source not in outlook.unclean and target not in outlook.unclean
-
-
-def _hold_route(rsc: Resource, route: Route) -> Route:
-    """Return the route of a primitive that gets no action. It has a target only if its dependents may rely on it."""
-    holder = next((node for node in rsc.running_on if node.is_holding), None)
-    if rsc.serves_while_blocked or holder is not None:
-        return replace(route, target=holder or current_node(rsc), target_role=rsc.role)
-    return replace(route, target=None) if route.blocked else route
-
-
 def lacks_quorum(cluster: Cluster, rsc: Resource) -> bool:
     return (
         not cluster.has_quorum and cluster.quorum_policy is not QuorumPolicy.IGNORE and rsc.requires > Requires.NOTHING
     )
+
+
+def _leave_in_place(rsc: Resource, route: Route) -> Route:
+    """Return the route of an unmanaged primitive. It has a target only where its dependents may rely on it."""
+    serving_node = current_node(rsc) if rsc.serves_while_blocked else None
+    if node := next((node for node in rsc.running_on if node.is_holding), serving_node):
+        return replace(route, target=node, target_role=rsc.role)
+    return replace(route, target=None) if route.blocked else route
+
+
+def _has_duplicate(rsc: Resource, target: Node | None) -> bool:
+    """Return whether a second copy is active. The two ends of a migration to the target are one copy."""
+    nodes = rsc.running_on
+    if rsc.half_migration:
+        return not (len(nodes) == 2 and rsc.half_migration.source in nodes and rsc.is_arriving_on(target))
+    return len(nodes) > 1 and (rsc.requires >= Requires.FENCING or sum(map(is_healthy, nodes)) > 1)
+
+
+def _is_transferable(outlook: Outlook, rsc: Resource, source: Node, target: Node | None) -> bool:
+    """Return whether the primitive has an intact running state, and the two nodes can hand it over."""
+    is_intact = not (rsc.failed or rsc.start_pending) and set(rsc.must_stop_on) <= {source}
+    return rsc.migratable and is_intact and target is not None and outlook.unclean.keys().isdisjoint((source, target))
