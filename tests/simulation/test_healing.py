@@ -13,7 +13,6 @@ from quorate.analysis.shell import SimulatedConnection, run_crm
 from quorate.campaigns.addresses.cluster import POLL_NS, AddressCluster
 from quorate.campaigns.addresses.plan import ADDRESS, IP, SERVER, AddressClusterPlan
 from quorate.campaigns.daily.configuration import ConfigurationPiece, format_primitive
-from quorate.campaigns.scheduler_mutants import alter_result
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.controller import requests
@@ -387,7 +386,7 @@ MUTANTS: dict[str, tuple[object, Callable[[], None], str]] = {
     ),
     "the address follows the plan": (constant(readiness, "is_running_on", True), fail_back, "disturbed"),
     "one node's error is fatal for all": (
-        alter_result(histories, "_describe", lambda facts: msgspec.structs.replace(facts, is_free_of_data=False)),
+        constant(histories, "is_data_free", False),
         lambda: fail_back(rc=6),
         "disturbed",
     ),

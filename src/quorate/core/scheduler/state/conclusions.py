@@ -5,37 +5,28 @@ Source: docs/dev/scheduler/state.md, "Conclusions".
 
 from __future__ import annotations
 
-from collections import Counter
-
 from quorate.model.sentences import LocalizedText, say
 
-from ..cluster import Fault, OnFail, Role
+from ..cluster import CLONE, Fault, MultipleActive, OnFail, Requires, Role
 from ..cluster.queries import operation_settings
-from .consequences import apply_multiple_active
 from .findings import Link
 from .nodes import demand_fencing
-from .tallies import NodeTally, Tallies
+from .tallies import NodeTally, ResourceTally, Tallies
 
 
 def draw_conclusions(tallies: Tallies) -> None:
     for rsc in tallies.resources:
-        if len(rsc.running_on) > 1:
-            apply_multiple_active(tallies, rsc)
+        if len(rsc.running_on) > 1 and _has_conflicting_copies(tallies, rsc):
+            if rsc.settings.multiple_active is MultipleActive.STOP_ONLY:
+                tallies.bans.append((rsc.slot, None, Fault.SEVERAL_COPIES))
+            elif rsc.settings.multiple_active is MultipleActive.BLOCK:
+                _block_with_siblings(tallies, rsc)
         for failure in rsc.failures:
             if failure.response is OnFail.BAN:
                 tallies.bans.append((rsc.slot, failure.node, Fault.MUST_MOVE))
     _stop_possible_arrivals(tallies)
     if tallies.cluster.policy.bundle_daemon:
         _disable_unsupported_bundles(tallies)
-
-
-def sum_priorities(tallies: Tallies) -> Counter[NodeTally]:
-    """Return the priority of each node: that of the sound copies on it, and on its guest nodes."""
-    sums: Counter[NodeTally] = Counter()
-    for (rsc, node), role in tallies.sound_copies.items():
-        for host in (node, *(node.container.running_on if node.container else ())) if rsc.settings.priority else ():
-            sums[host] += rsc.settings.priority + (role is Role.PROMOTED)
-    return sums
 
 
 def assume_fenced(tallies: Tallies, node: NodeTally, reason: LocalizedText) -> None:
@@ -57,6 +48,32 @@ def fence_for_impossible_stops(tallies: Tallies) -> None:
         for node in (*failed_on, *rsc.sources_to_stop) if rsc.settings.managed else ():
             if not (node.online or node.unclean or node.container):
                 demand_fencing(node, say("reasons.unrunnable"))
+
+
+def sum_priorities(tallies: Tallies) -> dict[NodeTally, int]:
+    """Return for each node the priority of its sound copies, and of those on the guests that it hosts."""
+    totals = dict.fromkeys(tallies.nodes, 0)
+    for node in tallies.nodes:
+        copies = node.sound_copies.items()
+        own = sum(rsc.settings.priority + (role is Role.PROMOTED) for rsc, role in copies if rsc.settings.priority)
+        for host in (node, *(node.container.running_on if node.container else ())):
+            totals[host] += own
+    return totals
+
+
+def _has_conflicting_copies(tallies: Tallies, rsc: ResourceTally) -> bool:
+    """Return whether `multiple-active` applies."""
+    hosts = {node for node in rsc.running_on if node.is_healthy or rsc.settings.requires >= Requires.FENCING}
+    is_migrating = tallies.cluster.policy.begun_migration and hosts == set(rsc.half_migration or ())
+    return len(hosts) > 1 and rsc.settings.managed and not (rsc.settings.is_harmless or is_migrating)
+
+
+def _block_with_siblings(tallies: Tallies, rsc: ResourceTally) -> None:
+    rsc.block()
+    parent = rsc.slot.parent
+    if parent and parent.settings.kind is not CLONE and parent.settings.multiple_active is MultipleActive.BLOCK:
+        for sibling in parent.children:
+            tallies.resources[sibling.index].block()
 
 
 def _stop_possible_arrivals(tallies: Tallies) -> None:

@@ -1,91 +1,147 @@
 # Derived from Pacemaker (unpack.c, native.c): apply_verdict, _handle_absence, _add_failure, apply_multiple_active.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
-"""Adds the verdict on one history to the tallies of its resource and its node.
+"""Adds the events of a history and its verdict to the tallies, where the histories after it see them.
 
-Source: docs/dev/scheduler/state.md, "Responses" and "Absent nodes".
+Source: docs/dev/scheduler/state.md, "Failures", "Responses" and "Absent nodes".
 """
 
 from __future__ import annotations
+
+from collections.abc import Collection, Sequence
 
 from quorate.model.cib.holdings import RETURN_AWAITED_ATTRIBUTE
 from quorate.model.return_codes import OP_STATUS_NOT_CONNECTED
 from quorate.model.sentences import say
 
-from ..cluster import Fault, MultipleActive, OnFail, QuorumPolicy, Requires, Role
-from .entries import DEGRADED_RCS
-from .migrations import find_target
-from .nodes import demand_fencing, is_guest_being_probed, is_guest_migrating
-from .tallies import Failure, NodeTally, Record, ResourceTally, Tallies
-from .verdicts import Effect, Verdict
+from ..cluster import Entry, Fault, OnFail, QuorumPolicy, Role
+from .entries import ANSWERED_STATUSES, DEGRADED_RCS, Result, is_in_flight
+from .findings import Migration
+from .histories import is_self_healing
+from .migrations import find_peer, find_target
+from .nodes import demand_fencing, is_fenceable, is_guest_being_probed, is_guest_migrating
+from .tallies import NO_LIMIT, Failure, NodeTally, Record, ResourceTally, Tallies, Unfinished
+from .verdicts import UNCHANGED, Event, Verdict
 
-_MIGRATING_GUEST_RECHECK_S = 2
+_MIGRATION_RECHECK_S = 2
+_CLUSTER_WIDE_FAULTS = (Fault.CONFIGURATION_ERROR, Fault.MUST_STOP)
 
 
-def apply_verdict(tallies: Tallies, rsc: ResourceTally, node: NodeTally, verdict: Verdict) -> None:
-    for entry, effect in verdict.failures.items():
-        _note_failure(tallies, Record(rsc, node, entry), effect)
+def record_events(
+    tallies: Tallies, rsc: ResourceTally, node: NodeTally, events: Sequence[Event], old_entries: Collection[Entry]
+) -> None:
+    """Add what single events leave behind, whatever the verdict is."""
+    for event in events:
+        entry = event.entry
+        if event.result is Result.PENDING:
+            _record_pending(tallies, Record(rsc, node, entry), shows_role=event.effect is not UNCHANGED)
+        elif event.result > Result.SUCCESS or entry.rc in DEGRADED_RCS:
+            if entry.rc not in DEGRADED_RCS or entry not in old_entries:
+                tallies.failures.append(Record(rsc, node, entry))
+            _record_failure(tallies, rsc, node, event)
+        if event.migration is not None:
+            _record_migration(tallies, Record(rsc, node, entry), event.migration)
+
+
+def record_verdict(tallies: Tallies, rsc: ResourceTally, node: NodeTally, verdict: Verdict) -> None:
+    is_active, is_sound = verdict.role > Role.STOPPED, not verdict.response
     if verdict.role_limit is not None:
-        rsc.limit = verdict.role_limit, "failure" if verdict.role_limit else None
+        rsc.limit = (verdict.role_limit, "failure") if verdict.role_limit else NO_LIMIT
     if verdict.role:
         rsc.known_on.append(node)
-    is_active, has_failed = verdict.role > Role.STOPPED, bool(verdict.response)
-    if is_active and (not node.online or node.pending) and rsc.settings.managed:
-        _handle_absence(tallies, rsc, node, has_failed=has_failed)
-    if has_failed and not node.unclean:  # Otherwise the fencing is the response.
-        _add_failure(tallies, rsc, node, verdict.response, is_active)
-    if is_active and not has_failed and node not in rsc.running_on:
-        tallies.sound_copies[rsc, node] = verdict.role
     if is_active:
-        rsc.add_copy(node, verdict.role)
+        if rsc.settings.managed and not (node.online or node.maintenance):
+            _block_or_fence(tallies, rsc, node, is_sound)
+        elif rsc.settings.managed and node.pending and node.online and tallies.cluster.policy.joining_node:
+            rsc.block(is_serving=is_sound)
+        _record_copy(rsc, node, verdict.role, is_sound)
+    if verdict.response and not node.unclean:
+        is_forbidden = verdict.response in (OnFail.FENCE, OnFail.RESTART_CONTAINER) and _is_protected(tallies, node)
+        _record_response(tallies, rsc, Failure(node, OnFail.BLOCK if is_forbidden else verdict.response, is_active))
 
 
-def apply_multiple_active(tallies: Tallies, rsc: ResourceTally) -> None:
-    """Apply the values of `multiple-active` that keep a primitive with several copies from being recovered."""
-    settings, parent = rsc.settings, rsc.slot.parent
-    copies = {node for node in rsc.running_on if node.is_healthy or settings.requires >= Requires.FENCING}
-    is_migrating = tallies.cluster.policy.begun_migration and copies == set(rsc.half_migration or ())
-    if len(copies) < 2 or not settings.managed or settings.is_harmless or is_migrating:
-        return
-    if settings.multiple_active is MultipleActive.STOP_ONLY:
-        tallies.bans.append((rsc.slot, None, Fault.SEVERAL_COPIES))
-    elif settings.multiple_active is MultipleActive.BLOCK:
-        is_shared = (
-            parent is not None and not parent.settings.clone and parent.settings.multiple_active is MultipleActive.BLOCK
-        )
-        for slot in parent.children if parent and is_shared else [rsc.slot]:
-            tallies.resources[slot.index].block()
-
-
-def _note_failure(tallies: Tallies, record: Record, effect: Effect) -> None:
+def _record_pending(tallies: Tallies, record: Record, shows_role: bool) -> None:
     rsc, node, entry = record
-    if not (entry.rc in DEGRADED_RCS and entry in tallies.old_entries):
-        tallies.failures.append(record)
-    rsc.failure_ignored |= effect.is_ignored
-    if effect.blocks:
+    rsc.unfinished += (Unfinished(node, entry, begins_run=shows_role and entry.task in ("start", "migrate_from")),)
+    if shows_role and entry.task == "stop":
+        rsc.override(migratable=False)
+    if is_in_flight(entry):
+        tallies.in_flight.append(record)
+    if target := find_target(tallies, entry):
+        tallies.departures.append((record, target))
+
+
+def _record_failure(tallies: Tallies, rsc: ResourceTally, node: NodeTally, event: Event) -> None:
+    entry, connection = event.entry, node.connection
+    rsc.failure_ignored |= event.is_ignored
+    for fault in event.faults:
+        is_own = (fault is Fault.FAILED_STOP and event.response) or (fault is Fault.MUST_STOP and rsc.is_bundled)
+        scope = rsc.slot if is_own else rsc.error_scope
+        tallies.bans.append((scope, None if fault in _CLUSTER_WIDE_FAULTS else node, fault))
+    if entry.status == OP_STATUS_NOT_CONNECTED and connection is not None and connection.settings.managed:
+        connection.lost_on += (node,)
+    cannot_stop = entry.task == "stop" and event.result is Result.HARD and entry.status in ANSWERED_STATUSES
+    if cannot_stop and not (is_fenceable(tallies, node) or is_self_healing(tallies, rsc)):
         rsc.block()
-    for reason, covers_clone, covers_all_nodes in effect.bans:
-        is_shared = covers_clone and not (reason is Fault.MUST_STOP and rsc.slot.top.parent is not None)
-        tallies.bans.append((rsc.error_scope if is_shared else rsc.slot, None if covers_all_nodes else node, reason))
-    if entry.status == OP_STATUS_NOT_CONNECTED and node.connection is not None and node.connection.settings.managed:
-        node.connection.lost_on += (node,)
 
 
-def _handle_absence(tallies: Tallies, rsc: ResourceTally, node: NodeTally, *, has_failed: bool) -> None:
-    """Wait for an offline or joining node on which a managed resource is active, or else have it fenced."""
-    cluster, name = tallies.cluster, rsc.slot.id
-    is_awaited = RETURN_AWAITED_ATTRIBUTE in node.marks and not _must_stop_at_target(tallies, rsc, node)
-    is_held = node.may_hold and not cluster.fencing_enabled and not is_awaited
-    if node.online and cluster.policy.joining_node:
-        rsc.block(is_serving=not has_failed)
-    elif node.online or node.maintenance:
+def _record_migration(tallies: Tallies, record: Record, migration: Migration) -> None:
+    rsc, node, entry = record
+    peer = find_peer(tallies, entry)
+    if entry.task == "migrate_from":
+        if peer is not None and migration.source.may_have_copy:
+            _record_copy(rsc, peer, Role.UNKNOWN, is_sound=True)
         return
-    elif is_guest_being_probed(tallies, node) or is_awaited or is_held or _is_in_unmanaged_guest(tallies, node):
+    rsc.migrations += ((node, peer, migration),)
+    if migration.is_stranded:
+        rsc.lost_on += (node,)
+        rsc.override(migratable=False)
+    if peer is not None and not migration.is_resolved:
+        tallies.departures.append((record, peer))
+        if migration.target.may_have_copy:
+            role = Role.STARTED if migration.can_go_on else Role.UNKNOWN
+            _record_copy(rsc, peer, role, is_sound=migration.can_go_on or not migration.has_left)
+
+
+def _record_copy(rsc: ResourceTally, node: NodeTally, role: Role, is_sound: bool) -> None:
+    rsc.role = max(rsc.role, role)
+    if node not in rsc.running_on:
+        rsc.running_on.append(node)
+        node.running.append(rsc)
+        node.first_copies.setdefault(rsc.slot.top, rsc.slot)
+        if is_sound:
+            node.sound_copies[rsc] = role
+    if node.maintenance:
+        rsc.override(managed=False, maintenance=True)
+
+
+def _record_response(tallies: Tallies, rsc: ResourceTally, failure: Failure) -> None:
+    """Add an open failure. `tallies` derives what the responses that are not named here demand."""
+    rsc.failures += (failure,)
+    failure.node.responses |= {failure.response}
+    if failure.response is OnFail.BLOCK:
         rsc.block()
-        if is_held:
-            tallies.reader.warn("held", say("warnings.held", resource=name, node=node.name), name)
+    elif failure.response is OnFail.STOP:
+        rsc.limit = Role.STOPPED, "on-fail=stop"
+    elif failure.response is OnFail.FENCE:
+        demand_fencing(failure.node, say("reasons.resource-failed", resource=rsc.slot.id))
+    elif failure.response is OnFail.RESET_REMOTE:
+        if rsc.settings.remote_reconnect_ms:
+            rsc.limit = Role.STOPPED, "reconnect_interval"
+        if tallies.cluster.fencing_enabled and rsc.remote and not (rsc.container or rsc.remote.remote_was_fenced):
+            demand_fencing(rsc.remote, say("reasons.remote-lost"))
+
+
+def _block_or_fence(tallies: Tallies, rsc: ResourceTally, node: NodeTally, is_sound: bool) -> None:
+    """Keep a managed resource from starting elsewhere while it may still run on this offline node."""
+    cluster, name = tallies.cluster, rsc.slot.id
+    if _is_protected(tallies, node) or is_guest_being_probed(tallies, node) or _is_awaited(tallies, rsc, node):
+        rsc.block()
+    elif node.may_hold and not cluster.fencing_enabled:
+        rsc.block()
+        tallies.reader.warn("held", say("warnings.held", resource=name, node=node.name), name)
     elif is_guest_migrating(tallies, node):
-        rsc.block(is_serving=not has_failed)
-        tallies.reader.request_recheck(cluster.now + _MIGRATING_GUEST_RECHECK_S)
+        rsc.block(is_serving=is_sound)
+        tallies.reader.request_recheck(cluster.now + _MIGRATION_RECHECK_S)
     elif node.container is not None:
         rsc.lost_on += (node,)
         demand_fencing(node, say("reasons.active", resource=name))
@@ -95,36 +151,18 @@ def _handle_absence(tallies: Tallies, rsc: ResourceTally, node: NodeTally, *, ha
         demand_fencing(node, reason, is_revocable=may_reconnect)
 
 
-def _must_stop_at_target(tallies: Tallies, rsc: ResourceTally, source: NodeTally) -> bool:
-    """Return whether the resource may have migrated into this partition, which must stop everything."""
-    if tallies.cluster.has_quorum or tallies.cluster.quorum_policy in (QuorumPolicy.IGNORE, QuorumPolicy.FREEZE):
-        return False
-    entries = (entry for node, history in rsc.histories if node is source for entry in history.entries)
-    targets = (find_target(tallies, entry) for entry in entries)
-    return any(target is not None and target.online for target in targets)
-
-
-def _is_in_unmanaged_guest(tallies: Tallies, node: NodeTally) -> bool:
+def _is_protected(tallies: Tallies, node: NodeTally) -> bool:
+    """Return whether this is a guest whose container runs, and must not be restarted because it is unmanaged."""
     container = node.container
     if container is None or container.settings.managed or not tallies.cluster.policy.unmanaged_guest:
         return False
     return any(not host.unclean for host in container.running_on)
 
 
-def _add_failure(tallies: Tallies, rsc: ResourceTally, node: NodeTally, response: OnFail, is_active: bool) -> None:
-    """Add the failure, and any hold, limit or demand for fencing, on which the histories after it depend."""
-    if response in (OnFail.FENCE, OnFail.RESTART_CONTAINER) and _is_in_unmanaged_guest(tallies, node):
-        response = OnFail.BLOCK
-    rsc.failures += (Failure(node, response, is_active),)
-    node.responses |= {response}
-    if response is OnFail.BLOCK:
-        rsc.block()
-    elif response is OnFail.STOP:
-        rsc.limit = Role.STOPPED, "on-fail=stop"
-    elif response is OnFail.FENCE:
-        demand_fencing(node, say("reasons.resource-failed", resource=rsc.slot.id))
-    elif response is OnFail.RESET_REMOTE:
-        if rsc.settings.remote_reconnect_ms:
-            rsc.limit = Role.STOPPED, "reconnect_interval"
-        if rsc.remote and tallies.cluster.fencing_enabled and not (rsc.remote.remote_was_fenced or rsc.container):
-            demand_fencing(rsc.remote, say("reasons.remote-lost"))
+def _is_awaited(tallies: Tallies, rsc: ResourceTally, node: NodeTally) -> bool:
+    """Return whether the resource waits for the node's return. It cannot if it may have migrated to where it must stop."""
+    cluster = tallies.cluster
+    may_run = cluster.has_quorum or cluster.quorum_policy in (QuorumPolicy.IGNORE, QuorumPolicy.FREEZE)
+    entries = (entry for host, history in rsc.histories if host is node for entry in history.entries)
+    targets = filter(None, (find_target(tallies, entry) for entry in entries))
+    return RETURN_AWAITED_ATTRIBUTE in node.marks and (may_run or not any(target.online for target in targets))

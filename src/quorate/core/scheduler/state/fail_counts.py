@@ -42,71 +42,37 @@ def read_fail_counts(attributes: Mapping[str, str]) -> dict[str, FailCount]:
     return counts
 
 
-def count_failures(tallies: Tallies, rsc: ResourceTally, node: NodeTally) -> FailCount:
-    """Return the resource's fail count on the node, and note when it expires."""
-    total = node.fail_counts.get(count_name(rsc), _NO_FAILURES)
-    expires_at = _find_count_expiry(total, _find_lifetime_ms(rsc))
-    if not total.count or expires_at is None:
-        return total
-    tallies.reader.request_recheck(expires_at)
-    return total._replace(is_expired=tallies.cluster.now >= expires_at)
-
-
-def _find_lifetime_ms(rsc: ResourceTally) -> int | None:
-    """Return how long the resource's failures last, or None if that is until a cleanup."""
-    operations = rsc.settings.configured_operations
-    blocking = {(op.name, op.interval_ms) for op in operations if op.xml.get("on-fail") == "block"}
-    for node, history in rsc.histories if blocking else ():
-        total = node.fail_counts.get(count_name(rsc), _NO_FAILURES)
-        failed = {(entry.task, entry.interval_ms) for entry in history.entries if classify(entry) > Result.SUCCESS}
-        if total.count and total.last_failure and failed & blocking:
-            return None
-    return rsc.settings.failure_timeout_ms or None
-
-
-def _find_count_expiry(total: FailCount, lifetime_ms: int | None) -> int | None:
-    return total.last_failure + lifetime_ms // 1000 + 1 if total.last_failure and lifetime_ms else None
-
-
-def _find_entry_expiry(entry: Entry, lifetime_ms: int | None) -> int | None:
-    if not lifetime_ms or entry.last_change is None or is_in_flight(entry) or entry.status == OP_STATUS_NOT_INSTALLED:
-        return None
-    return entry.last_change + ms_to_seconds(lifetime_ms)
-
-
 def count_name(rsc: ResourceTally) -> str:
     return rsc.history_id if rsc.settings.unique else rsc.settings.definition.id
 
 
-def drop_expired(tallies: Tallies, rsc: ResourceTally, node: NodeTally, entries: Sequence[Entry]) -> Sequence[Entry]:
-    """Return the entries that still count, and request the cleanups for the others."""
-    now, total, lifetime_ms = tallies.cluster.now, count_failures(tallies, rsc, node), _find_lifetime_ms(rsc)
-    expiries = {entry: time for entry in entries if (time := _find_entry_expiry(entry, lifetime_ms)) is not None}
-    unexpected = [entry for entry in expiries if entry.rc != entry.target_rc]
-    for entry in entries:
-        if entry.rc != entry.target_rc:
-            tallies.reader.request_recheck(_find_entry_expiry(entry, rsc.settings.failure_timeout_ms))
-    if _awaits_recovery(tallies, rsc, node, entries):
-        if total.is_expired:
-            node.fail_counts = {**node.fail_counts, count_name(rsc): FailCount(total.count, now)}
-        return entries
-    if total.count and not total.is_expired:
-        return entries
-    old = [
-        entry
-        for entry, time in expiries.items()
-        if time <= now and not (entry.interval_ms and _awaits_fencing(tallies, rsc))
-    ]
-    if old and total.count:
+def count_failures(tallies: Tallies, rsc: ResourceTally, node: NodeTally) -> FailCount:
+    """Return the resource's count on the node, and request a recheck for the time at which it expires."""
+    count, timeout_ms = node.fail_counts.get(count_name(rsc), _NO_FAILURES), rsc.settings.failure_timeout_ms
+    if not (timeout_ms and count.count and count.last_failure) or _has_permanent_failure(rsc):
+        return count
+    expires_at = count.last_failure + timeout_ms // 1000 + 1
+    tallies.reader.request_recheck(expires_at)
+    return count._replace(is_expired=expires_at <= tallies.cluster.now)
+
+
+def expire_entries(
+    tallies: Tallies, rsc: ResourceTally, node: NodeTally, entries: Sequence[Entry]
+) -> tuple[Sequence[Entry], Sequence[Entry]]:
+    """Record the expired entries and any cleanup. Return the entries that still count, and the old ones."""
+    old = _list_old_entries(tallies, rsc, node, entries) if rsc.settings.failure_timeout_ms else ()
+    if expired := [entry for entry in old if _expires_when_old(entry, node)]:
+        tallies.expired_entries.update(expired)
+        # A probe that found the resource unusable has overruled the entries before it, and they do not come back.
+        first = max((entries.index(entry) for entry in expired if is_masked_probe(entry)), default=0)
+        entries = [entry for entry in entries[first:] if entry not in expired]
+    if old and node.fail_counts.get(count_name(rsc), _NO_FAILURES).count:
         tallies.cleanups[rsc, node] = "failure-timeout has passed"
     elif rsc.settings.remote_reconnect_ms and any(map(is_last_failure, old)):
-        tallies.cleanups[rsc, node] = "reconnect_interval has passed"
-    expired = [entry for entry in unexpected if entry in old and _can_expire(entry, node)]
-    tallies.expired_entries.update(expired)
-    tallies.old_entries.update(old)
-    # What came before a probe that found the resource unusable is no better than that probe.
-    first = max((entries.index(entry) for entry in expired if is_masked_probe(entry)), default=0)
-    return [entry for entry in entries[first:] if entry not in expired]
+        tallies.cleanups.setdefault((rsc, node), "reconnect_interval has passed")
+    elif any(_is_redefined(rsc, node, entry) for entry in entries if is_last_failure(entry) and entry not in old):
+        tallies.cleanups.setdefault((rsc, node), "it failed with another definition")
+    return entries, old
 
 
 def retry_failed_starts(tallies: Tallies) -> None:
@@ -123,6 +89,57 @@ def retry_failed_starts(tallies: Tallies) -> None:
                     tallies.cleanups[rsc, node] = "its start is tried again"
 
 
+def _list_old_entries(tallies: Tallies, rsc: ResourceTally, node: NodeTally, entries: Sequence[Entry]) -> list[Entry]:
+    """Return the entries whose `failure-timeout` has passed, unless something keeps them in force."""
+    cluster, count = tallies.cluster, count_failures(tallies, rsc, node)
+    deadlines = {
+        entry: entry.last_change + ms_to_seconds(rsc.settings.failure_timeout_ms)
+        for entry in entries
+        if entry.last_change is not None and entry.status != OP_STATUS_NOT_INSTALLED and not is_in_flight(entry)
+    }
+    for entry, deadline in deadlines.items():
+        if entry.rc != entry.target_rc:
+            tallies.reader.request_recheck(deadline)
+    if (count.count and not count.is_expired) or _has_permanent_failure(rsc):
+        return []
+    if _awaits_recovery(tallies, rsc, node, entries):
+        if count.is_expired:
+            node.fail_counts = {**node.fail_counts, count_name(rsc): FailCount(count.count, cluster.now)}
+        return []
+    old = [entry for entry, deadline in deadlines.items() if deadline <= cluster.now]
+    if cluster.fencing_enabled and rsc.settings.remote_reconnect_ms and rsc.remote and not rsc.remote.remote_was_fenced:
+        return [entry for entry in old if not entry.interval_ms]  # The failed monitor is what demands the fencing.
+    return old
+
+
+def _expires_when_old(entry: Entry, node: NodeTally) -> bool:
+    rc = effective_rc(entry.rc)
+    shows_state = entry.target_rc in (entry.rc, rc) or entry.is_pending or (entry.is_probe and rc in STATE_RCS)
+    return not shows_state and (node.is_healthy or not entry.interval_ms)
+
+
+def _has_permanent_failure(rsc: ResourceTally) -> bool:
+    """Return whether an operation with `on-fail=block` has a counted failure, which only an administrator may clear."""
+    blocking = {
+        (op.name, op.interval_ms) for op in rsc.settings.configured_operations if op.xml.get("on-fail") == "block"
+    }
+    return bool(blocking) and any(
+        (entry.task, entry.interval_ms) in blocking and classify(entry) > Result.SUCCESS
+        for node, history in rsc.histories
+        if (count := node.fail_counts.get(count_name(rsc))) and count.count and count.last_failure
+        for entry in history.entries
+    )
+
+
+def _is_redefined(rsc: ResourceTally, node: NodeTally, entry: Entry) -> bool:
+    """Return whether a failed start or monitor had other parameters, so that it may succeed now."""
+    if entry.task not in ("start", "monitor") or entry.status == OP_STATUS_NOT_INSTALLED:
+        return False
+    return not needs_container_host_address(rsc.settings) and bool(
+        find_stale_digests(rsc.settings, node.settings, entry)
+    )
+
+
 def _list_counted_operations(node: NodeTally, name: str) -> list[str]:
     parts = (attribute.partition("#") for attribute in node.settings.attributes)
     return [operation for head, _, operation in parts if f"fail-count-{name}" in (head, strip_instance_number(head))]
@@ -136,33 +153,6 @@ def _is_retried(tallies: Tallies, rsc: ResourceTally) -> bool:
     may_block = any(op.xml.get("on-fail") == "block" for op in settings.configured_operations)
     has_own_rule = may_block or "failure-timeout" in settings.meta or not settings.migration_threshold
     return not (has_own_rule or rsc.failure_ignored)
-
-
-def is_failure_outdated(tallies: Tallies, rsc: ResourceTally, node: NodeTally, entry: Entry) -> bool:
-    """Return whether a start or monitor has failed with a definition that has been changed since."""
-    if (
-        entry.task not in ("start", "monitor")
-        or entry.status == OP_STATUS_NOT_INSTALLED
-        or entry in tallies.old_entries
-    ):
-        return False
-    if needs_container_host_address(rsc.settings):  # Its parameters depend on the placement.
-        return False
-    return bool(find_stale_digests(rsc.settings, node.settings, entry))
-
-
-def _can_expire(entry: Entry, node: NodeTally) -> bool:
-    """A probe's finding never expires, and a monitor's failure does only where the monitor can be started again."""
-    rc = effective_rc(entry.rc)
-    if entry.is_pending or rc == entry.target_rc:
-        return False
-    return node.is_healthy if entry.interval_ms else not (entry.is_probe and rc in STATE_RCS)
-
-
-def _awaits_fencing(tallies: Tallies, rsc: ResourceTally) -> bool:
-    """Return whether this is a connection that must not be tried again before its node has been fenced."""
-    remote = rsc.remote if rsc.settings.remote_reconnect_ms else None
-    return remote is not None and tallies.cluster.fencing_enabled and not remote.remote_was_fenced
 
 
 def _awaits_recovery(tallies: Tallies, rsc: ResourceTally, node: NodeTally, entries: Sequence[Entry]) -> bool:

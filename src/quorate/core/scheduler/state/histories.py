@@ -1,122 +1,152 @@
 # Derived from Pacemaker (unpack.c): _note_migration, _has_failed_already.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
-"""Judges one history: finds the effect of each entry, and notes what is in flight or migrating.
+"""Says what each entry of a history means. Nothing here changes the tallies; `consequences` does that.
 
-Source: docs/dev/scheduler/state.md, "Verdicts" and "Migrations".
+Source: docs/dev/scheduler/state.md, "Verdicts" and "Failures".
 """
 
 from __future__ import annotations
 
-from ..cluster import Entry, Role
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from quorate.model import return_codes as codes
+from quorate.model.cib.holdings import NEVER_STARTED_ATTRIBUTE
+from quorate.model.cib.status import effective_rc
+
+from ..cluster import Entry, Fault, OnFail, OperationSettings, Role
 from ..cluster.healing import has_default_recovery
-from .entries import History, Result, classify, is_in_flight, is_last_failure
-from .fail_counts import count_name, drop_expired, is_failure_outdated
-from .findings import Migration
-from .migrations import MIGRATION_TASKS, find_peer, find_target, has_departure_record, read_migration
-from .nodes import is_fenceable
-from .tallies import NodeTally, Record, ResourceTally, Tallies, Unfinished
-from .verdicts import (
-    ACTIVE,
-    NOTHING,
-    Circumstances,
-    Effect,
-    Effects,
-    Verdict,
-    find_effect,
-    find_failure_effect,
-    find_role,
-    fold,
-)
+from ..cluster.queries import operation_settings
+from . import verdicts
+from .entries import History, Result, classify, is_in_flight
+from .fail_counts import count_name
+from .migrations import MIGRATION_TASKS, has_departure_record, read_migration
+from .tallies import NodeTally, Record, ResourceTally, Tallies
+from .verdicts import Effect, Event, Verdict, advance, find_effect
+
+_MONITORS = ("monitor", "asyncmon")
+_PROMOTED_RCS = (codes.OCF_PROMOTED, codes.OCF_FAILED_PROMOTED)
 
 
-def judge_history(tallies: Tallies, rsc: ResourceTally, node: NodeTally, history: History) -> Verdict:
-    entries = drop_expired(tallies, rsc, node, history.entries) if rsc.settings.failure_timeout_ms else history.entries
-    effects: list[tuple[Entry, Effect]] = []
+def judge_history(
+    tallies: Tallies, rsc: ResourceTally, node: NodeTally, history: History, entries: Sequence[Entry]
+) -> tuple[Verdict, list[Event]]:
+    """Return the verdict on those entries of the history that count, and the events that have led to it."""
+    verdict, lowest_role = Verdict(), rsc.lowest_role
+    events: list[Event] = []
     for entry in entries:
-        result = classify(entry, rsc.settings.managed, rsc.slot.number >= 0 and rsc.slot.top.parent is not None)
-        if result is Result.PENDING and _has_failed_already(entry, effects):
-            continue
-        if result >= Result.SOFT:
-            effect = find_failure_effect(entry, result, _describe(tallies, rsc, node))
+        result = classify(entry, rsc.settings.managed, rsc.is_bundled)
+        if result is Result.SUCCESS:
+            event = Event(entry, result, _find_success_effect(entry.task, effective_rc(entry.rc)))
+        elif result is Result.UNUSABLE:
+            event = Event(entry, result, verdicts.ABSENT, faults=[Fault.UNUSABLE])
+        elif result >= Result.SOFT:
+            event = _read_failure(tallies, Record(rsc, node, entry), result)
+        elif is_in_flight(entry):
+            is_covered = _is_covered_by_migration(tallies, entry, events, verdict)
+            event = Event(
+                entry, result, verdicts.UNCHANGED if is_covered else find_effect(entry.task, verdicts.IN_FLIGHT)
+            )
+        elif result is Result.PENDING and not any(_is_failure_of(earlier, entry) for earlier in events):
+            event = Event(entry, result, find_effect(entry.task, verdicts.PENDING))
         else:
-            effect = find_effect(entry, result)
-        if result is Result.PENDING:
-            effect = _note_pending(tallies, Record(rsc, node, entry), effects) or effect
-        elif result and entry.task in MIGRATION_TASKS:
-            result = Result.SUCCESS if effect.is_ignored else result
-            record, is_news = Record(rsc, node, entry), result >= Result.SOFT or entry.task == "migrate_to"
-            if is_news and (migration := read_migration(tallies, record, history, result)):
-                effects.append((entry, _note_migration(tallies, record, migration)))
-        if is_last_failure(entry) and is_failure_outdated(tallies, rsc, node, entry):
-            tallies.cleanups.setdefault((rsc, node), "it failed with another definition")
-        effects.append((entry, effect))
-    return fold(effects, rsc.settings, lowest_role(rsc))
+            continue
+        if entry.task in MIGRATION_TASKS and not entry.is_pending:
+            event = _attach_migration(tallies, Record(rsc, node, entry), history, event)
+        events.append(event)
+        verdict = advance(verdict, event, lowest_role, rsc.settings.remote_reconnect_ms > 0)
+    return verdict, events
 
 
-def lowest_role(rsc: ResourceTally) -> Role:
-    return Role.UNPROMOTED if rsc.slot.top.settings.promotable else Role.STARTED
+def is_data_free(tallies: Tallies, rsc: ResourceTally) -> bool:
+    return rsc.settings.definition.id in tallies.data_free_ids
 
 
-def _describe(tallies: Tallies, rsc: ResourceTally, node: NodeTally) -> Circumstances:
-    is_free = rsc.settings.definition.id in tallies.data_free_ids
+def is_self_healing(tallies: Tallies, rsc: ResourceTally) -> bool:
+    return is_data_free(tallies, rsc) and has_default_recovery(rsc.settings)
+
+
+def _find_success_effect(task: str, rc: int) -> Effect:
+    if rc == codes.OCF_NOT_RUNNING:
+        return verdicts.ABSENT
+    return verdicts.PROMOTED if rc in _PROMOTED_RCS and task in _MONITORS else find_effect(task, verdicts.SUCCEEDED)
+
+
+def _read_failure(tallies: Tallies, record: Record, result: Result) -> Event:
+    """Return the event of a harmless stop, an ignored failure or a real one."""
+    rsc, node, entry = record
+    task, rc = entry.task, effective_rc(entry.rc)
+    settings = operation_settings(rsc.settings, node.settings, task, entry.interval_ms)
+    faults = [Fault.FAILED_STOP] if task == "stop" else []
+    if result is Result.HARD or (result is Result.FATAL and is_data_free(tallies, rsc)):
+        faults.insert(0, Fault.NODE_ERROR)
+    if task == "stop" and _is_harmless_stop(tallies, record, settings):
+        return Event(entry, result, find_effect(task, verdicts.SUCCEEDED), faults=faults)
+
+    response = _choose_response(entry, settings.on_fail)
+    may_be_promoted = task == "promote" or (rc in _PROMOTED_RCS and task in ("start", "stop", *_MONITORS))
+    if response is OnFail.IGNORE or (task, response) == ("stop", OnFail.RESTART_CONTAINER):
+        effect = _find_success_effect(task, codes.OCF_PROMOTED if may_be_promoted else codes.OCF_OK)
+        shows_role = may_be_promoted or entry.target_rc != codes.OCF_NOT_RUNNING
+        return Event(entry, result, effect if shows_role else verdicts.UNCHANGED, response, is_ignored=True)
+
+    limit = settings.role_after_failure
+    if result is Result.FATAL and Fault.NODE_ERROR not in faults:
+        faults.insert(0, Fault.CONFIGURATION_ERROR)
+    if limit is Role.STOPPED:
+        faults.append(Fault.MUST_STOP)
+    if (task, response) == ("demote", OnFail.BLOCK):
+        return Event(entry, result, verdicts.PROMOTED, response, Role.STOPPED, faults)
+    effect = verdicts.PROMOTED if may_be_promoted else find_effect(task, verdicts.FAILED)
+    return Event(entry, result, effect, response, Role.UNKNOWN if limit is Role.STARTED else limit, faults)
+
+
+def _choose_response(entry: Entry, on_fail: OnFail) -> OnFail:
+    """Return `on-fail`, corrected for a resource that was never started on the node, or whose agent is missing."""
+    if _was_never_started(entry) and (entry.is_probe or entry.task == "stop"):
+        return OnFail.BLOCK if entry.is_probe else min(on_fail, OnFail.BLOCK)
+    return OnFail.BAN if on_fail is OnFail.IGNORE and entry.status == codes.OP_STATUS_NOT_INSTALLED else on_fail
+
+
+def _is_harmless_stop(tallies: Tallies, record: Record, settings: OperationSettings) -> bool:
+    """Return whether a failed stop has left nothing behind, or only a copy that may overlap with another."""
+    rsc, node, entry = record
+    is_missing = entry.status == codes.OP_STATUS_NOT_INSTALLED or entry.rc == codes.OCF_NOT_INSTALLED
+    if _was_never_started(entry) and (rsc.slot.removed or is_missing):
+        return True
+    if not rsc.settings.skips_fencing or settings.has_explicit_on_fail:
+        return False
     has_failed_start = f"fail-count-{count_name(rsc)}#start_0" in node.settings.attributes
-    can_heal = is_free and has_default_recovery(rsc.settings)
-    is_retried = can_heal and has_failed_start and not node.settings.is_remote_or_guest
-    return Circumstances(
-        rsc.settings, node.settings, rsc.slot.removed, is_fenceable(tallies, node), is_free, can_heal, is_retried
-    )
+    is_retried = has_failed_start and not node.settings.is_remote_or_guest and is_self_healing(tallies, rsc)
+    return is_retried or settings.on_fail is OnFail.BLOCK
 
 
-def _has_failed_already(pending: Entry, earlier: Effects) -> bool:
-    """Return whether a failure that counts was recorded for the pending operation without replacing its entry."""
-    return (
-        not is_in_flight(pending)
-        and pending.last_change is not None
-        and any(
-            other.key == pending.key
-            and (other.last_change or 0) >= pending.last_change
-            and classify(other) >= Result.SOFT
-            for other, effect in earlier
-            if not effect.is_ignored
+def _was_never_started(entry: Entry) -> bool:
+    return entry.xml.get(NEVER_STARTED_ATTRIBUTE) == "true"
+
+
+def _is_failure_of(event: Event, pending: Entry) -> bool:
+    """Return whether the event is the failure of the very call that is still recorded as pending."""
+    entry, requested_at = event.entry, pending.last_change
+    is_same_call = entry.key == pending.key and requested_at is not None and (entry.last_change or 0) >= requested_at
+    return is_same_call and classify(entry) >= Result.SOFT and not event.is_ignored
+
+
+def _is_covered_by_migration(tallies: Tallies, entry: Entry, earlier: Sequence[Event], verdict: Verdict) -> bool:
+    """Return whether an operation in flight is a later step of a migration, whose `migrate_to` decides the role."""
+    if entry.task == "stop" and verdict.role is Role.STOPPED:
+        return any(
+            event.entry.task == "migrate_to" and event.migration.owes_stop for event in earlier if event.migration
         )
-    )
+    return entry.task == "migrate_from" and has_departure_record(tallies, entry)
 
 
-def _note_pending(tallies: Tallies, record: Record, earlier: Effects) -> Effect | None:
-    """Note an operation without a result. Return its effect if a migration changes that."""
-    rsc, node, entry = record
-    is_lone_arrival = entry.task == "migrate_from" and is_in_flight(entry) and not has_departure_record(tallies, entry)
-    rsc.unfinished += (Unfinished(node, entry, begins_run=entry.task == "start" or is_lone_arrival),)
-    if (target := find_target(tallies, entry)) is not None:
-        tallies.departures.append((record, target))
-    if not is_in_flight(entry):
-        return None
-    tallies.in_flight.append(record)
-    role = find_role(earlier, Role.STARTED)
-    if entry.task == "stop":
-        if node in rsc.sources_to_stop and role is Role.STOPPED:
-            return NOTHING  # The guest has left this node, and the stop only cleans up.
-        rsc.override(migratable=False)
-    return ACTIVE if is_lone_arrival or (entry.task == "migrate_to" and role is Role.UNKNOWN) else None
-
-
-def _note_migration(tallies: Tallies, record: Record, migration: Migration) -> Effect:
-    """Note what follows for the resource and for the other end. Return the effect on the entry's own node."""
-    rsc, node, entry = record
-    peer = find_peer(tallies, entry)
-    far, role, is_sound = migration.source, Role.STOPPED, True  # A copy that is only possible gives no role.
-    if entry.task == "migrate_to":
-        rsc.migrations += ((node, peer, migration),)
-        if migration.is_resolved:
-            return Effect(Role.STOPPED) if migration.owes_stop else NOTHING
-        if migration.is_stranded:
-            rsc.lost_on += (node,)
-            rsc.override(migratable=False)
-        far, is_sound = migration.target, migration.can_go_on or not migration.has_left
-        role = Role.STARTED if migration.can_go_on else role
-        tallies.departures += [(record, peer)] if peer else []
-    if peer and far.may_have_copy:
-        if is_sound and peer not in rsc.running_on:
-            tallies.sound_copies[rsc, peer] = role
-        rsc.add_copy(peer, role)
-    return Effect(Role.STARTED)
+def _attach_migration(tallies: Tallies, record: Record, history: History, event: Event) -> Event:
+    """Add what the other end says to a finished `migrate_to` or a failed `migrate_from`."""
+    if event.response:
+        return replace(event, migration=read_migration(tallies, record, history, event.result))
+    migration = read_migration(tallies, record, history, Result.SUCCESS) if event.entry.task == "migrate_to" else None
+    if migration and event.effect is verdicts.UNCHANGED and (migration.owes_stop or not migration.is_resolved):
+        event = replace(event, effect=verdicts.STOPPED if migration.is_resolved else verdicts.STARTED)
+    return replace(event, migration=migration)

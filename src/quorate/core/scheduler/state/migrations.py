@@ -109,12 +109,12 @@ def continue_migrations(tallies: Tallies, counts_as_arrived: bool) -> None:
             targets = (find_last_target(tallies, history) for node, history in rsc.histories if node is source)
             if any(target is not None and target.pending and target.is_healthy for target in targets):
                 rsc.block(is_serving=True)
-                rsc.migrations = tuple((old, new, each) for old, new, each in rsc.migrations if not each.can_go_on)
+                rsc.migrations = tuple((old, new, state) for old, new, state in rsc.migrations if not state.can_go_on)
     for rsc, (source, target, task) in _find_begun(tallies).items():
         if _is_healthy_guest(rsc) and _is_usable(source) and _is_usable(target):
             tallies.begun_migrations[rsc] = source, target, task
             if counts_as_arrived:
-                rsc.migrations = tuple((old, new, each) for old, new, each in rsc.migrations if old is not source)
+                rsc.migrations = tuple((old, new, state) for old, new, state in rsc.migrations if old is not source)
                 rsc.running_on = [target]
                 source.running = [other for other in source.running if other is not rsc]
                 target.running = list(dict.fromkeys([*target.running, rsc]))

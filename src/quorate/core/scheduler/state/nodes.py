@@ -25,53 +25,45 @@ if TYPE_CHECKING:
     from lxml import etree
 
 
+def is_readable(tallies: Tallies, node: NodeTally) -> bool:
+    """Return whether the node's histories count, and need not wait for those of its providers."""
+    cluster = tallies.cluster
+    if not node.settings.is_remote_or_guest:
+        return node.online or node.may_hold or cluster.fencing_enabled or cluster.options.shutdown_lock
+    may_have_locks = cluster.options.shutdown_lock and node.container is None
+    return node.connection is not None and (may_have_locks or all(part.role is Role.STARTED for part in node.providers))
+
+
 def read_cluster_node(tallies: Tallies, node: NodeTally, state: etree._Element) -> None:
     cluster = tallies.cluster
     _read_attributes(tallies, node, state)
-    node.membership = judge_membership(cluster, node.marks, node.settings.attributes)
-    node.demands = ()  # Of several states of one node, the last counts.
+    node.membership, node.demands = judge_membership(cluster, node.marks, node.settings.attributes), ()
     if node.membership.fence_reason is not None:
         demand_fencing(node, node.membership.fence_reason)
+    elif node.online and not cluster.has_quorum and cluster.quorum_policy is QuorumPolicy.FENCE:
+        demand_fencing(node, say("reasons.peer-quorum"))
     if node.pending:
         tallies.reader.request_recheck(find_join_deadline(cluster, node.marks))
-    if node.online and not cluster.has_quorum and cluster.quorum_policy is QuorumPolicy.FENCE:
-        demand_fencing(node, say("reasons.peer-quorum"))
 
 
 def read_remote_node(tallies: Tallies, node: NodeTally, state: etree._Element | None) -> None:
-    """Judge a remote or guest node by the histories read so far. `state` is None if its own do not count."""
-    connection = node.connection
-    if connection is not None:
+    """Fix the state of a remote or guest node. `state` is its `node_state` if that counts."""
+    if (connection := node.connection) is not None:
         node.link = judge_link(tallies, node, connection)
         node.is_disconnecting |= connection.role is Role.STARTED and connection.role_limit[0] is Role.STOPPED
     if state is not None:
-        _read_attributes(tallies, node, state)
-        # The failure of a connection that is left alone says less about the node than its own state does.
         node.demands = tuple(demand for demand in node.demands if demand.is_enforceable)
         node.is_beyond_fencing = holds_when_unreachable(tallies, node)
+        _read_attributes(tallies, node, state)
 
 
 def judge_link(tallies: Tallies, node: NodeTally, connection: ResourceTally) -> Link:
-    container = connection.container
-    is_intact = all(part.role > Role.STOPPED and not part.failed for part in (connection, container) if part)
-    if container is None:
-        is_returning = tallies.cluster.policy.fenced_remote and node.remote_was_fenced and connection.start_pending
-        return Link.UP if is_intact and not is_returning else Link.DOWN
-    if not is_intact:
-        return Link.BROKEN if container.failed else Link.DOWN
-    return Link.BROKEN if [host.unclean and not host.online for host in container.running_on] == [True] else Link.UP
-
-
-def is_readable(tallies: Tallies, node: NodeTally) -> bool:
-    """Return whether the histories that have been read so far give a reason to read those of this node."""
-    cluster, connection, container = tallies.cluster, node.connection, node.container
-    if not node.settings.is_remote_or_guest:
-        return node.online or node.may_hold or cluster.fencing_enabled or cluster.options.shutdown_lock
-    if connection is None:
-        return False
-    if container is None:
-        return connection.role is Role.STARTED or cluster.options.shutdown_lock
-    return connection.role is container.role is Role.STARTED
+    is_up = all(part.running_on and not part.failed for part in node.providers)
+    if (container := node.container) is None:
+        is_unconfirmed = tallies.cluster.policy.fenced_remote and node.remote_was_fenced and connection.start_pending
+        return Link.UP if is_up and not is_unconfirmed else Link.DOWN
+    is_host_lost = [host.unclean and not host.online for host in container.running_on] == [True]
+    return Link.BROKEN if container.failed or (is_up and is_host_lost) else Link.UP if is_up else Link.DOWN
 
 
 def holds_when_unreachable(tallies: Tallies, node: NodeTally) -> bool:
@@ -90,7 +82,7 @@ def is_guest_being_probed(tallies: Tallies, node: NodeTally) -> bool:
     """Return whether a guest only appears to be offline, because its container or connection is being probed."""
     if node.connection is None or node.container is None or not tallies.cluster.policy.disconnected_guest:
         return False
-    parts = (node.connection, node.container)
+    parts = node.providers
     if any(part.failed or any(host.unclean for host in part.running_on) for part in parts):
         return False
     unknown_ids = {part.slot.id for part in parts if part.role is not Role.STARTED}
@@ -129,17 +121,14 @@ def is_fenceable(tallies: Tallies, node: NodeTally) -> bool:
 
 
 def _read_attributes(tallies: Tallies, node: NodeTally, state: etree._Element) -> None:
-    attributes = dict(node.settings.attributes)
+    attributes, is_remote = dict(node.settings.attributes), node.settings.is_remote_or_guest
     for element in state.iterchildren("transient_attributes"):
         merge_node_attributes(tallies.reader, attributes, element, overwrite=True)
-    node.settings = replace(node.settings, attributes=attributes)
-    node.fail_counts = read_fail_counts(attributes)
+    node.settings, node.fail_counts = replace(node.settings, attributes=attributes), read_fail_counts(attributes)
     is_unmanaged = node.connection is not None and not node.connection.settings.managed
     node.maintenance = is_unmanaged or is_true(attributes.get("maintenance"))
-    if not is_true(attributes.get("resource-discovery-enabled", "true")):
-        if not node.settings.is_remote_or_guest:
-            tallies.reader.warn("resource-discovery", say("warnings.discovery-cluster", node=node.name), node.name)
-        elif node.container is None and not tallies.cluster.fencing_enabled:
-            tallies.reader.warn("resource-discovery", say("warnings.discovery-remote", node=node.name), node.name)
-        else:
-            node.discovery_enabled = False
+    wants_probes = is_true(attributes.get("resource-discovery-enabled", "true"))
+    node.discovery_enabled = wants_probes or not (node.container or (is_remote and tallies.cluster.fencing_enabled))
+    if node.discovery_enabled and not wants_probes:
+        text = say("warnings.discovery-remote" if is_remote else "warnings.discovery-cluster", node=node.name)
+        tallies.reader.warn("resource-discovery", text, node.name)

@@ -178,6 +178,6 @@ def _keep_only(cluster: Cluster, tallies: Tallies, member: Resource, survivor: N
     tally.surplus_nodes = tuple(node for node in others if node.is_healthy)
     tally.running_on = [node for node in tally.running_on if node not in others]
     if survivor is None or not is_changing_on(cluster, member, survivor):
-        tally.unfinished = tuple(each._replace(begins_run=False) for each in tally.unfinished)
+        tally.unfinished = tuple(op._replace(begins_run=False) for op in tally.unfinished)
     if not member.blocked and all(failure.node is not survivor for failure in member.failures):
         tally.failures = tally.lost_on = ()  # The failure of a surplus copy restarts nothing.

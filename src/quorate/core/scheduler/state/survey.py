@@ -5,9 +5,7 @@ Source: docs/dev/scheduler/state.md, "Order of reading".
 
 from __future__ import annotations
 
-import heapq
-from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
@@ -24,9 +22,10 @@ from ..cluster import LOCK_AGENT, PRIMITIVE, Fault, OnFail, Role
 from ..cluster.queries import operation_settings
 from ..configuration.resources import Slot
 from . import nodes
-from .consequences import apply_verdict
+from .consequences import record_events, record_verdict
 from .entries import History, is_in_flight, read_history, shows_only_absence
-from .histories import judge_history, lowest_role
+from .fail_counts import expire_entries
+from .histories import judge_history
 from .migrations import awaits_remote_peer
 from .owners import Owners
 from .tallies import NO_LIMIT, NodeTally, Record, ResourceTally, Tallies
@@ -36,37 +35,12 @@ if TYPE_CHECKING:
     from lxml import etree
 
 
-class _Queue:
-    """The `node_state` elements that are due. They come up in the order of the status section, which wraps around."""
-
-    def __init__(self, states: Sequence[etree._Element]) -> None:
-        self._states, self._turn = states, -1
-        self._turns = list(range(len(states)))  # A heap. A turn is a position plus any number of whole rounds.
-        self._positions: defaultdict[str, list[int]] = defaultdict(list)
-        for position, state in enumerate(states):
-            for name in {state.get("id", "").lower(), state.get("uname", "").lower()}:
-                self._positions[name].append(position)
-
-    def release(self, node: NodeTally) -> None:
-        start = self._turn + 1
-        for position in {*self._positions[node.name.lower()], *self._positions[node.settings.id.lower()]}:
-            heapq.heappush(self._turns, start + (position - start) % len(self._states))
-
-    def drain(self) -> Iterator[etree._Element]:
-        while self._turns:
-            self._turn = heapq.heappop(self._turns)
-            yield self._states[self._turn % len(self._states)]
-        self._turn = -1
-
-
 class Survey:
     """Adds all histories to the tallies. Some kinds wait until the ordinary ones have shown what runs elsewhere."""
 
     def __init__(self, tallies: Tallies) -> None:
         self._tallies, self._owners = tallies, Owners(tallies)
-        self._states = tallies.cluster.cib.findall("status/node_state")
-        self._queue = _Queue(self._states)
-        self._providers = {part.slot for node in tallies.nodes for part in (node.connection, node.container) if part}
+        self._providers = {part.slot for node in tallies.nodes for part in node.providers}
         self._unseen_providers: list[tuple[Slot, NodeTally, History]] = []
         self._elements: dict[NodeTally, list[tuple[str, etree._Element]]] = {}
         self._plain = {rsc.slot.id: rsc for rsc in tallies.resources if _is_plain(rsc.slot)}
@@ -96,28 +70,26 @@ class Survey:
                 nodes.read_remote_node(tallies, node, None)
 
     def _visit_nodes(self) -> Iterator[tuple[NodeTally, etree._Element]]:
-        """Yield the nodes whose histories count, each as soon as what has been read shows that they do."""
+        """Yield the nodes whose histories count. The caller reads each at once, which may make others readable."""
         tallies = self._tallies
-        waiting = {state: self._load(state) for state in self._states}
-        for state in (state for state, node in waiting.items() if node is None):
-            name = state.get("uname") or state.get("id") or ""
-            text = say("warnings.state-unknown", node=name) if state.get("id") else say("warnings.state-without-id")
-            tallies.reader.warn("node-state", text)
-        while True:
-            for state in (state for state in self._queue.drain() if state in waiting):
-                node = waiting[state] = waiting[state] or self._load(state)  # A removed connection adds its node.
+        unread = {state: self._load(state) for state in tallies.cluster.cib.iterfind("status/node_state")}
+        for state in (state for state, node in unread.items() if node is None):
+            unknown = say("warnings.state-unknown", node=state.get("uname", "") or state.get("id", ""))
+            tallies.reader.warn("node-state", unknown if state.get("id") else say("warnings.state-without-id"))
+        unread_count = None
+        while len(unread) != unread_count or self._read_postponed():  # Each level of nested nodes may need a pass.
+            unread_count = len(unread)
+            for state, node in list(unread.items()):
+                node = unread[state] = node or self._load(state)  # A removed connection may have added the node.
                 if node is not None and nodes.is_readable(tallies, node):
-                    del waiting[state]
+                    del unread[state]
                     yield node, state
-            if not self._read_postponed():
-                break
-        for state, node in waiting.items():
-            if node is None:
-                continue
-            is_interrupted = nodes.is_guest_being_probed(tallies, node) or nodes.is_guest_migrating(tallies, node)
-            node.is_guest_interrupted = is_interrupted
-            if tallies.cluster.fencing_enabled or is_interrupted or nodes.holds_when_unreachable(tallies, node):
-                yield node, state
+        for state, node in unread.items():
+            if (node := node or self._load(state)) is not None and node.settings.is_remote_or_guest:
+                is_interrupted = nodes.is_guest_being_probed(tallies, node) or nodes.is_guest_migrating(tallies, node)
+                node.is_guest_interrupted = is_interrupted
+                if tallies.cluster.fencing_enabled or is_interrupted or nodes.holds_when_unreachable(tallies, node):
+                    yield node, state
 
     def _load(self, state: etree._Element) -> NodeTally | None:
         """Parse a `node_state`, and return its node."""
@@ -175,17 +147,16 @@ class Survey:
 
     def _read(self, node: NodeTally, history: History) -> None:
         rsc = self._owners.assign(node, history)
-        apply_verdict(self._tallies, rsc, node, self._judge(rsc, node, history))
-        for part in (rsc, *rsc.contained):
-            if part.remote is not None and not part.remote.turn:
-                self._queue.release(part.remote)
+        record_verdict(self._tallies, rsc, node, self._judge(rsc, node, history))
 
     def _judge(self, rsc: ResourceTally, node: NodeTally, history: History) -> Verdict:
         tallies = self._tallies
         rsc.histories.append((node, history))
-        verdict = judge_history(tallies, rsc, node, history)
+        entries, old_entries = expire_entries(tallies, rsc, node, history.entries)
+        verdict, events = judge_history(tallies, rsc, node, history, entries)
+        record_events(tallies, rsc, node, events, old_entries)
         if node.may_hold and not node.online and not verdict.role and _may_hide_copy(history):
-            verdict = replace(verdict, role=lowest_role(rsc))
+            verdict = replace(verdict, role=rsc.lowest_role)
         # An anonymous instance takes on the number in a history's name only to be able to stop that copy.
         if history.name != rsc.slot.id:
             rsc.history_id = rsc.slot.id if ":" in history.name and verdict.role <= Role.STOPPED else history.name
@@ -206,7 +177,7 @@ class Survey:
             rsc.unfinished = unfinished
             rsc.surplus_nodes += (node,) if verdict.role > Role.STOPPED else ()
             verdict = replace(verdict, role=Role.STOPPED, response=OnFail.IGNORE)
-        apply_verdict(tallies, rsc, node, verdict)
+        record_verdict(tallies, rsc, node, verdict)
 
     def _read_postponed(self) -> bool:
         """Read the histories that have waited, and that may bring further nodes online. Return whether there were any."""
@@ -238,7 +209,7 @@ class Survey:
             settings = operation_settings(rsc.settings, node.settings, "stop" if has_failed_stop else "monitor")
             is_final = was_managed and node.online and not any(entry.is_pending for entry in history.entries)
             if is_final and settings.has_explicit_on_fail and settings.on_fail >= OnFail.STANDBY:
-                apply_verdict(tallies, rsc, node, Verdict(response=settings.on_fail))
+                record_verdict(tallies, rsc, node, Verdict(response=settings.on_fail))
 
     def _assume_active(self, node: NodeTally, history: History) -> None:
         """Count a refreshed resource as active on an offline node, which cannot be probed."""
@@ -249,7 +220,7 @@ class Survey:
         provides_node = rsc.settings.is_remote_connection or rsc.slot in self._providers
         if not (rsc.running_on or provides_node):
             rsc.history_id = history.name
-            apply_verdict(tallies, rsc, node, Verdict(lowest_role(rsc)))
+            record_verdict(tallies, rsc, node, Verdict(rsc.lowest_role))
 
 
 def _is_plain(slot: Slot) -> bool:

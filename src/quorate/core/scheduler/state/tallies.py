@@ -56,6 +56,8 @@ class NodeTally(msgspec.Struct, eq=False):
     histories: list[History] = []  # Those that have been parsed and judged.
     fail_counts: Mapping[str, FailCount] = {}  # By the name in the attribute.
     running: list[ResourceTally] = []
+    first_copies: dict[Slot, Slot] = {}  # By `Slot.top`, the first primitive that was found active here.
+    sound_copies: dict[ResourceTally, Role] = {}  # The copies that were found without an open failure.
     sought_ids: list[str] = []
     turn: int = 0  # Its position in the order of reading, from 1. It is 0 if its histories do not count.
     is_distrusted: bool = False  # `startup-fencing` applies until its state is read.
@@ -82,6 +84,11 @@ class NodeTally(msgspec.Struct, eq=False):
     def container(self) -> ResourceTally | None:
         """The resource that hosts a guest node."""
         return None if self.connection is None else self.connection.container
+
+    @property
+    def providers(self) -> list[ResourceTally]:
+        """The connection and any container of a remote or guest node."""
+        return [part for part in (self.connection, self.container) if part]
 
     @property
     def stand_in(self) -> ResourceTally | None:
@@ -241,7 +248,11 @@ class ResourceTally(msgspec.Struct, eq=False):
 
     def _due(self, *responses: OnFail) -> list[Failure]:
         failures = () if self._is_unsupported else self.failures
-        return [each for each in failures if each.response in responses and each.node.link is not Link.UNSUPPORTED]
+        return [
+            failure
+            for failure in failures
+            if failure.response in responses and failure.node.link is not Link.UNSUPPORTED
+        ]
 
     @property
     def blocked(self) -> bool:
@@ -250,7 +261,7 @@ class ResourceTally(msgspec.Struct, eq=False):
     @property
     def start_pending(self) -> bool:
         is_only_possible = len(self.running_on) == 1 and self.role is Role.STOPPED  # A migration has broken off.
-        return is_only_possible or (bool(self.unfinished) and any(each.begins_run for each in self.unfinished))
+        return is_only_possible or (bool(self.unfinished) and any(op.begins_run for op in self.unfinished))
 
     @property
     def is_being_probed(self) -> bool:
@@ -259,8 +270,8 @@ class ResourceTally(msgspec.Struct, eq=False):
     @property
     def pending(self) -> Unfinished | None:
         """The last unfinished operation on the first node that has any, apart from probes."""
-        changes = self.unfinished and [each for each in self.unfinished if not each.entry.is_probe]
-        return [each for each in changes if each.node is changes[0].node][-1] if changes else None
+        changes = self.unfinished and [op for op in self.unfinished if not op.entry.is_probe]
+        return [op for op in changes if op.node is changes[0].node][-1] if changes else None
 
     @property
     def half_migration(self) -> tuple[NodeTally, NodeTally] | None:
@@ -272,7 +283,7 @@ class ResourceTally(msgspec.Struct, eq=False):
 
     @property
     def sources_to_stop(self) -> Sequence[NodeTally]:
-        return [source for source, _, each in self.migrations if each.owes_stop] if self.migrations else ()
+        return [source for source, _, migration in self.migrations if migration.owes_stop] if self.migrations else ()
 
     @property
     def role_limit(self) -> tuple[Role, str | None]:
@@ -285,18 +296,20 @@ class ResourceTally(msgspec.Struct, eq=False):
         return limit
 
     @property
+    def lowest_role(self) -> Role:
+        """The lowest role in which it is active."""
+        return Role.UNPROMOTED if self.slot.top.settings.promotable else Role.STARTED
+
+    @property
+    def is_bundled(self) -> bool:
+        """Whether it runs inside a bundle's container."""
+        return self.slot.number >= 0 and self.slot.top.parent is not None
+
+    @property
     def error_scope(self) -> Slot:
         """What an error of the agent bans: an anonymous clone as a whole, and otherwise the primitive."""
         top = self.slot.top
         return top if top.settings.kind is CLONE and not top.settings.unique else self.slot
-
-    def add_copy(self, node: NodeTally, role: Role) -> None:
-        self.role = max(self.role, role)
-        if node not in self.running_on:
-            self.running_on.append(node)
-            node.running.append(self)
-            if node.maintenance:
-                self.override(managed=False, maintenance=True)
 
     def override(self, **settings: object) -> None:
         self.settings = msgspec.structs.replace(self.settings, **settings)
@@ -326,14 +339,12 @@ class Tallies:
         self.failures: list[Record] = []
         self.in_flight: list[Record] = []
         self.expired_entries: set[Entry] = set()
-        self.old_entries: set[Entry] = set()  # They are past the failure timeout, even if they still count.
         self.bans: list[tuple[Slot, NodeTally | None, Fault]] = []
         self.cleanups: dict[tuple[ResourceTally, NodeTally], str] = {}
         self.expired_locks: list[tuple[ResourceTally, NodeTally]] = []
         self.unseen: list[tuple[ResourceTally, NodeTally, History, bool, bool]] = []
         self.begun_migrations: dict[ResourceTally, tuple[NodeTally, NodeTally, str]] = {}
         self.departures: list[tuple[Record, NodeTally]] = []  # Each unconfirmed `migrate_to`, with its target.
-        self.sound_copies: dict[tuple[ResourceTally, NodeTally], Role] = {}  # They give their nodes priority.
         self.data_free_ids = find_data_free_ids(inventory)
         self.follow_inventory()
         for replica in (replica for _, replicas in inventory.bundles.values() for replica in replicas):
