@@ -248,15 +248,9 @@ def _to_causes(plan: Schedule, rsc: Resource, reason: Reason) -> Iterator[Explai
     node = host.name
     kind, subject, score = cause_kind(reason.cause), reason.subject, reason.score
     if isinstance(subject, Colocation):
-        other_resource = subject.primary if stopped.is_within(rsc, subject.dependent) else subject.dependent
-        yield ExplainedCause(
-            kind=kind,
-            subject=subject.id,
-            resource=other_resource.id,
-            node=node,
-            score=score,
-            detail=None if subject.explicit else "implied",
-        )
+        other = subject.primary if stopped.is_within(rsc, subject.dependent) else subject.dependent
+        detail = None if subject.explicit else "implied"
+        yield ExplainedCause(kind=kind, subject=subject.id, resource=other.id, node=node, score=score, detail=detail)
     elif isinstance(subject, Resource):
         yield ExplainedCause(kind=kind, subject=subject.id, resource=subject.id, node=node, score=score)
     elif isinstance(subject, AddressTrouble):
@@ -274,50 +268,54 @@ def _to_causes(plan: Schedule, rsc: Resource, reason: Reason) -> Iterator[Explai
     elif reason.cause is Cause.STICKINESS:
         yield ExplainedCause(kind=kind, subject="resource-stickiness", resource=rsc.id, node=node, score=score)
     elif reason.cause is Cause.FAIL_COUNT:
-        failed_resource = cluster.resource_by_id.get(str(subject), rsc)
-        count = fail_count(failed_resource, host).count
-        cause = ExplainedCause(
-            kind=kind,
-            subject=f"fail-count-{fail_count_name(failed_resource)}",
-            resource=fail_count_name(failed_resource),
-            node=node,
-            score=score,
-        )
-        yield explanation.with_detail(
-            cause,
-            say("why.banned-by-failure", resource=fail_count_name(failed_resource))
-            if count >= INFINITY
-            else say("why.threshold", count=count, threshold=failed_resource.migration_threshold),
-        )
-        yield from explanation.newest_failures(explanation.resources_sharing_failures(failed_resource), reason.node)
-        yield from _retry_causes(cluster, failed_resource, host)
+        yield from _fail_count_causes(cluster, cluster.resource_by_id.get(str(subject), rsc), host, score)
     elif reason.cause is Cause.FAILURE:
-        parts, related_primitives = explanation.resources_sharing_failures(rsc), primitives(rsc.top)
-        failures = (
-            newest_failures(parts, reason.node)
-            or newest_failures(parts, None)
-            or newest_failures(related_primitives, reason.node)
-        )
-        yield from failures or [
+        yield from _related_failures(rsc, host) or [
             ExplainedCause(kind=kind, subject=str(subject), resource=rsc.id, node=node, score=score)
         ]
         yield from _retry_causes(cluster, rsc, host)
     elif reason.cause is Cause.LOCATION:
-        # not a configured constraint, so it comes from node-health-strategy
-        if explanation.find_constraint(cluster, str(subject)) is None:
-            detail = explanation.format_health_attributes(host)
-            yield ExplainedCause(
-                kind=cause_kind(Cause.HEALTH), subject=str(subject), node=node, score=score, detail=detail
-            )
-        else:
-            detail = explanation.format_rule_attributes(cluster, str(subject), host)
-            yield ExplainedCause(kind=kind, subject=str(subject), node=node, score=score, detail=detail)
+        yield _location_cause(cluster, str(subject), host, score)
     elif reason.cause is Cause.UTILIZATION:
         yield ExplainedCause(
             kind=kind, node=node, score=score, detail=explanation.format_capacity_shortage(plan, rsc, host)
         )
     else:
         yield ExplainedCause(kind=kind, subject=None if subject is None else str(subject), node=node, score=score)
+
+
+def _fail_count_causes(cluster: Cluster, rsc: Resource, node: Node, score: int) -> Iterator[ExplainedCause]:
+    name, count = fail_count_name(rsc), fail_count(rsc, node).count
+    cause = ExplainedCause(
+        kind=cause_kind(Cause.FAIL_COUNT), subject=f"fail-count-{name}", resource=name, node=node.name, score=score
+    )
+    yield explanation.with_detail(
+        cause,
+        say("why.banned-by-failure", resource=name)
+        if count >= INFINITY
+        else say("why.threshold", count=count, threshold=rsc.migration_threshold),
+    )
+    yield from newest_failures(explanation.resources_sharing_failures(rsc), node.index)
+    yield from _retry_causes(cluster, rsc, node)
+
+
+def _related_failures(rsc: Resource, node: Node) -> Sequence[ExplainedCause]:
+    """Return the resource's failures on the node, or else anywhere, or else those of its group or clone on the node."""
+    parts = explanation.resources_sharing_failures(rsc)
+    return (
+        newest_failures(parts, node.index)
+        or newest_failures(parts, None)
+        or newest_failures(primitives(rsc.top), node.index)
+    )
+
+
+def _location_cause(cluster: Cluster, constraint_id: str, node: Node, score: int) -> ExplainedCause:
+    """Return the cause for a location constraint. One that is not configured comes from `node-health-strategy`."""
+    if explanation.find_constraint(cluster, constraint_id) is not None:
+        cause, detail = Cause.LOCATION, explanation.format_rule_attributes(cluster, constraint_id, node)
+    else:
+        cause, detail = Cause.HEALTH, explanation.format_health_attributes(node)
+    return ExplainedCause(kind=cause_kind(cause), subject=constraint_id, node=node.name, score=score, detail=detail)
 
 
 def _node_state_causes(plan: Schedule, node: Node) -> Iterator[ExplainedCause]:

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 from contextlib import closing
 
 import msgspec
 from lxml import etree
 
 from quorate.core.scheduler import schedule
-from quorate.core.scheduler.cluster import Cluster, Requires
+from quorate.core.scheduler.cluster import Cluster, Message, Requires, Resource
 from quorate.core.scheduler.outcome import primitives
 from quorate.diagnosis.doctor import holds_harmless_services, unreachable_notes
 from quorate.model.dates.time import clamp_to_calendar
@@ -88,27 +89,11 @@ def format_explanation(
     """
     if any(wait.code == "scheduler" for wait in wait_reasons):
         if as_json:
-            return json.dumps(
-                {
-                    "resource": name,
-                    "primitives": [],
-                    "moves": [],
-                    "messages": [],
-                    "waiting": _wait_reasons_as_json(wait_reasons),
-                },
-                indent=2,
-            )
+            return json.dumps(_json_fields(name, [], [], [], wait_reasons), indent=2)
         return "\n".join([f"{name}: nothing can be planned for it", *(f"! {wait.text}" for wait in wait_reasons)])
     plan = schedule(root, now)
     cluster = plan.cluster
-    rsc = causes.find_resource_or_clone(cluster, name)
-    if rsc is None:
-        known_ids = ", ".join(sorted(top_level.id for top_level in cluster.resources)[:20]) or "none"
-        raise CommandFailed(Exit.NOSUCH, f"there is no resource '{name}'; there are: {known_ids}")
-    if node is not None and node not in cluster.node_by_name:
-        raise CommandFailed(
-            Exit.NOSUCH, f"there is no node '{node}'; there are: {', '.join(sorted(cluster.node_by_name))}"
-        )
+    rsc = _find_subject(cluster, name, node)
     explanations = [causes.explain_placement(plan, part) for part in primitives(rsc)]
     moves = trials.find_moves(plan, rsc, explanations, now, node)
     for explanation in explanations:
@@ -117,40 +102,51 @@ def format_explanation(
     advice = [in_words(message) for message in drbd.ways_out(plan, rsc, inspect_drbd)]
     address_notes = [in_words(message) for message in unreachable_notes(cluster, rsc)]
     if as_json:
-        explanation_dicts = [msgspec.to_builtins(explanation_for_programs(explanation)) for explanation in explanations]
-        if node is not None:
-            for explanation in explanation_dicts:
-                explanation["nodes"] = [
-                    rating for rating in explanation["nodes"] if rating["node"] == node or rating["verdict"] == "chosen"
-                ]
-        return json.dumps(
-            {
-                "resource": name,
-                "primitives": explanation_dicts,
-                "moves": [msgspec.to_builtins(move) for move in moves_for_programs(moves)],
-                "messages": [f"{message.level}: {message.text}" for message in plan.messages],
-                "waiting": _wait_reasons_as_json(wait_reasons),
-            }
-            | ({"advice": [line.strip() for line in advice]} if advice else {})
-            | ({"unreachable": address_notes} if address_notes else {}),
-            indent=2,
+        fields = _json_fields(
+            name, [_limit_to_node(part, node) for part in explanations], moves, plan.messages, wait_reasons
         )
-    advice_lines = ["", "What to do about DRBD:", *(f"  {line}" for line in advice)] if advice else []
-    return "\n".join(
-        map(
-            escape_one_line,
-            [
-                *text.format_lines(name, explanations, moves, node),
-                *advice_lines,
-                *(f"! {note}" for note in address_notes),
-                *(f"! {wait.text}" for wait in wait_reasons),
-            ],
-        )
-    )
+        notes = {"advice": [line.strip() for line in advice], "unreachable": address_notes}
+        return json.dumps(fields | {key: lines for key, lines in notes.items() if lines}, indent=2)
+    lines = list(text.format_lines(name, explanations, moves, node))
+    if advice:
+        lines += ["", "What to do about DRBD:", *(f"  {line}" for line in advice)]
+    lines += [f"! {note}" for note in (*address_notes, *(wait.text for wait in wait_reasons))]
+    return "\n".join(map(escape_one_line, lines))
 
 
-def _wait_reasons_as_json(wait_reasons: tuple[protocol.WaitReason, ...]) -> list[object]:
-    return [msgspec.to_builtins(wait) for wait in wait_reasons]
+def _find_subject(cluster: Cluster, name: str, node: str | None) -> Resource:
+    """Return the resource to explain. Raises CommandFailed(NOSUCH) if it or the node is unknown."""
+    rsc = causes.find_resource_or_clone(cluster, name)
+    if rsc is None:
+        known_ids = ", ".join(sorted(top_level.id for top_level in cluster.resources)[:20]) or "none"
+        raise CommandFailed(Exit.NOSUCH, f"there is no resource '{name}'; there are: {known_ids}")
+    if node is not None and node not in cluster.node_by_name:
+        raise CommandFailed(
+            Exit.NOSUCH, f"there is no node '{node}'; there are: {', '.join(sorted(cluster.node_by_name))}"
+        )
+    return rsc
+
+
+def _limit_to_node(explanation: causes.Explanation, node: str | None) -> causes.Explanation:
+    """Return the explanation with the ratings of only this node and the chosen one. None keeps all."""
+    ratings = [rating for rating in explanation.nodes if node in (None, rating.node) or rating.verdict == "chosen"]
+    return msgspec.structs.replace(explanation, nodes=ratings)
+
+
+def _json_fields(
+    name: str,
+    explanations: list[causes.Explanation],
+    moves: list[trials.Trial],
+    messages: Sequence[Message],
+    wait_reasons: tuple[protocol.WaitReason, ...],
+) -> dict[str, object]:
+    return {
+        "resource": name,
+        "primitives": [msgspec.to_builtins(explanation_for_programs(explanation)) for explanation in explanations],
+        "moves": msgspec.to_builtins(moves_for_programs(moves)),
+        "messages": [f"{message.level}: {message.text}" for message in messages],
+        "waiting": msgspec.to_builtins(wait_reasons),
+    }
 
 
 def is_start_delayed_by_wait(

@@ -19,6 +19,7 @@ from quorate.core.scheduler.outcome import (
 )
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.model.addresses.reports import AddressTrouble
+from quorate.model.cib.resolved import META
 from quorate.model.options.cluster import REFUSED, TWO_NODE_DEFENCE_OPTION
 from quorate.model.values import INFINITY, is_true
 
@@ -29,11 +30,18 @@ from .explanation import FAILURE, ExplainedCause, Explanation, cause_kind, fenci
 _FAILURE_SETTINGS = ("on-fail=stop", "reconnect_interval")
 
 
+def option_owner(rsc: Resource, option: str) -> Resource:
+    """Return the resource or ancestor on which a meta attribute is written. For a default, return the outermost."""
+    while rsc.parent is not None and option in rsc.parent.meta and option not in rsc.definition.own_values(META):
+        rsc = rsc.parent
+    return rsc
+
+
 def disabling_resource(rsc: Resource) -> Resource | None:
     """Return the resource or enclosing resource whose target-role keeps `rsc` stopped, if there is one."""
     return next(
         (
-            current
+            option_owner(current, "target-role")
             for current in lineage_of(rsc)
             if current.target_role is Role.STOPPED and current.meta.get("target-role")
         ),
@@ -307,9 +315,13 @@ def why_unmanaged(cluster: Cluster, rsc: Resource) -> ExplainedCause | None:
         node = next((node.name for node in rsc.running_on if node.maintenance), None)
         if node is not None:
             return ExplainedCause(kind=cause_kind(Cause.MAINTENANCE), subject="maintenance", node=node)
-        return ExplainedCause(kind=cause_kind(Cause.UNMANAGED), subject="maintenance", resource=rsc.id)
+        return ExplainedCause(
+            kind=cause_kind(Cause.UNMANAGED), subject="maintenance", resource=option_owner(rsc, "maintenance").id
+        )
     if not rsc.removed and not is_true(rsc.meta.get("is-managed", "true")):
-        return ExplainedCause(kind=cause_kind(Cause.UNMANAGED), subject="is-managed", resource=rsc.id)
+        return ExplainedCause(
+            kind=cause_kind(Cause.UNMANAGED), subject="is-managed", resource=option_owner(rsc, "is-managed").id
+        )
     return None
 
 

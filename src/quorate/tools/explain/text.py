@@ -125,6 +125,21 @@ def cause_message(cause: ExplainedCause) -> Sentence:
     detail: LocalizedText = say("reasons.detail", text=detail_text) if detail_text else ""
     if (cause.kind == "address" or cause.kind.startswith(drbd.CAUSE_KIND_PREFIX)) and isinstance(detail_text, Sentence):
         return detail_text
+    return (
+        _score_message(cause, score_text, detail_text, detail)
+        or _failure_message(cause, detail_text, detail)
+        or _requirement_message(cause, detail_text)
+        or _node_message(cause.kind, node, subject, detail)
+        or _resource_message(cause, subject, resource, score_text, detail)
+        or say("why.other", text=f"{cause.kind}{' ' + subject if subject else ''}{score_text}{in_words(detail)}")
+    )
+
+
+def _score_message(
+    cause: ExplainedCause, score_text: str, detail_text: LocalizedText, detail: LocalizedText
+) -> Sentence | None:
+    """Return the message for a cause that rates or excludes nodes, or None for other kinds."""
+    subject, resource, node = cause.subject or "", cause.resource or "", cause.node or ""
     match cause.kind:
         case "location" if detail_text:
             return say("why.attribute", detail=detail_text, node=node, subject=subject, points=score_text)
@@ -133,21 +148,58 @@ def cause_message(cause: ExplainedCause) -> Sentence:
             return say("why.health", node=node, value=value, subject=subject, points=score_text)
         case "location":
             return say("why.location", subject=subject, points=score_text)
-        # an implicit colocation, such as between the members of a group
-        case "colocation" if detail_text == "implied":
+        case "colocation" if detail_text == "implied":  # For example, between the members of a group.
             return say("why.together", resource=resource, points=score_text)
         case "colocation":
             return say("why.colocation", subject=subject, resource=resource, points=score_text)
         case "stickiness":
             return say("why.stickiness", subject=subject, resource=resource, points=score_text)
+        case "best":
+            return say("why.best", node=node, points=score_text)
+        case "asymmetric":
+            return say("why.asymmetric", subject=subject)
+        case "utilization":
+            return say("why.utilization", detail=detail)
+        case "promotion":
+            return say("why.promotion", points=score_text)
+        case "no-node":
+            return say("why.no-node")
+        case "forbidden":
+            return say("why.forbidden", resource=resource, subject=subject)
+    return None
+
+
+def _failure_message(cause: ExplainedCause, detail_text: LocalizedText, detail: LocalizedText) -> Sentence | None:
+    """Return the message for a failure or its consequence, or None for other kinds."""
+    subject, resource, node = cause.subject or "", cause.resource or "", cause.node or ""
+    match cause.kind:
         case "fail-count" if isinstance(detail_text, Sentence) and detail_text.code == "why.banned-by-failure":
             return say("why.fail-count", subject=subject, detail=detail) if cause.is_former else detail_text
         case "fail-count":
             return say("why.fail-count", subject=subject, detail=detail)
         case "failure":
             return say("why.failure", subject=_operation_name(subject), node=node, detail=detail)
-        case "best":
-            return say("why.best", node=node, points=score_text)
+        case "service-down":
+            return say("healing.service-down", resource=resource, node=node)
+        case "service-unstable":
+            return say("healing.service-unstable", resource=resource, node=node)
+        case "retry" if isinstance(cause.localized_detail, Sentence):
+            return cause.localized_detail
+        case "failed" if cause.underlying_cause is not None:
+            return say("why.failed", resource=resource, cause=cause_message(cause.underlying_cause))
+        case "on-fail":
+            return say(
+                "why.reconnect" if subject == "reconnect_interval" else "why.on-fail",
+                subject=subject,
+                resource=resource,
+            )
+    return None
+
+
+def _requirement_message(cause: ExplainedCause, detail_text: LocalizedText) -> Sentence | None:
+    """Return the message for an unmet requirement of a start, or None for other kinds."""
+    subject, resource = cause.subject or "", cause.resource or ""
+    match cause.kind:
         case "fencing":
             return say("why.fencing", detail=detail_text, subject=subject)
         case "undefended":  # a two-node cluster has no protection against split brain
@@ -158,20 +210,6 @@ def cause_message(cause: ExplainedCause) -> Sentence:
             return say("why.ticket", resource=resource, detail=detail_text, subject=subject)
         case "option":
             return say("why.cluster-nodes-only") if subject == "remote-node" else say("why.option", subject=subject)
-        case "asymmetric":
-            return say("why.asymmetric", subject=subject)
-        case "utilization":
-            return say("why.utilization", detail=detail)
-        case "promotion":
-            return say("why.promotion", points=score_text)
-        case "service-down":
-            return say("healing.service-down", resource=resource, node=node)
-        case "service-unstable":
-            return say("healing.service-unstable", resource=resource, node=node)
-        case "retry" if isinstance(cause.localized_detail, Sentence):
-            return cause.localized_detail
-        case "no-node":
-            return say("why.no-node")
         case "waiting":
             return say("why.waiting")
         case "unsupported":
@@ -180,22 +218,7 @@ def cause_message(cause: ExplainedCause) -> Sentence:
             return say("why.connection", resource=resource)
         case "needs" if cause.underlying_cause is not None:
             return say("why.needs", resource=resource, cause=cause_message(cause.underlying_cause))
-        case "failed" if cause.underlying_cause is not None:
-            return say("why.failed", resource=resource, cause=cause_message(cause.underlying_cause))
-        case "forbidden":
-            return say("why.forbidden", resource=resource, subject=subject)
-        case "on-fail":
-            return say(
-                "why.reconnect" if subject == "reconnect_interval" else "why.on-fail",
-                subject=subject,
-                resource=resource,
-            )
-    message = _node_message(cause.kind, node, subject, detail) or _resource_message(
-        cause, subject, resource, score_text, detail
-    )
-    return message or say(
-        "why.other", text=f"{cause.kind}{' ' + subject if subject else ''}{score_text}{in_words(detail)}"
-    )
+    return None
 
 
 def _operation_name(key: str) -> LocalizedText:

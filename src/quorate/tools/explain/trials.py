@@ -279,9 +279,23 @@ def _candidate_changes(plan: Schedule, rsc: Resource, explanations: list[Explana
 def _changes_for_cause(
     cluster: Cluster, rsc: Resource, cause: ExplainedCause, node: str | None, dependencies: list[Resource]
 ) -> Iterator[_CandidateChange]:
-    """Yield the changes that remove one cause.
+    """Yield the changes that remove one cause."""
+    if cause.kind in ("location", "colocation", "ordering", "ticket"):
+        yield from _constraint_changes(cluster, cause, node, dependencies)
+    elif cause.kind in FAILURE_KINDS and node is not None:
+        yield from _cleanup_change(cluster, rsc, cause, node)
+    elif (
+        change := _resource_change(cluster, rsc, cause) or _node_change(cluster, cause, node) or _cluster_change(cause)
+    ):
+        yield change
 
-    `dependencies` are the resources that `rsc` needs and that do not run. Suppose that a constraint ties `rsc` to
+
+def _constraint_changes(
+    cluster: Cluster, cause: ExplainedCause, node: str | None, dependencies: list[Resource]
+) -> Iterator[_CandidateChange]:
+    """Yield the changes that satisfy or remove the constraint behind a cause.
+
+    `dependencies` are the resources that the explained one needs and that do not run. A constraint may tie it to
     another resource that does not run. If that resource is disabled, enabling it is tried before removing the
     constraint. If it has failed, removing the constraint is not suggested.
 
@@ -294,21 +308,10 @@ def _changes_for_cause(
         stopped_resource = stopped.disabling_resource(other)
         if stopped_resource is not None:
             yield _meta_change(stopped_resource, "target-role", "Started")
-    if kind == "health" and node is not None and cause.detail:
+    if kind == "location" and node is not None and cause.detail and subject is not None:
+        remedy = f"see why: {cause.detail}"
         yield _CandidateChange(
-            "attribute",
-            cause.detail,
-            node,
-            f"see why: {cause.detail}",
-            lambda root: changes.clear_health_attributes(root, node),
-        )
-    elif kind == "location" and node is not None and cause.detail and subject is not None:
-        yield _CandidateChange(
-            "attribute",
-            cause.detail,
-            node,
-            f"see why: {cause.detail}",
-            lambda root: changes.exempt_node(root, subject, node),
+            "attribute", cause.detail, node, remedy, lambda root: changes.exempt_node(root, subject, node)
         )
     elif kind == "ticket" and other_id is not None:
         flags = "--activate" if cause.detail == "in standby" else "--grant --force"
@@ -316,72 +319,78 @@ def _changes_for_cause(
         yield _CandidateChange(
             "ticket-granted", other_id, None, remedy, lambda root: changes.grant_ticket(root, other_id)
         )
-    elif kind in ("location", "colocation", "ordering") and subject is not None:
+    elif kind != "ticket" and subject is not None:
         is_due_to_failed_dependency = kind != "location" and stopped_resource is None and bool(dependencies)
         element = None if is_due_to_failed_dependency else find_constraint(cluster, subject)
         if element is not None and not is_fence_ban(element):
+            remedy = _format_removal(element, subject)
             yield _CandidateChange(
-                "constraint-removed",
-                subject,
-                None,
-                _format_removal(element, subject),
-                lambda root: changes.remove_constraint(root, subject),
+                "constraint-removed", subject, None, remedy, lambda root: changes.remove_constraint(root, subject)
             )
-    elif kind == "stickiness":
-        yield _meta_change(rsc, "resource-stickiness", "0")
-    elif kind in FAILURE_KINDS and node is not None:
-        yield from _cleanup_change(cluster, rsc, cause, node)
-    elif kind == "target-role":
-        yield _meta_change(cluster.resource_by_id.get(other_id or "", rsc), "target-role", "Started")
-    elif kind == "unmanaged":
-        yield _meta_change(
-            cluster.resource_by_id.get(other_id or "", rsc),
-            subject or "is-managed",
-            "false" if subject == "maintenance" else "true",
-        )
-    elif kind == "clone-limit" and subject == "clone-max" and other_id is not None:
-        yield _meta_change(cluster.resource_by_id.get(other_id, rsc), "clone-max", str(len(cluster.nodes)))
-    elif kind == "standby" and node is not None:
-        yield _CandidateChange(
-            "not-standby", "standby", node, f"crm_standby -N {node} -v off", changes.standby_edit(node, False)
-        )
-    elif kind == "maintenance" and subject == "maintenance-mode" or kind == "option" and subject is not None:
-        yield _CandidateChange(
-            "option",
-            f"{subject}=false",
-            None,
-            f"crm_attribute -n {subject} -v false",
-            lambda root: changes.set_cluster_option(root, subject or "", "false"),
-        )
-    elif kind == "node-offline" and node is not None:
-        yield _CandidateChange(
-            "node-online",
-            "node",
-            node,
-            f"start the cluster on {node}",
-            lambda root: changes.mark_online(cluster, root, node),
-        )
-    elif kind == "quorum":
-        yield _CandidateChange(
-            "quorum", "have-quorum", None, "bring back enough nodes", lambda root: root.set("have-quorum", "1")
-        )
-    # The resource is not started because this two-node cluster has no protection against split brain.
-    elif kind == "undefended" and subject is not None:
-        yield _CandidateChange(
-            "option",
-            f"{subject}={ACCEPTED}",
-            None,
-            f"configure fencing or an arbiter; or accept that it may run twice: crm_attribute -n {subject} -v {ACCEPTED}",
-            lambda root: changes.set_cluster_option(root, subject or "", ACCEPTED),
-        )
-    elif kind == "fencing" and subject is not None:
-        yield _CandidateChange(
-            "fencing-device",
-            "fencing",
-            None,
-            "configure a fencing device: `quorate doctor` shows how",
-            changes.add_fence_device,
-        )
+
+
+def _resource_change(cluster: Cluster, rsc: Resource, cause: ExplainedCause) -> _CandidateChange | None:
+    """Return the change for a cause that lies in a meta attribute."""
+    named = cluster.resource_by_id.get(cause.resource or "", rsc)
+    match cause.kind:
+        case "stickiness":
+            return _meta_change(rsc, "resource-stickiness", "0")
+        case "target-role":
+            return _meta_change(stopped.option_owner(named, "target-role"), "target-role", "Started")
+        case "unmanaged":
+            option = cause.subject or "is-managed"
+            return _meta_change(
+                stopped.option_owner(named, option), option, "false" if option == "maintenance" else "true"
+            )
+        case "clone-limit" if cause.subject == "clone-max" and cause.resource is not None:
+            return _meta_change(named, "clone-max", str(len(cluster.nodes)))
+    return None
+
+
+def _node_change(cluster: Cluster, cause: ExplainedCause, node: str | None) -> _CandidateChange | None:
+    """Return the change for a cause that lies in a node's state."""
+    if node is None:
+        return None
+    match cause.kind:
+        case "health" if cause.detail:
+            remedy = f"see why: {cause.detail}"
+            return _CandidateChange(
+                "attribute", cause.detail, node, remedy, lambda root: changes.clear_health_attributes(root, node)
+            )
+        case "standby":
+            remedy = f"crm_standby -N {node} -v off"
+            return _CandidateChange("not-standby", "standby", node, remedy, changes.standby_edit(node, False))
+        case "node-offline":
+            remedy = f"start the cluster on {node}"
+            return _CandidateChange(
+                "node-online", "node", node, remedy, lambda root: changes.mark_online(cluster, root, node)
+            )
+    return None
+
+
+def _cluster_change(cause: ExplainedCause) -> _CandidateChange | None:
+    """Return the change for a cause that concerns the whole cluster."""
+    match cause.kind, cause.subject:
+        case ("option", str(option)) | ("maintenance", "maintenance-mode" as option):
+            return _option_change(option, "false")
+        case "undefended", str(option):  # A two-node cluster has no protection against split brain.
+            return _option_change(
+                option, ACCEPTED, "configure fencing or an arbiter; or accept that it may run twice: "
+            )
+        case "quorum", _:
+            remedy = "bring back enough nodes"
+            return _CandidateChange("quorum", "have-quorum", None, remedy, lambda root: root.set("have-quorum", "1"))
+        case "fencing", str():
+            remedy = "configure a fencing device: `quorate doctor` shows how"
+            return _CandidateChange("fencing-device", "fencing", None, remedy, changes.add_fence_device)
+    return None
+
+
+def _option_change(name: str, value: str, preface: str = "") -> _CandidateChange:
+    remedy = f"{preface}crm_attribute -n {name} -v {value}"
+    return _CandidateChange(
+        "option", f"{name}={value}", None, remedy, lambda root: changes.set_cluster_option(root, name, value)
+    )
 
 
 def _format_removal(element: etree._Element, constraint_id: str) -> str:
@@ -423,9 +432,10 @@ def _cleanup_change(
 
 
 def _meta_change(rsc: Resource, name: str, value: str) -> _CandidateChange:
-    remedy = f"crm_resource -r {rsc.id} --meta -p {name} -v {value}"
+    configured_id = rsc.definition.id  # An instance has no settings of its own.
+    remedy = f"crm_resource -r {configured_id} --meta -p {name} -v {value}"
     return _CandidateChange(
-        "meta", f"{name}={value} of {rsc.id}", None, remedy, changes.meta_attribute_edit(rsc, name, value)
+        "meta", f"{name}={value} of {configured_id}", None, remedy, changes.meta_attribute_edit(rsc, name, value)
     )
 
 

@@ -196,3 +196,16 @@ def test_a_node_that_only_the_rest_of_its_group_keeps_it_from_is_not_called_impo
     assert "n2: not possible, score -INFINITY\n    - colocated with a" in told(
         scenario(f'<group id="g">{primitive("a")}{primitive("b")}</group>'), "b"
     )
+
+
+@pytest.mark.parametrize("owner", ["c", "g", "dlm"])
+@pytest.mark.parametrize(
+    ("option", "value", "remedy"),
+    [("target-role", "Stopped", "Started"), ("is-managed", "false", "true"), ("maintenance", "true", "false")],
+)
+def test_an_inherited_setting_is_changed_where_it_is_written(owner: str, option: str, value: str, remedy: str) -> None:
+    sets = {"c": "", "g": "", "dlm": "", owner: meta(owner, **{option: value})}
+    root = scenario(
+        f'<clone id="c">{sets["c"]}<group id="g">{sets["g"]}{primitive("dlm", sets["dlm"])}</group></clone>'
+    )
+    assert remedies(root, "dlm") == [(f"crm_resource -r {owner} --meta -p {option} -v {remedy}", ("n1", "n2"))]
