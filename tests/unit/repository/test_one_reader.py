@@ -44,7 +44,7 @@ FILES_BY_REASON = {
     """,
     "reads cluster options or node attributes": """
         cli/history.py core/manager/clients/promise_status.py core/quorum/agreement.py core/remotes/rights.py
-        model/cib/acl_changes.py model/options/reading.py model/cib/private.py model/cib/status.py
+        model/cib/acl_changes.py model/options/reading.py model/cib/private.py model/cib/status/attributes.py
         model/fencing/stored_times.py migration/core/configuration.py peer_requests/visitors/console_socket.py
         core/incidents/entries.py tools/shell/levels/configure_load.py tools/shell/levels/node.py
         core/replication/provisional_scope.py core/replication/agent_attributes.py
@@ -59,7 +59,7 @@ FILES_BY_REASON = {
     """,
     "must get the same result as a node with an earlier release": """
         core/fencing/last_owners.py core/quorum/stop_timeouts.py model/cib/holdings.py
-        supervisor/preconditions/former_reading.py
+        supervisor/preconditions/former_reading.py model/cib/status/fail_counts.py
     """,
 }
 

@@ -86,6 +86,7 @@ def test_an_attribute_of_one_node_is_not_looked_for_node_by_node(
         lookups.append(name)
         return usual(cib, name)
 
-    monkeypatch.setattr(status, "find_node_state", counted)
+    for module in (status, status.actions, status.attributes, status.histories, status.nodes):
+        monkeypatch.setattr(module, "find_node_state", counted)
     assert put(alone, "pingd", "1000") == 0
     assert value(alone, "pingd") == ["1000"] and 0 < len(lookups) < 25

@@ -1,0 +1,102 @@
+"""Count failed operations in the transient attributes `fail-count-*` and `last-failure-*`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from quorate.model.dates.time import parse_interval_ms
+from quorate.model.options import operation_option_value
+from quorate.model.return_codes import (
+    OCF_REFUSED,
+)
+
+from ..document import Cib, Element
+from ..options import options_at
+from .attributes import get_attribute, set_attribute
+from .records import (
+    effective_rc,
+    is_failed_result,
+)
+
+if TYPE_CHECKING:
+    from quorate.model.entries import ActionResult
+
+
+INFINITY = 1_000_000
+
+
+def increment_fail_count(cib: Cib, result: ActionResult) -> bool:
+    """Increment the fail count of a failed operation, as Pacemaker's controller does.
+
+    Recurring operations, promote and demote add one. A start adds one, or sets INFINITY with start-failure-is-fatal. A
+    stop sets INFINITY. Probes, migrations, reloads and operations with on-fail=ignore do not count.
+    """
+    if result.rc == OCF_REFUSED or not is_failed_result(effective_rc(result.rc), result.status, result.key):
+        return False
+    is_fatal = False
+    if result.operation == "start" and not result.interval_ms:
+        # Evaluated at the result's time, so every replica agrees.
+        is_fatal = options_at(cib, result.changed_at).start_failure_is_fatal
+    elif result.operation == "stop":
+        is_fatal = True
+    elif not result.interval_ms and result.operation not in ("promote", "demote", "asyncmon"):
+        return False
+    if operation_option_value("on-fail", _configured_on_fail(cib, result)) == "ignore":
+        return False
+    suffix = failure_suffix(result.resource, result.operation, result.interval_ms)
+    count = INFINITY if is_fatal else _parse_score(get_attribute(cib, result.node, f"fail-count-{suffix}")) + 1
+    # The failure dates from the end of the operation.
+    failed_at = str((result.started_at or result.changed_at) + result.execution_ms // 1000)
+    changed = set_attribute(cib, result.node, f"fail-count-{suffix}", _format_score(count))
+    return set_attribute(cib, result.node, f"last-failure-{suffix}", failed_at) or changed
+
+
+def failure_suffix(resource: str, operation: str, interval_ms: int) -> str:
+    return f"{resource}#{operation}_{interval_ms}"
+
+
+def _parse_score(text: str | None) -> int:
+    if not text:
+        return 0
+    if text.lstrip("+").upper() == "INFINITY":
+        return INFINITY
+    try:
+        return int(text)
+    except ValueError:
+        return 0
+
+
+def _format_score(score: int) -> str:
+    return "INFINITY" if score >= INFINITY else str(score)
+
+
+def _configured_on_fail(cib: Cib, result: ActionResult) -> str | None:
+    """Return the configured on-fail of an operation: its own, or else its template's, or else the operation default."""
+    primitive = _configured_primitive(cib, result.resource)
+    while primitive is not None:
+        for operation in primitive.iterfind("operations/op"):
+            if operation.get("name") == result.operation and _has_interval(operation, result.interval_ms):
+                value = operation.get("on-fail") or _pair_value(operation.iterfind("meta_attributes/nvpair"), "on-fail")
+                if value is not None:
+                    return value
+        template = primitive.get("template")
+        primitive = cib.find_id(template) if template else None
+    defaults = cib.section("op_defaults")
+    return None if defaults is None else _pair_value(defaults.iterfind("meta_attributes/nvpair"), "on-fail")
+
+
+def _configured_primitive(cib: Cib, resource: str) -> Element | None:
+    element = next(iter(cib.ids().get(resource) or cib.ids().get(resource.rpartition(":")[0]) or ()), None)
+    return element if element is not None and element.tag == "primitive" else None
+
+
+def _pair_value(pairs: Iterator[Element], name: str) -> str | None:
+    return next((pair.get("value") for pair in pairs if pair.get("name") == name), None)
+
+
+def _has_interval(operation: Element, interval_ms: int) -> bool:
+    try:
+        return parse_interval_ms(operation.get("interval"), 0) == interval_ms
+    except ValueError:
+        return False
