@@ -430,6 +430,8 @@ def is_result_acceptable(
     if result.agent_class == "stonith" or is_connection(result) or not _is_within_limits(result):
         # The result of a connection resource would claim that another remote node has joined or left.
         return False
+    if not _fits_in_xml(result):
+        return False
     if (request := pending_actions.get(result.key)) is not None:
         return (request.node, request.resource) == (node, result.resource)
     return _has_history(cib, node, result.resource)
@@ -440,6 +442,12 @@ def _has_history(cib: Cib, node: str, resource: str) -> bool:
     histories = state.iterfind("lrm/lrm_resources/lrm_resource") if state is not None else ()
     name = resource.partition(":")[0]  # Clone instances may have been renumbered.
     return any(history.get("id", "").partition(":")[0] == name for history in histories)
+
+
+def _fits_in_xml(result: entries.ActionResult) -> bool:
+    """Return whether XML can hold the names and digests of a result. What the agent printed is cleaned when stored."""
+    values = (getattr(result, name) for name in result.__struct_fields__ if name not in ("reason", "output"))
+    return all(status.xml_text(value) == value for value in values if isinstance(value, str))
 
 
 def _is_within_limits(result: entries.ActionResult) -> bool:

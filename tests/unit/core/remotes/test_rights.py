@@ -165,6 +165,15 @@ def test_results_with_unusable_values_are_rejected(node: ManagerRig, odd: dict[s
     assert not rights.is_result_acceptable(node.manager.state.cib, {}, "far", msgspec.structs.replace(outcome, **odd))
 
 
+@pytest.mark.parametrize(
+    "field", ["digest", "secure_digest", "restart_parameters", "agent", "operation", "reason", "output"]
+)
+def test_only_what_the_agent_printed_may_have_a_control_character(node: ManagerRig, field: str) -> None:  # noqa: F811
+    """Any other would leave a half-written record on every member."""
+    outcome = msgspec.structs.replace(result("db:0", "monitor", "far"), **{field: "a\x01"})
+    assert rights.is_result_acceptable(node.manager.state.cib, {}, "far", outcome) == (field in ("reason", "output"))
+
+
 def test_the_ids_of_its_attributes_count_too(node: ManagerRig) -> None:  # noqa: F811
     """The id of the set is part of the id of each attribute."""
     ask(node, msgspec.structs.replace(attribute("first", "far"), set_id="s" * 5_000))
