@@ -111,6 +111,7 @@ PLAIN_TURNS = 21  # The second node of a fence race skips no turn for a new link
 SOLE_DISK = 21  # The only working disk of a pair stores the attributes of agents.
 NODE_CORES = 21  # The status section records the CPU cores of each node.
 LATE_REMOTE_RESULTS = 21  # An action that fails because its remote node has been fenced is not recorded.
+RESOLVED_ON_FAIL = 21  # Rules, scores and references decide whether `on-fail=ignore` keeps a failure from counting.
 CRASH_LOOPS = 21  # The status section counts crashes, and a start may fail after its success.
 # The newest rule version that this release supports. Each shared setting has a rule version too.
 RULES = max(STACK_NAME, *(key.rules for key in SHARED_KEYS.values()))

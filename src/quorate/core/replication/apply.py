@@ -458,7 +458,7 @@ def _apply_action_result(state: ReplicatedState, entry: entries.ActionResult, ru
     # (`marks`): that failure is erased once the agent gives a definite result.
     is_in_burst = rules.version >= entries.PATIENCE and entry.event is not msgspec.UNSET and entry.event.is_repeat
     if changed and not is_repeated_failure and not marks and not is_in_burst:
-        status.increment_fail_count(state.cib, entry)
+        status.increment_fail_count(state.cib, entry, resolves_on_fail=rules.version >= entries.RESOLVED_ON_FAIL)
     if changed and entry.operation == "start" and rules.version >= entries.CRASH_LOOPS:
         crash_loops.update_waivable_ban(state.cib, entry)
     if is_connect_result(entry):

@@ -23,9 +23,7 @@ from ..document import Cib, Element, detach
 from ..status_marks import is_awaiting_probe, mark_awaiting_probe
 from .elements import xml_text
 from .histories import ensure_history, find_history
-from .nodes import (
-    find_node_state,
-)
+from .nodes import find_node_state
 from .records import (
     FEATURE_SET,
     MIGRATIONS,

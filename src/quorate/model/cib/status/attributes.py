@@ -10,10 +10,7 @@ from quorate.model.posix import PatternError, compile_pattern
 
 from ..document import Cib, Element
 from .elements import compile_query, set_if_changed, xml_text
-from .nodes import (
-    ensure_node_state,
-    find_node_state,
-)
+from .nodes import ensure_node_state, find_node_state
 
 SET_TYPES = ("instance_attributes", "utilization")
 _pair_by_name = compile_query("transient_attributes/*[local-name()=$set]/nvpair[@name=$name]")

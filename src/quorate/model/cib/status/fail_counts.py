@@ -7,17 +7,13 @@ from typing import TYPE_CHECKING
 
 from quorate.model.dates.time import parse_interval_ms
 from quorate.model.options import operation_option_value
-from quorate.model.return_codes import (
-    OCF_REFUSED,
-)
+from quorate.model.return_codes import OCF_REFUSED
 
 from ..document import Cib, Element
 from ..options import options_at
+from ..resolved import resolved
 from .attributes import get_attribute, set_attribute
-from .records import (
-    effective_rc,
-    is_failed_result,
-)
+from .records import effective_rc, is_failed_result
 
 if TYPE_CHECKING:
     from quorate.model.entries import ActionResult
@@ -26,11 +22,12 @@ if TYPE_CHECKING:
 INFINITY = 1_000_000
 
 
-def increment_fail_count(cib: Cib, result: ActionResult) -> bool:
-    """Increment the fail count of a failed operation, as Pacemaker's controller does.
+def increment_fail_count(cib: Cib, result: ActionResult, *, resolves_on_fail: bool = True) -> bool:
+    """Increment the fail count of a failed operation.
 
     Recurring operations, promote and demote add one. A start adds one, or sets INFINITY with start-failure-is-fatal. A
     stop sets INFINITY. Probes, migrations, reloads and operations with on-fail=ignore do not count.
+    `resolves_on_fail` is false while a member is older than the rule version `RESOLVED_ON_FAIL`.
     """
     if result.rc == OCF_REFUSED or not is_failed_result(effective_rc(result.rc), result.status, result.key):
         return False
@@ -42,7 +39,8 @@ def increment_fail_count(cib: Cib, result: ActionResult) -> bool:
         is_fatal = True
     elif not result.interval_ms and result.operation not in ("promote", "demote", "asyncmon"):
         return False
-    if operation_option_value("on-fail", _configured_on_fail(cib, result)) == "ignore":
+    on_fail = _effective_on_fail(cib, result) if resolves_on_fail else _former_on_fail(cib, result)
+    if operation_option_value("on-fail", on_fail) == "ignore":
         return False
     suffix = failure_suffix(result.resource, result.operation, result.interval_ms)
     count = INFINITY if is_fatal else _parse_score(get_attribute(cib, result.node, f"fail-count-{suffix}")) + 1
@@ -71,8 +69,15 @@ def _format_score(score: int) -> str:
     return "INFINITY" if score >= INFINITY else str(score)
 
 
-def _configured_on_fail(cib: Cib, result: ActionResult) -> str | None:
-    """Return the configured on-fail of an operation: its own, or else its template's, or else the operation default."""
+def _effective_on_fail(cib: Cib, result: ActionResult) -> str | None:
+    """Return the operation's `on-fail`. Date rules are evaluated at the result's time in UTC, so every replica agrees."""
+    resolver = resolved(cib, result.changed_at)
+    resource = resolver.find(result.resource) or resolver.unconfigured_resource()
+    return resource.operation_meta(result.operation, result.interval_ms).get("on-fail")
+
+
+def _former_on_fail(cib: Cib, result: ActionResult) -> str | None:
+    """Return the `on-fail` as 0.3.0 reads it: without regard to rules, scores and references."""
     primitive = _configured_primitive(cib, result.resource)
     while primitive is not None:
         for operation in primitive.iterfind("operations/op"):

@@ -7,10 +7,7 @@ from lxml import etree
 from ..document import Cib, Element, detach
 from ..status_marks import clear_sought
 from .elements import compile_query, set_if_changed
-from .nodes import (
-    ensure_node_state,
-    find_node_state,
-)
+from .nodes import ensure_node_state, find_node_state
 
 HISTORY_CACHE_SIZE_MAX = 20_000
 
