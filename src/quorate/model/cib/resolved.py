@@ -23,7 +23,7 @@ from quorate.model.options import read_options
 from quorate.model.rules import NvpairSets, RuleInput
 from quorate.model.values import is_true, parse_score
 
-from .document import Cib, Element
+from .document import Cib, Element, attributes_of
 from .old_defaults import old_default_sets
 from .options import options_at
 
@@ -420,7 +420,7 @@ class ResolvedResource:
     def operation_meta(self, name: str, interval_ms: int = 0, *, with_defaults: bool = True) -> dict[str, str]:
         """Return the options of an action as they are written. Each comes from the most specific place that has it."""
         op, resolver = self.find_operation(name, interval_ms), self._resolver
-        options = {} if op is None else dict(op.xml.items())
+        options = {} if op is None else dict(attributes_of(op.xml))
         if op is not None and len(op.xml):
             self._fill_options(options, resolver.sets(op.xml, META), name, interval_ms)
         if name == "monitor" and not interval_ms and (monitors := self.monitors):

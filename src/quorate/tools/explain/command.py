@@ -105,8 +105,12 @@ def format_explanation(
         fields = _json_fields(
             name, [_limit_to_node(part, node) for part in explanations], moves, plan.messages, wait_reasons
         )
-        notes = {"advice": [line.strip() for line in advice], "unreachable": address_notes}
-        return json.dumps(fields | {key: lines for key, lines in notes.items() if lines}, indent=2)
+        return json.dumps(
+            fields
+            | ({"advice": [line.strip() for line in advice]} if advice else {})
+            | ({"unreachable": address_notes} if address_notes else {}),
+            indent=2,
+        )
     lines = list(text.format_lines(name, explanations, moves, node))
     if advice:
         lines += ["", "What to do about DRBD:", *(f"  {line}" for line in advice)]

@@ -16,7 +16,7 @@ from typing import NamedTuple
 import msgspec
 
 from quorate.model.cib import bundles
-from quorate.model.cib.document import Element
+from quorate.model.cib.document import Element, attributes_of
 from quorate.model.sentences import say
 from quorate.model.values import is_true, parse_score
 
@@ -195,4 +195,4 @@ def _read_volume(mapping: Element, replica: Replica) -> _Volume:
 
 def _read_attributes(element: Element | None) -> dict[str, str]:
     """Return the attributes that are not empty."""
-    return {} if element is None else {name: value for name, value in element.items() if value}
+    return {} if element is None else {name: value for name, value in attributes_of(element) if value}
