@@ -286,6 +286,11 @@ CORRECTIONS = (
         partial(_explain_by_rule, "idle_capacity"),
     ),
     Correction(
+        "crossing-migration",
+        "Guests that trade full nodes still wait for the other stops there.",
+        partial(_explain_by_rule, "crossing_migration"),
+    ),
+    Correction(
         "blocked-restart",
         "A restart that cannot begin does not stop what is colocated with the resource.",
         partial(_explain_by_rule, "blocked_restart"),

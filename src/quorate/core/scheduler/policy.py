@@ -49,6 +49,7 @@ class Policy(msgspec.Struct, frozen=True, kw_only=True):
     blocked_restart: bool  # A restart that cannot begin does not stop what is colocated with the resource.
     absent_provider: bool  # A provider on a lost node, or one that cannot start yet, lets nothing start.
     migration_deadlock: bool  # A migration whose orders form a cycle is freed from them, or called off.
+    crossing_migration: bool  # Guests that trade full nodes still wait for the other stops there.
     fencing_deadlock: bool  # A stop does not wait for a guest node's fencing that waits for this stop.
     notifying_bundle: bool  # An order waits for the work of a bundle that has `notify` itself.
     awaited_collective: bool  # An order with a minimum waits until a group or clone has started, not just begun to.

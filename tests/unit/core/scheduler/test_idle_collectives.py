@@ -4,8 +4,9 @@ import pytest
 
 from tests.build import LOST, ONLINE, clone, meta, primitive
 
-from .colocated_clones_helpers import ordered
-from .policy_helpers import FENCING, POWER, STARTED, Calls, add_remote, build, connected, ran
+from .colocated_clones_helpers import colocated, ordered
+from .policy_helpers import FAILED, FENCING, POWER, STARTED, STOPPED, Calls, add_remote, build, connected, ran
+from .stepping_helpers import location
 
 
 @pytest.mark.parametrize("notify", ["false", "true"])
@@ -30,3 +31,27 @@ def test_a_refreshed_bundle_is_probed_before_it_stops():
     running = ran("box-podman-0", STARTED, agent="ocf:heartbeat:podman") + connected("box-0", STARTED)
     root = add_remote(build(bundle, n1=running, n2=connected("box-0", sought="true")), "box-0", ran("app", STARTED))
     assert Calls(root).in_order("box-0 probe n2", "app stop box-0")
+
+
+def test_an_instance_that_is_not_restarted_delays_no_start_of_its_clone():
+    resources = clone("disks", primitive("disk")) + clone("dbs", primitive("db")) + primitive("app")
+    history = ran("disk", STARTED) + ran("db", STARTED) + ran("app", STOPPED | FAILED)
+    calls = Calls(build(resources, ordered("disks", "dbs") + ordered("dbs", "app"), n1=history))
+    assert calls.changes == {"disk start n2", "db start n2"}
+    assert not calls.in_order("app probe n2", "db start n2")
+
+
+@pytest.mark.parametrize(
+    ("primary", "order"),
+    [
+        (f'<group id="base">{primitive("a")}</group>', ""),
+        (clone("base", primitive("a")), ""),
+        ('<bundle id="base"><podman image="image"/></bundle>', ""),
+        (primitive("base") + primitive("b"), ordered("base", "b")),
+    ],
+    ids=["group", "clone", "bundle", "provider"],
+)
+def test_a_cycle_of_colocations_starts_nothing_without_its_primary(primary, order):
+    bans = location("base", "n1", "-INFINITY") + location("base", "n2", "-INFINITY")
+    cycle = colocated("app", "base", "INFINITY") + colocated("base", "app", "10")
+    assert Calls(build(primary + primitive("app"), bans + cycle + order)).changes == set()

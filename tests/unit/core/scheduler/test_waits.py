@@ -1,5 +1,6 @@
 """Waits and restarts that involve a resource that does not run. See docs/dev/scheduler/{order,nodes}.md."""
 
+import pytest
 from lxml import etree
 
 from tests.build import attribute_set, clone, meta, primitive
@@ -43,3 +44,20 @@ def test_the_dependent_of_a_connection_stops_after_the_probes_behind_it():
     constraints = ordered("far", "a") + location("far", "n1", "-INFINITY") + location("far", "n2", "-INFINITY")
     root = build(FAR + primitive("a") + primitive("b"), constraints, n1=connected("far", STARTED) + ran("a", STARTED))
     assert Calls(add_remote(root, "far", ran("a", ABSENT))).in_order("b probe far", "a stop n1")
+
+
+@pytest.mark.parametrize(("capacity", "waits"), [(2, True), (3, False)])
+def test_guests_that_trade_full_nodes_wait_for_the_other_stops(capacity, waits):
+    def cpu(owner, count=1):
+        return attribute_set("utilization", f"{owner}-use", {"cpu": count})
+
+    resources = "".join(primitive(name, meta(name, allow_migrate="true") + cpu(name)) for name in "ab")
+    resources += primitive("old", meta("old", target_role="Stopped") + cpu("old"))
+    histories = {"n1": ran("a", STARTED) + ran("old", STARTED), "n2": ran("b", STARTED)}
+    constraints = location("a", "n2", "INFINITY") + location("b", "n1", "INFINITY") + location("a", "n1", 9)
+    root = build(resources, constraints, placement_strategy="utilization", **histories)
+    for node in root.iterfind("configuration/nodes/node"):
+        node.append(etree.fromstring(cpu(node.get("uname"), capacity)))
+    calls = Calls(root)
+    assert calls.in_order("b stop n2", "a migrate_to n1")
+    assert calls.in_order("old stop n1", "b migrate_to n2") == waits

@@ -4,9 +4,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Iterator, Sequence
 
-from ..cluster import Cluster
+from quorate.model.values import parse_integer
+
+from ..cluster import Cluster, Resource
 from ..cluster.queries import primitives_below
 from ..cycles import find_cycles, list_reachable
 from ..placement import Placement
@@ -30,7 +33,25 @@ def add_capacity_waits(cluster: Cluster, placement: Placement, routes: Routes, p
         if target in barriers:
             waits += link([barriers[target]], plan.taken(rsc, "start", target), PRECEDES)
             departures += link([barriers[target]], plan.taken(rsc, "migrate_to", source) if source else (), PRECEDES)
-    return Addition(list(barriers.values()), waits + _drop_cyclic(plan, waits, departures))
+    kept = _drop_cyclic(plan, waits, departures)
+    waits += kept
+    if cluster.policy.crossing_migration and len(kept) < len(departures):
+        waits += _drop_cyclic(plan, waits, list(_await_plain_stops(consumers, routes, plan)))
+    return Addition(list(barriers.values()), waits)
+
+
+def _await_plain_stops(consumers: Sequence[Resource], routes: Routes, plan: Plan) -> Iterator[Edge]:
+    """Let the migrations that could overload their target wait for the stops there that end no migration."""
+    for node in dict.fromkeys(routes[rsc].target for rsc in consumers if routes[rsc].migration_source):
+        users = [rsc for rsc in consumers if node in (routes[rsc].target, *routes[rsc].sources)]
+        peak = sum((Counter(rsc.utilization) for rsc in users), Counter[str]())
+        if node and any(amount > (parse_integer(node.utilization.get(name, "")) or 0) for name, amount in peak.items()):
+            stops = [
+                stop for rsc in users if not routes[rsc].migration_source for stop in plan.taken(rsc, "stop", node)
+            ]
+            for rsc in users:
+                if routes[rsc].target is node and (source := routes[rsc].migration_source):
+                    yield from link(stops, plan.taken(rsc, "migrate_to", source), PRECEDES)
 
 
 def _drop_cyclic(plan: Plan, waits: Sequence[Edge], optional_waits: Sequence[Edge]) -> list[Edge]:

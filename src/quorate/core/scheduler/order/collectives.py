@@ -10,6 +10,7 @@ from itertools import combinations, pairwise, product, takewhile
 from ..cluster import BUNDLE, CLONE, GROUP, Cluster, Resource
 from ..cluster.queries import is_ordered, replicas_of
 from ..policy import Policy
+from ..steps.lifecycle import UNMANAGED
 from ..steps.routes import Routes
 from ..steps.terms import PHASE_ENDS, Step, StepIndex, confirmation_task
 from .edges import BLOCKS, ENABLES, FORCES, PRECEDES, SUPPORTS, Addition, Edge, link
@@ -130,7 +131,7 @@ def _enclose_members(policy: Policy, steps: StepIndex, rsc: Resource, task: str)
         elif task != "demote":
             yield from link([step for member in members for step in proofs_of(steps, member, task)], [end], ENABLES)
     yield from link([begin], [step for member in members for step in steps.of(member, task)], *opening)
-    yield from link(member_ends, [end], PRECEDES, FORCES)
+    yield from link((step for step in member_ends if step.obstacle != UNMANAGED), [end], PRECEDES, FORCES)
     if rsc.bundle is not None and (clone := rsc.bundle.child) is not None:
         yield from link([begin], steps.of(clone, task), PRECEDES)
         yield from link(confirmations_of(steps, clone, task), [end], PRECEDES, FORCES)

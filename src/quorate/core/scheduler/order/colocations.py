@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import product
 
-from ..cluster import Resource, Role
+from ..cluster import PRIMITIVE, Resource, Role
 from ..cluster.queries import instances_of, is_blocked, primitives_below, replicas_of
 from ..constraints import Colocation, Constraints
 from ..constraints.orders import OPPOSITE_TASKS
@@ -34,7 +34,8 @@ def list_colocation_edges(constraints: Constraints, steps: StepIndex) -> Iterato
     for (primary, task), thens in followers.items():
         supporters = [*work_of(steps, primary, task), *_list_address_steps(steps, primary, task)]
         parts = instances_of(primary) or ([primary] if primary in providers else [])
-        if supporters or any(map(is_blocked, parts)):
+        # In a cycle, a dependent can have been given a node although its primary has none.
+        if supporters or any(is_blocked(part) or (part.kind is PRIMITIVE and task == "start") for part in parts):
             presence = milestone(primary, task, supporters_min=1)
             yield from link(supporters, [presence], SUPPORTS)
             yield from link([presence], thens, ENABLES)
