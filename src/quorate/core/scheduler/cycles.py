@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable, Mapping
+from collections.abc import Callable, Hashable, Iterable, Mapping
 from typing import TypeVar
 
 Vertex = TypeVar("Vertex", bound=Hashable)
@@ -20,7 +20,7 @@ def find_cycles(neighbours: Mapping[Vertex, Iterable[Vertex]]) -> list[list[Vert
         for other in others:
             reverse.setdefault(other, []).append(vertex)
     cycles, assigned = [], set()
-    for root in reversed(_list_postorder(neighbours)):
+    for root in reversed(list_postorder(neighbours)):
         if root in assigned:
             continue
         assigned.add(root)
@@ -35,19 +35,23 @@ def find_cycles(neighbours: Mapping[Vertex, Iterable[Vertex]]) -> list[list[Vert
     return cycles
 
 
-def list_reachable(neighbours: Mapping[Vertex, Iterable[Vertex]], roots: Iterable[Vertex]) -> list[Vertex]:
+def list_reachable(
+    neighbours: Mapping[Vertex, Iterable[Vertex]] | Callable[[Vertex], Iterable[Vertex]], roots: Iterable[Vertex]
+) -> list[Vertex]:
     """Return the roots and all vertices to which a path leads from them, the nearest first."""
+    list_neighbours = neighbours if callable(neighbours) else neighbours.get
     vertices = list(dict.fromkeys(roots))
     visited = set(vertices)
     for vertex in vertices:  # The list grows during the loop.
-        for other in neighbours.get(vertex, ()):
+        for other in list_neighbours(vertex) or ():
             if other not in visited:
                 visited.add(other)
                 vertices.append(other)
     return vertices
 
 
-def _list_postorder(neighbours: Mapping[Vertex, Iterable[Vertex]]) -> list[Vertex]:
+def list_postorder(neighbours: Mapping[Vertex, Iterable[Vertex]]) -> list[Vertex]:
+    """Return the vertices in the order in which a depth-first search from each key in turn finishes them."""
     finished: list[Vertex] = []
     path: list[Vertex] = []
     visited, branches = set(), [iter(neighbours)]
@@ -55,9 +59,11 @@ def _list_postorder(neighbours: Mapping[Vertex, Iterable[Vertex]]) -> list[Verte
         for vertex in branches[-1]:
             if vertex not in visited:
                 visited.add(vertex)
-                path.append(vertex)
-                branches.append(iter(neighbours.get(vertex, ())))
-                break
+                if vertex in neighbours:
+                    path.append(vertex)
+                    branches.append(iter(neighbours[vertex]))
+                    break
+                finished.append(vertex)
         else:
             branches.pop()
             if path:

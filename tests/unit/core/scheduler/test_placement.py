@@ -9,7 +9,7 @@ from lxml import etree
 from quorate.core.scheduler import schedule, unpack
 from quorate.core.scheduler.cluster import Cause, Role
 from quorate.core.scheduler.constraints import read_constraints
-from quorate.core.scheduler.placement import Restrictions, place, wishes
+from quorate.core.scheduler.placement import Restrictions, place, preferences
 from quorate.model.values import INFINITY
 from quorate.tools.explain.causes import explain_placement
 from quorate.tools.explain.text import format_lines
@@ -113,11 +113,13 @@ def test_a_primary_takes_a_node_with_room_for_its_dependents():
 
 
 def test_a_long_chain_is_summed_once(monkeypatch):
-    names, weighed, weigh = [f"r{number}" for number in range(1200)], [], wishes.Wish.weigh
-    monkeypatch.setattr(wishes.Wish, "weigh", lambda *arguments: weighed.append(arguments) or weigh(*arguments))
+    names, weighed, weigh = [f"r{number}" for number in range(1200)], [], preferences.Preference.weigh
+    monkeypatch.setattr(
+        preferences.Preference, "weigh", lambda *arguments: weighed.append(arguments) or weigh(*arguments)
+    )
     chain = "".join(colocated(dependent, primary, "INFINITY") for dependent, primary in pairwise(names))
     assert set(Placed(build(primitives(names), chain + location("r0", "n1", -5))).nodes.values()) == {"n2"}
-    assert len(weighed) <= 4 * len(names)  # On each of two nodes, the sum and the one wish outside it.
+    assert 0 < len(weighed) <= 2 * len(names)  # The summary, and the one preference outside it.
 
 
 @pytest.mark.parametrize("seed", range(40))
@@ -128,7 +130,7 @@ def test_summaries_change_no_score(seed, monkeypatch):
     constraints += "".join(location(name, rng.choice(["n1", "n2", "n3"]), rng.choice(scores)) for name in names)
     root = build(primitives("ab") + group(primitives("cde")) + clone("xs", primitive("x")), constraints, n3="")
     summed = Placed(root).scores
-    monkeypatch.setattr(wishes, "_merge", lambda wish: None)
+    monkeypatch.setattr(preferences, "_summarize", lambda *_: None)
     assert Placed(root).scores == summed
 
 

@@ -5,6 +5,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from functools import partial
 from itertools import combinations, pairwise, product
 from typing import TYPE_CHECKING
 
@@ -21,7 +22,8 @@ from .values import NODE_NAME_ATTRIBUTE, Colocation
 if TYPE_CHECKING:
     from lxml import etree
 
-_BUNDLE_CONNECTION_SCORE = 10_000  # It is finite, because the container may run on a remote node.
+# A bundle's connection cannot join a container that is on a remote node, so the score is finite. `crm_simulate` shows it.
+_BUNDLE_CONNECTION_SCORE = 10_000
 
 
 class _End(msgspec.Struct, frozen=True):
@@ -63,17 +65,18 @@ def read_colocations(reader: ConstraintReader, element: etree._Element) -> list[
 
 
 def list_implied_colocations(cluster: Cluster) -> Iterator[Colocation]:
+    """Yield the colocations that keep a group together, and a container with the resources that run beside it."""
+    imply = partial(Colocation, explicit=False)
     for rsc in cluster.all_resources:
         if rsc.kind is GROUP and is_colocated(rsc):
             for earlier, later in pairwise(rsc.children):
-                yield Colocation("#group-members", later, earlier, INFINITY, influence=later.critical, explicit=False)
-        elif rsc.container is not None and rsc.managed and find_enclosing_node(cluster, rsc) is None:
-            score = INFINITY if rsc.replica is None else _BUNDLE_CONNECTION_SCORE
-            # A bundle's connection can be made from any node, so it is no reason to move a working container.
-            influence = rsc.replica is None or rsc.container.failed or len(rsc.container.running_on) > 1
-            yield Colocation("#resource-with-container", rsc, rsc.container, score, influence=influence, explicit=False)
-        elif rsc.replica is not None and rsc is rsc.replica.ip:
-            yield Colocation("#ip-with-container", rsc, rsc.replica.container, INFINITY, explicit=False)
+                yield imply("#group-members", later, earlier, INFINITY, influence=later.critical)
+        elif (container := rsc.container) and rsc.managed and find_enclosing_node(cluster, rsc) is None:
+            score = _BUNDLE_CONNECTION_SCORE if rsc.replica else INFINITY
+            may_move = rsc.replica is None or container.failed or len(container.running_on) > 1
+            yield imply("#resource-with-container", rsc, container, score, influence=may_move)
+        elif rsc.replica and rsc is rsc.replica.ip:
+            yield imply("#ip-with-container", rsc, rsc.replica.container, INFINITY)
 
 
 def find_enclosing_node(cluster: Cluster, rsc: Resource) -> Node | None:

@@ -21,8 +21,8 @@ from quorate.model.values import INFINITY
 from ..cluster import GROUP, PRIMITIVE, Cluster, Resource
 from ..cluster.queries import is_colocated, is_exclusive, is_ordered
 from ..cluster.values import LOCK_AGENT
+from ..cycles import list_reachable
 from .orders import Order, OrderKind
-from .reach import list_reachable
 from .values import Colocation
 
 
@@ -33,7 +33,7 @@ def find_refused(cluster: Cluster, orders: Sequence[Order], colocations: Sequenc
     primitives = [rsc for rsc in cluster.all_resources if rsc.kind is PRIMITIVE]
     followers = _find_followers(cluster, orders, colocations)
     locks = [rsc for rsc in primitives if rsc.agent == LOCK_AGENT and _has_one_instance(rsc)]
-    protected = list_reachable(locks, lambda rsc: [*rsc.children, *followers[rsc]])
+    protected = list_reachable(lambda rsc: [*rsc.children, *followers[rsc]], locks)
     return frozenset(rsc for rsc in primitives if not rsc.is_harmless and is_exclusive(cluster, rsc)) - set(protected)
 
 

@@ -7,7 +7,6 @@ starts anything wrongly, but the operator should learn why nothing happens.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import NamedTuple
 
 from quorate.model.sentences import say
 
@@ -16,23 +15,18 @@ from ..cycles import find_cycles
 from .orders import Order
 from .values import Colocation
 
-
-class _Link(NamedTuple):
-    """Each end is a resource's ID, with a task if the constraint is an order."""
-
-    source: tuple[str, str]
-    target: tuple[str, str]
-    constraint: str
+# The source, the target and the constraint's ID. Each end is a resource's ID, with a task if the constraint is an order.
+_Link = tuple[tuple[str, str], tuple[str, str], str]
 
 
 def find_loops(orders: Sequence[Order], colocations: Sequence[Colocation]) -> list[Message]:
     binding = [c for c in colocations if c.explicit and c.mandatory and c.dependent_role is c.primary_role]
     order_links = [
-        _Link((order.first.id, order.first_task), (order.then.id, order.then_task), order.id)
+        ((order.first.id, order.first_task), (order.then.id, order.then_task), order.id)
         for order in orders
         if order.is_dependency and not order.firsts_min
     ]
-    colocation_links = [_Link((c.dependent.id, ""), (c.primary.id, ""), c.id) for c in binding if c.score > 0]
+    colocation_links = [((c.dependent.id, ""), (c.primary.id, ""), c.id) for c in binding if c.score > 0]
     return [
         *_describe_loops("order", "warnings.order-loop", order_links),
         *_describe_loops("colocation", "warnings.colocation-loop", colocation_links),

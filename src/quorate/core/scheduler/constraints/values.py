@@ -54,7 +54,7 @@ class Colocation(msgspec.Struct, frozen=True, eq=False):
 
     def seen_from(self, end: End) -> tuple[Resource, Resource]:
         """Return the resource at this end, and the one at the other."""
-        return (self.primary, self.dependent) if end is End.PRIMARY else (self.dependent, self.primary)
+        return (self.primary, self.dependent) if end else (self.dependent, self.primary)
 
 
 Relation = Mapping[Resource, Sequence[Colocation]]

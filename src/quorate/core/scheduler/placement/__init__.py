@@ -12,7 +12,7 @@ from .agenda import build_agenda
 from .base import base_scores
 from .decisions import NOWHERE, Decisions, Problem
 from .placer import Placer
-from .precedence import rank_resources
+from .precedence import sort_resources
 from .readiness import list_awaited_clones
 from .scores import is_node_available
 from .values import Assignment, Placement, Restrictions
@@ -36,7 +36,7 @@ def place(cluster: Cluster, constraints: Constraints, restrictions: Restrictions
         rankings={},
     )
     placer = Placer(decisions)
-    resources = rank_resources(decisions)
+    resources = sort_resources(decisions)
     agenda = build_agenda(problem, sorted(resources, key=lambda rsc: not rsc.is_remote_connection))
     # A bundle may place the connection to one of its hosts out of turn.
     placer.apply(decisions, (entry for entry in agenda if decisions.choices.get(entry.rsc) is None))
@@ -63,7 +63,8 @@ def _state_problem(cluster: Cluster, constraints: Constraints, restrictions: Res
         constraints=constraints,
         restrictions=restrictions,
         followed={**untied, **constraints.followed},
-        heeded=untied | {rsc: [tie for tie in ties if _has_say(tie, rsc)] for rsc, ties in constraints.led.items()},
+        influencing=untied
+        | {rsc: [tie for tie in ties if _has_influence(tie, rsc)] for rsc, ties in constraints.led.items()},
         blocked=frozenset(blocked),
         unreliable=frozenset(
             owner for rsc in blocked if not rsc.serves_while_blocked for owner in (rsc, rsc.parent or rsc)
@@ -72,7 +73,7 @@ def _state_problem(cluster: Cluster, constraints: Constraints, restrictions: Res
     )
 
 
-def _has_say(colocation: Colocation, primary: Resource) -> bool:
+def _has_influence(colocation: Colocation, primary: Resource) -> bool:
     """Return whether the dependent's preferences count."""
     return colocation.influence or not (primary.running_on or colocation.primary.running_on)
 

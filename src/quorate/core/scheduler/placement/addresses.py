@@ -12,7 +12,7 @@ from ..cluster import GROUP, Cause, Cluster, Node, Resource, Role
 from ..cluster.healing import is_free_of_data, is_running_on
 from ..cluster.queries import current_node
 from ..constraints import Constraints
-from ..constraints.reach import list_reachable
+from ..cycles import list_reachable
 from .decisions import Decisions
 from .discovery import list_locations
 from .readiness import required_clones, running_followers
@@ -40,7 +40,7 @@ def list_address_bans(
         }
         if not troubles:
             continue
-        companions = list_reachable([rsc], lambda other: _list_companions(constraints, other))
+        companions = list_reachable(lambda other: _list_companions(constraints, other), [rsc])
         clones = required_clones(constraints, rsc) if is_free_of_data(cluster, rsc) else []
         alternatives = [
             node

@@ -2,81 +2,76 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec
 
 from ..cluster import GROUP, PRIMITIVE, Resource
 from ..constraints import Colocation
+from ..cycles import list_postorder
 from .decisions import Problem
 
 
-class Follow(msgspec.Struct, frozen=True):
+class Follow(msgspec.Struct, frozen=True, eq=False):
     """The primitive's scores take account of where a primary has been placed."""
 
     rsc: Resource
     colocation: Colocation
 
 
-class Heed(msgspec.Struct, frozen=True):
-    """The resource's scores take account of where a dependent would like to run."""
+class Influence(msgspec.Struct, frozen=True, eq=False):
+    """The resource's scores take account of the preferences of some dependents."""
 
     rsc: Resource
-    colocation: Colocation
+    colocations: Sequence[Colocation]
 
 
-class AwaitClones(msgspec.Struct, frozen=True):
+class AwaitClones(msgspec.Struct, frozen=True, eq=False):
     """The harmless primitive keeps off the nodes on which its clones do not run yet."""
 
     rsc: Resource
 
 
-class Nest(msgspec.Struct, frozen=True):
+class Nest(msgspec.Struct, frozen=True, eq=False):
     """If the container of a bundle's connection is on a remote node, the connection joins that node's."""
 
     rsc: Resource
 
 
-class Choose(msgspec.Struct, frozen=True):
+class Choose(msgspec.Struct, frozen=True, eq=False):
     """The primitive gets its node."""
 
     rsc: Resource
 
 
-class Rank(msgspec.Struct, frozen=True):
+class Rank(msgspec.Struct, frozen=True, eq=False):
     """The instances of the clone or bundle are put in the order in which they get their nodes."""
 
     rsc: Resource
 
 
-class Distribute(msgspec.Struct, frozen=True):
+class Distribute(msgspec.Struct, frozen=True, eq=False):
     """The instances of the clone, or the containers of the bundle, get their nodes."""
 
     rsc: Resource
 
 
-class Promote(msgspec.Struct, frozen=True):
+class Promote(msgspec.Struct, frozen=True, eq=False):
     """The instances of the promotable clone get their roles."""
 
     rsc: Resource
 
 
-Entry = Follow | Heed | AwaitClones | Nest | Choose | Rank | Distribute | Promote
+Entry = Follow | Influence | AwaitClones | Nest | Choose | Rank | Distribute | Promote
 
 
 def build_agenda(problem: Problem, resources: Sequence[Resource]) -> list[Entry]:
     """Return the entries for these top-level resources. Each resource is expanded where it is first needed."""
-    agenda: list[Entry] = []
-    expanded: set[Resource] = set()
-    pending: list[Entry | Resource] = [*reversed(resources)]
-    while pending:
-        item = pending.pop()
-        if not isinstance(item, Resource):
-            agenda.append(item)
-        elif item not in expanded:
-            expanded.add(item)
-            pending += reversed(list(_expand(problem, item)))
-    return agenda
+    members = [member for rsc in resources if rsc.kind is GROUP for member in rsc.children]
+    needs: dict[Entry | Resource, Iterable[Entry | Resource]] = {
+        rsc: _expand(problem, rsc) for rsc in (*resources, *members)
+    }
+    return [item for item in list_postorder(needs) if not isinstance(item, Resource)]
 
 
 def list_entries(problem: Problem, primitive: Resource) -> list[Entry]:
@@ -87,8 +82,9 @@ def list_entries(problem: Problem, primitive: Resource) -> list[Entry]:
         (mandatory if colocation.mandatory else optional).append(Follow(primitive, colocation))
     if primitive.is_harmless:
         mandatory.append(AwaitClones(primitive))
-    for colocation in problem.heeded[primitive]:
-        (mandatory if colocation.mandatory else optional).append(Heed(primitive, colocation))
+    if ties := problem.influencing[primitive]:
+        mandatory.append(Influence(primitive, [tie for tie in ties if tie.mandatory]))
+        optional.append(Influence(primitive, [tie for tie in ties if not tie.mandatory]))
     return [*mandatory, *optional, Choose(primitive)]
 
 
@@ -111,8 +107,7 @@ def _expand(problem: Problem, rsc: Resource) -> Iterator[Entry | Resource]:
     else:
         for colocation in problem.followed[rsc]:
             yield from _list_prerequisites(colocation)
-        yield from (Heed(rsc, colocation) for colocation in problem.heeded[rsc])
-        yield from (Rank(rsc), Distribute(rsc))
+        yield from (Influence(rsc, problem.influencing[rsc]), Rank(rsc), Distribute(rsc))
     if (clone := rsc.bundle.child if rsc.bundle else rsc) is not None and clone.promotable:
         yield Promote(clone)
 

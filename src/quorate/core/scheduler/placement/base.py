@@ -23,8 +23,8 @@ from ..cluster.queries import (
 from ..configuration.options import health_score
 from ..constraints import Constraints, Location
 from ..constraints.colocations import find_enclosing_node
-from ..constraints.reach import list_reachable
 from ..constraints.tickets import list_ticket_losses
+from ..cycles import list_reachable
 from .addresses import list_address_bans
 from .discovery import discovery_modes, is_in_effect, list_locations
 from .doubts import IN_DOUBT_BAN_REASON
@@ -60,7 +60,7 @@ def base_scores(cluster: Cluster, constraints: Constraints, restrictions: Restri
         elif rsc.children and not rsc.managed:  # It is tied to a node even if its first member there is managed.
             leaders = {node: part for part in reversed([*primitives_below(rsc)]) for node in part.running_on}
             terms = {node: INFINITY for node, leader in leaders.items() if leader.managed}
-            for part in list_reachable([rsc], lambda rsc: rsc.children):
+            for part in list_reachable(lambda rsc: rsc.children, [rsc]):
                 scores[part] = scores[part].add(terms, Cause.UNMANAGED)
     _apply_bans(scores, (*_list_state_bans(cluster, constraints), *_list_revision_bans(cluster, restrictions)))
     for rsc in cluster.all_resources:
@@ -75,7 +75,7 @@ def base_scores(cluster: Cluster, constraints: Constraints, restrictions: Restri
 
 def _apply_bans(scores: dict[Resource, Scores], bans: Iterable[_Ban]) -> None:
     for ban in bans:
-        for rsc in list_reachable([ban.rsc], lambda rsc: rsc.children):
+        for rsc in list_reachable(lambda rsc: rsc.children, [ban.rsc]):
             nodes = scores[rsc].by_node if ban.nodes is None else ban.nodes
             scores[rsc] = scores[rsc].ban(nodes, ban.cause, ban.subject)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import enum
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 
 from quorate.model.values import INFINITY
 
@@ -12,7 +12,7 @@ from ..cluster import CLONE, GROUP, Cluster, Node, Resource, Role
 from ..cluster.queries import instances_of, is_colocated, list_departures, primitives_below
 from ..constraints import Colocation, Constraints
 from ..constraints.inheritance import as_dependent, as_primary
-from ..constraints.reach import list_reachable
+from ..cycles import list_reachable
 from .decisions import Decisions
 
 
@@ -26,7 +26,19 @@ class Fit(enum.IntEnum):
 
 def colocated_resources(constraints: Constraints, rsc: Resource) -> list[Resource]:
     """Return the resource and all that must share a node with it, directly or not."""
-    return list_reachable([rsc], lambda other: _list_neighbours(constraints, other))
+    return list_reachable(lambda other: _list_colocated(constraints, other), [rsc])
+
+
+def _list_colocated(constraints: Constraints, rsc: Resource) -> list[Resource]:
+    """Return what must run with the resource in every role. A clone needs no room for its uncloned dependents."""
+    members = rsc.children if rsc.kind is GROUP and is_colocated(rsc) else ()
+    primaries = [tie.primary for tie in as_dependent(constraints, rsc) if _is_unconditional(tie)]
+    dependents = [tie.dependent for tie in as_primary(constraints, rsc) if _is_unconditional(tie)]
+    return [*members, *primaries, *(other for other in dependents if rsc.kind is not CLONE or other.kind is CLONE)]
+
+
+def _is_unconditional(colocation: Colocation) -> bool:
+    return colocation.score >= INFINITY and colocation.dependent_role is colocation.primary_role is Role.UNKNOWN
 
 
 class _Pool:
@@ -90,21 +102,8 @@ class Demands:
         parts = dict.fromkeys(part for other in resources if other.kind < CLONE for part in primitives_below(other))
         pool = _Pool(decisions, [*parts, *(part for instance in instances for part in primitives_below(instance))])
         if rsc.top_with_bundle.kind < CLONE:  # The pool of an instance holds only in its branch of the decisions.
-            self._pools |= dict.fromkeys(list_reachable([rsc], self._list_peers), pool)
+            self._pools |= dict.fromkeys(list_reachable(self._list_peers, [rsc]), pool)
         return pool
 
     def _list_peers(self, rsc: Resource) -> list[Resource]:
-        return [other for other in _list_neighbours(self._constraints, rsc) if other.kind < CLONE]
-
-
-def _is_binding(tie: Colocation) -> bool:
-    return tie.score >= INFINITY and tie.dependent_role is tie.primary_role is Role.UNKNOWN
-
-
-def _list_neighbours(constraints: Constraints, rsc: Resource) -> Iterator[Resource]:
-    if rsc.kind is GROUP and is_colocated(rsc):
-        yield from rsc.children
-    yield from (tie.primary for tie in as_dependent(constraints, rsc) if _is_binding(tie))
-    for tie in as_primary(constraints, rsc):
-        if _is_binding(tie) and (tie.dependent.kind is CLONE or rsc.kind is not CLONE):
-            yield tie.dependent
+        return [other for other in _list_colocated(self._constraints, rsc) if other.kind < CLONE]

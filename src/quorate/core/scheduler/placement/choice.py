@@ -19,31 +19,60 @@ from .readiness import ban_unready_nodes, is_placed_by_readiness
 from .scores import Scores, ScoreTable
 
 
-def choose(decisions: Decisions, demands: Demands, rsc: Resource, favourite: Node | None) -> tuple[Choice, Scores]:
-    """Return the choice for the primitive, and its scores with the bans that were decided last."""
-    cluster, current = decisions.problem.cluster, current_node(rsc)
+def choose(decisions: Decisions, demands: Demands, rsc: Resource, preferred: Node | None) -> tuple[Choice, Scores]:
+    """Return the decision about the primitive, and its final scores. The preferred node wins a tie."""
+    cluster = decisions.problem.cluster
     scores = _avoid_placed_rivals(decisions, rsc)
     if rsc.role_limit is Role.STOPPED:
         scores = scores.ban(cluster.nodes, Cause.TARGET_ROLE, rsc.role_limit_reason)
-    nowhere = Choice(None, Role.STOPPED, reported := scores.by_node)
+    reported = scores.by_node
     if rsc in decisions.problem.unmanaged:
-        return Choice(current, rsc.role, reported) if current else nowhere, scores.note(Cause.UNMANAGED)
-    if cluster.stop_all:
-        return nowhere, scores.note(Cause.OPTION, "stop-all-resources")
-    if rsc.replica and rsc is rsc.replica.container:  # A location can name the nodes inside it.
-        inner_nodes = [node for node in scores.by_node if _is_inside(decisions, node, rsc)]
-        scores = scores.ban(inner_nodes, Cause.OPTION, "container")
-    if cluster.options.placement_strategy != "default":
-        fits = demands.measure_fits(decisions, rsc, decisions.open_nodes(scores.by_node))
-        required = max([Fit.PRIMITIVE, *fits.values()])
-        scores = scores.ban([node for node, fit in fits.items() if fit < required], Cause.UTILIZATION)
-        if fits and required is not Fit.POOL:
-            favourite = favourite or find_roomiest(decisions, list(fits))
+        node, role, scores = current_node(rsc), rsc.role, scores.note(Cause.UNMANAGED)
+    elif cluster.stop_all:
+        node, role, scores = None, Role.STOPPED, scores.note(Cause.OPTION, "stop-all-resources")
+    else:
+        scores, roomiest = _ban_unfit_nodes(decisions, demands, rsc, scores)
+        node = _find_best_open_node(decisions, rsc, scores.by_node, preferred or roomiest)
+        node = node or _find_awaited_guest(decisions, rsc, scores.by_node)
+        role = min(rsc.role_limit, rsc.role) if is_frozen(cluster) else rsc.role_limit
+    return Choice(node, role if node else Role.STOPPED, reported), scores
+
+
+def _ban_unfit_nodes(
+    decisions: Decisions, demands: Demands, rsc: Resource, scores: Scores
+) -> tuple[Scores, Node | None]:
+    """Return the final scores, with the roomiest node if none has room for all that must run with the primitive."""
+    cluster, roomiest = decisions.problem.cluster, None
+    if rsc.replica and rsc is rsc.replica.container:
+        inner = [node for node in scores.by_node if _is_inside(decisions, node, rsc)]
+        scores = scores.ban(inner, Cause.OPTION, "container")
+    if cluster.options.placement_strategy != "default" and (nodes := decisions.open_nodes(scores.by_node)):
+        fits = demands.measure_fits(decisions, rsc, nodes)
+        required = max(Fit.PRIMITIVE, *fits.values())
+        scores = scores.ban([node for node in nodes if fits[node] < required], Cause.UTILIZATION)
+        roomiest = None if required is Fit.POOL else find_roomiest(decisions, nodes)
     if is_placed_by_readiness(cluster, rsc):
         scores = ban_less_fit_nodes(decisions, rsc, ban_unready_nodes(decisions, rsc, scores))
-    node = _pick_node(decisions, rsc, scores.by_node, favourite)
-    role = min(rsc.role_limit, rsc.role) if is_frozen(cluster) else rsc.role_limit
-    return nowhere if node is None else Choice(node, role, reported), scores
+    return scores, roomiest
+
+
+def _find_best_open_node(decisions: Decisions, rsc: Resource, table: ScoreTable, preferred: Node | None) -> Node | None:
+    nodes, current = decisions.open_nodes(table), current_node(rsc)
+    highest = max([table[node] for node in nodes], default=0)
+    tied = [node for node in nodes if table[node] == highest]
+    if preferred in tied:
+        return preferred
+    is_unique_instance = rsc.unique and rsc.parent is not None and rsc.parent.kind is CLONE
+    if current in tied and highest > 0 and not is_unique_instance:
+        return current
+    return find_best_node(decisions, table, tied, current)
+
+
+def _find_awaited_guest(decisions: Decisions, rsc: Resource, table: ScoreTable) -> Node | None:
+    """Return a guest node that is merely down, if it ranks first. A start there waits for its container."""
+    guests = [node for node in table if node.is_guest and table[node] >= 0 and not (node.standby or node.maintenance)]
+    first = sort_nodes(decisions, table, current_node(rsc))[0] if guests else None
+    return first if first in guests else None
 
 
 def _is_inside(decisions: Decisions, node: Node | None, container: Resource) -> bool:
@@ -54,23 +83,6 @@ def _is_inside(decisions: Decisions, node: Node | None, container: Resource) -> 
         is_chosen = replica.container not in decisions.problem.unmanaged  # The chosen nodes never form a cycle.
         node = decisions.node_of(replica.container) if is_chosen else None
     return False
-
-
-def _pick_node(decisions: Decisions, rsc: Resource, table: ScoreTable, favourite: Node | None) -> Node | None:
-    current = current_node(rsc)
-    if nodes := decisions.open_nodes(table):
-        best_score = max(map(table.__getitem__, nodes))
-        tied = [node for node in nodes if table[node] == best_score]
-        if len(tied) == 1:
-            return tied[0]
-        if favourite in tied:
-            return favourite
-        is_unique_instance = rsc.unique and rsc.parent is not None and rsc.parent.kind is CLONE
-        is_sticky = current in tied and best_score > 0 and not is_unique_instance
-        return current if is_sticky else find_best_node(decisions, table, tied, current)
-    # A guest node that is down is better than none. The start then waits for its container.
-    guests = [node for node in table if node.is_guest and table[node] >= 0 and not (node.standby or node.maintenance)]
-    return best if guests and (best := sort_nodes(decisions, table, current)[0]) in guests else None
 
 
 def _avoid_placed_rivals(decisions: Decisions, rsc: Resource) -> Scores:

@@ -23,7 +23,7 @@ class Problem(msgspec.Struct, frozen=True, eq=False, kw_only=True):
     constraints: Constraints
     restrictions: Restrictions
     followed: Relation  # For each resource, its colocations with primaries, including the inherited ones.
-    heeded: Relation  # The same for the dependents that have a say in its placement.
+    influencing: Relation  # The same for the dependents whose preferences count.
     blocked: frozenset[Resource]
     unreliable: frozenset[Resource]  # The blocked primitives that do not serve, and their parents.
     unmanaged: frozenset[Resource]  # These include the blocked ones.
@@ -81,6 +81,12 @@ class Decisions(msgspec.Struct, eq=False):
     def open_nodes(self, table: ScoreTable) -> list[Node]:
         available = self.available
         return [node for node, score in table.items() if score >= 0 and node in available]
+
+    def has_open_node(self, table: ScoreTable) -> bool:
+        for node, score in table.items():  # noqa: SIM110 (This runs for every colocation, and a generator is slower.)
+            if score >= 0 and node in self.available:
+                return True
+        return False
 
     def record(self, rsc: Resource, choice: Choice) -> None:
         """Record the choice for a primitive, which replaces any earlier one."""

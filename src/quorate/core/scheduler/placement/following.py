@@ -2,39 +2,46 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from typing import NamedTuple
+from collections.abc import Iterable, Sequence
 
-from quorate.model.values import INFINITY, add_scores
+from quorate.model.values import INFINITY
 
-from ..cluster import BUNDLE, CLONE, GROUP, Node, Resource, Role
-from ..cluster.queries import is_colocated, is_interleaved, primitives_below, role_bearing_resource
+from ..cluster import BUNDLE, CLONE, PRIMITIVE, Node, Resource, Role
+from ..cluster.queries import instances_of, is_colocated, is_interleaved, primitives_below, role_bearing_resource
 from ..constraints import Colocation
 from ..constraints.values import NODE_NAME_ATTRIBUTE
 from .decisions import Decisions
 from .ranking import find_best_node
-from .scores import ScoreTable
-
-
-class _Effect(NamedTuple):
-    """What a colocation adds to the scores of its dependent."""
-
-    by_site: Mapping[object, int]
-    elsewhere: int
-    is_strict: bool  # It applies even if it leaves no node open.
+from .scores import ScoreTable, add_terms
 
 
 def follow(decisions: Decisions, rsc: Resource, colocation: Colocation) -> ScoreTable:
-    """Return the primitive's new scores."""
-    table = decisions.scores[rsc].by_node
-    effects = _list_effects(decisions, rsc, colocation) if decisions.is_decided(colocation.primary) else ()
-    if effects is None:
-        return dict.fromkeys(decisions.problem.cluster.nodes, -INFINITY)
-    for terms, elsewhere, is_strict in effects:
-        result = {node: add_scores(own, terms.get(site_of(node, colocation), elsewhere)) for node, own in table.items()}
-        if is_strict or decisions.open_nodes(result):
-            table = result
-    return table
+    """Return the primitive's scores, given where the primary has been placed."""
+    table, primary, is_required = decisions.scores[rsc].by_node, colocation.primary, colocation.score >= INFINITY
+    if not decisions.is_decided(primary):
+        return table
+    if primary.kind < CLONE:
+        return _follow_each(decisions, rsc, colocation, [primary])
+    if is_pairwise(colocation) and not is_by_role(colocation):
+        hosts = find_hosts(decisions, colocation)
+        if best := find_best_node(decisions, table, [node for node in hosts if node in table]):
+            return _follow_each(decisions, rsc, colocation, hosts[best][:1])
+        return dict.fromkeys(decisions.problem.cluster.nodes, -INFINITY) if is_required else table
+    if is_required or is_by_role(colocation):
+        return _follow_any(decisions, table, colocation)
+    return _follow_each(decisions, rsc, colocation, decisions.instances_of(primary))
+
+
+def list_promotion_terms(decisions: Decisions, colocation: Colocation, host: Node) -> list[int]:
+    """Return what the colocation adds to the claim of the dependent's instance on this host."""
+    role, score, site = colocation.dependent_role, colocation.score, site_of(host, colocation)
+    if role < Role.UNPROMOTED or not decisions.is_decided(colocation.primary):
+        return []
+    near, far = (-score, 0) if role is Role.UNPROMOTED else (score, -INFINITY if score >= INFINITY else 0)
+    return [
+        near if any(node and site_of(node, colocation) == site for node in nodes) else far
+        for nodes in _list_promotion_targets(decisions, colocation, host)
+    ]
 
 
 def lacks_counterpart(decisions: Decisions, instance: Resource) -> bool:
@@ -62,21 +69,8 @@ def find_hosts(decisions: Decisions, colocation: Colocation) -> dict[Node, list[
     return hosts
 
 
-def list_partners(decisions: Decisions, colocation: Colocation, units: Sequence[Resource]) -> list[Resource]:
-    """Return the primitives that stand for these primitives or groups, as far as they have the required role."""
-    partners: list[Resource] = []
-    for unit in units:
-        if unit.kind is not GROUP:
-            partners.append(unit)
-        elif is_colocated(unit):
-            partners += unit.children[-1:] if colocation.score >= INFINITY else unit.children[:1]
-        elif colocation.score < INFINITY:
-            partners += unit.children
-    return [partner for partner in partners if has_role(decisions, partner, colocation.primary_role)]
-
-
 def has_role(decisions: Decisions, rsc: Resource, role: Role) -> bool:
-    return role is Role.UNKNOWN or decisions.role_of(role_bearing_resource(rsc)) is role
+    return not role or decisions.role_of(role_bearing_resource(rsc)) is role
 
 
 def is_by_role(colocation: Colocation) -> bool:
@@ -106,42 +100,77 @@ def site_of(node: Node, colocation: Colocation) -> Node | str | None:
     return value and value.lower()
 
 
-def _list_effects(decisions: Decisions, rsc: Resource, tie: Colocation) -> Sequence[_Effect] | None:
-    """Return the effects of a placed primary, or None if a mandatory counterpart is missing."""
-    table, primary, is_confined = decisions.scores[rsc].by_node, tie.primary, tie.score >= INFINITY
-    if is_by_role(tie) or (primary.kind >= CLONE and is_confined and not is_pairwise(tie)):
-        is_between_promoted = is_by_role(tie) and tie.dependent_role is tie.primary_role is Role.PROMOTED
-        return () if is_confined and is_between_promoted else [_rate_all_hosts(decisions, tie)]
-    units = decisions.instances_of(primary) if primary.kind >= CLONE else [primary]
-    if is_pairwise(tie):
-        hosts = find_hosts(decisions, tie)
-        if (node := find_best_node(decisions, table, [node for node in hosts if node in table])) is None:
-            return None if is_confined else ()
-        units = hosts[node][:1]
-    partners = list_partners(decisions, tie, units) if has_role(decisions, rsc, tie.dependent_role) else ()
-    return [_rate_host(tie, decisions.node_of(partner)) for partner in partners]
+def _follow_each(
+    decisions: Decisions, rsc: Resource, colocation: Colocation, primaries: Iterable[Resource]
+) -> ScoreTable:
+    """Apply the colocation once for each partner in these primitives or groups."""
+    table, score = decisions.scores[rsc].by_node, colocation.score
+    if not has_role(decisions, rsc, colocation.dependent_role):
+        return table
+    for node in _locate_partners(decisions, colocation, primaries):
+        if node is None:
+            total = add_terms(table, dict.fromkeys(table, -max(score, 0)))
+        else:
+            total = _add_on_sites(table, colocation, {node: 0 if score >= INFINITY else score})
+        if colocation.mandatory or decisions.has_open_node(total):
+            table = total
+    return table
 
 
-def _rate_host(tie: Colocation, host: Node | None) -> _Effect:
-    """Return the effect of one primitive, which runs on the host or nowhere."""
-    if host is None:
-        return _Effect({}, -max(tie.score, 0), tie.mandatory)
-    there, elsewhere = (0, -INFINITY) if tie.score >= INFINITY else (tie.score, 0)
-    return _Effect({site_of(host, tie): there}, elsewhere, tie.mandatory)
-
-
-def _rate_all_hosts(decisions: Decisions, colocation: Colocation) -> _Effect:
-    """Return the joint effect of a collective's instances. A mandatory colocation by role passes their scores on."""
-    is_confined = colocation.score >= INFINITY
-    terms: dict[object, int] = {}
+def _follow_any(decisions: Decisions, table: ScoreTable, colocation: Colocation) -> ScoreTable:
+    """Apply the colocation once, to all hosts of a clone or bundle together."""
+    score, is_for_promoted = colocation.score, colocation.dependent_role is Role.PROMOTED
+    if score >= INFINITY and is_by_role(colocation) and is_for_promoted and colocation.primary_role is Role.PROMOTED:
+        return table
+    terms: dict[Node, int] = {}
+    first_hosts: dict[object, Node] = {}
     for node, instances in find_hosts(decisions, colocation).items():
-        site = site_of(node, colocation)
-        if not is_confined:
-            terms[site] = terms.get(site, 0) + colocation.score * len(instances)
-        elif site not in terms:
-            lead = next(primitives_below(instances[0]))
-            passes_score = is_by_role(colocation) and lead not in decisions.problem.unmanaged
-            terms[site] = decisions.scores[lead].by_node[node] if passes_score else 0
-    # An instance that cannot be promoted may still run.
-    is_strict = (colocation.mandatory or colocation.score > 0) and colocation.dependent_role is not Role.PROMOTED
-    return _Effect(terms, -INFINITY if is_confined else 0, is_strict)
+        first = first_hosts.setdefault(site_of(node, colocation), node)
+        if score < INFINITY:
+            terms[first] = terms.get(first, 0) + score * len(instances)
+        elif node is first:
+            part = next(primitives_below(instances[0]))
+            is_inherited = is_by_role(colocation) and part not in decisions.problem.unmanaged
+            terms[node] = decisions.scores[part].by_node.get(node, 0) if is_inherited else 0
+    total = _add_on_sites(table, colocation, terms)
+    is_binding = (score > 0 or colocation.mandatory) and not is_for_promoted
+    return total if is_binding or decisions.has_open_node(total) else table
+
+
+def _add_on_sites(table: ScoreTable, colocation: Colocation, terms: ScoreTable) -> ScoreTable:
+    """Add each term on the whole site of its node. With INFINITY, ban all other sites."""
+    if colocation.node_attribute != NODE_NAME_ATTRIBUTE:
+        by_site = {site_of(node, colocation): term for node, term in terms.items()}
+        terms = {node: by_site[site] for node in table if (site := site_of(node, colocation)) in by_site}
+    if colocation.score >= INFINITY:
+        table = {node: score if node in terms else -INFINITY for node, score in table.items()}
+    return add_terms(table, terms)
+
+
+def _list_promotion_targets(decisions: Decisions, colocation: Colocation, host: Node) -> list[list[Node | None]]:
+    """Return, for each time that the colocation counts towards a claim, the nodes on whose sites it is met."""
+    primary = colocation.primary
+    primaries: Sequence[Resource]
+    if primary.kind < CLONE:
+        primaries = [primary]
+    elif is_by_role(colocation) and colocation.dependent_role is Role.PROMOTED:
+        ignored = decisions.problem.unreliable if colocation.score > -INFINITY else frozenset()
+        return [[node for node, hosted in find_hosts(decisions, colocation).items() if not ignored.issuperset(hosted)]]
+    elif is_pairwise(colocation):
+        primaries = find_hosts(decisions, colocation).get(host, [])[:1]
+    else:
+        primaries = instances_of(primary) if colocation.score < INFINITY else ()
+    return [[node] for node in _locate_partners(decisions, colocation, primaries)]
+
+
+def _locate_partners(decisions: Decisions, colocation: Colocation, primaries: Iterable[Resource]) -> list[Node | None]:
+    """Return the node of each primitive that represents one of these primitives or groups, and has the role."""
+    partners: list[Resource] = []
+    for rsc in primaries:
+        if rsc.kind is PRIMITIVE:
+            partners.append(rsc)
+        elif is_colocated(rsc):  # The whole group runs if its last member does, and some of it if its first does.
+            partners += rsc.children[-1:] if colocation.score >= INFINITY else rsc.children[:1]
+        elif colocation.score < INFINITY:
+            partners += rsc.children
+    return [decisions.node_of(rsc) for rsc in partners if has_role(decisions, rsc, colocation.primary_role)]

@@ -5,10 +5,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping
-from typing import NamedTuple
-
-import msgspec
+from collections.abc import Callable, Container, Iterator
 
 from quorate.model.values import INFINITY
 
@@ -18,65 +15,70 @@ from .decisions import Decisions
 from .following import instances_per_node
 from .scores import Scores
 
-
-class Vacancies(msgspec.Struct, frozen=True):
-    """How many more instances fit, on each node and in all. A full node is left out."""
-
-    by_node: Mapping[Node, int]
-    total: int
-
-    def take(self, node: Node, count: int = 1) -> Vacancies:
-        by_node = dict(self.by_node)
-        if (remainder := by_node.pop(node, 0) - count) > 0:
-            by_node[node] = remainder
-        return Vacancies(by_node if self.total > count else {}, self.total - count)
+# This returns a branch in which the instance is placed within the nodes. The last argument is the preferred node.
+Trial = Callable[[Resource, Container[Node], Node | None], Decisions]
 
 
-class Outcome(NamedTuple):
-    """Where an instance would go, and the branch of the decisions in which it does."""
+class Distribution:
+    """Hands out the slots of a clone or bundle: a limited number on each node, and a limited number in all."""
 
-    node: Node | None
-    branch: Decisions
+    def __init__(self, decisions: Decisions, collective: Resource, try_placing: Trial) -> None:
+        self._decisions, self._collective, self._try_placing = decisions, collective, try_placing
+        table = decisions.scores[collective].by_node
+        self._remaining = collective.clone.clone_max if collective.clone else len(decisions.rankings[collective])
+        self._slots = +Counter(dict.fromkeys(decisions.open_nodes(table), instances_per_node(collective)))
+        # A node retains at most an even share of the instances.
+        nodes = [node for node in table if node in decisions.available]
+        self._shares = Counter({node: max(1, self._remaining // len(nodes)) for node in nodes})
+
+    def place_all(self) -> None:
+        """Place the instances that keep their nodes, and then the others, both by rank."""
+        problem, others = self._decisions.problem, []
+        for instance in self._decisions.rankings[self._collective]:
+            if branch := self._try_retaining(instance):
+                self._adopt(instance, branch)
+            else:
+                others.append(instance)
+        if self._collective.unique and problem.cluster.policy.blocked_instance:  # None may start in their place.
+            others.sort(key=lambda instance: instance not in problem.unreliable)
+        for instance in others:
+            self._adopt(instance, self._try_placing(instance, self._slots, None))
+
+    def _try_retaining(self, instance: Resource) -> Decisions | None:
+        """Return a branch in which the instance stays, unless the nodes that it prefers can hold all that remain."""
+        current, table = current_node(instance), self._decisions.scores[instance].by_node
+        if current is None or instance.failed or self._shares[current] <= 0 or table.get(current, -INFINITY) < 0:
+            return None
+        slots, surplus = dict(self._slots), self._remaining
+        while surplus > 0:
+            branch = self._try_placing(instance, slots, current)
+            node = _find_slot_node(branch, instance)
+            if node is current:
+                return branch
+            if node not in slots:
+                break
+            surplus -= slots.pop(node)
+        return None
+
+    def _adopt(self, instance: Resource, branch: Decisions) -> None:
+        self._decisions.adopt(branch)
+        if node := _find_slot_node(branch, instance):
+            self._remaining -= 1
+            self._shares[node] -= 1
+            self._slots[node] -= 1
+            self._slots = +self._slots if self._remaining > 0 else Counter()
 
 
-Evaluator = Callable[[Resource, Vacancies, Node | None], Outcome]  # The node wins a tie.
-
-
-def spread(decisions: Decisions, collective: Resource, evaluate: Evaluator) -> Iterator[Decisions]:
-    """Yield a branch for each instance. The caller adopts it before the next is made."""
-    table, instances = decisions.scores[collective].by_node, decisions.rankings[collective]
-    total = collective.clone.clone_max if collective.clone else len(instances)
-    limit = instances_per_node(collective)
-    vacancies = Vacancies(dict.fromkeys(decisions.open_nodes(table) if limit else (), limit), total)
-    shares = dict.fromkeys(table, max(1, total // max(1, len(decisions.available.intersection(table)))))
-    movers = []
-    for instance in instances:
-        home = _find_home(decisions, instance)
-        if home and shares.get(home) and (outcome := _evaluate_stay(evaluate, instance, vacancies, home)):
-            shares[home] -= 1
-            vacancies = vacancies.take(home)
-            yield outcome.branch
-        else:
-            movers.append(instance)
-    # A blocked instance will keep its node whatever its rank is, so no other may be started in its place.
-    is_kept = collective.unique and decisions.problem.cluster.policy.blocked_instance
-    for instance in sorted(movers, key=lambda rsc: not (is_kept and rsc in decisions.problem.unreliable)):
-        node, branch = evaluate(instance, vacancies, None)
-        vacancies = vacancies if node is None else vacancies.take(node)
-        yield branch
-
-
-def confine(decisions: Decisions, instance: Resource, vacancies: Vacancies) -> Iterator[tuple[Resource, Scores]]:
-    """Yield the scores of the instance and its members, with bans on the nodes that have no vacancy."""
-    table = decisions.scores[instance].by_node
-    bans = {node: -INFINITY for node in table if instance.removed or node not in vacancies.by_node}
+def ban_other_nodes(
+    decisions: Decisions, instance: Resource, nodes: Container[Node]
+) -> Iterator[tuple[Resource, Scores]]:
+    """Yield the instance and its members, each with the scores that keep it within these nodes."""
+    others = [node for node in decisions.scores[instance].by_node if instance.removed or node not in nodes]
     counts_members = decisions.problem.cluster.policy.scattered_group and is_scattered(instance)
-    for part in (instance, *instance.children):
-        scores = decisions.scores[part]
-        table = {**scores.by_node, **bans}
-        if counts_members:
-            table |= dict.fromkeys(_list_full_nodes(decisions, part), -INFINITY)
-        yield part, scores.replace(table, Cause.CLONE_LIMIT, instance.top_with_bundle.id)
+    for rsc in (instance, *instance.children):
+        scores = decisions.scores[rsc]
+        bans = dict.fromkeys(others + _list_full_nodes(decisions, rsc) if counts_members else others, -INFINITY)
+        yield rsc, scores.replace({**scores.by_node, **bans}, Cause.CLONE_LIMIT, instance.top_with_bundle.id)
 
 
 def is_scattered(instance: Resource) -> bool:
@@ -92,8 +94,14 @@ def list_needless_swaps(decisions: Decisions, clone: Resource) -> Iterator[tuple
     for instance in clone.children:
         parts = list(primitives_below(instance))
         if not instance.removed and not any(part.failed or decisions.node_of(part) for part in parts):
-            if (home := current_node(instance)) is not None and home in newcomers:
-                yield from zip(parts, primitives_below(newcomers.pop(home)), strict=True)
+            if (current := current_node(instance)) is not None and current in newcomers:
+                yield from zip(parts, primitives_below(newcomers.pop(current)), strict=True)
+
+
+def _find_slot_node(decisions: Decisions, instance: Resource) -> Node | None:
+    """Return the node towards whose limit the placed instance counts."""
+    nodes = filter(None, map(decisions.node_of, primitives_below(instance)))
+    return None if is_scattered(instance) else next(nodes, None)
 
 
 def _list_full_nodes(decisions: Decisions, member: Resource) -> list[Node]:
@@ -102,22 +110,3 @@ def _list_full_nodes(decisions: Decisions, member: Resource) -> list[Node]:
         decisions.node_of(peer) for peer in primitives_below(member.top) if peer.definition is member.definition
     )
     return [node for node, count in counts.items() if node and count >= instances_per_node(member.top)]
-
-
-def _find_home(decisions: Decisions, instance: Resource) -> Node | None:
-    """Return the current node if it is open to the instance, which has not failed."""
-    node = current_node(instance)
-    is_open = node in decisions.available and decisions.scores[instance].by_node.get(node, -1) >= 0
-    return node if is_open and not instance.failed else None
-
-
-def _evaluate_stay(evaluate: Evaluator, instance: Resource, vacancies: Vacancies, home: Node) -> Outcome | None:
-    """Return the outcome on the current node, if a vacancy remains there when other instances fill all better nodes."""
-    while vacancies.total > 0:
-        outcome = evaluate(instance, vacancies, home)
-        if outcome.node is home:
-            return outcome
-        if outcome.node is None or outcome.node not in vacancies.by_node:
-            break
-        vacancies = vacancies.take(outcome.node, vacancies.by_node[outcome.node])
-    return None

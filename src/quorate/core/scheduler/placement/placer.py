@@ -1,25 +1,26 @@
 # Derived from Pacemaker (pcmk_sched_promotable.c): _rank.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
-"""Works through the agenda. It is the only code that records what the rules return."""
+"""Works through the agenda. It records what the rules return."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 
-from ..cluster import Cause, Node, Resource, Role
+from ..cluster import CLONE, Cause, Node, Resource, Role
 from ..cluster.queries import instances_of, primitives_below
-from .agenda import AwaitClones, Choose, Distribute, Entry, Follow, Heed, Nest, Promote, Rank, list_entries
+from ..constraints.values import End
+from .agenda import AwaitClones, Choose, Distribute, Entry, Follow, Influence, Nest, Promote, Rank, list_entries
 from .capacity import Demands
 from .choice import choose
-from .decisions import NOWHERE, Choice, Decisions
+from .decisions import NOWHERE, Decisions
 from .following import follow, lacks_counterpart
-from .influence import consider, obey
-from .instances import Outcome, Vacancies, confine, is_scattered, list_needless_swaps, spread
-from .precedence import rank_instance
-from .promotion import elect, read_promotion_scores
+from .influence import Receiver
+from .instances import Distribution, ban_other_nodes, list_needless_swaps
+from .precedence import sort_instances
+from .preferences import PreferenceGraph
+from .promotion import rank_for_promotion, select_promoted, sum_agent_scores
 from .readiness import ban_unstarted_nodes
 from .scores import Scores
-from .wishes import Wishes, link_to_dependent
 
 
 class Placer:
@@ -29,28 +30,23 @@ class Placer:
         self.promotion_scores: dict[Resource, int] = {}
         self._decisions = decisions
         self._problem = problem = decisions.problem
-        self._dependents = Wishes(problem.heeded, link_to_dependent)
+        self._dependents = PreferenceGraph(problem.influencing, End.DEPENDENT)
         self._demands = Demands(problem.cluster, problem.constraints)
 
-    def apply(self, decisions: Decisions, entries: Iterable[Entry], home: Node | None = None) -> None:
-        """Record the result of each entry. The home is the node that wins a tie."""
+    def apply(self, decisions: Decisions, entries: Iterable[Entry], preferred: Node | None = None) -> None:
+        """Record the result of each entry. The preferred node wins a tie."""
         for entry in entries:
             rsc = entry.rsc
             scores = decisions.scores[rsc]
             match entry:
                 case Choose():
                     target = rsc.half_migration.target if rsc.half_migration else None
-                    self._choose(decisions, rsc, target if rsc.is_remote_connection else home)
+                    self._choose(decisions, rsc, target if rsc.is_remote_connection else preferred)
                 case Follow():
                     table = follow(decisions, rsc, entry.colocation)
                     self._rescore(decisions, rsc, scores.replace(table, Cause.COLOCATION, entry.colocation))
-                case Heed():
-                    tree = self._dependents.build(decisions, link_to_dependent(entry.colocation))
-                    if rsc.clone is None:
-                        table = obey(scores.by_node, tree, decisions.available)
-                    else:
-                        table = consider(scores.by_node, tree, decisions.available, hosts={})
-                    self._rescore(decisions, rsc, scores.replace(table, Cause.COLOCATION, entry.colocation))
+                case Influence():
+                    self._add_influence(decisions, entry)
                 case AwaitClones():
                     self._rescore(decisions, rsc, ban_unstarted_nodes(decisions, rsc, scores))
                 case Nest():
@@ -65,41 +61,45 @@ class Placer:
     def _rescore(self, decisions: Decisions, rsc: Resource, scores: Scores) -> None:
         if scores is not decisions.scores[rsc]:
             decisions.scores[rsc] = scores
-            self._dependents.forget(rsc)
+            self._dependents.invalidate(rsc)
 
-    def _choose(self, decisions: Decisions, rsc: Resource, favourite: Node | None) -> None:
-        choice, scores = choose(decisions, self._demands, rsc, favourite)
+    def _add_influence(self, decisions: Decisions, entry: Influence) -> None:
+        receiver = Receiver(decisions, keeps_nodes_open=entry.rsc.kind is CLONE)
+        for colocation in entry.colocations:
+            scores = decisions.scores[entry.rsc]
+            table = receiver.add(scores.by_node, self._dependents.find(decisions, colocation))
+            self._rescore(decisions, entry.rsc, scores.replace(table, Cause.COLOCATION, colocation))
+
+    def _choose(self, decisions: Decisions, rsc: Resource, preferred: Node | None) -> None:
+        choice, scores = choose(decisions, self._demands, rsc, preferred)
         self._rescore(decisions, rsc, scores)
         decisions.record(rsc, choice)
         if rsc.is_remote_connection:
-            self._dependents.forget_all()
+            self._dependents.clear()
 
     def _rank(self, collective: Resource) -> None:
-        """Attract the instances to the nodes that could promote them, and put them in order."""
         decisions = self._decisions
         priorities = {instance: instance.priority for instance in instances_of(collective)}
-        for instance, table in read_promotion_scores(decisions, collective).items() if collective.promotable else ():
-            terms = {node: table[node] for node in decisions.open_nodes(table) if table[node]}
-            self._rescore(decisions, instance, decisions.scores[instance].add(terms, Cause.PROMOTION))
-            priorities[instance] = max([instance.priority, *terms.values()])
-        decisions.rankings[collective] = sorted(
-            priorities, key=lambda instance: rank_instance(decisions, self._dependents, instance, priorities[instance])
-        )
+        for instance in priorities if collective.promotable else ():
+            nodes = (node for node in self._problem.cluster.nodes if node in decisions.available)
+            gains = {node: score for node, score in sum_agent_scores(decisions, instance, nodes).items() if score > 0}
+            self._rescore(decisions, instance, decisions.scores[instance].add(gains, Cause.PROMOTION))
+            priorities[instance] = max([instance.priority, *gains.values()])
+        decisions.rankings[collective] = sort_instances(decisions, self._dependents, priorities)
 
-    def _evaluate(self, instance: Resource, vacancies: Vacancies, home: Node | None) -> Outcome:
-        branch, node = self._decisions.branch(), None
-        for part, scores in confine(self._decisions, instance, vacancies):
-            branch.scores[part] = scores
-            self._dependents.forget(part)
+    def _try_placing(self, instance: Resource, nodes: Container[Node], preferred: Node | None) -> Decisions:
+        branch = self._decisions.branch()
+        for rsc, scores in ban_other_nodes(self._decisions, instance, nodes):
+            self._rescore(branch, rsc, scores)
         for part in primitives_below(instance):
-            self.apply(branch, list_entries(self._problem, part), home)
-            node = node or branch.node_of(part)
-        return Outcome(None if is_scattered(instance) else node, branch)
+            self.apply(branch, list_entries(self._problem, part), preferred)
+        for rsc in branch.scores:  # These are the changed ones, and the branch may be dropped.
+            self._dependents.invalidate(rsc)
+        return branch
 
     def _distribute(self, collective: Resource) -> None:
         decisions = self._decisions
-        for branch in spread(decisions, collective, self._evaluate):
-            decisions.adopt(branch)
+        Distribution(decisions, collective, self._try_placing).place_all()
         if collective.bundle is not None:
             for instance in collective.bundle.child.children if collective.bundle.child else ():
                 if instance.replica is None:  # Its replica has been removed.
@@ -127,12 +127,13 @@ class Placer:
         for instance in clone.children:
             if lacks_counterpart(decisions, instance) and (part := next(primitives_below(instance), None)):
                 decisions.record(part, (decisions.choices[part] or NOWHERE)._replace(node=None, role=Role.STOPPED))
-        election = elect(decisions, self._dependents, clone)
-        self._rescore(decisions, clone, election.clone_scores)
-        self.promotion_scores |= election.promotion_scores
-        decisions.rankings[clone] = list(election.promotion_scores)
+        ranking, scores = rank_for_promotion(decisions, self._dependents, clone)
+        self._rescore(decisions, clone, scores)
+        self.promotion_scores.update(ranking)
+        decisions.rankings[clone] = list(ranking)
+        promoted = select_promoted(decisions, clone, ranking)
         for instance in clone.children:
             for part in primitives_below(instance):
-                if (choice := decisions.choices[part]) is not None and choice.node is not None:
-                    role = (choice.role or Role.PROMOTED) if instance in election.promoted else Role.UNPROMOTED
-                    decisions.record(part, Choice(choice.node, role, choice.reported_scores))
+                if (choice := decisions.choices[part]) and choice.node:
+                    role = (choice.role or Role.PROMOTED) if instance in promoted else Role.UNPROMOTED
+                    decisions.record(part, choice._replace(role=role))

@@ -18,8 +18,8 @@ from ..cluster.healing import is_free_of_data, is_running_on, marks_on
 from ..cluster.queries import current_node, primitives_below
 from ..constraints import Colocation, Constraints
 from ..constraints.inheritance import as_dependent, as_primary
-from ..constraints.reach import list_reachable
 from ..constraints.values import NODE_NAME_ATTRIBUTE
+from ..cycles import list_reachable
 from .decisions import Decisions
 from .discovery import list_locations
 from .scores import Scores
@@ -97,7 +97,7 @@ def running_followers(decisions: Decisions, rsc: Resource) -> list[Resource]:
         dependents = [tie.dependent for tie in as_primary(decisions.problem.constraints, leader) if _is_binding(tie)]
         return [other for other in (*dependents, *leader.children) if other.running_on and other.top.clone is None]
 
-    return list_reachable([rsc], list_followers)
+    return list_reachable(list_followers, [rsc])
 
 
 def required_clones(constraints: Constraints, *resources: Resource) -> list[Resource]:
@@ -160,7 +160,7 @@ def _is_binding(colocation: Colocation) -> bool:
 
 def _with_primaries(constraints: Constraints, *resources: Resource) -> list[Resource]:
     return list_reachable(
-        resources, lambda rsc: (tie.primary for tie in as_dependent(constraints, rsc) if _is_binding(tie))
+        lambda rsc: (tie.primary for tie in as_dependent(constraints, rsc) if _is_binding(tie)), resources
     )
 
 
@@ -185,4 +185,4 @@ def _starts_after(constraints: Constraints, clone: Resource, rsc: Resource) -> b
     for tie in constraints.colocations:  # Whatever must run with the resource cannot start without it either.
         if tie.score >= INFINITY:
             successors.setdefault(tie.primary.top, []).append(tie.dependent.top)
-    return clone in list_reachable([rsc.top], lambda top: successors.get(top, ()))
+    return clone in list_reachable(successors, [rsc.top])

@@ -54,6 +54,15 @@ class Scores(msgspec.Struct, frozen=True, eq=False):
         return [reason for reasons in reversed(changes) for reason in reasons]
 
 
+def add_terms(table: ScoreTable, terms: ScoreTable) -> ScoreTable:
+    """Return the sum on the nodes of the table. Unlike `Scores.add`, this allows no further node."""
+    total = dict(table)
+    for node, term in terms.items():
+        if (score := table.get(node, -INFINITY)) > -INFINITY:
+            total[node] = add_scores(score, term)
+    return total
+
+
 def is_node_available(node: Node, score: int = 0) -> bool:
     """Return whether the node can now run a resource that has this score there."""
     return score >= 0 and node.online and not (node.unclean or node.shutdown or node.standby or node.maintenance)
