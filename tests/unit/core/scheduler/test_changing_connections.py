@@ -12,12 +12,14 @@ from tests.unit.core.scheduler.policy_helpers import (
     OUTDATED,
     POWER,
     STARTED,
+    STOPPED,
     Calls,
     add_attributes,
     add_remote,
     build,
     connected,
     message_codes,
+    migrated,
     ran,
 )
 
@@ -70,3 +72,15 @@ def test_an_expired_fail_count_is_cleared_only_on_a_guest_node_that_is_up(states
     )
     add_attributes(add_remote(root, "guest", ran("a", STARTED)), "guest", FAIL_COUNT)
     assert ("a clear_failcount guest" in Calls(root)) == (states is None)
+
+
+def test_a_guest_node_is_recovered_if_its_machine_has_only_a_possible_copy():
+    source = ran("vm", migrated("migrate_to", "n1", "n2") | FAILED, STOPPED) + connected("guest", STARTED)
+    root = build(POWER + MACHINE + MOBILE, n1=source, n2=ran("vm", ABSENT | {"at": NOW - 999}), **FENCING)
+    assert Calls(add_remote(root, "guest", ran("a", STARTED))).in_order("vm stop n2", "vm start n2", "a start guest")
+
+
+@pytest.mark.parametrize("parameter", ["addr", "port"])
+def test_an_empty_option_of_a_guest_node_is_no_parameter_of_its_connection(parameter):
+    machine = primitive("vm", meta("vm", remote_node="guest", **{f"remote_{parameter}": ""}))
+    assert parameter not in Calls(build(machine)).by_name["guest start n1"].attributes

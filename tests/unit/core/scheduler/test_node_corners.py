@@ -180,3 +180,9 @@ def test_a_probe_precedes_the_stop_of_each_replica_of_a_dependent_bundle():
     n1, n2 = (ran(f"box-podman-{number}", STARTED, agent="ocf:heartbeat:podman") for number in (0, 1))
     calls = Calls(build(resources, ordered("a", "box") + banned("box", "n2"), n1=n1, n2=n2))
     assert calls.in_order("a probe n1", "box-podman-1 stop n2")
+
+
+def test_an_empty_source_dir_root_is_the_root_directory():
+    storage = '<storage><storage-mapping id="s" source-dir-root="" target-dir="/data"/></storage>'
+    calls = Calls(build(f'<bundle id="box"><podman image="image"/>{storage}</bundle>'))
+    assert calls.by_name["box-podman-0 start n1"].attributes["mount_points"] == "/box-0"

@@ -189,8 +189,8 @@ def _assign_addresses(reader: Reader, name: str, hostnames: list[str], first: st
 
 def _read_volume(mapping: Element, replica: Replica) -> _Volume:
     root = mapping.get("source-dir-root")
-    source = f"{root}/{replica.hostname}" if root else mapping.get("source-dir", "")
-    return _Volume(source, mapping.get("target-dir", ""), mapping.get("options", ""), bool(root))
+    source = mapping.get("source-dir", "") if root is None else f"{root}/{replica.hostname}"
+    return _Volume(source, mapping.get("target-dir", ""), mapping.get("options", ""), root is not None)
 
 
 def _read_attributes(element: Element | None) -> dict[str, str]:

@@ -187,14 +187,14 @@ class Inventory:
         node = guest_node_name(machine.settings.xml)
         if not node or node in self.by_id:
             return
-        options = self.reader.values(machine.settings.xml, META)
+        options = {name: value for name, value in self.reader.values(machine.settings.xml, META).items() if value}
         meta = {
             "is-managed": options.get("is-managed"),
             "allow-migrate": options.get("remote-allow-migrate"),
             NODE: node if self.cluster.policy.bundle_daemon else None,  # With it, the history names a deleted machine.
         }
         parameters = {"addr": options.get("remote-addr"), "port": options.get("remote-port")}
-        start = {"name": "start", "interval": "0", "timeout": options.get("remote-connect-timeout") or "60s"}
+        start = {"name": "start", "interval": "0", "timeout": options.get("remote-connect-timeout", "60s")}
         self._add(build_connection(node, machine.id, meta, parameters, start), None)
 
     def _resolve(self, element: etree._Element, parent: Slot | None, number: int) -> ResolvedResource | None:

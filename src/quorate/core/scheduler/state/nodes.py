@@ -58,7 +58,7 @@ def read_remote_node(tallies: Tallies, node: NodeTally, state: etree._Element | 
 
 
 def judge_link(tallies: Tallies, node: NodeTally, connection: ResourceTally) -> Link:
-    is_up = all(part.running_on and not part.failed for part in node.providers)
+    is_up = all(part.role > Role.STOPPED and not part.failed for part in node.providers)  # A possible copy has no role.
     if (container := node.container) is None:
         is_unconfirmed = tallies.cluster.policy.fenced_remote and node.remote_was_fenced and connection.start_pending
         return Link.UP if is_up and not is_unconfirmed else Link.DOWN
