@@ -292,14 +292,15 @@ EXEMPT: dict[str, str] = {
     "tools.shell.configuration:StagedCib._parse_line": _SHELL_INPUT,
     **_each(
         "tools.shell.language.constraints",
-        "_parse_sets parse_location _parse_location_target parse_colocation parse_order parse_ticket",
+        """parse_location parse_colocation parse_order parse_ticket _parse_resources _parse_option _parse_sets
+        _parse_runs""",
         _STATEMENT,
     ),
     **_each(
         "tools.shell.language.others",
         """parse_property_set parse_rsc_defaults parse_op_defaults _parse_option_set parse_node parse_fencing_topology
         parse_tag parse_role _parse_permissions parse_acl_target parse_acl_group _parse_acl_subject parse_user
-        parse_alert _parse_alert_sets _parse_select _parse_recipient""",
+        _parse_selector parse_alert _parse_alert_sets _parse_select _parse_recipient""",
         _STATEMENT,
     ),
     **_each(
@@ -312,8 +313,7 @@ EXEMPT: dict[str, str] = {
     "tools.shell.language.resources:parse_monitor": _ARGUMENTS,
     **_each(
         "tools.shell.language.sets",
-        """parse_attribute_set _parse_ids parse_pairs parse_pair parse_rule _parse_expression _parse_date_expression
-        _parse_date_pairs""",
+        "parse_attribute_set parse_pair parse_rule _parse_condition _parse_date_condition",
         _STATEMENT,
     ),
     "tools.shell.levels.configure_load:_parse_xml_line": _SHELL_INPUT,

@@ -29,7 +29,7 @@ from quorate.tools.shell.language.kinds import (
 )
 from quorate.tools.shell.language.others import PROPERTY_SET_ID
 from quorate.tools.shell.language.resources import MEMBER_PLACEHOLDER_TAG
-from quorate.tools.shell.language.sets import nvpair, parse_score_attribute
+from quorate.tools.shell.language.sets import normalize_score, nvpair
 from quorate.tools.shell.new_locks import add_reboot_on_loss
 
 from ..cluster import CommandRefused
@@ -152,7 +152,7 @@ def _update(cib: Cib, obj: ConfigObject, edit: Edit) -> None:
     for name, value in edit.attributes.items():
         if name not in editable_attributes(obj.keyword, element):
             raise CommandRefused(ExitCode.DATAERR, say("forms.no-field", name=obj.id, field=name))
-        _set_attribute(element, name, parse_score_attribute(value)[1] if name == "score" else value)
+        _set_attribute(element, name, (normalize_score(value) or value) if name == "score" else value)
         if name == "kind" and value:  # An order's score is the older way to give its kind.
             _set_attribute(element, "score", "")
     assign_ids(element, ids_in_use(cib.configuration))

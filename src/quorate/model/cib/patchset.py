@@ -14,6 +14,8 @@ from __future__ import annotations
 
 import copy
 from collections import Counter, deque
+from itertools import chain, islice
+from typing import NamedTuple
 
 import msgspec
 from lxml import etree
@@ -28,6 +30,7 @@ from .outcome import CibResult, failure_result
 from .patch_paths import PathFinder, displaced_attributes, displaced_siblings, index_keys
 
 _VERSION_PARTS = ("admin_epoch", "epoch", "num_updates")
+_END_POSITION = 1 << 30  # The position of a change that names none.
 
 
 def create_patchset(old: Cib, new: Cib, *, with_digest: bool = False, all_moves: bool = False) -> bytes:
@@ -330,123 +333,85 @@ def _check_source_version(cib: Cib, patchset: Element) -> CibResult | None:
     return None
 
 
+class _Arrival(NamedTuple):
+    """A child that a patch set creates or moves, and its index in the finished parent."""
+
+    position: int
+    parent: Element
+    child: Element
+    is_move: bool
+
+
 def _apply_changes(edit: Edit, patchset: Element) -> CibResult | None:
-    placements: list[tuple[int, int, Element, Element]] = []
+    """Apply the changes, or return the failure of the first faulty one. No path sees a creation or a move.
+
+    Nodes of different releases apply the same patch set, so no result may change, even for one that no tool writes.
+    """
     finder = PathFinder(edit.cib.root)
-    for order, change in enumerate(patchset.iterchildren("change")):
-        operation, path = change.get("operation"), change.get("path")
-        if operation is None:
-            continue
+    arrivals: list[_Arrival] = []
+    for change in patchset.iterfind("change[@operation]"):
+        operation, path, line = change.get("operation", ""), change.get("path"), line_of(change) or 0
         if path is None:
-            return failure_result(
-                ExitCode.DATAERR, say("configuration.patch-path", line=line_of(change) or 0, operation=operation)
-            )
+            return failure_result(ExitCode.DATAERR, say("configuration.patch-path", line=line, operation=operation))
         position = _position(change)
         target = finder.find(path, position if operation == "delete" else None)
         if operation == "delete":
             if target is not None and target is not edit.cib.root:
                 finder.on_remove(target)
                 edit.remove(target)
-            continue
-        if target is None:
+        elif target is None:
             return failure_result(ExitCode.ERROR, say("configuration.patch-nothing", path=path))
-        if operation == "modify":
+        elif operation == "modify":
             old_keys = index_keys(target)
             _apply_attributes(edit, target, change)
             finder.on_attributes_changed(target, old_keys)
-        elif operation in ("create", "move"):
-            placements.append((position if position is not None else 1 << 30, order, change, target))
-        else:
+        elif operation == "create":
+            arrivals += [_Arrival(position, target, copy.deepcopy(child), is_move=False) for child in change[:1]]
+        elif operation != "move":
             return failure_result(
-                ExitCode.DATAERR, say("configuration.patch-operation", line=line_of(change) or 0, operation=operation)
+                ExitCode.DATAERR, say("configuration.patch-operation", line=line, operation=operation)
             )
-    _create_and_move(edit, [entry[2:] for entry in sorted(placements, key=lambda entry: entry[:2])])
+        elif (parent := target.getparent()) is not None:
+            arrivals.append(_Arrival(position, parent, target, is_move=True))
+    surviving = [arrival for arrival in arrivals if not arrival.is_move or arrival.child.getparent() is not None]
+    _place_arrivals(edit, sorted(surviving, key=lambda arrival: arrival.position))
     return None
 
 
-def _create_and_move(edit: Edit, placements: list[tuple[Element, Element]]) -> None:
-    """Apply the creations and moves, which are sorted by position.
-
-    All elements that will move are first parked at the end, because the positions refer to the finished document.
-    """
-    child_lists: dict[Element, _ChildList] = {}
-    moved_elements: set[Element] = set()
-    for change, target in placements:
-        parent = target.getparent()
-        if change.get("operation") == "move" and parent is not None:
-            edit.move(target, None)
-            _child_list(child_lists, parent).parked_count += 1
-    for change, target in placements:
-        position = _position(change)
-        is_move = change.get("operation") == "move"
-        parent = target.getparent() if is_move else target
-        if parent is None:
-            continue
-        child_list = _child_list(child_lists, parent)
-        index = child_list.placed_count if position is None else min(position, child_list.placed_count)
-        if is_move:
-            child_list.parked_count -= 1
-            # A special case for a patch set that moves an element twice. Its result must not change, because nodes with
-            # different quorate versions apply the same patch set and must get the same document.
-            if target in moved_elements or index < 0:
-                siblings = [sibling for sibling in parent if sibling is not target]
-                edit.move(
-                    target,
-                    siblings[index] if -len(siblings) <= index < len(siblings) else None,
-                    always_record=index < 0,
-                )
-                child_list.set_cursor(None, 0)
-            else:
-                edit.move(target, child_list.child_at(index))
-                child_list.set_cursor(target, index)
-            moved_elements.add(target)
+def _place_arrivals(edit: Edit, arrivals: list[_Arrival]) -> None:
+    """Put each child at its position, lowest first. Children to be moved queue at the end, where no position counts."""
+    queued = Counter(arrival.parent for arrival in arrivals if arrival.is_move)
+    sizes = {parent: len(parent) for parent in dict.fromkeys(arrival.parent for arrival in arrivals)}
+    for arrival in arrivals:
+        if arrival.is_move:
+            edit.move(arrival.child, None)
+    placed: set[Element] = set()
+    latest: dict[Element, tuple[int, Element]] = {}  # Counting on from a parent's latest arrival keeps the time linear.
+    for position, parent, child, is_move in arrivals:
+        index = min(position, sizes[parent] - queued[parent])  # It is negative if there are more moves than children.
+        is_from_end = is_move and index < 0
+        start = latest.pop(parent, None)
+        if index == sizes[parent]:
+            successor = None
+        elif start is None or is_from_end or child in placed:
+            others = [sibling for sibling in parent if sibling is not child]
+            successor = others[index] if -len(others) <= index < len(others) else None
         else:
-            for child in list(change)[:1]:
-                new_element = copy.deepcopy(child)
-                edit.insert_before(parent, child_list.child_at(index), new_element)
-                child_list.count += 1
-                child_list.set_cursor(new_element, index)
+            successor = next(islice(chain([start[1]], start[1].itersiblings()), index - start[0], None), None)
+        if is_move:
+            edit.move(child, successor, always_record=is_from_end)
+            queued[parent] -= 1
+        else:
+            edit.insert_before(parent, successor, child)
+            sizes[parent] += 1
+        placed.add(child)
+        if not is_from_end:
+            latest[parent] = index, child
 
 
-def _child_list(child_lists: dict[Element, _ChildList], parent: Element) -> _ChildList:
-    if parent not in child_lists:
-        child_lists[parent] = _ChildList(parent)
-    return child_lists[parent]
-
-
-class _ChildList:
-    """The children of an element, for insertions at ascending positions. Each lookup continues from the previous one."""
-
-    __slots__ = ("_cursor", "_parent", "_cursor_position", "parked_count", "count")
-
-    def __init__(self, parent: Element) -> None:
-        self._parent = parent
-        self._cursor: Element | None = None
-        self._cursor_position = 0
-        self.count = len(parent)
-        self.parked_count = 0  # The number of children that are parked at the end.
-
-    @property
-    def placed_count(self) -> int:
-        return self.count - self.parked_count
-
-    def child_at(self, position: int) -> Element | None:
-        if not -self.count <= position < self.count:
-            return None
-        if self._cursor is None or position < self._cursor_position:
-            return self._parent[position]
-        child: Element | None = self._cursor
-        for _ in range(position - self._cursor_position):
-            child = child.getnext() if child is not None else None
-        return child
-
-    def set_cursor(self, element: Element | None, position: int) -> None:
-        self._cursor, self._cursor_position = element, position
-
-
-def _position(change: Element) -> int | None:
+def _position(change: Element) -> int:
     text = change.get("position")
-    return parse_digits(text) if text is not None and text.isdecimal() else None
+    return parse_digits(text) if text is not None and text.isdecimal() else _END_POSITION
 
 
 def _apply_attributes(edit: Edit, target: Element, change: Element) -> None:

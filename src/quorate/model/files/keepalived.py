@@ -35,6 +35,8 @@ _DEFINITIONS_MAX = 256
 _LINE_MAX = 1 << 16
 _STEP_COST = 8  # Each line, brace and use of a variable counts as this many bytes, however short it is.
 _BLANKS = " \t\r\f\v"  # For keepalived, the other spaces of Unicode are parts of words.
+# A quoted string or an escaped backslash or quote (1), an escaped comment sign (2), or a comment.
+_COMMENT_SYNTAX = lazy_pattern(r'("(?:[^"\\]|\\.)*+"?|\\[\\"])|\\([#!])|[#!].*')
 _DEFINITION = lazy_pattern(r"\$([A-Za-z_][A-Za-z0-9_]*)=(.*)")
 _VARIABLE_USE = lazy_pattern(r"\$\{([A-Za-z_][A-Za-z0-9_]*)\}|\$([A-Za-z_][A-Za-z0-9_]*)")
 _CONDITIONAL_LINE = lazy_pattern(r"@(\^?)(\S*)\s*(.*)")
@@ -264,7 +266,7 @@ def _applicable_lines(text: str, file: str, parser: _ParserState) -> Iterator[So
     definitions = parser.definitions
     continued_name = ""  # The name of a definition whose value continues on the next line.
     for number, raw_line in enumerate(text.removeprefix(_BOM).split("\n"), start=1):
-        content = _without_comment(raw_line)
+        content = _COMMENT_SYNTAX.sub(r"\1\2", raw_line).strip(_BLANKS)
         if number == 1 and content and text.startswith(_BOM):
             message = say("vrrp.marked")  # the file begins with a byte order mark
             parser.add_problem(SourceLine(file, 1), message)
@@ -285,27 +287,6 @@ def _applicable_lines(text: str, file: str, parser: _ParserState) -> Iterator[So
                 continued_name = definition[1] if content.endswith("\\") else ""
         elif content:
             yield SourceLine(file, number, content)
-
-
-def _without_comment(raw: str) -> str:
-    if "#" not in raw and "!" not in raw:
-        return raw.strip(_BLANKS)
-    characters: list[str] = []
-    is_quoted, index = False, 0
-    while index < len(raw):
-        character, next_character = raw[index], raw[index + 1 : index + 2]
-        if character == "\\" and next_character:
-            characters.append(
-                next_character if next_character in "#!" and not is_quoted else character + next_character
-            )
-            index += 2
-            continue
-        if character in "#!" and not is_quoted:
-            break
-        is_quoted ^= character == '"'
-        characters.append(character)
-        index += 1
-    return "".join(characters).strip(_BLANKS)
 
 
 def _definition_value(text: str) -> str:

@@ -218,13 +218,6 @@ def require_node(cluster: Cluster, name: str) -> str:
     return cluster.node_by_name[name].name
 
 
-def _active_nodes(rsc: Resource, promoted: bool) -> list[str]:
-    """Return the nodes on which a resource is active or, if `promoted` is set, promoted."""
-    if not promoted:
-        return [node.name for node in active_nodes_of(rsc)]
-    return [node.name for child in rsc.children for node in child.running_on if child.role is Role.PROMOTED]
-
-
 def move_resource(
     backend: Backend,
     cluster: Cluster,
@@ -235,39 +228,45 @@ def move_resource(
     until: int | None = None,
     force: bool = False,
 ) -> CreatedBan | None:
-    """Create a constraint that prefers `node`.
-
-    With `force`, also ban the node on which the resource runs now, unless that is `node`, and return the ban.
-    """
-    if promoted and rsc.top.promotable:
-        rsc = rsc.top  # The role belongs to the clone.
-    node, name = require_node(cluster, node), display_id(rsc)
-    origin = _origin_of_move(rsc)
-    if origin == node and not force:
+    """Make a resource prefer a node. With `force`, also ban the one node that it leaves, and return that ban."""
+    node = require_node(cluster, node)
+    promoted = promoted and rsc.top.promotable
+    rsc = rsc.top if promoted else rsc
+    name, origins = display_id(rsc), _node_names(rsc, promoted=rsc.promotable)
+    if origins == [node] and not force:
         raise CommandFailed(Exit.EXISTS, f"{name} is already active on {node}: Requested item already exists")
-    promoted = promoted and rsc.promotable
+    if len(origins) > 1 and rsc.kind is not ResourceVariant.CLONE:
+        raise CommandFailed(
+            Exit.MULTIPLE,
+            f"{name} is active on {len(origins)} nodes, so it cannot be moved to one: ban it from the others",
+        )
     _delete_existing(backend, f"cli-prefer-{name}", f"cli-ban-{name}-on-{node}")
     preference = _new_preference(name, node, promoted, until)
     backend.change("modify", section="constraints", xml=_serialize_in_section(preference), allow_create=True)
-    if not force or origin is None or origin == node:
-        return None
-    return ban_resource(backend, cluster, rsc, origin, promoted=promoted, until=until)
-
-
-def _origin_of_move(rsc: Resource) -> str | None:
-    """Return the one node that a move takes a resource from, if there is one. Of a promotable clone, only the promoted
-    instances count. Raises CommandFailed if anything but a clone is active on several nodes.
-    """
-    match _active_nodes(rsc, rsc.promotable):
-        case [node]:
-            return node
-        case nodes if nodes and rsc.kind is not ResourceVariant.CLONE:
-            raise CommandFailed(
-                Exit.MULTIPLE,
-                f"{display_id(rsc)} is active on {len(nodes)} nodes, so it cannot be moved to one: "
-                "ban it from the others",
-            )
+    if force and len(origins) == 1 and origins != [node]:
+        return ban_resource(backend, cluster, rsc, origins[0], promoted=promoted, until=until)
     return None
+
+
+def ban_from_current_node(
+    backend: Backend, cluster: Cluster, rsc: Resource, *, promoted: bool = False, until: int | None = None
+) -> CreatedBan:
+    """Ban a resource from its only node. For a promotable clone on several nodes, that is where it is promoted."""
+    nodes = _node_names(rsc, promoted=promoted or (rsc.promotable and len(active_nodes_of(rsc)) != 1))
+    if len(nodes) == 1:
+        return ban_resource(backend, cluster, rsc, nodes[0], promoted=promoted, until=until)
+    name, detail = display_id(rsc), f" (promoted in {len(nodes)})" if rsc.promotable else ""
+    raise CommandFailed(
+        Exit.USAGE,
+        f"Resource '{name}' not moved: active in {len(nodes)} locations{detail}.\n"
+        f"Name the node that it should avoid: crm_resource --resource {name} --ban --node NODE",
+    )
+
+
+def _node_names(rsc: Resource, *, promoted: bool) -> list[str]:
+    """Return where a resource is active or, with `promoted`, where its promoted instances are."""
+    parts = [child for child in rsc.children if child.role is Role.PROMOTED] if promoted else [rsc]
+    return [node.name for part in parts for node in active_nodes_of(part)]
 
 
 def _new_preference(resource: str, node: str, promoted: bool, until: int | None) -> etree._Element:
@@ -280,24 +279,6 @@ def _new_preference(resource: str, node: str, promoted: bool, until: int | None)
         _add_node_expression(rule, f"cli-prefer-expr-{resource}", node)
         _add_end_date(rule, f"cli-prefer-lifetime-end-{resource}", until)
     return location
-
-
-def ban_from_current_node(
-    backend: Backend, cluster: Cluster, rsc: Resource, *, promoted: bool = False, until: int | None = None
-) -> CreatedBan:
-    """Ban a resource from the node on which it runs. Fail with CommandFailed(64) unless there is exactly one such node."""
-    name = display_id(rsc)
-    active_nodes = _active_nodes(rsc, promoted)
-    if len(active_nodes) != 1 and rsc.kind is ResourceVariant.CLONE and rsc.promotable and not promoted:
-        active_nodes = _active_nodes(rsc, True)
-    if len(active_nodes) != 1:
-        raise CommandFailed(
-            Exit.USAGE,
-            f"Resource '{name}' not moved: active in {len(active_nodes)} locations"
-            f"{' (promoted in ' + str(len(_active_nodes(rsc, True))) + ')' if rsc.promotable else ''}.\n"
-            f"Name the node that it should avoid: crm_resource --resource {name} --ban --node NODE",
-        )
-    return ban_resource(backend, cluster, rsc, active_nodes[0], promoted=promoted, until=until)
 
 
 def ban_resource(

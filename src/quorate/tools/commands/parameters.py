@@ -213,26 +213,21 @@ def format_no_effect_reason(cluster: Cluster, resource: str, role: str) -> str:
     return f"nothing changes for {names} before it is managed again (maintenance, is-managed)"
 
 
-def _elements_to_change(
-    element: etree._Element, name: str, set_tag: str, verb: str
-) -> list[tuple[etree._Element, str]]:
-    """Return the elements whose attribute must change so that the value applies to all of `element`.
+def _elements_to_change(element: etree._Element, name: str, kind: str, verb: str) -> list[tuple[etree._Element, str]]:
+    """Return the elements that an "update" or a "delete" must change to take effect in the whole resource.
 
-    Inner elements come first. Each comes with a note for the user.
+    Inner elements come first. Each has a note for the user, which is empty unless it replaces the named resource.
     """
-    if set_tag != META:
+    if kind != META:
         return [(element, "")]
-    note = ""
-    parent = element.getparent()
+    id, parent, note = element.get("id"), element.getparent(), ""
     if parent is not None and parent.tag in CLONE_TAGS and not _has_own_meta(element, name):
-        note = f"'{element.get('id')}' inherits '{name}' from its clone, so the change goes to '{parent.get('id')}'"
-        element = parent
-    overriding_members = [member for member in _descendants(element) if _has_own_meta(member, name)]
-    child = element.find("primitive") if element.tag in CLONE_TAGS else None
-    if child is not None and verb == "update" and overriding_members:  # only the child's value has an effect
-        reason = f"'{child.get('id')}' overrides '{name}' of its clone '{element.get('id')}'"
-        return [(child, f"{reason}, so the change goes to '{child.get('id')}'")]
-    return [*((member, "") for member in overriding_members), (element, note)]
+        element, note = parent, f"'{id}' inherits '{name}' from its clone, so the change goes to '{parent.get('id')}'"
+    overriding = [member for member in _descendants(element) if _has_own_meta(member, name)]
+    if verb == "update" and element.tag in CLONE_TAGS and overriding == [element.find("primitive")]:
+        child = overriding[0].get("id")
+        return [(overriding[0], f"'{child}' overrides '{name}' of its clone '{id}', so the change goes to '{child}'")]
+    return [*((member, "") for member in overriding), (element, note)]
 
 
 def _add_duplicates_note(

@@ -174,23 +174,6 @@ def recorded_operations(
             yield from _entry_operations(cluster, state_node, entry, since_last_start)
 
 
-def _select_present_run(ops: list[etree._Element]) -> list[etree._Element]:
-    """Return the operations since the resource was last started, or none if it was stopped after that.
-
-    Without a recorded start, the run begins with the last change of role, or with a monitor that found it running.
-    """
-
-    def find(*tasks: str) -> list[int]:
-        return [position for position, op in enumerate(ops) if op.get("operation") in tasks]
-
-    end = max(find("stop"), default=-1)
-    sightings = [
-        position for position in find("monitor") if position > end and ops[position].get("rc-code") in ("0", "8")
-    ]
-    begin = max(find("start", "migrate_from") or find("promote", "demote") or sightings[:1], default=0)
-    return ops[begin:] if begin > end else []
-
-
 def _entry_operations(
     cluster: Cluster, node: Node, entry: etree._Element, since_last_start: bool
 ) -> Iterator[RecordedOperation]:
@@ -212,6 +195,22 @@ def _entry_operations(
             resource_id=name,
             agent=rsc.agent if rsc is not None else agent,
         )
+
+
+def _select_present_run(ops: list[etree._Element]) -> list[etree._Element]:
+    """Return the operations since the best evidence that the resource came up, or none if it was stopped since."""
+
+    def newest(*actions: str) -> list[int]:
+        return [index for index, op in enumerate(ops) if op.get("operation") in actions][-1:]
+
+    after_stop = max(newest("stop"), default=-1) + 1
+    found_running = [
+        index
+        for index, op in enumerate(ops[after_stop:], after_stop)
+        if op.get("operation") == "monitor" and op.get("rc-code") in ("0", "8")
+    ]
+    first = [*newest("start", "migrate_from"), *newest("promote", "demote"), *found_running, 0][0]
+    return ops[first:] if first >= after_stop else []
 
 
 def parameter_value(cluster: Cluster, rsc: Resource, name: str, kind: str) -> tuple[str | None, bool]:

@@ -115,12 +115,6 @@ def is_changing_role(rsc: Resource) -> bool:
     return rsc.pending_task not in (None, MONITORING)
 
 
-def shown_state(rsc: Resource) -> str:
-    """Return the word for a primitive's state: the change that is under way, such as "Starting", or else its role."""
-    word = str(rsc.pending_task) if is_changing_role(rsc) else ROLE_TEXT[rsc.role]
-    return "Unpromoted" if word == "Started" and rsc.top.promotable else word
-
-
 def masked_probe_exit_code(op: etree._Element) -> int | None:
     """Return the exit code to show if the operation is a masked probe, else None.
 
@@ -146,10 +140,10 @@ def failed_probe_exit_code(cluster: Cluster, rsc: Resource, node: str | None) ->
     return next((code for code in codes if code is not None), None)
 
 
-def format_remarks(*remarks: str | None) -> str:
-    """Return those remarks that are not empty in one pair of parentheses, or "" if there are none."""
-    text = ", ".join(filter(None, remarks))
-    return f" ({text})" if text else ""
+def shown_state(rsc: Resource) -> str:
+    """Return a primitive's role, or the pending task that is changing it."""
+    role = Role.UNPROMOTED if rsc.role is Role.STARTED and rsc.top.promotable else rsc.role
+    return str(rsc.pending_task) if is_changing_role(rsc) else ROLE_TEXT[role]
 
 
 def format_primitive(
@@ -161,33 +155,36 @@ def format_primitive(
     with_node: bool = True,
     with_description: bool = False,
 ) -> str:
-    """Return a primitive's line. If the primitive runs on several nodes, they are listed in place of `node`."""
-    hosts = " ".join(host.name for host in rsc.running_on) if len(rsc.running_on) > 1 else ""
-    place = None if hosts else node
-    place_name = place.name if place else None
-    probe_code = failed_probe_exit_code(cluster, rsc, place_name) if rsc.role is Role.STOPPED else None
-    # Each row is a piece of text, and whether it is printed.
-    remarks = (
-        ("UNCLEAN", place and place.unclean and not place.online),
-        ("LOCKED", place and place is rsc.lock_node),
-        (MONITORING, rsc.pending_task == MONITORING),
-        ("disabled", rsc.target_role is Role.STOPPED),
-        (f"target-role:{rsc.meta.get('target-role')}", rsc.target_role is Role.UNPROMOTED and is_disabled(rsc)),
-        ("blocked" if rsc.blocked else _management_remark(rsc), True),
-        ("failure ignored", rsc.failure_ignored),
+    """Return a primitive's status line. Scripts parse it, so even its blanks are those of crm_mon."""
+    is_multiple = len(rsc.running_on) > 1
+    node = None if is_multiple else node
+    orphaned = " ORPHANED" if rsc.removed else ""
+    state = shown_state(rsc) if not rsc.failed else "FAILED Promoted" if rsc.role is Role.PROMOTED else "FAILED"
+    location = f" {node.name}" if node and with_node else ""
+    code = failed_probe_exit_code(cluster, rsc, node.name if node else None) if rsc.role is Role.STOPPED else None
+    probe = "" if code is None else f" ({exit_description(code)}) "
+    remarks = _primitive_remarks(rsc, node)
+    description = description_text(rsc) if with_description or is_multiple or not with_node else ""
+    locations = f" [ {' '.join(host.name for host in rsc.running_on)} ]" if is_multiple and with_node else ""
+    return f"{name}\t({rsc.agent}):\t{orphaned} {state}{location}{probe}{remarks}{description}{locations}"
+
+
+def _primitive_remarks(rsc: Resource, node: Node | None) -> str:
+    target = "disabled" if rsc.target_role is Role.STOPPED else f"target-role:{shown_target_role(rsc)}"
+    return format_remarks(
+        "UNCLEAN" if node and node.unclean and not node.online else "",
+        "LOCKED" if node and node is rsc.lock_node else "",
+        MONITORING if rsc.pending_task == MONITORING else "",
+        target if is_disabled(rsc) else "",
+        "blocked" if rsc.blocked else _management_remark(rsc),
+        "failure ignored" if rsc.failure_ignored else "",
     )
-    pieces = (
-        (" ORPHANED", rsc.removed),
-        (f" {shown_state(rsc)}", not rsc.failed),
-        (" FAILED", rsc.failed),
-        (" Promoted", rsc.failed and rsc.role is Role.PROMOTED),
-        (f" {place_name}", with_node and place),
-        (f" ({probe_code and exit_description(probe_code)}) ", probe_code),
-        (format_remarks(*(text for text, is_printed in remarks if is_printed)), True),
-        (description_text(rsc), with_description or hosts or not with_node),
-        (f" [ {hosts} ]", with_node and hosts),
-    )
-    return f"{name}\t({rsc.agent}):\t" + "".join(text for text, is_printed in pieces if is_printed)
+
+
+def format_remarks(*remarks: str | None) -> str:
+    """Return those remarks that are not empty in one pair of parentheses, or "" if there are none."""
+    text = ", ".join(filter(None, remarks))
+    return f" ({text})" if text else ""
 
 
 def description_text(rsc: Resource) -> str:

@@ -284,21 +284,13 @@ def attributes_of(node: Node) -> list[tuple[str, str]]:
 
 
 def expected_ping_value(status: ClusterStatus, node: Node, name: str) -> int | None:
-    """Return the value that the ping attribute `name` has when all hosts answer.
-
-    Return None if no ping or pingd resource on the node sets this attribute.
-    """
+    """Return the value of a node attribute when all hosts answer, or None if no ping resource there maintains it."""
     for rsc in status.cluster.all_resources:
-        if rsc.kind is not ResourceVariant.PRIMITIVE or rsc.agent_type not in ("ping", "pingd"):
-            continue
-        if not any(n is node for n in rsc.running_on):
-            continue
-        parameters = rsc.definition.parameters_for(node.attributes)
-        if parameters.get("name", "pingd") != name:
-            continue
-        host_count = len(parameters.get("host_list", "").split())
-        multiplier = parameters.get("multiplier", "1")
-        return host_count * parse_digits(multiplier) if multiplier.isdecimal() else host_count
+        if node in rsc.running_on and rsc.agent_type in ("ping", "pingd"):
+            parameters = rsc.definition.parameters_for(node.attributes)
+            if parameters.get("name", "pingd") == name:
+                hosts, multiplier = parameters.get("host_list", "").split(), parameters.get("multiplier", "")
+                return len(hosts) * (parse_digits(multiplier) if multiplier.isdecimal() else 1)
     return None
 
 

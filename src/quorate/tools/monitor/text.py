@@ -31,7 +31,7 @@ from .formatting import (
     status_text,
 )
 from .resource_text import ResourceOutline, agent_counts_on_node
-from .resources import display_id, format_primitive, is_bundle_connection
+from .resources import display_id, format_primitive, format_remarks, is_bundle_connection
 from .status import (
     ClusterStatus,
     HistoryOperation,
@@ -181,19 +181,6 @@ def _write_maintenance_notice(status: ClusterStatus, writer: ListWriter) -> None
         writer.add_line("  The cluster will keep all resources stopped")
 
 
-def format_node_state(node: Node) -> str:
-    # The first condition that holds gives the texts for an online and an offline node.
-    rows = (
-        (node.unclean, "UNCLEAN (online)", "UNCLEAN (pending)" if node.pending else "UNCLEAN (offline)"),
-        (node.pending, "pending", "pending"),
-        (node.standby_onfail and node.online, "standby (on-fail)", ""),
-        (node.standby, "standby (with active resources)" if node.running_resources else "standby", "OFFLINE (standby)"),
-        (node.maintenance, "maintenance", "OFFLINE (maintenance)"),
-        (True, "online", "OFFLINE"),
-    )
-    return next(online if node.online else offline for holds, online, offline in rows if holds)
-
-
 def node_health(cluster: Cluster, node: Node) -> str:
     """Return the worst of the node's health attributes, or "green" if node-health-strategy is "none"."""
     worst = "green"
@@ -211,6 +198,20 @@ def node_health(cluster: Cluster, node: Node) -> str:
 
 def node_kind(node: Node) -> str:
     return "GuestNode" if node.is_guest else "RemoteNode" if node.is_remote else "Node"
+
+
+def format_node_state(node: Node) -> str:
+    """Return a node's presence, combined with the most important condition that keeps resources away from it."""
+    if node.unclean:
+        return f"UNCLEAN ({'online' if node.online else 'pending' if node.pending else 'offline'})"
+    if node.pending:
+        return "pending"
+    mode = "standby" if node.standby else "maintenance" if node.maintenance else ""
+    if not node.online:
+        return "OFFLINE" + format_remarks(mode)
+    if node.standby_onfail:
+        return "standby (on-fail)"
+    return "standby (with active resources)" if node.standby and node.running_resources else mode or "online"
 
 
 def _write_nodes(status: ClusterStatus, writer: ListWriter) -> None:

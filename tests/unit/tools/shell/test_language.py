@@ -10,7 +10,7 @@ from quorate.tools.shell.language.lexer import LanguageError, split_line
 from quorate.tools.shell.language.parse import parse, parsed_object_kind
 from quorate.tools.shell.language.render import render
 from quorate.tools.shell.language.render_sets import RenderOptions
-from quorate.tools.shell.language.sets import ParseContext, parse_score_attribute
+from quorate.tools.shell.language.sets import ParseContext, normalize_score
 from tests.messages import pattern_of
 
 
@@ -191,11 +191,11 @@ def test_syntax_errors_are_reported(line: str, complaint: str) -> None:
     [("inf", "INFINITY"), ("-inf", "-INFINITY"), ("+INFINITY", "+INFINITY"), ("Mandatory", "INFINITY"), ("5", "5")],
 )
 def test_scores_are_read_in_each_spelling(text: str, value: str) -> None:
-    assert parse_score_attribute(text) == ("score", value)
+    assert normalize_score(text) == value
 
 
 def test_a_word_as_score_is_an_attribute() -> None:
-    assert parse_score_attribute("pingd") == ("score-attribute", "pingd")
+    assert parse("location l r rule pingd: defined pingd".split(), CONTEXT)[0].attrib == {"score-attribute": "pingd"}
 
 
 def test_ids_are_made_of_their_parents() -> None:

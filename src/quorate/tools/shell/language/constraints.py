@@ -9,10 +9,8 @@ Source: crm(8), "Syntax: Resource sets".
 
 from __future__ import annotations
 
-import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
-import msgspec
 from lxml import etree
 
 from quorate.model.text.patterns import lazy_pattern
@@ -21,29 +19,161 @@ from quorate.model.values import boolean
 from .kinds import Element
 from .lexer import TokenCursor
 from .resources import parse_id_into
-from .sets import ParseContext, parse_rule, parse_score_attribute, split_pair
+from .sets import ParseContext, normalize_score, parse_rule, split_pair, take_option, take_score
 
 ROLES = ("Started", "Stopped", "Promoted", "Unpromoted", "Master", "Slave")
 ACTIONS = ("start", "stop", "promote", "demote")
 ORDER_KINDS = ("Mandatory", "Optional", "Serialize")
 LOSS_POLICIES = ("stop", "demote", "fence", "freeze")
-_SCORE_TOKEN = lazy_pattern(r"[^\s:]+:")
-_RESOURCE_PATTERN = lazy_pattern(r"/(.+)/", re.DOTALL)
-_BRACKETS = lazy_pattern(r"[()\[\]]|[^()\[\]]+")
 _SET_ATTRIBUTES = ("sequential", "require-all")
+_SUFFIXES = {"role": (ROLES, "a role"), "action": (ACTIONS, "an action")}
+_BRACKET_OPTIONS = {"()": ("sequential",), "[]": ("require-all", "sequential")}  # These options become false.
+_BRACKET = lazy_pattern(r"[()\[\]]")
+_SET_TOKEN = lazy_pattern(r"[()\[\]]|[^()\[\]]+")
+_RESOURCE = lazy_pattern(r"[^\s()\[\]{}/]*")
 
 
-class _ResourceSet(msgspec.Struct):
-    """A resource set while it is being parsed."""
+def parse_location(cursor: TokenCursor, context: ParseContext) -> Element:
+    element = _begin_constraint(cursor, "rsc_location", "ID RESOURCE SCORE: NODE | ID RESOURCE rule ...")
+    if (words := cursor.take_braced()) is not None:
+        element.extend(_parse_sets(cursor, words, "role"))
+    elif _RESOURCE.fullmatch(subject := cursor.take("a resource")):
+        element.set("rsc", subject)
+    elif len(subject) > 2 and subject[0] == subject[-1] == "/":
+        element.set("rsc-pattern", subject[1:-1])
+    else:
+        raise cursor.error("expected a resource, /PATTERN/ or { RESOURCE ... }", near=subject)
+    while take_option(cursor, element, "role", "$role", "resource-discovery", "$resource-discovery"):
+        pass
+    while cursor.take_keyword("rule"):
+        element.append(parse_rule(cursor, context))
+    if element.find("rule") is None:
+        element.set("score", take_score(cursor, "SCORE: NODE or rule ..."))
+        element.set("node", cursor.take("a node"))
+    cursor.expect_end()
+    return element
 
-    bracket: str = ""  # the opening bracket, or "" for a set without brackets
-    attributes: dict[str, str] = msgspec.field(default_factory=dict)
-    members: list[tuple[str, str]] = msgspec.field(default_factory=list)  # (resource id, role or action)
+
+def parse_colocation(cursor: TokenCursor, context: ParseContext) -> Element:
+    element = _begin_constraint(cursor, "rsc_colocation", "ID SCORE: RESOURCE WITH-RESOURCE ...")
+    element.set("score", take_score(cursor))
+    _parse_resources(cursor, element, ("rsc", "with-rsc"), "role", options=("node-attribute", "influence"))
+    if len(element) and "node-attribute" in element.attrib:
+        raise cursor.error(
+            "node-attribute cannot be used with resource sets", remedy="write a constraint for each pair"
+        )
+    return element
 
 
-def _normalize_boolean(text: str) -> str | None:
-    value = boolean(text)
-    return None if value is None else str(value).lower()
+def parse_order(cursor: TokenCursor, context: ParseContext) -> Element:
+    element = _begin_constraint(cursor, "rsc_order", "ID [KIND:] FIRST THEN ...")
+    if label := cursor.take_if(lambda word: word.endswith(":")):
+        kind = label[:-1].capitalize()
+        if score := normalize_score(label[:-1]):
+            kind = "Optional" if score.lstrip("+-") == "0" else "Mandatory"
+        if kind not in ORDER_KINDS:
+            raise cursor.error("is not an ordering kind", near=label, remedy=f"one of {', '.join(ORDER_KINDS)}")
+        element.set("kind", kind)
+    _parse_resources(cursor, element, ("first", "then"), "action", options=("symmetrical",))
+    return element
+
+
+def parse_ticket(cursor: TokenCursor, context: ParseContext) -> Element:
+    element = _begin_constraint(cursor, "rsc_ticket", "ID TICKET: RESOURCE ... [loss-policy=POLICY]")
+    ticket = cursor.take("a ticket")
+    if ticket == ":" or not ticket.endswith(":"):
+        raise cursor.error("expected the ticket's name, followed by a colon", near=ticket)
+    element.set("ticket", ticket[:-1])
+    _parse_resources(cursor, element, ("rsc",), "role", options=("loss-policy",))
+    return element
+
+
+def _begin_constraint(cursor: TokenCursor, tag: str, usage: str) -> Element:
+    cursor.require_tokens(2, usage)
+    element = etree.Element(tag)
+    parse_id_into(element, cursor)
+    return element
+
+
+def _parse_resources(
+    cursor: TokenCursor, element: Element, short_form: Sequence[str], suffix_name: str, options: Sequence[str]
+) -> None:
+    """Parse the rest of a constraint: its resources, which may each have a role or an action, and then its options.
+
+    The resources go into the attributes that `short_form` names if they fit, and otherwise into sets.
+    """
+    words = cursor.take_rest()
+    while words and words[-1].startswith(tuple(f"{name}=" for name in options)):
+        element.set(*_parse_option(cursor, words.pop()))
+    if len(words) != len(short_form) or any(_BRACKET.search(word) or split_pair(word) for word in words):
+        element.extend(_parse_sets(cursor, words, suffix_name))
+        return
+    for attribute, word in zip(short_form, words, strict=True):
+        resource, suffix = _split_suffix(cursor, word, *_SUFFIXES[suffix_name])
+        element.set(attribute, resource)
+        if suffix:
+            element.set(f"{attribute}-{suffix_name}", suffix)
+
+
+def _parse_option(cursor: TokenCursor, word: str) -> tuple[str, str]:
+    """Return the name and the normalized value of an option of a constraint or of a set."""
+    name, _, value = word.partition("=")
+    if name == "node-attribute":
+        return name, value
+    choices = LOSS_POLICIES if name == "loss-policy" else ("true", "false")
+    value = (value if name == "loss-policy" else str(boolean(value))).lower()
+    if value not in choices:
+        raise cursor.error("is not a possible value", near=word, remedy=f"one of {', '.join(choices)}")
+    return name, value
+
+
+def _parse_sets(cursor: TokenCursor, words: Sequence[str], suffix_name: str) -> list[Element]:
+    """Cut the words at the brackets, and return the sets of all parts. Every second part is inside brackets."""
+    parts: list[list[str]] = [[]]
+    brackets = ""
+    for token in (token for word in words for token in _SET_TOKEN.findall(word) or [word]):
+        if _BRACKET.match(token):
+            brackets += token
+            parts.append([])
+        else:
+            parts[-1].append(token)
+    sets = []
+    for index, part in enumerate(parts):
+        enclosure = brackets[index - 1 : index + 1] if index % 2 else ""
+        if enclosure.startswith((")", "]")):
+            raise cursor.error("there is no opening bracket for this", near=enclosure[0])
+        if enclosure and enclosure not in _BRACKET_OPTIONS:
+            raise cursor.error("a bracket is not closed", near=enclosure[0], remedy="resource sets cannot be nested")
+        if enclosure and not part:
+            raise cursor.error("a resource set is empty", near=enclosure)
+        sets += _parse_runs(cursor, part, suffix_name, _BRACKET_OPTIONS.get(enclosure, ()))
+    if not sets:
+        raise cursor.error("expected at least one resource")
+    return sets
+
+
+def _parse_runs(
+    cursor: TokenCursor, words: list[str], suffix_name: str, false_options: Sequence[str]
+) -> Iterator[Element]:
+    """Yield a set for each run of resources with the same suffix. An option belongs to the run before it."""
+    runs: list[tuple[str, dict[str, str], list[str]]] = []  # Each has a suffix, options and resources.
+    for word in words:
+        if split_pair(word) is None:
+            resource, suffix = _split_suffix(cursor, word, *_SUFFIXES[suffix_name])
+            if not runs or runs[-1][0] != suffix:
+                options, resources = dict.fromkeys(false_options, "false"), list[str]()
+                runs.append((suffix, options, resources))
+            resources.append(resource)
+        elif runs and word.partition("=")[0] in _SET_ATTRIBUTES:
+            options.update([_parse_option(cursor, word)])
+        else:
+            raise cursor.error("expected a resource, or sequential= or require-all= after one", near=word)
+    for suffix, options, resources in runs:
+        element = etree.Element("resource_set", {name: value for name, value in options.items() if value == "false"})
+        if suffix:
+            element.set(suffix_name, suffix)
+        element.extend(etree.Element("resource_ref", id=resource) for resource in resources)
+        yield element
 
 
 def _split_suffix(cursor: TokenCursor, text: str, allowed: Sequence[str], expected: str) -> tuple[str, str]:
@@ -58,222 +188,3 @@ def _split_suffix(cursor: TokenCursor, text: str, allowed: Sequence[str], expect
     if canonical is None:
         raise cursor.error(f"{suffix!r} is not {expected}", near=text, remedy=f"one of {', '.join(allowed)}")
     return name, canonical
-
-
-def _split_brackets(tokens: list[str]) -> list[str]:
-    """Return the tokens with each bracket that touches a name split off as a token of its own."""
-    return [part for text in tokens for part in _BRACKETS.findall(text) or [text]]
-
-
-def _parse_sets(cursor: TokenCursor, tokens: list[str], attribute: str, allowed: Sequence[str]) -> list[Element]:
-    """Parse resource sets from the tokens between `{` and `}`, or after the score. `attribute` is "role" or "action"."""
-    resource_sets: list[_ResourceSet] = []
-    current_set: _ResourceSet | None = None
-    open_bracket = ""
-    for text in tokens:
-        if text in ("(", "["):
-            if open_bracket:
-                raise cursor.error("resource sets cannot be nested", near=text)
-            open_bracket, current_set = text, None
-        elif text in (")", "]"):
-            if {"(": ")", "[": "]"}.get(open_bracket) != text:
-                raise cursor.error("there is no opening bracket for this", near=text)
-            if current_set is None:
-                raise cursor.error("a resource set is empty", near=text)
-            open_bracket, current_set = "", None
-        elif (pair := split_pair(text)) is not None:
-            if current_set is None or pair[0] not in _SET_ATTRIBUTES or _normalize_boolean(pair[1]) is None:
-                raise cursor.error(
-                    "is not an attribute of a resource set",
-                    near=text,
-                    remedy="sequential=true|false or require-all=true|false",
-                )
-            current_set.attributes[pair[0]] = _normalize_boolean(pair[1]) or ""
-        else:  # a resource
-            expected = "an action" if attribute == "action" else "a role"
-            member = _split_suffix(cursor, text, allowed, expected)
-            if current_set is None or current_set.members[0][1] != member[1]:
-                current_set = _ResourceSet(bracket=open_bracket)
-                resource_sets.append(current_set)
-            current_set.members.append(member)
-    if open_bracket:
-        raise cursor.error("a bracket is not closed", near=tokens[-1] if tokens else None)
-    if not resource_sets:
-        raise cursor.error("a resource set is empty")
-    return [_set_element(resource_set, attribute) for resource_set in resource_sets]
-
-
-def _set_element(resource_set: _ResourceSet, attribute: str) -> Element:
-    element = etree.Element("resource_set")
-    values = {"require-all": "false"} if resource_set.bracket == "[" else {}
-    if resource_set.bracket:
-        values["sequential"] = "false"
-    values |= resource_set.attributes
-    for name, value in values.items():
-        if value == "false":
-            element.set(name, value)
-    role = resource_set.members[0][1]
-    if role:
-        element.set(attribute, role)
-    for id, _ in resource_set.members:
-        etree.SubElement(element, "resource_ref", id=id)
-    return element
-
-
-def _is_plain_resource_list(tokens: list[str], count: int) -> bool:
-    """Return whether the tokens are exactly `count` resources, without set syntax."""
-    return len(tokens) == count and not any(token in ("(", ")", "[", "]") or split_pair(token) for token in tokens)
-
-
-def parse_location(cursor: TokenCursor, context: ParseContext) -> Element:
-    cursor.require_tokens(2, "ID RESOURCE|/PATTERN/|{ SET } [role=...] SCORE: NODE | rule ...")
-    element = etree.Element("rsc_location")
-    parse_id_into(element, cursor)
-    _parse_location_target(cursor, element)
-    while (text := cursor.peek()) is not None:
-        pair = split_pair(text.removeprefix("$"))
-        if pair is None or pair[0] not in ("role", "resource-discovery"):
-            break
-        cursor.take("an attribute")
-        element.set(*pair)
-    if cursor.take_keyword("rule"):
-        element.append(parse_rule(cursor, context))
-        while cursor.take_keyword("rule"):
-            element.append(parse_rule(cursor, context))
-    else:
-        score = cursor.take_if(lambda word: _SCORE_TOKEN.fullmatch(word) is not None)
-        if score is None:
-            raise cursor.error("expected SCORE: NODE or rule ...", near=cursor.peek())
-        kind, value = parse_score_attribute(score[:-1])
-        if kind != "score":
-            raise cursor.error(
-                "is not a score", near=score, remedy="a number, inf or -inf; in a rule also an attribute"
-            )
-        element.set("score", value)
-        element.set("node", cursor.take("the node"))
-    cursor.expect_end()
-    return element
-
-
-def _parse_location_target(cursor: TokenCursor, element: Element) -> None:
-    """Parse what a location constraint applies to: resource sets, a /pattern/ or a single resource."""
-    tokens = cursor.take_braced()
-    if tokens is not None:
-        element.extend(_parse_sets(cursor, _split_brackets(tokens), "role", ROLES))
-        return
-    text = cursor.take("a resource")
-    pattern = _RESOURCE_PATTERN.fullmatch(text)
-    if pattern:
-        element.set("rsc-pattern", pattern[1])
-    else:
-        if any(char.isspace() or char in "{}()[]/" for char in text):
-            raise cursor.error("expected a resource", near=text)
-        element.set("rsc", text)
-
-
-def parse_colocation(cursor: TokenCursor, context: ParseContext) -> Element:
-    cursor.require_tokens(2, "ID SCORE: RESOURCE[:ROLE] WITH-RESOURCE[:ROLE] | SETS [node-attribute=...]")
-    element = etree.Element("rsc_colocation")
-    parse_id_into(element, cursor)
-    score = cursor.take_if(lambda word: _SCORE_TOKEN.fullmatch(word) is not None and word[-1] == ":")
-    if score is None:
-        raise cursor.error("expected SCORE:", near=cursor.peek(), remedy="write inf: for always, -inf: for never")
-    kind, value = parse_score_attribute(score[:-1])
-    if kind != "score":
-        raise cursor.error("is not a score", near=score, remedy="a number, inf or -inf")
-    element.set(kind, value)
-    tokens = _split_brackets(cursor.take_rest())
-    _take_trailing_attributes(cursor, tokens, element, {"node-attribute": None, "influence": ("true", "false")})
-    if _is_plain_resource_list(tokens, 2):
-        for text, attribute in zip(tokens, ("rsc", "with-rsc"), strict=True):
-            name, role = _split_suffix(cursor, text, ROLES, "a role")
-            element.set(attribute, name)
-            if role:
-                element.set(f"{attribute}-role", role)
-        return element
-    if not tokens:
-        raise cursor.error("expected two resources, or sets of them")
-    if "node-attribute" in element.attrib:
-        raise cursor.error(
-            "node-attribute cannot be used with resource sets", remedy="write a constraint for each pair"
-        )
-    element.extend(_parse_sets(cursor, tokens, "role", ROLES))
-    return element
-
-
-def parse_order(cursor: TokenCursor, context: ParseContext) -> Element:
-    cursor.require_tokens(
-        2, "ID [Mandatory:|Optional:|Serialize:] FIRST[:ACTION] THEN[:ACTION] | SETS [symmetrical=...]"
-    )
-    element = etree.Element("rsc_order")
-    parse_id_into(element, cursor)
-    kind = cursor.take_if(lambda word: word.endswith(":") and word not in (":",))
-    if kind is not None:
-        element.set("kind", _order_kind(cursor, kind[:-1]))
-    tokens = _split_brackets(cursor.take_rest())
-    _take_trailing_attributes(cursor, tokens, element, {"symmetrical": ("true", "false")})
-    if _is_plain_resource_list(tokens, 2):
-        for text, attribute in zip(tokens, ("first", "then"), strict=True):
-            name, action = _split_suffix(cursor, text, ACTIONS, "an action")
-            element.set(attribute, name)
-            if action:
-                element.set(f"{attribute}-action", action)
-        return element
-    if not tokens:
-        raise cursor.error("expected two resources, or sets of them")
-    element.extend(_parse_sets(cursor, tokens, "action", ACTIONS))
-    return element
-
-
-def _order_kind(cursor: TokenCursor, text: str) -> str:
-    """Return the ordering kind that `text` names. A legacy score of 0 means Optional, and any other score means
-    Mandatory.
-    """
-    for kind in ORDER_KINDS:
-        if kind.lower() == text.lower():
-            return kind
-    attribute, value = parse_score_attribute(text)
-    if attribute != "score":
-        raise cursor.error("is not an ordering kind", near=f"{text}:", remedy=f"one of {', '.join(ORDER_KINDS)}")
-    return "Optional" if value.strip("+-") == "0" else "Mandatory"
-
-
-def parse_ticket(cursor: TokenCursor, context: ParseContext) -> Element:
-    cursor.require_tokens(2, "ID TICKET: RESOURCE[:ROLE] [...] [loss-policy=stop|demote|fence|freeze]")
-    element = etree.Element("rsc_ticket")
-    parse_id_into(element, cursor)
-    name = cursor.take("a ticket")
-    if not name.endswith(":") or len(name) < 2:
-        raise cursor.error("expected the name of a ticket and a colon", near=name)
-    element.set("ticket", name[:-1])
-    tokens = _split_brackets(cursor.take_rest())
-    _take_trailing_attributes(cursor, tokens, element, {"loss-policy": LOSS_POLICIES})
-    if not tokens:
-        raise cursor.error("expected a resource, or sets of them")
-    if _is_plain_resource_list(tokens, 1):
-        rsc, role = _split_suffix(cursor, tokens[0], ROLES, "a role")
-        element.set("rsc", rsc)
-        if role:
-            element.set("rsc-role", role)
-        return element
-    element.extend(_parse_sets(cursor, tokens, "role", ROLES))
-    return element
-
-
-def _take_trailing_attributes(
-    cursor: TokenCursor, tokens: list[str], element: Element, allowed: dict[str, Sequence[str] | None]
-) -> None:
-    """Move the constraint's own attributes from the end of `tokens` to `element`.
-
-    `allowed` maps each attribute name to its possible values, or to None if any value is allowed.
-    """
-    while tokens and (pair := split_pair(tokens[-1])) is not None and pair[0] in allowed:
-        values = allowed[pair[0]]
-        value = pair[1]
-        if values is not None:
-            canonical = _normalize_boolean(value) if tuple(values) == ("true", "false") else value.lower()
-            if canonical not in values:
-                raise cursor.error("is not a possible value", near=tokens[-1], remedy=f"one of {', '.join(values)}")
-            value = canonical or value
-        element.set(pair[0], value)
-        tokens.pop()

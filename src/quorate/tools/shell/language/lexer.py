@@ -225,18 +225,13 @@ class TokenCursor:
             return token
         return None
 
+    def is_at(self, *names: str) -> bool:
+        """Return whether the next token is one of these keywords, ignoring case and a trailing colon."""
+        return (self.peek() or "").lower().removesuffix(":") in names
+
     def take_keyword(self, *names: str) -> str | None:
-        """Consume and return the next token if it is one of `names`, ignoring case and a trailing colon. Otherwise
-        return None.
-        """
-        token = self.peek()
-        if token is None:
-            return None
-        normalized_token = token.lower().removesuffix(":")
-        if normalized_token in names:
-            self._position += 1
-            return normalized_token
-        return None
+        """Consume the next token if it is one of these keywords, and return the keyword. Otherwise return None."""
+        return self.take("a keyword").lower().removesuffix(":") if self.is_at(*names) else None
 
     def take_open_brace(self) -> bool:
         """Consume a `{` if it comes next, and return whether it did.

@@ -7,6 +7,7 @@ Source: crm(8), "configure".
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 
 from lxml import etree
@@ -22,6 +23,13 @@ from .sets import ParseContext, nvpair, parse_attribute_set, parse_pair, parse_r
 PROPERTY_SET_ID, RSC_DEFAULTS_SET_ID, OP_DEFAULTS_SET_ID = "cib-bootstrap-options", "rsc-options", "op-options"
 NODE_TYPES = ("normal", "member", "ping", "remote")
 ACL_RIGHTS = ("read", "write", "deny")
+# The prefixes that stand for each attribute of an acl_permission.
+_ACL_PREFIXES = {
+    "xpath": ("xpath:",),
+    "reference": ("ref:", "reference:", "id:"),
+    "object-type": ("tag:", "type:"),
+    "attribute": ("attribute:", "attr:"),
+}
 _SET_ID = lazy_pattern(r"(?:\$id=(\S+)|([^\s=:]+):)")
 _NODE = lazy_pattern(r"([^\s:=]+)(?::([^\s:=]+))?")
 
@@ -139,31 +147,29 @@ def parse_node(cursor: TokenCursor, context: ParseContext) -> Element:
 
 
 def parse_fencing_topology(cursor: TokenCursor, nodes: Sequence[str]) -> Element:
-    """Parse a fencing topology. Levels without a target apply to all of `nodes`."""
-    element = etree.Element("fencing-topology")
-    target: dict[str, str] | None = None
-    level_count_by_target: dict[str, int] = {}
-    untargeted_levels: list[str] = []
-    while (text := cursor.peek()) is not None:
-        cursor.take("a device")
-        if text == ":":
-            raise cursor.error(
-                "expected TARGET: or devices", near=text, remedy="the colon must directly follow the target"
-            )
-        if attributes := level_target_attributes(text):
+    """Parse `[DEVICES ...] [TARGET DEVICES ...] ...`. The levels before the first target apply to all `nodes`."""
+    levels: list[tuple[dict[str, str], str]] = []
+    target: dict[str, str] = {}
+    for word in cursor.take_rest():
+        if word == ":":
+            raise cursor.error("expected devices", near=word, remedy="the colon must directly follow the target")
+        if attributes := level_target_attributes(word):
             target = attributes
         else:
-            _check_devices(cursor, text)
-            if target is None:
-                untargeted_levels.append(text)
-            else:
-                _add_level(element, target, text, level_count_by_target)
-    for position, node in enumerate(name for name in nodes for _ in untargeted_levels):
-        level = _add_level(
-            element, {"target": node}, untargeted_levels[position % len(untargeted_levels)], level_count_by_target
-        )
-        element.insert(position, level)
-    return element
+            _check_devices(cursor, word)
+            levels.append((target, word))
+    counts: Counter[str] = Counter()
+
+    def next_level(target: dict[str, str], devices: str) -> Element:
+        name = next(iter(target.values()))  # As in crmsh, all values of one node attribute share a count.
+        counts[name] += 1
+        return etree.Element("fencing-level", {**target, "index": str(counts[name]), "devices": devices})
+
+    own_levels = [next_level(target, devices) for target, devices in levels if target]
+    topology = etree.Element("fencing-topology")
+    topology.extend(next_level({"target": node}, devices) for node in nodes for target, devices in levels if not target)
+    topology.extend(own_levels)
+    return topology
 
 
 def _check_devices(cursor: TokenCursor, text: str) -> None:
@@ -179,17 +185,6 @@ def level_target_attributes(text: str) -> dict[str, str]:
         name, _, value = text[5:].partition("=")
         return {"target-attribute": name, "target-value": value}
     return {"target": text[:-1]} if text.endswith(":") else {}
-
-
-def _add_level(
-    element: Element, target: dict[str, str], devices: str, level_count_by_target: dict[str, int]
-) -> Element:
-    key = next(iter(target.values()))
-    level_count_by_target[key] = level_count_by_target.get(key, 0) + 1
-    level = etree.SubElement(element, "fencing-level")
-    for name, value in {**target, "index": str(level_count_by_target[key]), "devices": devices}.items():
-        level.set(name, value)
-    return level
 
 
 def parse_tag(cursor: TokenCursor, context: ParseContext) -> Element:
@@ -217,43 +212,36 @@ def parse_role(cursor: TokenCursor, context: ParseContext) -> Element:
 
 
 def _parse_permissions(cursor: TokenCursor, access: str) -> list[Element]:
-    spec: dict[str, str] = {}
-    while (text := cursor.peek()) is not None and text.lower() not in ACL_RIGHTS:
-        prefix, colon, rest = text.partition(":")
-        spec_key = {
-            "xpath": "xpath",
-            "ref": "reference",
-            "reference": "reference",
-            "id": "reference",
-            "tag": "object-type",
-            "type": "object-type",
-            "attribute": "attribute",
-            "attr": "attribute",
-        }.get(prefix)
-        if spec_key is not None and colon:
-            spec[spec_key] = rest
-        elif text == SECRETS_SHORTCUT:
-            spec["xpath"] = permission_xpath()
-        elif prefix in ACL_SHORTCUTS:
-            spec["xpath"] = _expand_shortcut(cursor, prefix, rest.split(":") if colon else [])
-        else:
-            raise cursor.error(
-                "is not a specification of what may be accessed",
-                near=text,
-                remedy=f"xpath:, ref:, type:, attribute: or one of {', '.join((*ACL_SHORTCUTS, SECRETS_SHORTCUT))}",
-            )
-        cursor.take("a specification")
-    selectors = [name for name in ("xpath", "reference", "object-type") if name in spec]
-    if not selectors:
-        raise cursor.error(f"{access} needs a specification of what may be accessed", near=cursor.peek())
-    permissions = []
-    for name in selectors:
-        permission = etree.Element("acl_permission", kind=access)
-        permission.set(name, spec[name])
-        if "attribute" in spec and name == selectors[-1]:
-            permission.set("attribute", spec["attribute"])
-        permissions.append(permission)
+    """Parse the words up to the next right, and return a permission for each kind of selector among them."""
+    values: dict[str, str] = {}
+    while (word := cursor.peek()) is not None and not cursor.is_at(*ACL_RIGHTS):
+        values.update([_parse_selector(cursor, word)])
+        cursor.take("a selector")
+    attribute = values.pop("attribute", None)
+    if not values:
+        raise cursor.error(f"{access} needs xpath:, ref:, tag: or a shortcut", near=cursor.peek())
+    permissions = [
+        etree.Element("acl_permission", {"kind": access, name: values[name]})
+        for name in _ACL_PREFIXES
+        if name in values
+    ]
+    if attribute is not None:
+        permissions[-1].set("attribute", attribute)
     return permissions
+
+
+def _parse_selector(cursor: TokenCursor, word: str) -> tuple[str, str]:
+    """Return the attribute of acl_permission that a word sets, and its value."""
+    head, *arguments = word.split(":")
+    if word == SECRETS_SHORTCUT:
+        return "xpath", permission_xpath()
+    if head in ACL_SHORTCUTS:
+        return "xpath", _expand_shortcut(cursor, head, arguments)
+    for name, prefixes in _ACL_PREFIXES.items():
+        if word.startswith(prefixes):
+            return name, ":".join(arguments)
+    remedy = f"xpath:, ref:, type:, attribute: or one of {', '.join((*ACL_SHORTCUTS, SECRETS_SHORTCUT))}"
+    raise cursor.error("is not a specification of what may be accessed", near=word, remedy=remedy)
 
 
 def _expand_shortcut(cursor: TokenCursor, shortcut: str, arguments: list[str]) -> str:
