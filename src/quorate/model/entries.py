@@ -113,6 +113,7 @@ NODE_CORES = 21  # The status section records the CPU cores of each node.
 LATE_REMOTE_RESULTS = 21  # An action that fails because its remote node has been fenced is not recorded.
 RESOLVED_ON_FAIL = 21  # Rules, scores and references decide whether `on-fail=ignore` keeps a failure from counting.
 CRASH_LOOPS = 21  # The status section counts crashes, and a start may fail after its success.
+WHOLE_DENIALS = 21  # An ACL denial covers whole elements, even if it or a grant names an attribute.
 # The newest rule version that this release supports. Each shared setting has a rule version too.
 RULES = max(STACK_NAME, *(key.rules for key in SHARED_KEYS.values()))
 

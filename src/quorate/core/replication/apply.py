@@ -204,7 +204,7 @@ def _increment_if_changed(state: ReplicatedState, changed: bool) -> None:
         increment_num_updates(state)
 
 
-def cib_operation_for(change: entries.Change, *, accepted: bool = False) -> Operation:
+def cib_operation_for(change: entries.Change, *, accepted: bool = False, version: int = entries.RULES) -> Operation:
     """Return the CIB operation for a change entry. It is the same when the entry is applied and when the journal is
     replayed.
 
@@ -225,6 +225,7 @@ def cib_operation_for(change: entries.Change, *, accepted: bool = False) -> Oper
         acl_time=change.at,
         groups=change.groups,
         is_replay=accepted,
+        narrow_denials=version < entries.WHOLE_DENIALS,
     )
 
 
@@ -236,7 +237,7 @@ def _apply_change(state: ReplicatedState, entry: entries.Change, rules: ApplyCon
         return EntryOutcome(is_void=True, message=say("refusals.epoch-young"))
     saved_histories = save_histories(state) if may_delete_status(entry) else None
     earlier_remotes = remote_names(state.cib)
-    outcome = apply_guarded(state.cib, cib_operation_for(entry))
+    outcome = apply_guarded(state.cib, cib_operation_for(entry, version=rules.version))
     if saved_histories is not None:
         restore_histories(state, saved_histories)
         for name in protected_nodes(state):

@@ -6,6 +6,9 @@ other user may do only what a permission grants. If permissions of several roles
 write, and write over read. A permission on an element also applies to its descendants, unless a deeper permission
 overrides it. `acl_changes` decides whether a change is allowed.
 
+A denial with `attribute` covers the elements that have this attribute, as in Pacemaker. A grant with `attribute` covers
+only the attribute. Pacemaker's covers the element, but an upgrade of quorate must not widen a grant.
+
 Source: Pacemaker Explained, "Access Control Lists".
 """
 
@@ -56,6 +59,8 @@ class AclRule(msgspec.Struct, frozen=True, kw_only=True):
     reference: str | None = None  # The ID of the element that the permission applies to.
     tag: str | None = None  # The element name that the permission applies to (`object-type`).
     attribute: str | None = None
+    # Up to 0.3.0, a denial covered either an attribute or an element, and a grant for an attribute beat the latter.
+    is_narrow: bool = False
 
 
 _KINDS = {"read": Access.READ, "write": Access.WRITE, "deny": Access.DENY}
@@ -76,7 +81,7 @@ class Permissions:
     ) -> None:
         self.elements: dict[Element, Access] = {}
         self.attributes: dict[Element, dict[str, Access]] = {}
-        for rule in rules:
+        for rule in sorted(rules, key=lambda rule: rule.kind is Access.DENY):  # Denials override, so they come last.
             targets = _targets(cib, rule)
             # A deny rule with an unsupported XPath might cover anything, so deny everything.
             if targets is None and rule.kind is Access.DENY:
@@ -93,6 +98,9 @@ class Permissions:
         else:
             by_attribute = self.attributes.setdefault(element, {})
             by_attribute[rule.attribute] = max(rule.kind, by_attribute.get(rule.attribute, Access.NOTHING))
+        if rule.kind is Access.DENY and not rule.is_narrow and rule.attribute in (None, *element.attrib):
+            self.elements[element] = Access.DENY
+            self.attributes.pop(element, None)
 
     def access(
         self, element: Element, attribute: str | None = None, former_parents: Mapping[Element, Element] | None = None
@@ -172,7 +180,7 @@ def readable_copy(cib: Cib, user: str | None, groups: Collection[str] = (), now:
         return view if view is None or view is cib else view.copy()
 
 
-def permissions_of(cib: Cib, user: str, groups: Collection[str] = ()) -> list[AclRule]:
+def permissions_of(cib: Cib, user: str, groups: Collection[str] = (), narrow_denials: bool = False) -> list[AclRule]:
     """Return the ACL rules for a user, in document order.
 
     They come from `acl_permission` elements, and from the `read`, `write` and `deny` elements of old schemas.
@@ -191,10 +199,10 @@ def permissions_of(cib: Cib, user: str, groups: Collection[str] = ()) -> list[Ac
             role = roles.get(reference.get("id"))
             if role is not None:
                 permissions += role.iterchildren("acl_permission", "read", "write", "deny")
-    return [rule for permission in permissions if (rule := _rule(permission)) is not None]
+    return [rule for permission in permissions if (rule := _rule(permission, narrow_denials)) is not None]
 
 
-def _rule(permission: Element) -> AclRule | None:
+def _rule(permission: Element, is_narrow: bool) -> AclRule | None:
     kind = _KINDS.get(permission.get("kind", str(permission.tag)))
     if kind is None:
         return None
@@ -204,6 +212,7 @@ def _rule(permission: Element) -> AclRule | None:
         reference=permission.get("reference", permission.get("ref")),
         tag=permission.get("object-type", permission.get("tag")),
         attribute=permission.get("attribute"),
+        is_narrow=is_narrow,
     )
 
 

@@ -42,6 +42,7 @@ class AclChangeChecker:
         "_permissions_before",
         "_may_write_acls",
         "_groups",
+        "_narrow_denials",
         "_rules",
         "_enable_acl_before",
         "_user",
@@ -49,10 +50,16 @@ class AclChangeChecker:
     )
 
     def __init__(
-        self, cib: Cib, user: str, groups: Collection[str] = (), rules_override: Collection[AclRule] | None = None
+        self,
+        cib: Cib,
+        user: str,
+        groups: Collection[str] = (),
+        rules_override: Collection[AclRule] | None = None,
+        narrow_denials: bool = False,
     ) -> None:
+        self._narrow_denials = narrow_denials
         self._user, self._groups, self._rules_override = user, groups, rules_override
-        self._rules = permissions_of(cib, user, groups) if rules_override is None else list(rules_override)
+        self._rules = self._rules_in(cib)
         self._permissions_before = Permissions(cib, self._rules)
         acls = cib.section("acls")
         self._may_write_acls = acls is not None and all(
@@ -70,6 +77,11 @@ class AclChangeChecker:
             *self._check_modifications(edit, permissions_after),
         ]
         return errors or self._check_escalation(edit, permissions_after)
+
+    def _rules_in(self, cib: Cib) -> list[AclRule]:
+        if self._rules_override is not None:
+            return list(self._rules_override)
+        return permissions_of(cib, self._user, self._groups, self._narrow_denials)
 
     def _check_removals(self, edit: Edit) -> list[Diagnostic]:
         """Return errors for the elements that the user may not remove."""
@@ -130,7 +142,7 @@ class AclChangeChecker:
             return []
         if _enable_acl_settings(edit.cib) != self._enable_acl_before:
             return [self._escalation_error("configuration.acl-restricts", edit.cib.configuration)]
-        rules = permissions_of(edit.cib, self._user, self._groups) if self._rules_override is None else self._rules
+        rules = self._rules_in(edit.cib)
         if rules != self._rules:
             permissions_after = Permissions(edit.cib, rules)
         escalated_element = next(

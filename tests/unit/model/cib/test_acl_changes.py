@@ -7,6 +7,10 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
+from quorate.core.access.changes import prepare_for_log
+from quorate.core.replication.apply import ApplyContext, apply_entry
+from quorate.core.replication.state import ReplicatedState
+from quorate.model import entries
 from quorate.model.cib import Cib, Operation, acl, apply
 from quorate.model.cib.patchset import create_patchset
 from quorate.model.reports import ExitCode
@@ -100,6 +104,34 @@ def test_a_grant_by_id_is_for_the_element_that_has_the_id() -> None:
     assert patched(cib, gone, creation.format("/cib/configuration/resources", program)) == ExitCode.INSUFFICIENT_PRIV
     assert patched(cib, gone, creation.format(path, back)) == 0
     assert etree.tostring(cib.find_id("web-t")).decode() == back
+
+
+def test_a_denial_with_an_attribute_hides_the_elements_that_have_it() -> None:
+    resources = RESOURCES.replace('id="web"', 'id="web" description="private"')
+    view = acl.readable_copy(
+        document('deny object-type="primitive" attribute="description"', resources=resources), "eve"
+    )
+    assert view.root.xpath("//resources//@id") == ["db"]
+
+
+def test_a_grant_with_an_attribute_covers_no_other_attribute_and_no_denied_element() -> None:
+    cib = document('write object-type="nvpair" attribute="value"', 'deny reference="web-p"')
+    assert b"secret" not in acl.readable_copy(cib, "eve").serialize()
+    assert tried(cib, "modify", '<nvpair id="web-p" value="known"/>', "resources") == ExitCode.INSUFFICIENT_PRIV
+    assert tried(cib, "modify", '<nvpair id="web-t" name="other"/>', "resources") == ExitCode.INSUFFICIENT_PRIV
+    assert tried(cib, "modify", '<nvpair id="web-t" value="Stopped"/>', "resources") == 0
+
+
+@pytest.mark.parametrize(("version", "rc"), [(20, 0), (21, ExitCode.INSUFFICIENT_PRIV)])
+def test_a_logged_change_gets_the_verdict_of_the_oldest_member(version: int, rc: int) -> None:
+    cib = document('write xpath="//resources"', 'deny object-type="nvpair" attribute="value"')
+    xml = b'<nvpair id="web-p" name="fake"/>'
+    change = entries.Change(
+        request_id="q", origin="n1", client="cibadmin", user="eve", kind="modify", section="resources", xml=xml
+    )
+    assert prepare_for_log(cib, change).rc == ExitCode.INSUFFICIENT_PRIV
+    context = ApplyContext(feature_set="3.20.1", can_commit_configuration=True, version=version)
+    assert apply_entry(ReplicatedState(cib=cib), change, context).rc == rc
 
 
 def test_a_denied_attribute_is_not_written_by_recreating_its_element() -> None:

@@ -63,9 +63,7 @@ CASES: dict[tuple[str, ...], str | None] = {
         'read xpath="//group"',
         'deny object-type="primitive" attribute="id"',
         'deny object-type="instance_attributes"',
-    ): """<cib>
-<configuration><resources><group id="g"><primitive id="web" class="ocf"/><primitive id="db" class="lsb"/></group></resources>
-</configuration></cib>""",
+    ): '<cib><configuration><resources><group id="g"/></resources></configuration></cib>',
 }
 
 
