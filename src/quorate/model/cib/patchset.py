@@ -366,7 +366,7 @@ def _apply_changes(edit: Edit, patchset: Element) -> CibResult | None:
             _apply_attributes(edit, target, change)
             finder.on_attributes_changed(target, old_keys)
         elif operation == "create":
-            arrivals += [_Arrival(position, target, copy.deepcopy(child), is_move=False) for child in change[:1]]
+            arrivals += [_Arrival(position, target, copy.deepcopy(child), is_move=False) for child in list(change)[:1]]
         elif operation != "move":
             return failure_result(
                 ExitCode.DATAERR, say("configuration.patch-operation", line=line, operation=operation)

@@ -137,7 +137,7 @@ def _parse_sets(cursor: TokenCursor, words: Sequence[str], suffix_name: str) -> 
             parts.append([])
         else:
             parts[-1].append(token)
-    sets = []
+    sets: list[Element] = []
     for index, part in enumerate(parts):
         enclosure = brackets[index - 1 : index + 1] if index % 2 else ""
         if enclosure.startswith((")", "]")):
