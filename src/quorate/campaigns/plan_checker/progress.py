@@ -179,6 +179,9 @@ def _find_doubt(plan: Plan, state: State, instance: Instance, role: Role) -> Fin
         return Exemption.BLOCKED_BY_DEPENDENT
     if cluster.is_live and role is Role.PROMOTED and plan.find_steps(resource.id, "probe", node=instance.node):
         return Unjudged.NEXT_PLAN  # The promotion score of an instance that has not been probed may be outdated.
+    holders = rival_instances(configuration, plan.initial_state, instance, role)
+    if any(plan.is_doomed(holder.node) and is_unmanaged(cluster, holder) for holder in holders):
+        return Unjudged.NEXT_PLAN  # As in Pacemaker, an unmanaged instance keeps its role until its node is fenced.
     node = cluster.nodes[instance.node]
     if cluster.is_live and node.is_remote and not node.container and plan.find_steps(node.name, "start"):
         return Unjudged.NEXT_PLAN  # A remote node that was fenced gets nothing until it is connected.

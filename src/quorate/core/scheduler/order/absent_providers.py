@@ -29,9 +29,17 @@ def list_absence_edges(
         for rsc in node.running_resources
         if rsc.blocked
     }
-    absent.update(rsc for rsc in stopping if rsc.serves_while_blocked)
-    for order in dependencies if absent else ():
-        yield from _require_present_provider(order, steps, absent, stopping)
+    absent |= _find_leaving(cluster, "stop")
+    unpromoted = absent | _find_leaving(cluster, "demote")
+    for order in dependencies if unpromoted else ():
+        unusable = unpromoted if order.first_task == "promote" else absent
+        yield from _require_present_provider(order, steps, unusable, stopping)
+
+
+def _find_leaving(cluster: Cluster, task: str) -> set[Resource]:
+    """Return the resources that have this task in flight, although the plan must leave them in their role."""
+    resources = (pending.rsc for pending in cluster.pending_operations if pending.op.task == task)
+    return {rsc for rsc in resources if rsc.serves_while_blocked or not (rsc.managed or rsc.blocked)}
 
 
 def _require_present_provider(
