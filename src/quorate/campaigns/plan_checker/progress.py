@@ -94,6 +94,8 @@ def _judge_remaining(plan: Plan, state: State, instance: Instance) -> Finding:
     migration = cluster.migrations.get(instance.resource)
     if migration is not None and plan.find_steps(instance.resource, "probe", node=migration.target.node):
         return Unjudged.NEXT_PLAN  # Only the probe shows whether the guest has arrived.
+    if migration is not None and is_unmanaged(cluster, migration.target):
+        return None  # As in Pacemaker, the guest is active there, and so unmanaged at both ends.
     return Exemption.BLOCKED_BY_DEPENDENT if has_frozen_dependent(cluster, state, instance) else problem
 
 

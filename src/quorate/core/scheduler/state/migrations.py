@@ -42,19 +42,23 @@ def _read_far_end(peer: NodeTally | None, record: Record, near_result: Result, t
     if peer is None or (history := peer.find_history(entry.history_id)) is None:
         return End(is_online=peer is not None and peer.online)
     is_all_older = entry.task == "migrate_to" and history.xml.get(ARRIVING_FROM_ATTRIBUTE) == node.name
-    entries = () if is_all_older else history.entries
+    entries = list(filter(_is_arriving, history.entries)) if is_all_older else history.entries
     steps = (other for other in reversed(entries) if other.task in MIGRATION_TASKS and other.task != entry.task)
     step = next((other for other in steps if other.xml.get(_END_ATTRIBUTES[entry.task]) == node.name), None)
     result = Result.VOID if step is None else _read_result(step)
     if step is not None and Result.SUCCESS in (result, near_result):
         later = _list_later(entries, step)
     else:
-        awaited = step if step is not None and step.task == "migrate_from" and is_in_flight(step) else None
+        awaited = step if step is not None and _is_arriving(step) else None
         later = [other for other in entries if other is not awaited and is_later(other, entry, trusts_clocks)]
     has_moved_on = any(
         other.task in _MOVING_TASKS or (other.is_probe and other.rc == OCF_NOT_RUNNING) for other in later
     )
     return End(result, has_moved_on, any(not other.is_pending for other in history.entries), peer.online)
+
+
+def _is_arriving(entry: Entry) -> bool:
+    return entry.task == "migrate_from" and is_in_flight(entry)
 
 
 def _read_result(step: Entry) -> Result:
@@ -74,12 +78,13 @@ def awaits_remote_peer(tallies: Tallies, history: History) -> bool:
 
 
 def has_departure_record(tallies: Tallies, arrival: Entry) -> bool:
-    """Return whether the source has a record of the migration that counts. Its fencing or a refresh erases that."""
+    """Return whether the source's history ends with the migration. A stop, a fencing or a refresh changes that."""
     source = find_peer(tallies, arrival)
     if source is None or not (source.online or source.settings.is_remote_or_guest or tallies.cluster.fencing_enabled):
         return False
     history = source.find_history(arrival.history_id)
-    return history is not None and any(entry.task == "migrate_to" for entry in history.entries)
+    moves = [entry.task for entry in history.entries if entry.task in _MOVING_TASKS] if history is not None else []
+    return moves[-1:] == ["migrate_to"]
 
 
 def find_peer(tallies: Tallies, step: Entry) -> NodeTally | None:
