@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from tests.build import history, live_cib, primitive
+from tests.build import LOST, history, live_cib, primitive
 from tests.unit.core.scheduler.schedule_helpers import DUMMY, actions
 
 REMOTE = 'class="ocf" provider="pacemaker" type="remote"'
@@ -28,3 +28,21 @@ def test_a_partition_without_quorum_fences_no_remote_node(quorum: str, policy: s
         etree.fromstring(f'<node_state id="far" uname="far" remote_node="true" in_ccm="true">{stuck}</node_state>')
     )
     assert bool({key for key, _ in actions(root) if key.startswith("stonith-far")}) is fences
+
+
+def test_a_service_stops_with_its_connection_although_its_dependent_is_awaited() -> None:
+    root = live_cib(
+        primitive("a") + primitive("b") + f'<primitive id="far" {REMOTE}/>' + DEVICE,
+        '<rsc_order id="o" first="a" then="b"/>',
+        options={"fencing-enabled": "true"},
+        nodes=2,
+        status={1: history("far", ("start", 0, 0)).replace(DUMMY, REMOTE), 2: history("b", ("start", 0, 0))},
+        states={2: f'{LOST} return-awaited="true"'},
+    )
+    root.set("have-quorum", "0")
+    running = f'<lrm id="far"><lrm_resources>{history("a", ("start", 0, 0))}</lrm_resources></lrm>'
+    root.find("status").append(
+        etree.fromstring(f'<node_state id="far" uname="far" remote_node="true" in_ccm="true">{running}</node_state>')
+    )
+    stops = {key for key, _ in actions(root) if "_stop_" in key}
+    assert stops == {"a_stop_0", "far_stop_0"}

@@ -43,7 +43,7 @@ def find_routes(cluster: Cluster, placement: Placement, outlook: Outlook, change
         target = wanted.node if wanted.role > Role.STOPPED else None
         route = Route(rsc.running_on, rsc.role, target, wanted.role, wanted.managed, wanted.blocked)
         if not wanted.managed:
-            routes[rsc] = _leave_in_place(rsc, route)
+            routes[rsc] = _leave_in_place(cluster, rsc, route)
         elif home is None:
             routes[rsc] = route
         elif _has_duplicate(rsc, target):
@@ -79,12 +79,18 @@ def lacks_quorum(cluster: Cluster, rsc: Resource) -> bool:
     )
 
 
-def _leave_in_place(rsc: Resource, route: Route) -> Route:
+def _leave_in_place(cluster: Cluster, rsc: Resource, route: Route) -> Route:
     """Return the route of an unmanaged primitive. It has a target only where its dependents may rely on it."""
     serving_node = current_node(rsc) if rsc.serves_while_blocked else None
     if node := next((node for node in rsc.running_on if node.is_holding), serving_node):
-        return replace(route, target=node, target_role=rsc.role)
+        is_blocking = route.blocked and not (node.is_holding and _must_stop_services(cluster))
+        return replace(route, target=node, target_role=rsc.role, blocked=is_blocking)
     return replace(route, target=None) if route.blocked else route
+
+
+def _must_stop_services(cluster: Cluster) -> bool:
+    """Return whether the partition must stop its services, whatever depends on them on absent nodes."""
+    return not cluster.has_quorum and cluster.quorum_policy not in (QuorumPolicy.IGNORE, QuorumPolicy.FREEZE)
 
 
 def _has_duplicate(rsc: Resource, target: Node | None) -> bool:
