@@ -17,6 +17,8 @@ from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from .output import serialize
 
+_VERSION_COUNTERS = ("admin_epoch", "epoch", "num_updates")
+
 TABLE = OptionTable(
     "crm_diff",
     "Turn the difference between two CIB files into a patchset, or apply one",
@@ -59,24 +61,22 @@ TABLE = OptionTable(
 
 @with_options(TABLE)
 def main(call: Invocation, parsed: ParsedArgs) -> int:
-    if "cib" in parsed and "no-version" in parsed:
+    is_versioned, ignores_version = "cib" in parsed, "no-version" in parsed
+    if is_versioned and ignores_version:
         raise CommandFailed(Exit.USAGE, "--cib checks the versions that --no-version leaves out: give only one of them")
     original = _read_cib(call, parsed, "original")
     if "patch" in parsed:
-        if "no-version" in parsed:
+        if ignores_version:
             call.print_error("warning: --no-version affects only a comparison, and not --patch")
-        return _apply_patch(call, original, _read_input(call, parsed, "patch"), versioned="cib" in parsed)
-    new_cib = _read_cib(call, parsed, "new")
-    omit_version = "no-version" in parsed
-    if omit_version:  # make the versions equal, so that they do not count as a difference
-        for name in ("admin_epoch", "epoch", "num_updates"):
-            if (value := original.root.get(name)) is not None:
-                new_cib.root.set(name, value)
-    patchset = parse_fragment(create_patchset(original, new_cib, with_digest="cib" in parsed, all_moves=True))
-    if patchset.find("change") is None:
+        return _apply_patch(call, original, _read_input(call, parsed, "patch"), versioned=is_versioned)
+    new = _read_cib(call, parsed, "new")
+    if ignores_version:
+        new.root.attrib.update({name: value for name, value in original.root.items() if name in _VERSION_COUNTERS})
+    patchset = parse_fragment(create_patchset(original, new, with_digest=is_versioned, all_moves=True))
+    if not (changes := patchset.findall("change")):
         return 0
-    if omit_version and (version := patchset.find("version")) is not None:
-        patchset.remove(version)
+    if ignores_version:
+        patchset[:] = changes
     call.out.write(serialize(patchset))
     return Exit.ERROR  # like diff(1), exit with 1 if there is a difference
 

@@ -7,9 +7,11 @@ overwritten.
 from __future__ import annotations
 
 import os
+import re
 import shlex
 import subprocess
 from collections.abc import Iterator
+from contextlib import closing, suppress
 from typing import NoReturn
 
 from lxml import etree
@@ -94,6 +96,7 @@ _COMMANDS = (
     "reset",
     "switch",
 )
+_SUBSHELL_VARIABLE = "_CRM_SHADOW_SUBSHELL"  # In a shell that this command opened, it names the shadow.
 
 
 @with_output(TABLE)
@@ -112,9 +115,13 @@ def main(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
     if operation == "switch":
         _check_exists(path, shadow_name)
         return _enter_shadow(call, parsed, output, shadow_name)
+    if "force" not in parsed:
+        _fail_without_force(Exit.USAGE, _format_loss_warning(call, operation, shadow_name))
     if operation == "delete":
-        return _delete(call, parsed, output, shadow_name, path)
-    return _commit(call, parsed, output, shadow_name, path)
+        _delete(call, output, shadow_name, path)
+    else:
+        _commit(call, output, _load_shadow(path, shadow_name), with_status="all" in parsed)
+    return 0
 
 
 def _run_on_active_shadow(call: Invocation, operation: str, output: CommandOutput) -> int:
@@ -237,123 +244,76 @@ def _fail_without_force(code: int, reason: str) -> NoReturn:
     raise CommandFailed(code, f"{reason}\nNothing was changed. Add --force if that is what you want.")
 
 
-def _format_mismatch_note(call: Invocation, name: str) -> str:
-    active_name = call.environ.get("CIB_shadow")
-    if not active_name or active_name == name:
-        return ""
-    return f"\nCheck the name: this shell works on '{active_name}'."
+def _format_loss_warning(call: Invocation, operation: str, name: str) -> str:
+    """Return what the user may lose by deleting or committing a shadow."""
+    warning = (
+        f"Deleting '{name}' discards the edits that you have not committed."
+        if operation == "delete"
+        else f"Committing '{name}' undoes whatever was configured in the cluster since that draft began."
+    )
+    active_name = call.environ.get("CIB_shadow") or name
+    return warning if active_name == name else f"{warning}\nCheck the name: this shell works on '{active_name}'."
 
 
-def _prompt(name: str) -> str:
-    return f"shadow[{name[:40]}] # "
+def _commit(call: Invocation, output: CommandOutput, shadow: Cib, *, with_status: bool) -> None:
+    section, element = (None, shadow.root) if with_status else ("configuration", shadow.configuration)
+    with closing(_open_live_backend(call, output)) as backend:
+        cib_commands.change_cib(backend, "replace", section=section, xml=etree.tostring(element), forced=True)
+
+
+def _delete(call: Invocation, output: CommandOutput, name: str, path: str) -> None:
+    with suppress(FileNotFoundError):
+        os.unlink(path)
+    if call.environ.get("CIB_shadow") == name:
+        command = "exit" if call.environ.get(_SUBSHELL_VARIABLE) == name else "unset CIB_shadow"
+        _print_instruction(
+            output, f"This shell still points at the deleted shadow. To work on the cluster again, run:\n\t{command}"
+        )
 
 
 def _enter_shadow(call: Invocation, parsed: ParsedArgs, output: CommandOutput, name: str) -> int:
-    """Start a shell in which the shadow copy is active or, in batch mode, print how to activate it."""
-    if call.environ.get("CIB_shadow") == name and call.environ.get("PS1") == _prompt(name):
-        return 0  # the command already runs in that shell
-    if "batch" in parsed or output.is_xml or not call.interactive or not call.out_is_tty:
-        _print_instruction(
-            output,
-            f"The shadow '{name}' is ready. Commands work on it once you run:\n\texport CIB_shadow={shlex.quote(name)}",
-        )
+    """Give a user at a terminal a shell that works on the shadow. Print the `export` line for any other caller."""
+    if not (call.interactive and call.out_is_tty) or "batch" in parsed or output.is_xml:
+        command = f"export CIB_shadow={shlex.quote(name)}"
+        _print_instruction(output, f"The shadow '{name}' is ready. Commands work on it once you run:\n\t{command}")
         return 0
     output.print_line(f"Commands in this shell work on the shadow '{name}'. Leave it with `exit`.")
+    variables = {"CIB_shadow": name, _SUBSHELL_VARIABLE: name}
+    if variables.items() <= call.environ.items():
+        return 0  # The caller is that shell already.
     shell = call.environ.get("SHELL") or "/bin/sh"
-    # keep rc files from changing the prompt
-    shell_flags = ["--norc", "--noprofile"] if os.path.basename(shell) == "bash" else []
-    environ = {**call.environ, "CIB_shadow": name, "PS1": _prompt(name)}
-    return subprocess.run([shell, *shell_flags], env=environ, check=False).returncode
+    argv = [shell, "--norc"] if os.path.basename(shell) == "bash" else [shell]  # A bashrc would replace the prompt.
+    label = re.sub(r"[^\w .-]", "?", name)  # Shells expand special characters in a prompt.
+    return subprocess.run(argv, env={**call.environ, **variables, "PS1": f"({label})$ "}, check=False).returncode
 
 
-def _delete(call: Invocation, parsed: ParsedArgs, output: CommandOutput, name: str, path: str) -> int:
-    if "force" not in parsed:
-        reason = f"Deleting '{name}' discards the edits that you have not committed."
-        _fail_without_force(Exit.USAGE, reason + _format_mismatch_note(call, name))
-    if os.path.exists(path):
-        os.unlink(path)
-    if call.environ.get("CIB_shadow") != name:
-        return 0
-    if call.environ.get("PS1") == _prompt(name):
-        advice = "Leave it with `exit`."
-    else:
-        advice = "To work on the cluster again, run:\n\tunset CIB_shadow"
-    _print_instruction(output, f"This shell still points at the deleted shadow. {advice}")
-    return 0
+def _patch_lines(patchset: etree._Element) -> Iterator[str]:
+    """Yield a patchset as text: the two versions, and then the changes."""
+    source, target = (
+        ".".join(version.get(counter, "0") for counter in ("admin_epoch", "epoch", "num_updates"))
+        for version in patchset.iterfind("version/*")
+    )
+    yield f"Diff: --- {source} {patchset.get('format')}"
+    yield f"Diff: +++ {target}"
+    for change in patchset.iterfind("change"):
+        yield from _change_lines(change)
 
 
-def _commit(call: Invocation, parsed: ParsedArgs, output: CommandOutput, name: str, path: str) -> int:
-    if "force" not in parsed:
-        reason = f"Committing '{name}' undoes whatever was configured in the cluster since that draft began."
-        _fail_without_force(Exit.USAGE, reason + _format_mismatch_note(call, name))
-    shadow = _load_shadow(path, name)
-    backend = _open_live_backend(call, output)
-    try:
-        if "all" in parsed:
-            backend.change("replace", xml=shadow.serialize(), forced=True)
-        else:
-            backend.change(
-                "replace", section="configuration", xml=serialize(shadow.configuration).encode(), forced=True
-            )
-    finally:
-        backend.close()
-    return 0
-
-
-# Formatting of a patchset as Pacemaker's commands print it: `++` created, `--` removed, `+` set, `+~` moved.
-
-
-def _patch_lines(patch: etree._Element) -> Iterator[str]:
-    yield from _version_lines(patch)
-    for change in patch.iterchildren("change"):
-        path, position = change.get("path", ""), change.get("position")
-        match change.get("operation"):
-            case "create":
-                yield from _create_lines(path, change)
-            case "delete":
-                yield f"-- {path}" + (f" ({position})" if position is not None else "")
-            case "move":
-                yield f"+~ {path} moved to offset {position}"
-            case "modify":
-                yield from _modify_lines(path, change)
-
-
-def _version_lines(patch: etree._Element) -> Iterator[str]:
-    source, target = (_version(patch.find(f"version/{side}")) for side in ("source", "target"))
-    if source != target:
-        yield f"Diff: --- {source} {patch.get('format', '2')}"
-        yield f"Diff: +++ {target} {patch.get('digest', '')}".rstrip()
-    elif target != "0.0.0":
-        yield f"Local-only Change: {target}"
-
-
-def _version(element: etree._Element | None) -> str:
-    parts = ("admin_epoch", "epoch", "num_updates")
-    return ".".join("0" if element is None else element.get(part, "0") for part in parts)
-
-
-def _create_lines(path: str, change: etree._Element) -> Iterator[str]:
-    """Yield the lines of the created XML. Only the first line is prefixed with the path."""
-    prefix = f"++ {path}:  "
-    for node in change:
-        for line in escape_xml(
-            etree.tostring(node, encoding="unicode", pretty_print=True, with_tail=False)
-        ).splitlines():
-            yield prefix + line
-            prefix = "++".ljust(len(prefix))
-
-
-def _modify_lines(path: str, change: etree._Element) -> Iterator[str]:
-    attributes = change.findall("change-list/change-attr")
-    set_attributes = [
-        f"@{attribute.get('name')}={escape_one_line(attribute.get('value', ''))}"
-        for attribute in attributes
-        if attribute.get("operation") == "set"
-    ]
-    removed_attributes = [
-        f"@{attribute.get('name')}" for attribute in attributes if attribute.get("operation") == "unset"
-    ]
-    if set_attributes:
-        yield f"+  {path}:  {', '.join(set_attributes)}"
-    if removed_attributes:
-        yield f"-- {path}:  {', '.join(removed_attributes)}"
+def _change_lines(change: etree._Element) -> Iterator[str]:
+    """Yield the lines of one change. Their prefixes are `++` created, `--` removed, `+` set and `+~` moved."""
+    path, position = escape_one_line(change.get("path", "")), change.get("position")
+    match change.get("operation"):
+        case "delete":
+            yield f"-- {path}" if position is None else f"-- {path} ({position})"
+        case "move":
+            yield f"+~ {path} moved to offset {position}"
+        case "create":
+            label = f"++ {path}:  "
+            for line in escape_xml(serialize(change[0])).splitlines():
+                yield label + line
+                label = "++".ljust(len(label))
+        case _:
+            for prefix, operation, template in (("+ ", "set", "@{name}={value}"), ("--", "unset", "@{name}")):
+                entries = change.iterfind(f"change-list/change-attr[@operation='{operation}']")
+                if text := ", ".join(template.format_map(entry.attrib) for entry in entries):
+                    yield f"{prefix} {path}:  {escape_one_line(text)}"

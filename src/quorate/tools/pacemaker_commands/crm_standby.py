@@ -4,13 +4,12 @@ attribute.
 
 from __future__ import annotations
 
-import io
 import sys
 from contextlib import closing
 
 from quorate.model.values import is_true
 
-from ..backends import open_backend
+from ..backends import Backend, open_backend
 from ..command_line.options import (
     APPLICATION_OPTIONS,
     OUTPUT_GROUP,
@@ -21,8 +20,9 @@ from ..command_line.options import (
     option_group,
     with_options,
 )
+from ..commands.attributes import AttributeSelection, find_attributes
 from ..commands.nodes import confirm_standby
-from ..failure import CommandFailed, Exit, NoSuchNode
+from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from . import crm_attribute
 
@@ -75,76 +75,45 @@ TABLE = OptionTable(
 @with_options(TABLE)
 def main(call: Invocation, parsed: ParsedArgs) -> int:
     if parsed.positionals:
-        raise CommandFailed(Exit.USAGE, f"unexpected '{parsed.positionals[0]}'")
-    node = parsed.get("node") or parsed.get("U") or _local_node_name(call)
-    selection_args = ["-N", node, "-n", "standby"]
-    if "quiet" in parsed or "Q" in parsed:
-        selection_args.append("--quiet")
-    if (id := parsed.get("id")) is not None:
-        selection_args += ["--id", id]
-    command = parsed.last_of("query", "update", "delete") or ("query", "")
-    command_args = {"query": ["--query"], "update": ["--update", command[1]], "delete": ["--delete"]}[command[0]]
-    lifetime = parsed.get("lifetime")
-    if command[0] == "update" and not _confirm_standby(call, node, command[1], "force" in parsed):
-        raise CommandFailed(Exit.UNSAFE, "nothing was changed")
-    if lifetime is not None:
-        return _run_crm_attribute(call, [*selection_args, *command_args, "-l", lifetime])
-    if command[0] == "update":
-        return _run_crm_attribute(call, [*selection_args, *command_args, "-l", "forever"])
-    if command[0] == "delete":
-        _run_crm_attribute(call, [*selection_args, *command_args, "-l", "forever"])
-        if _may_be_set_until_reboot(call, node):
-            _run_crm_attribute(call, [*selection_args, *command_args, "-l", "reboot"])
-        return 0
-    return _query(call, selection_args)
-
-
-def _may_be_set_until_reboot(call: Invocation, node: str) -> bool:
-    """Return whether the node may have a transient standby attribute to delete.
-
-    ACLs may allow the user to change only the permanent attribute, and a needless deletion would then fail. So a live
-    cluster is first asked whether the transient attribute exists.
-    """
+        raise CommandFailed(Exit.USAGE, f"unexpected {parsed.positionals[0]!r}")
+    action, value = parsed.last_of("query", "update", "delete") or ("query", "")
+    lifetime, pair_id = parsed.get("lifetime"), parsed.get("id")
     with closing(open_backend(call)) as backend:
-        return not backend.live or bool(backend.attributes("standby", node=node))
+        node = parsed.get("node") or parsed.get("U") or backend.local_node()
+        if action == "update" and not _confirm_standby(call, backend, node, value, "force" in parsed):
+            raise CommandFailed(Exit.UNSAFE, "nothing was changed")
+        lifetimes = _implied_lifetimes(backend, action, node, pair_id) if lifetime is None else [lifetime]
+    args = ["--node", node, "--name", "standby", *(["--update", value] if action == "update" else [f"--{action}"])]
+    if pair_id is not None:
+        args += ["--id", pair_id]
+    if parsed.last_of("quiet", "Q"):
+        args.append("--quiet")
+    if action == "query" and lifetime is None:
+        args += ["--default", "off"]
+    return max(crm_attribute.main(call.for_command("crm_attribute", [*args, "--lifetime", name])) for name in lifetimes)
 
 
-def _confirm_standby(call: Invocation, node: str, value: str, force: bool) -> bool:
+def _implied_lifetimes(backend: Backend, action: str, node: str, pair_id: str | None) -> list[str]:
+    """Return the lifetimes that an action applies to if the user names none."""
+    permanent = AttributeSelection(section="nodes", node=node, name="standby", pair_id=pair_id)
+    transient = AttributeSelection(section="status", node=node, name="standby")
+    if action == "query" and not find_attributes(backend, permanent):
+        return ["reboot"]
+    # ACLs may deny deleting a transient attribute even if it does not exist.
+    return ["forever", "reboot"] if action == "delete" and find_attributes(backend, transient) else ["forever"]
+
+
+def _confirm_standby(call: Invocation, backend: Backend, node: str, value: str, force: bool) -> bool:
     """Return whether to go ahead with setting standby to `value`. At a terminal, ask first if that would leave a
     service stopped.
     """
     if not is_true(value):
         return True
     ask = _ask_yes_no if call.interactive and call.stdin_is_tty and not force else None
-    with closing(open_backend(call)) as backend:
-        return confirm_standby(backend, [node], int(call.wall_clock()), call.print_error, ask)
+    return confirm_standby(backend, [node], int(call.wall_clock()), call.print_error, ask)
 
 
 def _ask_yes_no(question: str) -> bool:
     sys.stderr.write(f"{question} (y/n)? ")
     sys.stderr.flush()
     return sys.stdin.readline().strip().lower() in ("y", "yes")
-
-
-def _query(call: Invocation, selection_args: list[str]) -> int:
-    """Print the permanent value if there is one, else the transient value, else "off"."""
-    probe_call = call.for_command(
-        "crm_attribute", [*selection_args, "--query", "-l", "forever"], out=io.StringIO(), err=io.StringIO()
-    )
-    try:
-        is_permanent = crm_attribute.main(probe_call) == 0
-    except CommandFailed as failure:
-        if failure.code != Exit.NOSUCH or isinstance(failure, NoSuchNode):
-            raise
-        is_permanent = False
-    lifetime_args = ["-l", "forever"] if is_permanent else ["-l", "reboot", "-d", "off"]
-    return _run_crm_attribute(call, [*selection_args, "--query", *lifetime_args])
-
-
-def _run_crm_attribute(call: Invocation, args: list[str]) -> int:
-    return crm_attribute.main(call.for_command("crm_attribute", args))
-
-
-def _local_node_name(call: Invocation) -> str:
-    with closing(open_backend(call)) as backend:
-        return backend.local_node()

@@ -250,35 +250,28 @@ class TicketUpdate(msgspec.Struct):
 
 
 def parse_update(parsed: ParsedArgs) -> TicketUpdate:
-    """Collect the requested changes from the options.
+    """Return the changes that the options request. The last assignment to an attribute wins."""
+    return TicketUpdate(
+        values=dict(_assignments(parsed)),
+        deleted_names=parsed.get_all("delete-attr"),
+        has_grant_or_revoke="grant" in parsed or "revoke" in parsed,
+    )
 
-    Each -S pairs with one -v, which may come before or after it. If an attribute is set twice, the last value wins.
-    """
-    update = TicketUpdate()
-    name = value = None
-    for key, argument in parsed.items:
-        if key in _ATTRIBUTE_BY_OPTION:
-            attribute, new_value = _ATTRIBUTE_BY_OPTION[key]
-            update.values[attribute] = new_value
-            update.has_grant_or_revoke |= attribute == "granted"
-        elif key == "delete-attr":
-            update.deleted_names.append(argument)
-        elif key == "set-attr":
-            if name is not None:
-                raise CommandFailed(Exit.USAGE, f"-S {name} lacks its value: add -v VALUE")
-            name = argument
-        elif key == "attr-value":
-            if value is not None:
-                raise CommandFailed(Exit.USAGE, f"-v {value} belongs to no attribute: add -S NAME")
-            value = argument
-        if name and value:
-            update.values[name] = value
-            name = value = None
-    if name is not None:
-        raise CommandFailed(Exit.USAGE, f"-S {name} lacks its value: add -v VALUE")
-    if value is not None:
-        raise CommandFailed(Exit.USAGE, f"-v {value} belongs to no attribute: add -S NAME")
-    return update
+
+def _assignments(parsed: ParsedArgs) -> list[tuple[str, str]]:
+    """Return the assigned names and values in order. A pair of -S and -v takes the position of its second option."""
+    options = list(enumerate(parsed.items))
+    by_position = {index: _ATTRIBUTE_BY_OPTION[key] for index, (key, _) in options if key in _ATTRIBUTE_BY_OPTION}
+    halves = [(index, key, text) for index, (key, text) in options if key in ("set-attr", "attr-value")]
+    for start in range(0, len(halves), 2):
+        pair = {key: text for _, key, text in reversed(halves[start : start + 2])}  # Errors name the first.
+        name, value = pair.get("set-attr"), pair.get("attr-value")
+        if name is None:
+            raise CommandFailed(Exit.USAGE, f"-v {value} belongs to no attribute: add -S NAME")
+        if not name or not value:
+            raise CommandFailed(Exit.USAGE, f"-S {name} lacks its value: add -v VALUE")
+        by_position[halves[start + 1][0]] = name, value
+    return [by_position[index] for index in sorted(by_position)]
 
 
 def _apply_update(

@@ -155,26 +155,6 @@ def _parse_duration_argument(text: str) -> Duration:
         raise CommandFailed(EXIT_INVALID_INPUT, f"Invalid duration specified: {text} ({error})") from None
 
 
-def format_duration(duration: Duration) -> str:
-    """Format a duration as Pacemaker does: years, months and days, then the time in seconds and spelled out."""
-    days = duration.weeks * 7 + duration.days
-    text = ""
-    if duration.years:
-        text += f"{duration.years:4d} year{'s' if duration.years != 1 else ''} "
-    if duration.months:
-        text += f"{duration.months:2d} month{'s' if duration.months != 1 else ''} "
-    if days:
-        text += f"{days:2d} day{'s' if days != 1 else ''} "
-    seconds = duration.hours * 3600 + duration.minutes * 60 + duration.seconds
-    if seconds:
-        length = abs(seconds)
-        parts = (("hour", length // 3600), ("minute", length // 60 % 60), ("second", length % 60))
-        spelled_out = " ".join(f"{count} {name}{'s' if count != 1 else ''}" for name, count in parts if count)
-        text += f"{seconds} second{'s' if seconds != 1 else ''}"
-        text += f" ({spelled_out})" if length >= 60 else ""
-    return text
-
-
 def format_time(call: Invocation, timestamp: int, parsed: ParsedArgs, input_zone: Zone = UTC) -> str:
     """Format a timestamp according to the output options: in `input_zone` or, with --local, in the caller's zone."""
     if "seconds" in parsed:
@@ -191,3 +171,23 @@ def format_time(call: Invocation, timestamp: int, parsed: ParsedArgs, input_zone
     if "ordinal" in parsed:
         return f"{fields.years:04}-{fields.yeardays:03} {clock}"
     return f"{fields.weekyears:04}-W{fields.weeks:02}-{fields.weekdays} {clock}"
+
+
+def format_duration(duration: Duration) -> str:
+    """Format a duration as years, months, days and seconds. From a minute on, the seconds are also broken down."""
+    calendar = (
+        (duration.years, "year", 4),
+        (duration.months, "month", 2),
+        (7 * duration.weeks + duration.days, "day", 2),
+    )
+    text = "".join(f"{_format_amount(count, unit, width)} " for count, unit, width in calendar if count)
+    if seconds := 3600 * duration.hours + 60 * duration.minutes + duration.seconds:
+        text += _format_amount(seconds, "second")
+    if (length := abs(seconds)) >= 60:
+        clock = ((length // 3600, "hour"), (length // 60 % 60, "minute"), (length % 60, "second"))
+        text += f" ({' '.join(_format_amount(count, unit) for count, unit in clock if count)})"
+    return text
+
+
+def _format_amount(count: int, unit: str, width: int = 1) -> str:
+    return f"{count:{width}} {unit}{'' if count == 1 else 's'}"

@@ -14,7 +14,7 @@ from quorate.model.cib import parse_fragment
 from quorate.model.options.cluster import REFUSED, TWO_NODE_DEFENCE_OPTION
 from quorate.model.values import is_true
 from quorate.model.words import in_words
-from quorate.tools.monitor.formatting import ListWriter, format_ctime, status_text
+from quorate.tools.monitor.formatting import Item, ListWriter, format_ctime, status_text
 
 from ..backends import Backend
 from ..commands import constraints, resources
@@ -277,11 +277,37 @@ def show_constraints(output: CommandOutput, cluster: Cluster, name: str, *, recu
             _add_colocation_xml(parent, link, subtree)
         return 0
     writer = ListWriter()
-    _write_locations(writer, tree, is_top_level=True)
-    _write_colocations(writer, tree, tree.dependents, dependents=True, is_top_level=True)
-    _write_colocations(writer, tree, tree.primaries, dependents=False, is_top_level=True)
+    for title, entries in (*_location_lists(tree), *_colocation_lists(tree)):
+        writer.add_line(title)
+        writer.add_items([Item("", entries)])
     output.call.out.write(writer.text)
     return 0
+
+
+def _location_lists(tree: ConstraintTree) -> list[Item]:
+    """Return the titled list of a resource's locations, unless it is empty."""
+    entries = [
+        Item(f"Node {location.node} (score={location.score}, id={location.id}, rsc={location.resource})")
+        for location in tree.locations
+    ]
+    return [Item("Locations:", entries)] if entries else []
+
+
+def _colocation_lists(tree: ConstraintTree) -> list[Item]:
+    """Return the titled lists of a resource's dependents and primaries, except for empty ones."""
+    dependents = [_colocation_item(link, subtree, "needs role") for link, subtree in tree.dependents]
+    primaries = [_colocation_item(link, subtree, "with role") for link, subtree in tree.primaries]
+    lists = (
+        Item(f"Resources colocated with {tree.resource}:", dependents),
+        Item(f"Resources {tree.resource} is colocated with:", primaries),
+    )
+    return [item for item in lists if item.children]
+
+
+def _colocation_item(link: ColocationLink, tree: ConstraintTree, role_label: str) -> Item:
+    role = f"{role_label}={link.primary_role}, " if link.primary_role else ""
+    details = f"id={link.id} - loop" if tree.is_loop else f"score={link.score}, {role}id={link.id}"
+    return Item(f"{tree.resource} ({details})", [*_colocation_lists(tree), *_location_lists(tree)])
 
 
 def _add_locations_xml(parent: etree._Element, tree: ConstraintTree) -> None:
@@ -305,62 +331,6 @@ def _add_colocation_xml(parent: etree._Element, link: ColocationLink, subtree: C
     for nested_link, nested_tree in [*subtree.dependents, *subtree.primaries]:
         _add_colocation_xml(parent, nested_link, nested_tree)
     _add_locations_xml(parent, subtree)
-
-
-def _write_locations(writer: ListWriter, tree: ConstraintTree, *, is_top_level: bool) -> None:
-    if not tree.locations:
-        return
-    _begin_section(writer, "Locations", is_top_level)
-    for location in tree.locations:
-        writer.add_item(f"Node {location.node} (score={location.score}, id={location.id}, rsc={location.resource})")
-    _end_section(writer, is_top_level)
-
-
-def _write_colocations(
-    writer: ListWriter,
-    tree: ConstraintTree,
-    links: list[tuple[ColocationLink, ConstraintTree]],
-    *,
-    dependents: bool,
-    is_top_level: bool,
-) -> None:
-    if not links:
-        return
-    title = (
-        f"Resources colocated with {tree.resource}" if dependents else f"Resources {tree.resource} is colocated with"
-    )
-    _begin_section(writer, title, is_top_level)
-    for link, subtree in links:
-        if subtree.is_loop:
-            writer.add_item(f"{subtree.resource} (id={link.id} - loop)")
-            continue
-        relation = "needs" if dependents else "with"
-        role = f", {relation} role={link.primary_role}" if link.primary_role else ""
-        writer.begin_list(f"{subtree.resource} (score={link.score}{role}, id={link.id})")
-        _write_colocations(
-            writer,
-            subtree,
-            subtree.dependents if dependents else subtree.primaries,
-            dependents=dependents,
-            is_top_level=False,
-        )
-        _write_locations(writer, subtree, is_top_level=False)
-        writer.end_list()
-    _end_section(writer, is_top_level)
-
-
-def _begin_section(writer: ListWriter, title: str, is_top_level: bool) -> None:
-    if is_top_level:
-        writer.begin_adjacent_section(title)
-    else:
-        writer.begin_list(f"{title}:")
-
-
-def _end_section(writer: ListWriter, is_top_level: bool) -> None:
-    if is_top_level:
-        writer.end_section()
-    else:
-        writer.end_list()
 
 
 def show_state_reasons(output: CommandOutput, cluster: Cluster, name: str, node: str | None) -> int:

@@ -190,32 +190,29 @@ def _format_option_set(element: Element, options: RenderOptions) -> tuple[str, l
     return f"{_format_id(element, options)}:", body
 
 
+def _format_topology(element: Element, options: RenderOptions) -> tuple[str, list[str]]:
+    """Format the levels with a line for each target, or without targets if every node has the same levels."""
+    levels = element.findall("fencing-level")
+    devices: dict[str, list[str]] = {format_level_target(level): [] for level in levels}
+    for level in sorted(levels, key=_level_sort_key):
+        devices[format_level_target(level)].append(level.get("devices", ""))
+    distinct = {" ".join(names) for names in devices.values()}
+    if len(distinct) == 1 and len(devices) > 1 and list(devices) == [f"{node}:" for node in options.nodes]:
+        return distinct.pop(), []
+    return "", [" ".join([quote_if_needed(target), *names]) for target, names in devices.items()]
+
+
+def _level_sort_key(level: Element) -> tuple[int, str]:
+    index = level.get("index") or "1"
+    return parse_digits(index) if index.isdecimal() else 0, level.get("devices", "")
+
+
 def format_level_target(level: Element) -> str:
     if level.get("target") is not None:
         return f"{level.get('target')}:"
     if level.get("target-pattern") is not None:
         return f"pattern:{level.get('target-pattern')}"
     return f"attr:{level.get('target-attribute')}={level.get('target-value')}"
-
-
-def _format_topology(element: Element, options: RenderOptions) -> tuple[str, list[str]]:
-    levels_by_target: dict[str, list[tuple[int, str]]] = {}
-    for level in element.iterchildren("fencing-level"):
-        key = format_level_target(level)
-        index = level.get("index") or "1"
-        levels_by_target.setdefault(key, []).append(
-            (parse_digits(index) if index.isdecimal() else 0, level.get("devices") or "")
-        )
-    devices_by_target = {
-        key: " ".join(devices for _, devices in sorted(levels)) for key, levels in levels_by_target.items()
-    }
-    if (
-        len(devices_by_target) > 1
-        and len(set(devices_by_target.values())) == 1
-        and [f"{name}:" for name in options.nodes] == list(devices_by_target)
-    ):
-        return next(iter(devices_by_target.values())), []
-    return "", [f"{quote_if_needed(key)} {devices}" for key, devices in devices_by_target.items()]
 
 
 def _format_tag(element: Element, options: RenderOptions) -> tuple[str, list[str]]:

@@ -55,36 +55,6 @@ class RenderOptions(msgspec.Struct, frozen=True, kw_only=True):
     display_value: Callable[[str], str] = str  # masks the secrets inside a value that is not hidden as a whole
 
 
-def format_attribute_set(element: Element, options: RenderOptions, *, instance_keyword: str = "params") -> str:
-    """Format an attribute set as in `params a=1 b=2`, with its id, score and rules where needed.
-
-    `instance_keyword` is the keyword to use for instance attributes.
-    """
-    keyword = _KEYWORD_BY_SET_TAG.get(str(element.tag), str(element.tag))
-    tokens = [options.style.highlight("keyword", instance_keyword if keyword == "params" else keyword)]
-    if element.get("id-ref") is not None:
-        return " ".join([*tokens, f"$id-ref={element.get('id-ref')}"])
-    if element.get("id") in options.referenced_ids:
-        tokens.append(f"$id={element.get('id')}")
-    if element.get("score") is not None:
-        tokens.append(options.style.highlight("score", f"{format_score(element.get('score') or '')}:"))
-    tokens += [format_rule(child, options) for child in element.iterchildren("rule")]
-    tokens += [format_nvpair(child, options) for child in element.iterchildren("nvpair")]
-    return " ".join(tokens)
-
-
-def format_nvpair(element: Element, options: RenderOptions) -> str:
-    if element.get("id-ref") is not None:
-        name = element.get("name")
-        return f"@{element.get('id-ref')}" + (f":{name}" if name else "")
-    name, value = element.get("name") or "", element.get("value")
-    if value is None:
-        return options.style.highlight("name", quote_if_needed(name))
-    shows_id = element.get("id") in options.referenced_ids and not has_generated_id(element, options.referenced_ids)
-    id_prefix = f"${element.get('id')}:" if shows_id else ""
-    return id_prefix + format_pair(name, value, options)
-
-
 def format_pair(name: str, value: str, options: RenderOptions) -> str:
     value_text = _MASKED_VALUE if options.is_hidden(name, value) else quote_value(options.display_value(value))
     return f"{options.style.highlight('name', quote_if_needed(name))}={options.style.highlight('value', value_text)}"
@@ -95,71 +65,79 @@ def format_score(score: str) -> str:
     return score.replace("INFINITY", "inf")
 
 
-def format_rule(element: Element, options: RenderOptions) -> str:
-    tokens = [options.style.highlight("keyword", "rule")]
-    if element.get("id-ref") is not None:
-        return " ".join([*tokens, f"$id-ref={element.get('id-ref')}"])
-    if element.get("id") in options.referenced_ids:
-        tokens.append(f"$id={element.get('id')}")
-    if element.get("role") is not None:
-        tokens.append(f"$role={element.get('role')}")
-    score = element.get("score")
-    if element.get("score-attribute") is not None:
-        tokens.append(f"{element.get('score-attribute')}:")
-    elif score is not None and score != "INFINITY":
-        tokens.append(options.style.highlight("score", f"{format_score(score)}:"))
-    joiner = f" {element.get('boolean-op', 'and')} "
-    parts = [_format_expression(child) for child in element.iterchildren("expression", "date_expression")]
-    return " ".join([*tokens, joiner.join(parts)])
+def format_attribute_set(element: Element, options: RenderOptions, *, instance_keyword: str = "params") -> str:
+    """Format `KEYWORD [$id=ID] [SCORE:] RULE... PAIR...`."""
+    tag = str(element.tag)
+    keyword = instance_keyword if tag == "instance_attributes" else _KEYWORD_BY_SET_TAG.get(tag, tag)
+    content = [
+        _format_score_label(element, options) if "score" in element.attrib else "",
+        *(format_rule(rule, options) for rule in element.iterchildren("rule")),
+        *(format_nvpair(pair, options) for pair in element.iterchildren("nvpair")),
+    ]
+    return _format_shareable(keyword, element, content, options)
 
 
-def _format_expression(element: Element) -> str:
-    if element.tag == "date_expression":
-        return _format_date_expression(element)
-    operation, attribute = element.get("operation") or "", quote_if_needed(element.get("attribute") or "")
+def format_rule(rule: Element, options: RenderOptions) -> str:
+    """Format `rule [$id=ID] [$role=ROLE] [SCORE:] CONDITION [and|or CONDITION]...`."""
+    role, score = rule.get("role"), rule.get("score", "INFINITY")
+    label = rule.get("score-attribute", None if score == "INFINITY" else format_score(score))
+    conditions = [
+        _format_date_expression(child) if child.tag == "date_expression" else _format_expression(child)
+        for child in rule.iterchildren("expression", "date_expression")
+    ]
+    content = [
+        f"$role={role}" if role else "",
+        options.style.highlight("score", f"{label}:") if label else "",
+        f" {rule.get('boolean-op', 'and')} ".join(conditions),
+    ]
+    return _format_shareable("rule", rule, content, options)
+
+
+def _format_shareable(keyword: str, element: Element, content: list[str], options: RenderOptions) -> str:
+    """Format a set or a rule, which may refer to another one or be referred to. Empty content is left out."""
+    if (reference := element.get("id-ref")) is not None:
+        content = [f"$id-ref={reference}"]
+    elif element.get("id") in options.referenced_ids:
+        content = [f"$id={element.get('id')}", *content]
+    return " ".join([options.style.highlight("keyword", keyword), *filter(None, content)])
+
+
+def format_nvpair(pair: Element, options: RenderOptions) -> str:
+    """Format `[$ID:]NAME=VALUE`, `NAME` or `@ID-REF[:NAME]`."""
+    name, value = pair.get("name", ""), pair.get("value")
+    if (reference := pair.get("id-ref")) is not None:
+        return f"@{reference}:{name}" if name else f"@{reference}"
+    if value is None:
+        return options.style.highlight("name", quote_if_needed(name))
+    shows_id = pair.get("id") in options.referenced_ids and not has_generated_id(pair, options.referenced_ids)
+    return (f"${pair.get('id')}:" if shows_id else "") + format_pair(name, value, options)
+
+
+def _format_expression(expression: Element) -> str:
+    attribute, operation = quote_if_needed(expression.get("attribute", "")), expression.get("operation", "")
     if operation in ("defined", "not_defined"):
         return f"{operation} {attribute}"
-    kind = element.get("type")
-    comparison = operation if kind in (None, "string") else f"{kind}:{operation}"
-    value, source = element.get("value", ""), element.get("value-source")
+    operator = f"{expression.get('type', 'string')}:{operation}".removeprefix("string:")
+    source, value = expression.get("value-source"), expression.get("value", "")
     operand = quote_if_needed(f"{source}{{{value}}}") if source else quote_value(value)
-    return f"{attribute} {comparison} {operand}"
+    return f"{attribute} {operator} {operand}"
 
 
-def _format_date_expression(element: Element) -> str:
-    operation = element.get("operation") or ""
-    if operation in ("lt", "gt"):
-        return f"date {operation} {quote_value(element.get('end' if operation == 'lt' else 'start') or '')}"
-    tokens = ["date", "spec" if operation == "date_spec" else "in"]
-    pairs = [(name, element.get(name)) for name in ("start", "end")]
-    for child in element.iterchildren("duration", "date_spec"):
-        pairs += [(str(name), str(value)) for name, value in child.attrib.items() if name != "id"]
-    return " ".join([*tokens, *(f"{name}={quote_value(value)}" for name, value in pairs if value is not None)])
+def _format_date_expression(expression: Element) -> str:
+    operation = expression.get("operation", "")
+    if bound := {"lt": "end", "gt": "start"}.get(operation):
+        return f"date {operation} {quote_value(expression.get(bound, ''))}"
+    fields = _format_attributes(expression, "start", "end")
+    for child in expression.iterchildren("duration", "date_spec"):
+        fields += _format_attributes(child, *(str(name) for name in child.attrib if name != "id"))
+    return " ".join(["date", "spec" if operation == "date_spec" else "in", *fields])
 
 
 def _format_id(text: str | None, options: RenderOptions) -> str:
     return options.style.highlight("id", quote_if_needed(text or ""))
 
 
-def format_location(element: Element, options: RenderOptions) -> tuple[str, list[str]]:
-    tokens = [_format_id(element.get("id"), options)]
-    sets = element.findall("resource_set")
-    if element.get("rsc") is not None:
-        tokens.append(_format_id(element.get("rsc"), options))
-    elif sets:
-        tokens += ["{", *(_format_resource_sets(sets, "role", options)), "}"]
-    else:
-        tokens.append(f"/{element.get('rsc-pattern')}/")
-    for attribute in ("role", "resource-discovery"):
-        if element.get(attribute) is not None:
-            tokens.append(f"{attribute}={quote_value(element.get(attribute) or '')}")
-    rules = [format_rule(child, options) for child in element.iterchildren("rule")]
-    if not rules:
-        tokens += [_format_constraint_score(element, options), quote_if_needed(element.get("node") or "")]
-    return " ".join(tokens), rules
-
-
-def _format_constraint_score(element: Element, options: RenderOptions) -> str:
+def _format_score_label(element: Element, options: RenderOptions) -> str:
     return options.style.highlight("score", f"{format_score(element.get('score') or '')}:")
 
 
@@ -212,8 +190,22 @@ def _format_resource_pair(element: Element, first: str, second: str, suffix: str
     return tokens
 
 
-def _format_trailing_attributes(element: Element, *names: str) -> list[str]:
+def _format_attributes(element: Element, *names: str) -> list[str]:
     return [f"{name}={quote_value(element.get(name) or '')}" for name in names if element.get(name) is not None]
+
+
+def format_location(element: Element, options: RenderOptions) -> tuple[str, list[str]]:
+    if sets := element.findall("resource_set"):
+        resource_tokens = ["{", *_format_resource_sets(sets, "role", options), "}"]
+    elif (pattern := element.get("rsc-pattern")) is not None:
+        resource_tokens = [f"/{pattern}/"]
+    else:
+        resource_tokens = [_format_id(element.get("rsc"), options)]
+    tokens = [_format_id(element.get("id"), options), *resource_tokens]
+    tokens += _format_attributes(element, "role", "resource-discovery")
+    if (node := element.get("node")) is not None:
+        tokens += [_format_score_label(element, options), quote_if_needed(node)]
+    return " ".join(tokens), [format_rule(rule, options) for rule in element.iterchildren("rule")]
 
 
 def format_colocation(element: Element, options: RenderOptions) -> tuple[str, list[str]]:
@@ -223,8 +215,8 @@ def format_colocation(element: Element, options: RenderOptions) -> tuple[str, li
         if sets
         else _format_resource_pair(element, "rsc", "with-rsc", "role", options)
     )
-    tokens = [_format_id(element.get("id"), options), _format_constraint_score(element, options), *resource_tokens]
-    return " ".join([*tokens, *_format_trailing_attributes(element, "node-attribute", "influence")]), []
+    tokens = [_format_id(element.get("id"), options), _format_score_label(element, options), *resource_tokens]
+    return " ".join([*tokens, *_format_attributes(element, "node-attribute", "influence")]), []
 
 
 def format_order(element: Element, options: RenderOptions) -> tuple[str, list[str]]:
@@ -242,7 +234,7 @@ def format_order(element: Element, options: RenderOptions) -> tuple[str, list[st
         *([options.style.highlight("score", f"{kind}:")] if kind else []),
         *resource_tokens,
     ]
-    return " ".join([*tokens, *_format_trailing_attributes(element, "symmetrical")]), []
+    return " ".join([*tokens, *_format_attributes(element, "symmetrical")]), []
 
 
 def format_ticket(element: Element, options: RenderOptions) -> tuple[str, list[str]]:
@@ -253,4 +245,4 @@ def format_ticket(element: Element, options: RenderOptions) -> tuple[str, list[s
         role = element.get("rsc-role")
         resource_tokens = [_format_id(element.get("rsc"), options) + (f":{role}" if role else "")]
     tokens = [_format_id(element.get("id"), options), f"{element.get('ticket')}:", *resource_tokens]
-    return " ".join([*tokens, *_format_trailing_attributes(element, "loss-policy")]), []
+    return " ".join([*tokens, *_format_attributes(element, "loss-policy")]), []

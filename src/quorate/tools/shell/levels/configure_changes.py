@@ -17,7 +17,7 @@ from ..language.kinds import RESOURCE_TAGS, ConfigObject, Element, assign_ids, i
 from ..language.lexer import LanguageError
 from ..own_options import keep_own_options
 from ..session import Session
-from ..structure import did_you_mean, erase, erase_nodes, find_object, require_object
+from ..structure import did_you_mean, ensure_section, erase, erase_nodes, find_object, format_suggestion, require_object
 from . import Command
 
 _OPERATION_ATTRIBUTES = (
@@ -248,24 +248,24 @@ def _create_common_template(session: Session, names: list[str]) -> str:
 
 
 def _create_weak_bond(session: Session, names: list[str]) -> None:
-    """Colocate the named resources with a new Dummy resource, so that they share a node without depending on each
-    other.
-    """
-    staged = session.staged
+    """Colocate the resources with a new Dummy, so that they share a node although none depends on another."""
+    configuration = session.staged.configuration
     for name in names:
-        resource = find_object(staged.configuration, name)
-        if resource is None or resource.element.tag not in RESOURCE_TAGS:
-            raise LanguageError(
-                f"assist: there is no resource {name}"
-                + did_you_mean(name, [obj.id for obj in staged.objects() if obj.element.tag in RESOURCE_TAGS])
-            )
-    used_ids = ids_in_use(staged.configuration)
-    dummy_id, constraint_id = unique_id("place-dummy-1", used_ids), unique_id("place-constraint-1", used_ids)
-    session.print_text("To keep the resources together without dependencies between them, this creates:")
-    session.print_text(f"   * a Dummy resource, {dummy_id}")
-    session.print_text(f"   * a colocation, {constraint_id}")
-    staged.create(["primitive", dummy_id, "ocf:heartbeat:Dummy"])
-    staged.create(["colocation", constraint_id, "inf:", "(", *names, ")", dummy_id])
+        obj = find_object(configuration, name)
+        if obj is None or obj.element.tag not in RESOURCE_TAGS:
+            suggestion = format_suggestion(configuration, name, RESOURCE_TAGS)
+            raise LanguageError(f"assist: there is no resource {name}{suggestion}")
+    used_ids = ids_in_use(configuration)
+    dummy_id, colocation_id = unique_id("place-dummy-1", used_ids), unique_id("place-constraint-1", used_ids)
+    dummy = {"id": dummy_id, "class": "ocf", "provider": "heartbeat", "type": "Dummy"}
+    etree.SubElement(ensure_section(configuration, "resources"), "primitive", dummy)
+    constraints = ensure_section(configuration, "constraints")
+    colocation = etree.SubElement(constraints, "rsc_colocation", id=colocation_id, score="INFINITY")
+    dependents = etree.SubElement(colocation, "resource_set", sequential="false")
+    dependents.extend(etree.Element("resource_ref", id=name) for name in names)
+    etree.SubElement(etree.SubElement(colocation, "resource_set"), "resource_ref", id=dummy_id)
+    assign_ids(colocation, used_ids)
+    session.info(f"{colocation_id} keeps {', '.join(names)} with the new resource {dummy_id}")
 
 
 COMMANDS = (
