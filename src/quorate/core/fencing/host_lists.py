@@ -1,3 +1,5 @@
+# Derived from Pacemaker (st_client.c): parse_hosts.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Remembers which nodes each fence device has listed, and chooses the action that asks a device about a node."""
 
 from __future__ import annotations

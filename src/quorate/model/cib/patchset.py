@@ -1,4 +1,4 @@
-# Derived from Pacemaker (patchset.c): _apply_changes, _create_and_move.
+# Derived from Pacemaker (patchset.c): _apply_changes, _place_arrivals.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Create a version 2 patch set from two documents, and apply one to a document.
 

@@ -1,4 +1,4 @@
-# Derived from Pacemaker (pe_actions.c): operation_meta, find_operation.
+# Derived from Pacemaker (pe_actions.c): find_operation, operation_meta.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """The one reader of what a resource's configuration means: its agent, parameters, meta attributes and operations.
 

@@ -1,3 +1,5 @@
+# Derived from Pacemaker (st_actions.c): agent_parameters.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Describe a fence device: which nodes it can fence, and with which parameters its agent is called.
 
 This module implements pcmk_host_map, pcmk_host_list, pcmk_host_check, pcmk_host_argument, pcmk_ACTION_action,

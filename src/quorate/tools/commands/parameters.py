@@ -1,3 +1,5 @@
+# Derived from Pacemaker (crm_resource_runtime.c): _elements_to_change.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Sets and deletes the parameters, meta attributes and utilization of resources, with the semantics of crm_resource.
 
 The members of a group, clone or bundle inherit its meta attributes unless they set their own value. When such an

@@ -1,3 +1,5 @@
+# Derived from Pacemaker (pe_output.c): expected_ping_value.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """The cluster status as a single value: the unpacked CIB plus the data that the CIB does not hold.
 
 `build_status` takes a CIB and, for a live cluster, the `StatusReply` of the manager. All crm_mon renderers get their

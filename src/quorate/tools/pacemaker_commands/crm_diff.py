@@ -1,3 +1,5 @@
+# Derived from Pacemaker (crm_diff.c): main.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """crm_diff: compute the patchset between two configurations, or apply a patchset to a configuration."""
 
 from __future__ import annotations

@@ -1,3 +1,6 @@
+# Derived from Pacemaker (crm_shadow.c, patchset_display.c): _format_loss_warning, _delete, _enter_shadow,
+# _change_lines.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """crm_shadow: try out changes on a shadow copy of the configuration before committing them.
 
 It behaves like Pacemaker's command, except that --reset does not need --force: the option already says that the copy is

@@ -1,3 +1,5 @@
+# Derived from Pacemaker (crm_standby.in): main, _implied_lifetimes.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """crm_standby: query or set the standby mode of a node. It is a wrapper around crm_attribute for the `standby`
 attribute.
 """

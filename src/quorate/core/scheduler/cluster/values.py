@@ -1,5 +1,5 @@
-# Derived from Pacemaker (nodes.h, nodes_internal.h, resources_internal.h, bundles_internal.h): Node, Resource,
-# BundleReplica.
+# Derived from Pacemaker (nodes.h, nodes_internal.h, resources_internal.h, bundles_internal.h): Node, BundleReplica,
+# Resource.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """The cluster as the CIB describes it: nodes, resources, and what their histories demand.
 

@@ -1,4 +1,4 @@
-# Derived from Pacemaker (remote.c, bundle.c): build_connection, build_monitored_primitive.
+# Derived from Pacemaker (remote.c): build_connection.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Writes the XML of resources that the configuration only implies."""
 

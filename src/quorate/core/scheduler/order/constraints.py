@@ -1,4 +1,4 @@
-# Derived from Pacemaker (pcmk_sched_instances.c): _interleave.
+# Derived from Pacemaker (pcmk_sched_instances.c): _relate_instances.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Expands orders into edges. See "Orders" in docs/dev/scheduler/order.md."""
 

@@ -1,5 +1,5 @@
-# Derived from Pacemaker (pcmk_sched_fencing.c, pcmk_sched_ordering.c, pcmk_graph_producer.c): _order_implied_steps,
-# _is_held_until_fenced, _list_awaited_fencings, _list_stops_for_shutdown, warn_of_blocked_shutdowns.
+# Derived from Pacemaker (pcmk_sched_fencing.c, pcmk_sched_ordering.c): _find_vacating_stops, _await_container,
+# _confirm_lost_copies, _delay_recovery.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Orders fencing, unfencing and shutdowns. See the sections of these names in docs/dev/scheduler/nodes.md."""
 

@@ -1,4 +1,4 @@
-# Derived from Pacemaker (pcmk_sched_instances.c): is_order_interleaved, pair_instances, withdraw_unsupported.
+# Derived from Pacemaker (pcmk_sched_instances.c): holds_per_node.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Pairs the instances that an order relates on each node. See "Interleaving" in docs/dev/scheduler/order.md."""
 

@@ -1,4 +1,4 @@
-# Derived from Pacemaker (pcmk_sched_instances.c): spread, confine, _find_home, _evaluate_stay.
+# Derived from Pacemaker (pcmk_sched_instances.c): place_all, _try_retaining, ban_other_nodes.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Spreads the instances of a clone, or the containers of a bundle. See "Instances" in docs/dev/scheduler/placement.md."""
 

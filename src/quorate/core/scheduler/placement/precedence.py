@@ -1,4 +1,5 @@
-# Derived from Pacemaker (pcmk_sched_instances.c, pcmk_sched_resource.c): InstanceRank, rank_instance, rank_resources.
+# Derived from Pacemaker (pcmk_sched_instances.c, pcmk_sched_resource.c): sort_resources, sort_instances,
+# _measure_affinity.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Decides which resources and instances are placed first. See docs/dev/scheduler/placement.md."""
 

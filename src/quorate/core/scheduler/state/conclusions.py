@@ -1,3 +1,5 @@
+# Derived from Pacemaker (native.c): _block_with_siblings.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Draws the conclusions that need the histories of all nodes.
 
 Source: docs/dev/scheduler/state.md, "Conclusions".

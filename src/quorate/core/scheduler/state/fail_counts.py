@@ -1,5 +1,5 @@
-# Derived from Pacemaker (unpack.c, failcounts.c): drop_expired, _find_lifetime_ms, _awaits_fencing,
-# is_failure_outdated, _can_expire.
+# Derived from Pacemaker (unpack.c, failcounts.c): expire_entries, _list_old_entries, _has_permanent_failure,
+# _is_redefined.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Reads fail counts, and decides which failures have expired and which counts are to be cleared.
 

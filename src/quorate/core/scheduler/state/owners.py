@@ -1,4 +1,4 @@
-# Derived from Pacemaker (unpack.c): _offer, _is_reserved, find_primitive, assign, _add_removed.
+# Derived from Pacemaker (unpack.c): assign, _choose_instance, _find_free_instance, _is_replaced_at_once, _add_removed.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Decides which primitive a history belongs to, and adds one if the configuration has none.
 

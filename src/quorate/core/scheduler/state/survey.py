@@ -1,3 +1,5 @@
+# Derived from Pacemaker (unpack.c): _visit_nodes.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Goes through the status section, node by node.
 
 Source: docs/dev/scheduler/state.md, "Order of reading".

@@ -1,5 +1,3 @@
-# Derived from Pacemaker (native.c): add_copy.
-# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Collects the findings about each node and primitive, and derives their state. `assembly` freezes that.
 
 A field or property without a comment means what the field of the same name means in `Node` or `Resource`.

@@ -1,5 +1,3 @@
-# Derived from Pacemaker (unpack.c): fold, _settles, find_failure_effect.
-# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Folds one resource's history on one node into a verdict. `histories` turns the entries into the events for that.
 
 Source: docs/dev/scheduler/state.md, "Verdicts".

@@ -1,5 +1,4 @@
-# Derived from Pacemaker (pcmk_scheduler.c, pcmk_sched_remote.c, pcmk_sched_probes.c, pe_actions.c): warn_of_unfenced,
-# _find_obstacle, _find_remote_danger.
+# Derived from Pacemaker (pcmk_scheduler.c, pe_actions.c): warn_of_unfenced, _find_unavailable.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Decides which nodes are fenced, and what can be done on each node. See "Fencing" in docs/dev/scheduler/nodes.md."""
 

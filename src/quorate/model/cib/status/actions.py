@@ -1,4 +1,4 @@
-# Derived from Pacemaker (pcmk_sched_actions.c): write_result.
+# Derived from Pacemaker (pcmk_sched_actions.c): _store_result, _recorded_operation.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Update a history when an action is requested, ends, or is cancelled or lost.
 

@@ -1,5 +1,5 @@
-# Derived from Pacemaker (pcmk_sched_actions.c, actions.c): operation_values, is_failed_result.
-# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
+# Derived from Pacemaker (actions.c): is_failed_result.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """The format of an operation's record, which is an `lrm_rsc_op`, and the meaning of its codes."""
 
 from __future__ import annotations

@@ -1,3 +1,6 @@
+# Derived from crmsh (parse.py): parse_fencing_topology, _parse_permissions.
+# Copyright 2008-2011 Dejan Muhamedagic, 2013-2016 Kristoffer Gronlund, GPL-2.0-or-later.
+# Changed in 2026-2027. See NOTICE.
 """Parse the statements that are neither resources nor constraints into CIB elements.
 
 These are node, property, rsc_defaults, op_defaults, fencing_topology, tag, role, user, acl_target, acl_group and alert.

@@ -1,3 +1,6 @@
+# Derived from crmsh (parse.py): parse_rule, _parse_condition, _parse_date_condition.
+# Copyright 2008-2011 Dejan Muhamedagic, 2013-2016 Kristoffer Gronlund, GPL-2.0-or-later.
+# Changed in 2026-2027. See NOTICE.
 """Parse attribute sets (params, meta, utilization and properties), with their scores and rules, into CIB elements.
 
 The grammar is `attr_list :: [$id=<id>] [<score>:] [rule ...] <name>=<value> ... | $id-ref=<id>`. A bare name is a pair
