@@ -67,11 +67,14 @@ def find_kept_providers(cluster: Cluster, constraints: Constraints) -> dict[tupl
 
 
 def _list_stuck(cluster: Cluster) -> Iterator[tuple[Resource, Node]]:
-    for node in cluster.nodes:
+    """Yield each resource that cannot stop with its healthy nodes, including the source of an unfinished migration."""
+    stuck = [
+        rsc
+        for rsc in cluster.all_resources
+        if rsc.blocked and rsc.id not in cluster.assumptions.blocked
+        if rsc.serves_while_blocked or any(failure.task == "stop" for failure in rsc.failures)
+    ]
+    for node in cluster.nodes if stuck else ():
         is_recovering = any(rsc.failed and not rsc.blocked for rsc in node.running_resources)
-        for rsc in (
-            node.running_resources if node.online and not (node.unclean or node.pending or is_recovering) else ()
-        ):
-            if rsc.blocked and rsc.id not in cluster.assumptions.blocked:
-                if rsc.serves_while_blocked or any(failure.task == "stop" for failure in rsc.failures):
-                    yield rsc, node
+        if node.online and not (node.unclean or node.pending or is_recovering):
+            yield from ((rsc, node) for rsc in stuck if node in (*rsc.running_on, *rsc.must_stop_on))
