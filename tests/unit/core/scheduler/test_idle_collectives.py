@@ -5,7 +5,7 @@ import pytest
 from tests.build import LOST, ONLINE, clone, meta, primitive
 
 from .colocated_clones_helpers import colocated, ordered
-from .policy_helpers import FAILED, FENCING, POWER, STARTED, STOPPED, Calls, add_remote, build, connected, ran
+from .policy_helpers import FAILED, FENCING, POWER, STARTED, STOPPED, Calls, add_remote, build, connected, migrated, ran
 from .stepping_helpers import location
 
 
@@ -55,3 +55,28 @@ def test_a_cycle_of_colocations_starts_nothing_without_its_primary(primary, orde
     bans = location("base", "n1", "-INFINITY") + location("base", "n2", "-INFINITY")
     cycle = colocated("app", "base", "INFINITY") + colocated("base", "app", "10")
     assert Calls(build(primary + primitive("app"), bans + cycle + order)).changes == set()
+
+
+def test_an_unmanaged_clone_passes_an_order_of_stops_on():
+    resources = clone("disks", meta("disks", target_role="Stopped") + primitive("disk"))
+    resources += clone("dbs", meta("dbs", is_managed="false") + primitive("db"))
+    resources += primitive("app", meta("app", target_role="Stopped"))
+    histories = {"n1": ran("db", STARTED), "n2": ran("disk", STARTED) + ran("app", STARTED)}
+    calls = Calls(build(resources, ordered("disks", "dbs") + ordered("dbs", "app"), **histories))
+    assert calls.in_order("app stop n2", "disk stop n2")
+
+
+def test_the_provider_of_an_unmanaged_bundle_stops_after_its_probes():
+    resources = primitive("disk", meta("disk", target_role="Stopped"))
+    resources += f'<bundle id="box"><podman image="image"/>{meta("box", is_managed="false")}</bundle>'
+    histories = {"n1": ran("box-podman-0", STARTED, agent="ocf:heartbeat:podman"), "n2": ran("disk", STARTED)}
+    assert Calls(build(resources, ordered("disk", "box"), **histories)).in_order(
+        "box-podman-0 probe n2", "disk stop n2"
+    )
+
+
+def test_a_blocked_guest_keeps_its_provider_on_the_source_of_its_migration():
+    resources = clone("disks", meta("disks", target_role="Stopped") + primitive("disk")) + primitive("vm")
+    n1 = ran("disk", STARTED) + ran("vm", STARTED, migrated("migrate_to", "n1", "n2"))
+    n2 = ran("disk", STARTED) + ran("vm", migrated("migrate_from", "n1", "n2"), STOPPED | FAILED)
+    assert Calls(build(resources, ordered("disks", "vm"), n1=n1, n2=n2)).changes == set()

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from ..cluster import BUNDLE, CLONE, PRIMITIVE, Node, Resource
 from ..cluster.queries import instances_of, role_bearing_resource
-from ..steps.lifecycle import NO_NODE
+from ..steps.lifecycle import NO_NODE, UNMANAGED
 from ..steps.terms import PHASE_ENDS, Step, StepIndex, confirmation_task
 
 ASCENTS = ("start", "promote")
@@ -50,8 +50,12 @@ def is_plain_clone(rsc: Resource) -> bool:
 
 
 def is_idle_clone(steps: StepIndex, rsc: Resource) -> bool:
-    """Return whether this is a plain clone with nothing to stop."""
-    return is_plain_clone(rsc) and not any(steps.of(instance, "stop") for instance in rsc.children)
+    """Return whether this is a plain clone with nothing that the cluster may stop."""
+    return is_plain_clone(rsc) and not has_managed_stop(steps, rsc)
+
+
+def has_managed_stop(steps: StepIndex, rsc: Resource) -> bool:
+    return any(stop.obstacle != UNMANAGED for instance in instances_of(rsc) for stop in steps.of(instance, "stop"))
 
 
 def sole_node(nodes: Sequence[Node]) -> Node | None:

@@ -16,7 +16,7 @@ from ..steps.fencing import Outlook
 from ..steps.probes import is_refreshed
 from ..steps.terms import Step
 from .needless_stops import find_suspect_stops
-from .phases import is_plain_clone, work_of
+from .phases import has_managed_stop, is_idle_clone, is_plain_clone, work_of
 from .plan import Plan
 from .probes import list_stand_ins
 
@@ -127,13 +127,14 @@ def _pair_members(constraints: Constraints, plan: Plan, probes: Sequence[Step]) 
     """Yield the probes in a refreshed, idle or unstoppable collective with what is ordered after its stop."""
     parents = {probe.resource.parent for probe in probes if probe.resource is not None}
     unstoppable = {rsc for rsc in parents if rsc is not None and _is_unstoppable(plan, rsc)}
+    clones = (rsc for rsc in parents if rsc is not None and (rsc.kind is BUNDLE or is_plain_clone(rsc)))
+    idle = {rsc for rsc in clones if not has_managed_stop(plan.steps, rsc)}
     by_collective: dict[Resource, list[Step]] = {}
     for probe in probes:
         rsc, node = probe.resource, probe.node
         if rsc is not None and node is not None and not plan.inputs[probe]:
             top = rsc.top_with_bundle
-            is_idle_clone = (top.kind is BUNDLE or is_plain_clone(top)) and not top.running_on
-            if is_refreshed(rsc, node) or rsc.parent in unstoppable or (is_idle_clone and rsc in instances_of(top)):
+            if is_refreshed(rsc, node) or rsc.parent in unstoppable or (top in idle and rsc in instances_of(top)):
                 by_collective.setdefault(top, []).append(probe)
     followers: dict[tuple[Resource, str], list[tuple[Resource, str]]] = {}
     for order in constraints.orders if by_collective else ():
@@ -144,7 +145,8 @@ def _pair_members(constraints: Constraints, plan: Plan, probes: Sequence[Step]) 
     relays = {
         (rsc, task): phases
         for (rsc, task), phases in followers.items()
-        if (task == "demote" or (task == "stop" and is_plain_clone(rsc))) and not work_of(plan.steps, rsc, task)
+        if (task == "demote" and not work_of(plan.steps, rsc, task))
+        or (task == "stop" and is_idle_clone(plan.steps, rsc))
     }
     for top, own_probes in by_collective.items():
         for then, task in list_reachable(relays, followers.get((top, "stop"), ())):

@@ -33,7 +33,7 @@ class AwaitClones(msgspec.Struct, frozen=True, eq=False):
 
 
 class Nest(msgspec.Struct, frozen=True, eq=False):
-    """If the container of a bundle's connection is on a remote node, the connection joins that node's."""
+    """If the container of a bundle's connection is on a remote or guest node, the connection joins that node's."""
 
     rsc: Resource
 
@@ -50,6 +50,12 @@ class Rank(msgspec.Struct, frozen=True, eq=False):
     rsc: Resource
 
 
+class ScoreFirst(msgspec.Struct, frozen=True, eq=False):
+    """The bundle's first container takes account of its mandatory colocations, before optional primaries are placed."""
+
+    rsc: Resource
+
+
 class Distribute(msgspec.Struct, frozen=True, eq=False):
     """The instances of the clone, or the containers of the bundle, get their nodes."""
 
@@ -62,7 +68,7 @@ class Promote(msgspec.Struct, frozen=True, eq=False):
     rsc: Resource
 
 
-Entry = Follow | Influence | AwaitClones | Nest | Choose | Rank | Distribute | Promote
+Entry = Follow | Influence | AwaitClones | Nest | Choose | Rank | ScoreFirst | Distribute | Promote
 
 
 def build_agenda(problem: Problem, resources: Sequence[Resource]) -> list[Entry]:
@@ -76,6 +82,12 @@ def build_agenda(problem: Problem, resources: Sequence[Resource]) -> list[Entry]
 
 def list_entries(problem: Problem, primitive: Resource) -> list[Entry]:
     """Return the primitive's own entries."""
+    mandatory, others = split_entries(problem, primitive)
+    return mandatory + others
+
+
+def split_entries(problem: Problem, primitive: Resource) -> tuple[list[Entry], list[Entry]]:
+    """Return the primitive's entries for what is mandatory, and those that follow."""
     mandatory: list[Entry] = [Nest(primitive)] if primitive.is_remote_connection and primitive.replica else []
     optional: list[Entry] = []
     for colocation in problem.followed[primitive]:
@@ -85,7 +97,7 @@ def list_entries(problem: Problem, primitive: Resource) -> list[Entry]:
     if ties := problem.influencing[primitive]:
         mandatory.append(Influence(primitive, [tie for tie in ties if tie.mandatory]))
         optional.append(Influence(primitive, [tie for tie in ties if not tie.mandatory]))
-    return [*mandatory, *optional, Choose(primitive)]
+    return mandatory, [*optional, Choose(primitive)]
 
 
 def _expand(problem: Problem, rsc: Resource) -> Iterator[Entry | Resource]:
@@ -98,8 +110,10 @@ def _expand(problem: Problem, rsc: Resource) -> Iterator[Entry | Resource]:
             yield entry
     elif rsc.bundle is not None:
         yield Rank(rsc)
-        for colocation in sorted(problem.followed[rsc], key=lambda colocation: not colocation.mandatory):
-            yield from _list_prerequisites(colocation)
+        yield from (primary for tie in problem.followed[rsc] if tie.mandatory for primary in _list_prerequisites(tie))
+        if optional := [tie for tie in problem.followed[rsc] if not tie.mandatory]:
+            yield ScoreFirst(rsc)
+            yield from (primary for tie in optional for primary in _list_prerequisites(tie))
         yield Distribute(rsc)
         for replica in rsc.bundle.replicas:
             for part in filter(None, (replica.ip, replica.remote, replica.child)):

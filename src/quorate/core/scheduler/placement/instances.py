@@ -46,8 +46,8 @@ class Distribution:
 
     def _try_retaining(self, instance: Resource) -> Decisions | None:
         """Return a branch in which the instance stays, unless the nodes that it prefers can hold all that remain."""
-        current, table = current_node(instance), self._decisions.scores[instance].by_node
-        if current is None or instance.failed or self._shares[current] <= 0 or table.get(current, -INFINITY) < 0:
+        current = current_node(instance)
+        if current is None or self._shares[current] <= 0 or not may_stay(self._decisions, instance):
             return None
         slots, surplus = dict(self._slots), self._remaining
         while surplus > 0:
@@ -67,6 +67,12 @@ class Distribution:
             self._shares[node] -= 1
             self._slots[node] -= 1
             self._slots = +self._slots if self._remaining > 0 else Counter()
+
+
+def may_stay(decisions: Decisions, instance: Resource) -> bool:
+    """Return whether the instance is healthy, and its node is open to it."""
+    node, table = current_node(instance), decisions.scores[instance].by_node
+    return node in decisions.available and table.get(node, -INFINITY) >= 0 and not instance.failed
 
 
 def ban_other_nodes(

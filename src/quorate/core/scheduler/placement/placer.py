@@ -9,13 +9,26 @@ from collections.abc import Container, Iterable
 from ..cluster import CLONE, Cause, Node, Resource, Role
 from ..cluster.queries import instances_of, primitives_below
 from ..constraints.values import End
-from .agenda import AwaitClones, Choose, Distribute, Entry, Follow, Influence, Nest, Promote, Rank, list_entries
+from .agenda import (
+    AwaitClones,
+    Choose,
+    Distribute,
+    Entry,
+    Follow,
+    Influence,
+    Nest,
+    Promote,
+    Rank,
+    ScoreFirst,
+    list_entries,
+    split_entries,
+)
 from .capacity import Demands
 from .choice import choose
 from .decisions import NOWHERE, Decisions
 from .following import follow, lacks_counterpart
 from .influence import Receiver
-from .instances import Distribution, ban_other_nodes, list_needless_swaps
+from .instances import Distribution, ban_other_nodes, list_needless_swaps, may_stay
 from .precedence import sort_instances
 from .preferences import PreferenceGraph
 from .promotion import rank_for_promotion, select_promoted, sum_agent_scores
@@ -32,6 +45,9 @@ class Placer:
         self._problem = problem = decisions.problem
         self._dependents = PreferenceGraph(problem.influencing, End.DEPENDENT)
         self._demands = Demands(problem.cluster, problem.constraints)
+        # For a container's first trial: its scores so far, and its remaining entries.
+        self._begun_trials: dict[Resource, tuple[Scores, list[Entry]]] = {}
+        self._nested: set[Resource] = set()
 
     def apply(self, decisions: Decisions, entries: Iterable[Entry], preferred: Node | None = None) -> None:
         """Record the result of each entry. The preferred node wins a tie."""
@@ -53,6 +69,8 @@ class Placer:
                     self._nest(rsc)
                 case Rank():
                     self._rank(rsc)
+                case ScoreFirst():
+                    self._score_first(rsc)
                 case Distribute():
                     self._distribute(rsc)
                 case Promote():
@@ -87,12 +105,28 @@ class Placer:
             priorities[instance] = max([instance.priority, *gains.values()])
         decisions.rankings[collective] = sort_instances(decisions, self._dependents, priorities)
 
+    def _score_first(self, bundle: Resource) -> None:
+        decisions, branch = self._decisions, self._decisions.branch()
+        for first in sorted(decisions.rankings[bundle], key=lambda container: not may_stay(decisions, container))[:1]:
+            for rsc, scores in ban_other_nodes(
+                decisions, first, decisions.open_nodes(decisions.scores[bundle].by_node)
+            ):
+                self._rescore(branch, rsc, scores)
+            mandatory, others = split_entries(self._problem, first)
+            self.apply(branch, mandatory)
+            self._dependents.invalidate(first)
+            self._begun_trials[first] = branch.scores[first], others
+
     def _try_placing(self, instance: Resource, nodes: Container[Node], preferred: Node | None) -> Decisions:
         branch = self._decisions.branch()
-        for rsc, scores in ban_other_nodes(self._decisions, instance, nodes):
+        if instance in self._begun_trials:
+            scores, entries = self._begun_trials.pop(instance)
+            self._rescore(branch, instance, scores)
+        else:
+            entries = [entry for part in primitives_below(instance) for entry in list_entries(self._problem, part)]
+        for rsc, scores in ban_other_nodes(branch, instance, nodes):
             self._rescore(branch, rsc, scores)
-        for part in primitives_below(instance):
-            self.apply(branch, list_entries(self._problem, part), preferred)
+        self.apply(branch, entries, preferred)
         for rsc in branch.scores:  # These are the changed ones, and the branch may be dropped.
             self._dependents.invalidate(rsc)
         return branch
@@ -112,10 +146,15 @@ class Placer:
     def _nest(self, connection: Resource) -> None:
         decisions = self._decisions
         host = decisions.host_of(connection)
-        if host is None or (uplink := host.remote_resource) is None:
+        if host is None or (uplink := host.remote_resource) is None or uplink is connection:
             return
+        self._nested.add(connection)  # The histories of unmanaged containers may show them inside each other.
         primaries = (tie.primary for tie in self._problem.followed[uplink])
-        if host.is_remote and not decisions.is_decided(uplink) and all(map(decisions.is_decided, primaries)):
+        if (
+            uplink not in self._nested
+            and not decisions.is_decided(uplink)
+            and all(map(decisions.is_decided, primaries))
+        ):
             self.apply(decisions, list_entries(self._problem, uplink))
         if routers := [decisions.node_of(uplink)] if decisions.is_decided(uplink) else uplink.running_on:
             scores = decisions.scores[connection]
