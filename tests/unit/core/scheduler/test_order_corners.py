@@ -190,3 +190,18 @@ def test_a_replica_without_a_node_restarts_no_dependent():
     constraints = order("b", "app") + location("app", "n2", 9) + location("b", "n2", "-INFINITY")
     root = build(bundle('replicas="2"') + primitive("app"), constraints, n1=replica(0), n2=ran("app", STARTED))
     assert not Calls(add_remote(root, "b-0", ran("web", STARTED))).changes
+
+
+@pytest.mark.parametrize("terms", ["", 'symmetrical="false"', 'kind="Optional"'])
+def test_two_unordered_sets_mean_an_order_for_each_pair(terms):
+    resources = "".join(map(primitive, "abxy")) + clone("z", WEB)
+    history = ran("a", STARTED, FAILED) + ran("x", STARTED) + ran("y", STARTED) + ran("web", STARTED)
+    refs = {names: "".join(f'<resource_ref id="{name}"/>' for name in names) for names in ("ab", "xzy")}
+    sets = "".join(f'<resource_set id="{name}" sequential="false">{xml}</resource_set>' for name, xml in refs.items())
+    pairs = "".join(order(first, then, terms) for first in "ab" for then in "xzy")
+
+    def list_waits(constraints):
+        calls = Calls(build(resources, constraints, n1=history))
+        return {(first, then) for first in calls.changes for then in calls.changes if calls.in_order(first, then)}
+
+    assert list_waits(f'<rsc_order id="o" {terms}>{sets}</rsc_order>') == list_waits(pairs) != list_waits("")

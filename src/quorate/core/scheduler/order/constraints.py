@@ -4,7 +4,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from functools import cache, partial
 
 from quorate.model.sentences import say
@@ -38,7 +38,7 @@ def expand_orders(
     expansion = _Expansion(policy, placement, routes, steps)
     edges: list[Edge] = []
     quotas, messages = [], []
-    for order in orders:
+    for order, thens in _batch_orders(orders):
         if inside := _list_steps_inside(steps, order):
             text = say("warnings.guest-ordering", resource=order.first.id, guest=order.then.id)
             messages.append(Message("guest-ordering", text, order.then.id))
@@ -46,8 +46,21 @@ def expand_orders(
             quotas.append(milestone(None, "one-or-more", order.firsts_min, name=f"one-or-more:{order.id}"))
             edges += _list_quota_edges(policy, steps, order, quotas[-1])
         else:
-            edges += (edge for edge in expansion.expand(order) if edge.first not in inside)
+            edges += [edge for edge in expansion.expand(order, thens) if edge.first not in inside]
     return Addition(quotas, edges, messages)
+
+
+def _batch_orders(orders: Sequence[Order]) -> Iterable[tuple[Order, list[Resource]]]:
+    """Merge the orders that mean the same for several primitives. Two resource sets have an order for each pair."""
+    batches: dict[Hashable, tuple[Order, list[Resource]]] = {}
+    for order in orders:
+        first, then = order.first, order.then
+        key: Hashable = order
+        is_plain = then.kind is PRIMITIVE and not then.contained_resources and then is not first
+        if is_plain and first.kind < CLONE and not order.firsts_min:
+            key = order.id, first, order.first_task, order.then_task, order.kind, order.is_symmetric, order.is_inverse
+        batches.setdefault(key, (order, []))[1].append(then)
+    return batches.values()
 
 
 def _list_quota_edges(policy: Policy, steps: StepIndex, order: Order, quota: Step) -> Iterator[Edge]:
@@ -68,23 +81,26 @@ def _list_steps_inside(steps: StepIndex, order: Order) -> list[Step]:
 
 
 class _Expansion:
-    """Expands orders, and lets all dependents of a clone share the conditions that describe it."""
+    """Expands orders, and lets all dependents of a clone share the conditions that describe it.
+
+    `thens` is one resource of any variant, or a batch of primitives.
+    """
 
     def __init__(self, policy: Policy, placement: Placement, routes: Routes, steps: StepIndex) -> None:
         self._policy, self._placement, self._routes, self._steps = policy, placement, routes, steps
         self._work_of = cache(partial(work_of, steps))
         self._renewals: dict[tuple[Resource, str], dict[Node | None, Step]] = {}
 
-    def expand(self, order: Order) -> Iterator[Edge]:
-        yield from self._sequence(order, order.first, order.then)
+    def expand(self, order: Order, thens: Sequence[Resource]) -> Iterator[Edge]:
+        yield from self._sequence(order, order.first, thens)
         if holds_per_node(order):
             if order.is_dependency:
-                yield from self._enable(order, order.first, order.then)
+                yield from self._enable(order, order.first, thens)
             for _, first, then in join_by_node(self._placement, order):
                 if first is not None:
                     yield from self._relate_instances(order, first, then)
         elif order.first is not order.then or order.first_task != order.then_task:
-            yield from self._bind(order, order.first, order.then)
+            yield from self._bind(order, order.first, thens)
 
     def _relate_instances(self, order: Order, first: Resource, then: Resource) -> Iterator[Edge]:
         """Apply the order to two instances on one node. In a bundle, they are containers with a service inside."""
@@ -92,57 +108,57 @@ class _Expansion:
         first = first if order.first_task == "start" else service
         then = role_bearing_resource(then) if order.then_task in ROLE_CHANGES else then
         if not self._is_unawaited(order.first):
-            yield from self._sequence(order, first, then)
+            yield from self._sequence(order, first, [then])
         for provider in dict.fromkeys((first, service)):
-            yield from self._bind(order, provider, then)
+            yield from self._bind(order, provider, [then])
         if order.is_dependency and is_blocked(then):  # It cannot restart, but its clone passes the wait on.
             yield from self._renew(first, order.first_task, then, self._steps.of(then, order.then_task))
 
-    def _sequence(self, order: Order, first: Resource, then: Resource) -> Iterator[Edge]:
+    def _sequence(self, order: Order, first: Resource, thens: Sequence[Resource]) -> Iterator[Edge]:
         if (
             order.kind is OrderKind.OPTIONAL
             and order.first_task == "stop"
             and (self._is_migrating(first) or self._is_unawaited(first))
         ):
             return
-        steps, task = self._steps, order.then_task
+        steps, task, then = self._steps, order.then_task, thens[0]
         firsts = confirmations_of(steps, first, order.first_task)
         if self._is_unawaited(first):
             firsts = steps.of(first, order.first_task)
         if self._policy.partial_stop and task == "demote" and steps.of(then, task) and not self._work_of(then, task):
             task = "stop"  # The dependent has outlived the promotion, and must not outlive the instances too.
-        yield from link(firsts, steps.of(then, task), PRECEDES)
+        yield from link(firsts, self._list_beginnings(thens, task), PRECEDES)
         if self._policy.partial_stop and task == "stop" and is_idle_clone(steps, then):
             yield from link(firsts, ends_of(steps, then, task), FORCES)  # Its providers still have to wait.
 
-    def _bind(self, order: Order, first: Resource, then: Resource) -> Iterator[Edge]:
+    def _bind(self, order: Order, first: Resource, thens: Sequence[Resource]) -> Iterator[Edge]:
         """Yield what a mandatory order says beyond the sequence."""
         if not order.is_mandatory:
             return
-        steps, task = self._steps, order.first_task
+        steps, task, then = self._steps, order.first_task, thens[0]
         if not order.is_symmetric:
             needs_instance = first.kind is CLONE and not self._policy.partial_stop
             proofs = (needs_instance and ends_of(steps, first, task)) or proofs_of(steps, first, task)
-            for step in self._work_of(then, order.then_task):
+            for step in self._list_work(thens, order.then_task):
                 yield from require_when_needed(proofs, step)
             return
         if order.is_dependency:
-            yield from self._enable(order, first, then)
+            yield from self._enable(order, first, thens)
         elif task == "stop" and first.kind is PRIMITIVE and self._routes[first].blocked:
             if then.kind is PRIMITIVE or not self._policy.partial_stop:
-                yield from link(steps.of(first, task), steps.of(then, order.then_task), ENABLES)
+                yield from link(steps.of(first, task), self._list_beginnings(thens, order.then_task), ENABLES)
         if not order.is_inverse and not self._is_migrating(first):
-            yield from self._renew(first, task, then, self._work_of(then, order.then_task))
+            yield from self._renew(first, task, then, self._list_work(thens, order.then_task))
 
-    def _enable(self, order: Order, first: Resource, then: Resource) -> list[Edge]:
+    def _enable(self, order: Order, first: Resource, thens: Sequence[Resource]) -> list[Edge]:
         task = order.then_task
-        thens = self._steps.of(then, task) if task in ASCENTS else self._work_of(then, task)
-        return link(proofs_of(self._steps, first, order.first_task), thens, ENABLES)
+        enabled = self._list_beginnings(thens, task) if task in ASCENTS else self._list_work(thens, task)
+        return link(proofs_of(self._steps, first, order.first_task), enabled, ENABLES)
 
-    def _renew(self, first: Resource, task: str, then: Resource, thens: Sequence[Step]) -> Iterator[Edge]:
+    def _renew(self, first: Resource, task: str, then: Resource, repeated: Sequence[Step]) -> Iterator[Edge]:
         """Let the steps be repeated with the phase of `first`. An uncloned dependent sees only its node's instances."""
         if first.kind < CLONE and task in ASCENTS:
-            yield from link(confirmations_of(self._steps, first, task), thens, FORCES)
+            yield from link(confirmations_of(self._steps, first, task), repeated, FORCES)
             return
         renewals = self._renewals.setdefault((first, task), {})
         node = sole_node(self._placement.nodes_of(then)) if then.kind < CLONE <= first.kind else None
@@ -152,7 +168,13 @@ class _Expansion:
             if not causes and task == "start" and first.kind is BUNDLE:
                 causes = self._work_of(first, task)  # Without a replica on its node, the dependent uses the others.
             yield from link((step for step in causes if step.obstacle != UNMANAGED), [renewals[node]], FORCES)
-        yield from link([renewals[node]], thens, FORCES)
+        yield from link([renewals[node]], repeated, FORCES)
+
+    def _list_beginnings(self, thens: Sequence[Resource], task: str) -> list[Step]:
+        return [step for then in thens for step in self._steps.of(then, task)]
+
+    def _list_work(self, thens: Sequence[Resource], task: str) -> list[Step]:
+        return [step for then in thens for step in self._work_of(then, task)]
 
     def _is_unawaited(self, rsc: Resource) -> bool:
         """Return whether orders wait only for the beginnings of the resource's phases."""
