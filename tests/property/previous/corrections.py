@@ -220,6 +220,19 @@ def _explain_idle_scores(comparison: Comparison) -> set[Fact]:
     return {fact for fact in comparison.changes if fact.subject in subjects} | (bans & comparison.facts)
 
 
+def _explain_idle_recheck(comparison: Comparison) -> set[Fact]:
+    """Return the change of the recheck time, if the previous one was the timeout of a failure that blocks."""
+    timeouts = {
+        failure.last_change + rsc.failure_timeout_ms // 1000
+        for rsc in comparison.result.cluster.all_resources
+        if rsc.failure_timeout_ms and any(op.xml.get("on-fail") == "block" for op in rsc.configured_operations)
+        for failure in rsc.failures
+        if rsc.blocked and failure.last_change
+    }
+    is_idle = comparison.previous_graph.recheck_at in timeouts
+    return {fact for fact in comparison.changes if fact.subject == "recheck_at" and is_idle}
+
+
 def _explain_withdrawn_group(comparison: Comparison) -> set[Fact]:
     """Return the promotion scores of groups without a node, if only the node that the line names has changed."""
     placement, explained = comparison.result.placement, set()
@@ -315,6 +328,7 @@ CORRECTIONS = (
         "A service on a disconnected remote node does not start elsewhere without a stop or a fencing.",
         _explain_unstopped_remote,
     ),
+    Correction("idle-recheck", "No plan is due at the timeout of a failure that cannot expire.", _explain_idle_recheck),
     Correction("withdrawn-group", "A cloned group that gets no node is shown as inactive.", _explain_withdrawn_group),
     Correction("rebooted-target", "Nothing migrates to a guest node that is about to stop.", _explain_rebooted_target),
     Correction(

@@ -1,9 +1,9 @@
 """Rare histories. See docs/dev/scheduler/state.md."""
 
 from quorate.core.scheduler import schedule, unpack
-from tests.build import NOW, clone, meta, op, operations, primitive
+from tests.build import NOW, clone, op, operations, primitive
 
-from .policy_helpers import FAILED, MONITORED, STARTED, STOPPED, add_attributes, build, ran
+from .policy_helpers import FAILED, MONITORED, STARTED, STOPPED, build, ran
 
 
 def test_a_shutdown_lock_does_not_take_the_record_of_an_unreachable_copy_with_it():
@@ -20,10 +20,3 @@ def test_an_ignored_failure_does_not_end_a_pending_monitor():
         resources = clone("as", primitive("a", operations(op("a", on_fail=on_fail))))
         root = build(resources, n1=ran("a", MONITORED | FAILED, STOPPED, pending), n2=ran("a", STARTED))
         assert unpack(root, NOW).resource_by_id[instance].running_on
-
-
-def test_a_blocking_failure_is_rechecked_after_its_timeout():
-    resources = primitive("a", meta("a", failure_timeout="60s") + operations(op("a", on_fail="block")))
-    root = build(resources, n1=ran("a", STARTED, MONITORED | FAILED | {"at": NOW}))
-    add_attributes(root, "n1", {"fail-count-a#monitor_10000": "1", "last-failure-a#monitor_10000": str(NOW)})
-    assert unpack(root, NOW).recheck_at == NOW + 60

@@ -10,7 +10,7 @@ from itertools import combinations, pairwise, product, takewhile
 from ..cluster import BUNDLE, CLONE, GROUP, Cluster, Resource
 from ..cluster.queries import is_ordered, replicas_of
 from ..policy import Policy
-from ..steps.lifecycle import UNMANAGED
+from ..steps.lifecycle import NO_NODE, UNMANAGED
 from ..steps.routes import Routes
 from ..steps.terms import PHASE_ENDS, Step, StepIndex, confirmation_task
 from .edges import BLOCKS, ENABLES, FORCES, PRECEDES, SUPPORTS, Addition, Edge, link
@@ -131,10 +131,17 @@ def _enclose_members(policy: Policy, steps: StepIndex, rsc: Resource, task: str)
         elif task != "demote":
             yield from link([step for member in members for step in proofs_of(steps, member, task)], [end], ENABLES)
     yield from link([begin], [step for member in members for step in steps.of(member, task)], *opening)
-    yield from link((step for step in member_ends if step.obstacle != UNMANAGED), [end], PRECEDES, FORCES)
+    yield from link((step for step in member_ends if _is_part_of_phase(rsc, step)), [end], PRECEDES, FORCES)
     if rsc.bundle is not None and (clone := rsc.bundle.child) is not None:
         yield from link([begin], steps.of(clone, task), PRECEDES)
         yield from link(confirmations_of(steps, clone, task), [end], PRECEDES, FORCES)
+
+
+def _is_part_of_phase(collective: Resource, step: Step) -> bool:
+    """Return false for an unmanaged step, and for an instance's start that has a node but is impossible in itself."""
+    if step.task == "start" and collective.kind is not GROUP:
+        return step.obstacle in (None, NO_NODE)
+    return step.obstacle != UNMANAGED
 
 
 def _list_bundle_starts(steps: StepIndex, bundle: Resource) -> Iterator[Step]:

@@ -10,7 +10,7 @@ from functools import cache, partial
 from quorate.model.sentences import say
 
 from ..cluster import BUNDLE, CLONE, PRIMITIVE, Message, Node, Resource
-from ..cluster.queries import is_blocked, role_bearing_resource
+from ..cluster.queries import role_bearing_resource
 from ..constraints.orders import Order, OrderKind
 from ..placement import Placement
 from ..policy import Policy
@@ -96,6 +96,8 @@ class _Expansion:
         if holds_per_node(order):
             if order.is_dependency:
                 yield from self._enable(order, order.first, thens)
+                ends = ends_of(self._steps, order.then, order.then_task)  # They pass the wait on even without work.
+                yield from link(ends_of(self._steps, order.first, order.first_task), ends, FORCES)
             for _, first, then in join_by_node(self._placement, order):
                 if first is not None:
                     yield from self._relate_instances(order, first, then)
@@ -111,8 +113,6 @@ class _Expansion:
             yield from self._sequence(order, first, [then])
         for provider in dict.fromkeys((first, service)):
             yield from self._bind(order, provider, [then])
-        if order.is_dependency and is_blocked(then):  # It cannot restart, but its clone passes the wait on.
-            yield from self._renew(first, order.first_task, then, self._steps.of(then, order.then_task))
 
     def _sequence(self, order: Order, first: Resource, thens: Sequence[Resource]) -> Iterator[Edge]:
         if (

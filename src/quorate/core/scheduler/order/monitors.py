@@ -133,7 +133,7 @@ def _adjust_monitors(
 def _renew_on_former_nodes(plan: Plan, rsc: Resource, target: Node) -> Iterator[_Insertion]:
     """Start the monitors again on a reconnected node that the resource leaves. Pacemaker's plans have these."""
     for node in rsc.running_on:
-        if node.online and node is not target and _is_reconnected(plan, node):
+        if is_healthy(node) and node is not target and _is_reconnected(plan, node):
             for task, interval_ms in dict.fromkeys((op.task, op.interval_ms) for op in _list_active(rsc, node)):
                 yield _Insertion(Step(task, rsc, node, interval_ms))
 

@@ -198,6 +198,8 @@ def _list_restarts(
             yield from (((first, "promote"), (then, "promote")) for first, then in pairwise(rsc.children))
         elif rsc.kind is PRIMITIVE and (node := placement.node_of(rsc)) and (container := container_of(node)):
             pairs.append((container, rsc))
+            if plan.taken(rsc, "promote"):
+                yield (container, "start"), (rsc, "promote")
         yield from (((first, "start"), (then, "start")) for first, then in pairs)
 
 

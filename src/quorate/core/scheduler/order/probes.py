@@ -102,4 +102,6 @@ def _order_in_bundle(cluster: Cluster, steps: StepIndex, rsc: Resource, probes: 
     if rsc is replica.remote and not cluster.policy.bundle_daemon:
         # Pacemaker's probe of a connection needs the address of the container.
         kinds = [PRECEDES] if replica.container.running_on else [PRECEDES, ENABLES]
-        yield from link(steps.of(replica.container, "start"), probes, *kinds)
+        yield from link(
+            (start for start in steps.of(replica.container, "start") if not start.is_pseudo), probes, *kinds
+        )

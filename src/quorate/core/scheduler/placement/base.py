@@ -10,7 +10,19 @@ import msgspec
 from quorate.model.cib.crash_loops import list_waivable_bans
 from quorate.model.values import INFINITY, is_true, score_or_zero
 
-from ..cluster import GROUP, PRIMITIVE, Cause, Cluster, Discovery, Fault, MultipleActive, Node, QuorumPolicy, Resource
+from ..cluster import (
+    GROUP,
+    PRIMITIVE,
+    Cause,
+    Cluster,
+    Discovery,
+    Fault,
+    MultipleActive,
+    Node,
+    OnFail,
+    QuorumPolicy,
+    Resource,
+)
 from ..cluster.queries import (
     active_nodes_of,
     fail_count,
@@ -18,6 +30,7 @@ from ..cluster.queries import (
     guest_connection_in,
     hard_error_scope,
     is_colocated,
+    operation_settings,
     primitives_below,
 )
 from ..configuration.options import health_score
@@ -115,11 +128,15 @@ def _list_pinning_nodes(rsc: Resource) -> Iterable[Node]:
     if rsc.blocked:
         culprits += [node for node in rsc.running_on if node.is_holding or not (node.online or node.unclean)]
         culprits += [node for node in rsc.running_on if node.pending and not rsc.is_arriving_on(node)]
-        is_doubled = any(len(part.running_on) > 1 for part in primitives_below(rsc.parent or rsc))
-        if not (is_doubled and rsc.multiple_active is MultipleActive.BLOCK):
-            may_block = any(op.xml.get("on-fail") == "block" for op in rsc.configured_operations)
-            failed_stops = [failure for failure in rsc.failures if failure.task == "stop" and not may_block]
-            culprits += [failure.node for failure in failed_stops or rsc.failures]
+        culprits += [
+            failure.node
+            for failure in rsc.failures
+            if operation_settings(rsc, failure.node, failure.task, failure.interval_ms).on_fail is OnFail.BLOCK
+        ]
+        if rsc.multiple_active is MultipleActive.BLOCK:
+            culprits += rsc.running_on[2:]
+        elif not culprits:
+            culprits = [failure.node for failure in rsc.failures]
     elif not culprits or not is_true(rsc.meta.get("is-managed"), True) or is_true(rsc.meta.get("maintenance")):
         return rsc.running_on
     return dropwhile(lambda node: node not in culprits, rsc.running_on)

@@ -84,7 +84,9 @@ def _owns_score(part: Resource, node: Node) -> bool:
     if node in part.running_on or node.index in part.known_on or not (part.running_on or part.known_on):
         return True
     clone = part.top
-    return not clone.unique and node.index in clone.known_on and node not in clone.running_on
+    if clone.unique or node.index not in clone.known_on or node in clone.running_on:
+        return False
+    return any(peer.definition is part.definition and node.index in peer.known_on for peer in primitives_below(clone))
 
 
 def _compute_claim(decisions: Decisions, instance: Resource, node: Node) -> int:

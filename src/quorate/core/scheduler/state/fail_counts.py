@@ -91,6 +91,8 @@ def retry_failed_starts(tallies: Tallies) -> None:
 
 def _list_old_entries(tallies: Tallies, rsc: ResourceTally, node: NodeTally, entries: Sequence[Entry]) -> list[Entry]:
     """Return the entries whose `failure-timeout` has passed, unless something keeps them in force."""
+    if _has_permanent_failure(rsc):
+        return []
     cluster, count = tallies.cluster, count_failures(tallies, rsc, node)
     deadlines = {
         entry: entry.last_change + ms_to_seconds(rsc.settings.failure_timeout_ms)
@@ -100,7 +102,7 @@ def _list_old_entries(tallies: Tallies, rsc: ResourceTally, node: NodeTally, ent
     for entry, deadline in deadlines.items():
         if entry.rc != entry.target_rc:
             tallies.reader.request_recheck(deadline)
-    if (count.count and not count.is_expired) or _has_permanent_failure(rsc):
+    if count.count and not count.is_expired:
         return []
     if _awaits_recovery(tallies, rsc, node, entries):
         if count.is_expired:
