@@ -19,7 +19,6 @@ from quorate.core.scheduler.order import migrations
 from quorate.core.scheduler.order.phases import work_of
 from quorate.core.scheduler.output.scores import list_score_lines
 from quorate.core.scheduler.placement import choice
-from quorate.core.scheduler.steps import routes
 from quorate.core.scheduler.steps.terms import confirmation_task
 from tests.machines.previous_scheduler import plan_with_previous
 from tests.property.drawn.plans import PacemakerCrashError, run_pacemaker, without_live_marks
@@ -114,12 +113,6 @@ def _explain_indirect_dependent(comparison: Comparison) -> set[Fact]:
 def _explain_by_rule(field: str, comparison: Comparison) -> set[Fact]:
     """Return the changes that vanish without a rule of the policy that the previous scheduler lacked."""
     with patch.object(policy, "QUORATE", replace(policy.QUORATE, **{field: False})):
-        return comparison.changes - Comparison(comparison.cib, comparison.now).changes
-
-
-def _explain_awaited_dependent(comparison: Comparison) -> set[Fact]:
-    """Return the changes that vanish if a dependent on an absent node blocks stops even without quorum."""
-    with patch.object(routes, "_must_stop_services", lambda _: False):
         return comparison.changes - Comparison(comparison.cib, comparison.now).changes
 
 
@@ -373,11 +366,6 @@ CORRECTIONS = (
         "fencing-deadlock",
         "No stop waits for a guest node's fencing that waits for this stop.",
         partial(_explain_by_rule, "fencing_deadlock"),
-    ),
-    Correction(
-        "awaited-dependent",
-        "Without quorum, a provider stops even if its dependent runs on an absent node.",
-        _explain_awaited_dependent,
     ),
     Correction(
         "repeated-promotion",
