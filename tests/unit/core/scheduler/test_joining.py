@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.build import clone, primitive
-from tests.unit.core.scheduler.stepping_helpers import SteppedCluster, on_top_of
+from tests.build import clone, meta, primitive
+from tests.unit.core.scheduler.stepping_helpers import SteppedCluster, location, on_top_of
 
 pytestmark = pytest.mark.parametrize(
     "database", [primitive("db"), f'<group id="stack">{primitive("db")}</group>'], ids=["primitive", "group"]
@@ -57,3 +57,14 @@ def test_a_dependent_leaves_a_failed_instance_whose_new_promotion_has_to_wait(da
     cluster.remove("node_state[@uname='n3']/lrm")
     cluster.set_state("n3", join="pending")
     assert "front start n1" not in cluster.run()
+
+
+def test_the_dependent_of_an_unmanaged_provider_on_the_joining_node_keeps_running(database):
+    order = '<rsc_order id="o" first="db" then="front"/>'
+    cluster = SteppedCluster(
+        database + primitive("front"), order + location("db", "n3", 9) + location("front", "n1", 9)
+    )
+    assert cluster.run() == ["db start n3", "front start n1"]
+    cluster.add("primitive[@id='db']", meta("db", is_managed="false"))
+    cluster.set_state("n3", join="pending")
+    assert cluster.run() == []

@@ -52,7 +52,11 @@ def list_lifecycle_steps(circumstances: Circumstances, rsc: Resource, route: Rou
             if task == "migrate_to" and not rsc.is_remote_connection:
                 meta["record-pending"] = "true"  # If the source is lost, only that record shows where the guest may be.
             step = replace(step, meta=meta, reason=None)
-        yield step if route.managed or task == route.awaited_task else _as_unmanaged(route, step, node)
+        yield (
+            step
+            if route.managed or task == route.awaited_task
+            else _as_unmanaged(circumstances.cluster, route, step, node)
+        )
     if route.target is None:
         is_expected = route.lost_node is not None or (route.managed and rsc.start_pending)
         yield Step("start", rsc, route.lost_node, is_latent=not is_expected, obstacle=NO_NODE)
@@ -161,10 +165,11 @@ def _holds_role(rsc: Resource, route: Route, task: str, node: Node) -> bool:
     return bool(route.sources) and (is_active_now(rsc) or (node.is_guest and node in route.sources))
 
 
-def _as_unmanaged(route: Route, step: Step, node: Node) -> Step:
+def _as_unmanaged(cluster: Cluster, route: Route, step: Step, node: Node) -> Step:
     """Return a step that executes nothing. An unmanaged primitive keeps its role, unless a fencing takes that away."""
     if step.task not in _DESCENTS:
-        obstacle = None if route.blocked or node.is_holding else step.obstacle
+        is_joining = cluster.policy.joining_node and node.pending and node.online and not node.unclean
+        obstacle = None if route.blocked or node.is_holding or is_joining else step.obstacle
         return replace(step, is_latent=True, is_pseudo=True, is_repeated=False, obstacle=obstacle)
     if step.is_pseudo and not node.is_holding:
         return replace(step, is_latent=True)
