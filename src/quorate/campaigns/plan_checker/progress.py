@@ -6,7 +6,7 @@ A resource can run if it could be added to the final state without moving anythi
 from __future__ import annotations
 
 from .capacity import demand_of, has_room
-from .cluster import Cluster, Presence
+from .cluster import Cluster, Migration, Presence
 from .configuration import reachable_ids, rival_instances, unmet_needs
 from .definitions import has_changed_definition
 from .dependents import has_frozen_dependent, outlasts_other_promotion
@@ -94,9 +94,15 @@ def _judge_remaining(plan: Plan, state: State, instance: Instance) -> Finding:
     migration = cluster.migrations.get(instance.resource)
     if migration is not None and plan.find_steps(instance.resource, "probe", node=migration.target.node):
         return Unjudged.NEXT_PLAN  # Only the probe shows whether the guest has arrived.
-    if migration is not None and is_unmanaged(cluster, migration.target):
-        return None  # As in Pacemaker, the guest is active there, and so unmanaged at both ends.
+    if migration is not None and _is_held_by_target(cluster, migration):
+        return None
     return Exemption.BLOCKED_BY_DEPENDENT if has_frozen_dependent(cluster, state, instance) else problem
+
+
+def _is_held_by_target(cluster: Cluster, migration: Migration) -> bool:
+    """Return whether the guest may be on a target in maintenance. As in Pacemaker, both ends are then unmanaged."""
+    is_present = cluster.nodes[migration.target.node].presence in {Presence.ONLINE, Presence.JOINING}
+    return is_present and not migration.has_arrived and is_unmanaged(cluster, migration.target)
 
 
 def _find_reason_to_stop(plan: Plan, state: State, instance: Instance) -> Finding:
@@ -181,8 +187,7 @@ def _find_doubt(plan: Plan, state: State, instance: Instance, role: Role) -> Fin
         return Exemption.BLOCKED_BY_DEPENDENT
     if cluster.is_live and role is Role.PROMOTED and plan.find_steps(resource.id, "probe", node=instance.node):
         return Unjudged.NEXT_PLAN  # The promotion score of an instance that has not been probed may be outdated.
-    holders = rival_instances(configuration, plan.initial_state, instance, role)
-    if any(plan.is_doomed(holder.node) and is_unmanaged(cluster, holder) for holder in holders):
+    if rival_instances(configuration, _restore_unmanaged(plan, state), instance, role):
         return Unjudged.NEXT_PLAN  # As in Pacemaker, an unmanaged instance keeps its role until its node is fenced.
     node = cluster.nodes[instance.node]
     if cluster.is_live and node.is_remote and not node.container and plan.find_steps(node.name, "start"):
@@ -224,6 +229,16 @@ def _find_doubt(plan: Plan, state: State, instance: Instance, role: Role) -> Fin
     if demand_of(cluster, resource.id) and not has_room(cluster, state, instance.node, [resource.id, *competitors]):
         return Unjudged.CAPACITY
     return _find_avoidance(cluster, state, instance)
+
+
+def _restore_unmanaged(plan: Plan, state: State) -> State:
+    """Return the final state together with the unmanaged instances whose nodes the plan fences."""
+    fenced = {
+        instance: phase
+        for instance, phase in plan.initial_state.phases.items()
+        if plan.is_doomed(instance.node) and is_unmanaged(plan.cluster, instance)
+    }
+    return State({**state.phases, **fenced})
 
 
 def _list_waiting_ids(cluster: Cluster, state: State) -> list[str]:

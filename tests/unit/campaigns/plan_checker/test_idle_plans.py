@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import pytest
 from lxml import etree
 
-from .building import broken, build_cib, location, pairs, primitive
+from .building import NOW, broken, build_cib, clone, location, pairs, primitive
 
 A, B = primitive("a"), primitive("b")
 CONNECTION = '<primitive id="r" class="ocf" provider="pacemaker" type="remote"/>'
@@ -50,3 +51,38 @@ def test_a_node_that_shuts_down_need_not_finish_its_join() -> None:
     assert not broken(cib, "stop:a@n1 do_shutdown:@n1")
     assert "NEEDS a" in broken(cib, "stop:a@n1; do_shutdown:@n1")
     assert "NEEDS b" in broken(cib, "start:b@n1")
+
+
+@pytest.mark.parametrize(("limit", "operation"), [("promoted_max", "promote"), ("clone_max", "start")])
+def test_an_unmanaged_instance_keeps_only_its_own_place_until_it_is_fenced(limit: str, operation: str) -> None:
+    def find_broken(holders: list[str], *, maintenance: bool) -> set[str]:
+        history = "start:db@n1 start:db@n2 start:db@n3 " if operation == "promote" else ""
+        cib = build_cib(
+            clone("db", promotable=operation == "promote", **{limit: len(holders)}),
+            history=history + " ".join(f"{operation}:db@{node}" for node in holders),
+            n3=pairs("instance_attributes", master_db=10),
+            **dict.fromkeys(holders, "lost"),
+        )
+        attributes = pairs("instance_attributes", maintenance=maintenance)
+        cib.find("configuration/nodes/node").append(etree.fromstring(attributes))
+        return broken(cib, " ".join(f"stonith:@{node}" for node in holders))
+
+    assert not find_broken(["n1"], maintenance=True)
+    assert find_broken(["n1"], maintenance=False) == {"PROGRESS db"}
+    assert find_broken(["n1", "n2"], maintenance=True) == {"PROGRESS db"}
+
+
+@pytest.mark.parametrize("exit_code", [0, 1])
+def test_a_migration_may_stay_unfinished_while_the_guest_is_on_a_target_in_maintenance(exit_code: int) -> None:
+    guest, ban = primitive("vm", allow_migrate=True), location("vm", "n1")
+    history = f"start:vm@n1 migrate_to:vm@n1>n2={exit_code}"
+    assert not broken(build_cib(guest, ban, history, n2=MAINTENANCE), "")
+    assert broken(build_cib(guest, ban, history, n3=MAINTENANCE), "") == {"PROGRESS vm"}
+
+    stopped = build_cib(guest, ban, f"{history} stop:vm@n2", n2=MAINTENANCE)
+    stopped.find(".//lrm_rsc_op[@operation='stop']").set("last-rc-change", str(NOW))
+    assert broken(stopped, "") == {"PROGRESS vm"}
+
+    lost = build_cib(guest, ban, history, n2=MAINTENANCE)
+    lost.find("status/node_state[@uname='n2']").attrib.update({"in_ccm": "false", "crmd": "offline", "join": "down"})
+    assert broken(lost, "stonith:@n2") == {"PROGRESS vm"}
