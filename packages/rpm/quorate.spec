@@ -11,7 +11,7 @@ Version: @VERSION@
 Release: @RELEASE@
 Summary: High-availability cluster stack
 Group: System/Daemons
-License: GPL-2.0-or-later AND LGPL-2.1-or-later AND 0BSD
+License: GPL-2.0-or-later AND GPL-2.0-only AND LGPL-2.1-or-later AND 0BSD
 Packager: @MAINTAINER@@HOMEPAGE@
 # Each extension module is loaded only by its own Python version. rpm would require the build machine's Python.
 AutoReqProv: no

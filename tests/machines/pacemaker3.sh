@@ -4,6 +4,8 @@
 # not needed.
 set -eu
 work=$(realpath -m "${1:-$(dirname "$0")/../../build/pacemaker3}")
+mkdir -p "$work"
+exec 9<"$work" && flock 9 # Several first runs may start together.
 [ ! -x "$work/crm_simulate" ] || exit 0
 mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | head -n 1)
 [ -n "$mirror" ] || { echo "Pacemaker 3 comes from Debian, but apt-get knows no Debian mirror here." >&2; exit 1; }

@@ -1,20 +1,35 @@
-"""Check that the code derived from Pacemaker is credited wherever quorate is distributed."""
+"""Check that the code derived from Pacemaker and crmsh is credited wherever quorate is distributed."""
 
 import re
 import tomllib
+from pathlib import Path
 
 import pytest
 
 from tests import REPO_ROOT
 
 HOLDERS = "2004-2025 the Pacemaker project contributors"
+HEADER = re.compile(r"^# Derived from \w+ \([^)]+\):(?P<names>.+?)^# Copyright", re.MULTILINE | re.DOTALL)
+
+
+def read_headers():
+    paths = [*REPO_ROOT.glob("src/**/*.py"), *filter(Path.is_file, REPO_ROOT.glob("agents/*/*"))]
+    return {str(path.relative_to(REPO_ROOT)): header for path in paths if (header := HEADER.search(path.read_text()))}
 
 
 @pytest.mark.parametrize("name", ["NOTICE", "packages/debian/copyright"])
 def test_the_notices_list_exactly_the_files_with_a_header(name):
-    sources = (REPO_ROOT / "src").rglob("*.py")
-    derived = {str(path.relative_to(REPO_ROOT)) for path in sources if HOLDERS in path.read_text()}
-    assert set(re.findall(r"src/\S+\.py", (REPO_ROOT / name).read_text())) == derived
+    assert set(re.findall(r"src/\S+\.py|agents/\w+/\w+", (REPO_ROOT / name).read_text())) == read_headers().keys()
+
+
+def test_the_headers_name_only_what_their_files_define():
+    missing = [
+        (path, name)
+        for path, header in read_headers().items()
+        for name in re.findall(r"\w+", header["names"])
+        if not re.search(rf"(^|def |class ){name}\b", header.string, re.MULTILINE)
+    ]
+    assert not missing
 
 
 @pytest.mark.parametrize("name", ["README.md", "README.zh-CN.md", "NOTICE", "packages/debian/copyright"])
