@@ -38,6 +38,12 @@ def _is_untouched(plan: Plan, instance: Instance) -> bool:
     return not any(span.opener or span.closers for role in Role for span in plan.spans_of(instance, role))
 
 
+def _is_left_alone(plan: Plan, instance: Instance) -> bool:
+    """Return whether the plan changes nothing about the instance, and at most awaits its start or promotion."""
+    spans = (span for role in Role for span in plan.spans_of(instance, role))
+    return not any(span.closers or (span.opener and not span.opener.is_in_flight) for span in spans)
+
+
 def judge_dependent(plan: Plan, step: Step, dependent: Instance) -> Finding:
     """Return the violation, or the exception, if the step runs while the dependent is active."""
     resource = plan.cluster.resources.get(dependent.resource)
@@ -101,7 +107,7 @@ def _has_failed_stop(plan: Plan, instance: Instance) -> bool:
 def outlasts_other_promotion(plan: Plan, need: Dependency, dependent: Instance) -> bool:
     """Return whether a standing promotion is ordered after one that the plan never has on the dependent's node."""
     is_beside = any(plan.spans_of(Instance(id, dependent.node), Role.PROMOTED) for id in need.providers)
-    return need.role is need.provider_role is Role.PROMOTED and not is_beside and _is_untouched(plan, dependent)
+    return need.role is need.provider_role is Role.PROMOTED and not is_beside and _is_left_alone(plan, dependent)
 
 
 def _is_bystander_of_promotion(plan: Plan, provider: str, dependent: Instance) -> bool:
@@ -113,7 +119,7 @@ def _is_bystander_of_promotion(plan: Plan, provider: str, dependent: Instance) -
         for need in plan.cluster.configuration.needs[dependent.resource]
     )
     is_promoted_there = any(span.opener is not None and span.instance.node == dependent.node for span in spans)
-    return is_restored and _is_untouched(plan, dependent) and not is_local and not is_promoted_there
+    return is_restored and _is_left_alone(plan, dependent) and not is_local and not is_promoted_there
 
 
 def _is_bystander_of_restart(plan: Plan, provider: str, dependent: Instance) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from .capacity import capacity_of, demand_of
 from .cluster import Presence
 from .configuration import unmet_needs
+from .constraints import Dependency
 from .dependents import is_reset_with_container
 from .placement import broken_colocations, find_ban, is_frozen, is_in_foreign_bundle, is_unmanaged
 from .plan import CHANGING_OPERATIONS, During, Plan, Span, Step
@@ -55,11 +56,22 @@ def judge_colocations(plan: Plan, state: State, instance: Instance, role: Role) 
 
 
 def _judge_providers(plan: Plan, span: Span, step: Step) -> Finding:
+    finding: Finding = None
     for need in unmet_needs(plan.cluster.configuration, During(plan, step), span.instance, span.role):
         if need.is_local and plan.cluster.configuration.has_colocation_cycle(span.instance.resource):
             return Unjudged.CYCLE
-        return f"can be {span.role} while {' or '.join(need.providers)} is not {need.provider_role} ({need.source})"
-    return None
+        if not follows_incomplete_group(plan, need, span.instance.node):
+            return f"can be {span.role} while {' or '.join(need.providers)} is not {need.provider_role} ({need.source})"
+        finding = Exemption.PART_OF_CLONED_GROUP
+    return finding
+
+
+def follows_incomplete_group(plan: Plan, need: Dependency, node: str) -> bool:
+    """Return whether only a colocation makes the need local, and the node runs the group without the needed member."""
+    providers = [Instance(id, node) for id in need.providers]
+    return need not in plan.cluster.configuration.constraints.dependencies and all(
+        plan.is_group_incomplete(provider) and not plan.spans_of(provider, Role.STARTED) for provider in providers
+    )
 
 
 def _judge_unfencing(plan: Plan, span: Span, step: Step) -> Finding:

@@ -11,7 +11,7 @@ from .configuration import reachable_ids, rival_instances, unmet_needs
 from .definitions import has_changed_definition
 from .dependents import has_frozen_dependent, outlasts_other_promotion
 from .fencing import has_fencing_cause, is_fencing_due
-from .needs import judge_colocations
+from .needs import follows_incomplete_group, judge_colocations
 from .placement import (
     broken_colocations,
     find_ban,
@@ -126,6 +126,8 @@ def _find_reason_to_stop(plan: Plan, state: State, instance: Instance) -> Findin
                 finding = Exemption.LOCATION_OPENS_BUNDLE_NODE
             elif need.is_local and cluster.configuration.has_colocation_cycle(instance.resource):
                 finding = Unjudged.CYCLE
+            elif follows_incomplete_group(plan, need, instance.node):
+                finding = Exemption.PART_OF_CLONED_GROUP
             elif need.is_lasting and outlasts_other_promotion(plan, need, instance):
                 finding = Exemption.PROMOTION_STANDS
             elif need.is_lasting:

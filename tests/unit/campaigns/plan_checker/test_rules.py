@@ -287,3 +287,21 @@ def test_only_what_is_active_on_a_failed_remote_node_may_wait_for_its_stop() -> 
         </lrm_resource></lrm_resources></lrm></node_state>"""
     cib.find("status").append(etree.fromstring(state))
     assert broken(cib, "stop:r@n1 start:r@n2") == {"PROGRESS b"}
+
+
+def test_a_start_in_flight_outlasts_the_move_of_a_promotion_between_other_nodes() -> None:
+    constraint = order("db-clone", "a", 'first-action="promote" then-action="start"')
+    history = "start:db@n1 start:db@n3 promote:db@n3"
+    plan = "demote:db@n3 promote:db@n1; start:a@n2"
+    assert "DEPENDENTS db" not in broken(build_cib(DATABASE + A, constraint, f"{history} start:a@n2*"), f"{plan}*")
+    assert "DEPENDENTS db" in broken(build_cib(DATABASE + A, constraint, history), plan)
+
+
+def test_a_part_of_a_cloned_group_meets_a_colocation_but_no_order() -> None:
+    resources = f'<clone id="base"><group id="g">{A}{B}</group></clone>{primitive("c")}'
+    constraints = order("base", "c") + colocation("c", "base")
+    cib = build_cib(resources, constraints, "start:a@n1 start:b@n1 start:a@n2")
+    assert not {"NEEDS c", "PROGRESS c"} & broken(cib, "start:c@n2")
+    assert "NEEDS c" in broken(cib, "start:c@n2; start:b@n2")
+    assert "NEEDS c" in broken(cib, "start:c@n3")
+    assert {"NEEDS c", "PROGRESS c"} <= broken(build_cib(resources, constraints, "start:a@n2"), "start:c@n2")
