@@ -19,6 +19,7 @@ from quorate.core.scheduler.order import migrations
 from quorate.core.scheduler.order.phases import work_of
 from quorate.core.scheduler.output.scores import list_score_lines
 from quorate.core.scheduler.placement import choice
+from quorate.core.scheduler.steps import routes
 from quorate.core.scheduler.steps.terms import confirmation_task
 from tests.machines.previous_scheduler import plan_with_previous
 from tests.property.drawn.plans import PacemakerCrashError, run_pacemaker, without_live_marks
@@ -81,7 +82,13 @@ def _find_confirmed_changes(comparison: Comparison) -> set[Fact]:
 def _explain_by_pacemaker(comparison: Comparison) -> set[Fact]:
     """A change must also occur without the live marks. Otherwise the loss of a deliberate difference would pass."""
     unmarked = Comparison(without_live_marks(comparison.cib), comparison.now)
-    return _find_confirmed_changes(comparison) & unmarked.changes
+    # Without the marks, a live cluster's containers restart. A new stop then shows as the loss of the start after it.
+    final_stops = {
+        Fact("action", re.sub("^start:(.+)_start_0@", r"stop:\1_stop_0@", fact.subject))
+        for fact in unmarked.changes - unmarked.facts
+        if fact.kind == "action" and fact.subject.startswith("start:")
+    }
+    return _find_confirmed_changes(comparison) & (unmarked.changes | (final_stops & unmarked.facts & comparison.facts))
 
 
 def _find_stuck_actions(facts: set[Fact]) -> set[str]:
@@ -179,6 +186,12 @@ def _explain_self_hosting(comparison: Comparison) -> set[Fact]:
 def _explain_rebooted_target(comparison: Comparison) -> set[Fact]:
     """Return the changes that vanish if a resource may migrate to a guest node whose container then stops."""
     with patch.object(migrations, "_is_rebooted", return_value=False):
+        return comparison.changes - Comparison(comparison.cib, comparison.now).changes
+
+
+def _explain_awaited_dependent(comparison: Comparison) -> set[Fact]:
+    """Return the changes that vanish if a dependent on an absent node keeps its provider running without quorum."""
+    with patch.object(routes, "_must_stop_services", return_value=False):
         return comparison.changes - Comparison(comparison.cib, comparison.now).changes
 
 
@@ -335,6 +348,16 @@ CORRECTIONS = (
         "early-migration",
         "A migration waits for its target's unfencing, and for the possible stops of a dependent group.",
         _explain_early_migration,
+    ),
+    Correction(
+        "awaited-dependent",
+        "Without quorum, a provider stops even if its dependent is on an absent node.",
+        _explain_awaited_dependent,
+    ),
+    Correction(
+        "paused-monitor",
+        "Maintenance cancels a monitor even if the resource's primary does not run.",
+        node_corrections.explain_paused_monitor,
     ),
     Correction("self-hosting", "A container is not placed on the node inside itself.", _explain_self_hosting),
     Correction(

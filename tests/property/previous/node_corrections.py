@@ -160,6 +160,19 @@ def explain_ended_monitor(comparison: Comparison) -> set[Fact]:
     }
 
 
+def explain_paused_monitor(comparison: Comparison) -> set[Fact]:
+    """Return the further cancellations for a resource in maintenance whose mandatory primary gets no node."""
+    result = comparison.result
+    return comparison.facts & {
+        Fact("action", f"cancel:{rsc.history_id}_{op.task}_{op.interval_ms}@{op.node.name}")
+        for tie in result.constraints.colocations
+        if tie.score >= INFINITY and not result.placement.nodes_of(tie.primary)
+        for rsc in primitives_below(tie.dependent)
+        for op in rsc.operations
+        if rsc.maintenance or op.node.maintenance
+    }
+
+
 def explain_blocked_unfencing(comparison: Comparison) -> set[Fact]:
     """Return the further unfencings of nodes with a blocked resource, if the previous plan starts or probes there."""
     nodes = {

@@ -45,6 +45,7 @@ class Policy(msgspec.Struct, frozen=True, kw_only=True):
 
     # Steps and their order
     promoted_again: bool  # An instance that an order restarts is promoted again in the same transition.
+    unplaced_instance: bool  # Nothing waits for an interleaved clone that has no instance to start.
     blocked_dependent: bool  # What a blocked resource needs keeps running on its node.
     blocked_restart: bool  # A restart that cannot begin does not stop what is colocated with the resource.
     absent_provider: bool  # A provider on a lost node, or one that cannot start yet, lets nothing start.

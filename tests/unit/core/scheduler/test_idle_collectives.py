@@ -5,7 +5,21 @@ import pytest
 from tests.build import LOST, ONLINE, clone, meta, primitive
 
 from .colocated_clones_helpers import colocated, ordered
-from .policy_helpers import FAILED, FENCING, POWER, STARTED, STOPPED, Calls, add_remote, build, connected, migrated, ran
+from .policy_helpers import (
+    FAILED,
+    FENCING,
+    IN_FLIGHT,
+    POWER,
+    PROMOTED,
+    STARTED,
+    STOPPED,
+    Calls,
+    add_remote,
+    build,
+    connected,
+    migrated,
+    ran,
+)
 from .stepping_helpers import location
 
 
@@ -80,3 +94,26 @@ def test_a_blocked_guest_keeps_its_provider_on_the_source_of_its_migration():
     n1 = ran("disk", STARTED) + ran("vm", STARTED, migrated("migrate_to", "n1", "n2"))
     n2 = ran("disk", STARTED) + ran("vm", migrated("migrate_from", "n1", "n2"), STOPPED | FAILED)
     assert Calls(build(resources, ordered("disks", "vm"), n1=n1, n2=n2)).changes == set()
+
+
+def test_a_provider_stops_after_the_probe_of_a_primitive_above_an_idle_clone():
+    resources = (
+        primitive("disk", meta("disk", target_role="Stopped")) + clone("dbs", primitive("db")) + primitive("app")
+    )
+    calls = Calls(build(resources, ordered("disk", "dbs") + ordered("dbs", "app"), n1=ran("disk", STARTED)))
+    assert calls.in_order("app probe n2", "disk stop n1")
+
+
+def test_no_stop_waits_for_the_probes_of_an_unmanaged_clone_with_notifications():
+    resources = primitive("disk", meta("disk", target_role="Stopped"))
+    resources += clone("dbs", primitive("db"), notify="true", is_managed="false")
+    calls = Calls(build(resources, ordered("disk", "dbs"), n1=ran("disk", STARTED) + ran("db", STARTED)))
+    assert not calls.in_order("db probe n2", "disk stop n1")
+
+
+@pytest.mark.parametrize("constraint", [ordered("disks", "dbs"), colocated("dbs", "disks", "INFINITY")])
+def test_an_unmanaged_promotion_in_flight_is_awaited_without_its_provider(constraint):
+    resources = clone("disks", primitive("disk"), target_role="Stopped")
+    resources += clone("dbs", primitive("db"), promotable="true", is_managed="false")
+    calls = Calls(build(resources, constraint, n1=ran("db", STARTED, PROMOTED | IN_FLIGHT)))
+    assert calls.by_name["db promote n1"].in_flight_key

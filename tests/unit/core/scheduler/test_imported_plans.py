@@ -69,11 +69,12 @@ def test_only_a_failure_that_can_expire_asks_for_a_recheck(on_fail):
     assert (schedule(root, NOW).recheck_at is None) == (on_fail == "block")
 
 
-def test_an_interleaved_clone_with_nothing_to_start_passes_the_wait_on():
+@pytest.mark.parametrize(("builder", "waits"), [(build_imported, True), (build, False)])
+def test_only_an_imported_interleaved_clone_with_nothing_to_start_passes_the_wait_on(builder, waits):
     resources = "".join(clone(f"{name}s", primitive(name), interleave="true") for name in "ab") + primitive("c")
     constraints = ordered("as", "bs") + ordered("bs", "c") + banned("bs", "n2") + banned("c", "n2")
-    calls = Calls(build_imported(resources, constraints, n1=ran("a", STARTED) + ran("b", STARTED)))
-    assert calls.in_order("a start n2", "c start n1")
+    calls = Calls(builder(resources, constraints, n1=ran("a", STARTED) + ran("b", STARTED)))
+    assert calls.in_order("a start n2", "c start n1") == waits
 
 
 def test_nothing_waits_for_a_clone_whose_only_start_is_frozen():

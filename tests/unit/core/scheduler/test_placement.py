@@ -134,13 +134,13 @@ def test_summaries_change_no_score(seed, monkeypatch):
     assert Placed(root).scores == summed
 
 
-@pytest.mark.parametrize("own, expected", [(50, 1), (-5, -INFINITY)])
-def test_a_clone_is_spared_only_on_a_node_that_was_open_to_it(own, expected):
+@pytest.mark.parametrize("own", [50, -5])
+def test_a_clone_is_spared_on_a_node_that_is_or_becomes_open_to_it(own):
     constraints = colocated("a", "xs", "INFINITY") + colocated("b", "a", "INFINITY")
     constraints += location("xs", "n1", own) + location("a", "n1", 10) + location("b", "n1", -100)
     placed = Placed(build(clone("xs", primitive("x")) + primitives("ab"), constraints))
     (scores,) = placed.placement.collective_scores.values()
-    assert list(scores.by_node.values()) == [expected, 0]
+    assert list(scores.by_node.values()) == [1, 0]
 
 
 @pytest.mark.parametrize("count, node", [(1, "n2"), (2, "n1")])

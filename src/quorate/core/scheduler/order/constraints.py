@@ -10,7 +10,7 @@ from functools import cache, partial
 from quorate.model.sentences import say
 
 from ..cluster import BUNDLE, CLONE, PRIMITIVE, Message, Node, Resource
-from ..cluster.queries import role_bearing_resource
+from ..cluster.queries import instances_of, is_blocked, role_bearing_resource
 from ..constraints.orders import Order, OrderKind
 from ..placement import Placement
 from ..policy import Policy
@@ -96,6 +96,7 @@ class _Expansion:
         if holds_per_node(order):
             if order.is_dependency:
                 yield from self._enable(order, order.first, thens)
+            if order.is_dependency and self._seems_to_start(order.then):
                 ends = ends_of(self._steps, order.then, order.then_task)  # They pass the wait on even without work.
                 yield from link(ends_of(self._steps, order.first, order.first_task), ends, FORCES)
             for _, first, then in join_by_node(self._placement, order):
@@ -113,6 +114,8 @@ class _Expansion:
             yield from self._sequence(order, first, [then])
         for provider in dict.fromkeys((first, service)):
             yield from self._bind(order, provider, [then])
+        if order.is_dependency and is_blocked(then):  # It cannot restart, but its clone passes the wait on.
+            yield from self._renew(first, order.first_task, then, self._steps.of(then, order.then_task))
 
     def _sequence(self, order: Order, first: Resource, thens: Sequence[Resource]) -> Iterator[Edge]:
         if (
@@ -175,6 +178,10 @@ class _Expansion:
 
     def _list_work(self, thens: Sequence[Resource], task: str) -> list[Step]:
         return [step for then in thens for step in self._work_of(then, task)]
+
+    def _seems_to_start(self, rsc: Resource) -> bool:
+        """Return whether an instance without a node makes the collective repeat a phase with its provider."""
+        return not self._policy.unplaced_instance and not all(map(self._placement.nodes_of, instances_of(rsc)))
 
     def _is_unawaited(self, rsc: Resource) -> bool:
         """Return whether orders wait only for the beginnings of the resource's phases."""

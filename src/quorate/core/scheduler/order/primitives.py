@@ -40,6 +40,8 @@ def list_primitive_edges(policy: Policy, route: Route, steps: Sequence[Step]) ->
         if policy.promoted_again
         else _EDGES_WITHOUT_NEW_PROMOTION
     )
+    if route.awaited_task == "promote":  # It has begun, whether or not the primitive could start again.
+        table = table | {("start", "promote"): (PRECEDES,)}
     for one, other in combinations(steps, 2):
         if other.node is None:
             continue

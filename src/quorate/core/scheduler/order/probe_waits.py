@@ -13,6 +13,7 @@ from ..constraints import Constraints
 from ..cycles import list_reachable
 from ..placement import Placement
 from ..steps.fencing import Outlook
+from ..steps.lifecycle import UNMANAGED
 from ..steps.probes import is_refreshed
 from ..steps.terms import Step
 from .needless_stops import find_suspect_stops
@@ -114,30 +115,32 @@ def _list_beginnings(plan: Plan, rsc: Resource, task: str) -> list[Step]:
 
 
 def _is_unstoppable(plan: Plan, rsc: Resource) -> bool:
-    """Return whether a member keeps this group from stopping, or no instance of this clone could stop."""
+    """Return whether a member keeps this group from stopping, or no instance of this managed clone could stop."""
     if rsc.kind is GROUP and not any(stop in plan.impossible for stop in work_of(plan.steps, rsc, "stop")):
         return False
     if rsc.top.kind is not CLONE:
         return rsc.kind is GROUP
     active = [stops for instance in rsc.top.children if (stops := work_of(plan.steps, instance, "stop"))]
-    return bool(active) and all(any(stop in plan.impossible for stop in stops) for stops in active)
+    is_managed = any(stop.obstacle != UNMANAGED for stops in active for stop in stops)
+    return is_managed and all(any(stop in plan.impossible for stop in stops) for stops in active)
 
 
 def _pair_members(constraints: Constraints, plan: Plan, probes: Sequence[Step]) -> Iterator[tuple[Step, Step]]:
-    """Yield the probes in a refreshed, idle or unstoppable collective with what is ordered after its stop."""
+    """Pair a probe with what follows the stop of its primitive, or of its refreshed, idle or unstoppable collective."""
     parents = {probe.resource.parent for probe in probes if probe.resource is not None}
     unstoppable = {rsc for rsc in parents if rsc is not None and _is_unstoppable(plan, rsc)}
     clones = (rsc for rsc in parents if rsc is not None and (rsc.kind is BUNDLE or is_plain_clone(rsc)))
     idle = {rsc for rsc in clones if not has_managed_stop(plan.steps, rsc)}
-    by_collective: dict[Resource, list[Step]] = {}
+    by_owner: dict[Resource, list[Step]] = {}
     for probe in probes:
         rsc, node = probe.resource, probe.node
         if rsc is not None and node is not None and not plan.inputs[probe]:
             top = rsc.top_with_bundle
+            by_owner.setdefault(rsc, []).append(probe)
             if is_refreshed(rsc, node) or rsc.parent in unstoppable or (top in idle and rsc in instances_of(top)):
-                by_collective.setdefault(top, []).append(probe)
+                by_owner.setdefault(top, []).append(probe)
     followers: dict[tuple[Resource, str], list[tuple[Resource, str]]] = {}
-    for order in constraints.orders if by_collective else ():
+    for order in constraints.orders:
         followers.setdefault((order.first, order.first_task), []).append((order.then, order.then_task))
         if order.then_task == "demote":
             followers.setdefault((order.then, "demote"), []).append((order.then, "stop"))
@@ -148,6 +151,7 @@ def _pair_members(constraints: Constraints, plan: Plan, probes: Sequence[Step]) 
         if (task == "demote" and not work_of(plan.steps, rsc, task))
         or (task == "stop" and is_idle_clone(plan.steps, rsc))
     }
-    for top, own_probes in by_collective.items():
-        for then, task in list_reachable(relays, followers.get((top, "stop"), ())):
-            yield from product(own_probes, plan.taken(then, task))
+    for owner, own_probes in by_owner.items():
+        for then, task in list_reachable(relays, followers.get((owner, "stop"), ())):
+            if then is not owner:
+                yield from product(own_probes, plan.taken(then, task))

@@ -8,8 +8,6 @@ from collections.abc import Collection, Mapping
 
 import msgspec
 
-from quorate.model.values import INFINITY
-
 from ..cluster import Node, Resource
 from .decisions import Decisions
 from .preferences import Preference, is_summable
@@ -25,11 +23,10 @@ class Receiver(msgspec.Struct, frozen=True):
     excluded: Resource | None = None  # No path leads through this resource.
     hosts: Mapping[Node, Node] = {}  # Each of these guest nodes gets the terms of its host.
 
-    def add(self, initial: ScoreTable, root: Preference) -> ScoreTable:
+    def add(self, table: ScoreTable, root: Preference) -> ScoreTable:
         """Return the table with the terms of every path from the root, taken depth first."""
         if not (root.scores or root.successors):
-            return initial
-        table = initial
+            return table
         path = {self.excluded: None}  # This is an ordered set of the sources.
         capped: Collection[Node] = ()  # Their scores are fixed until the search backtracks.
         pending = [(root, root.weight, 1)]
@@ -45,7 +42,7 @@ class Receiver(msgspec.Struct, frozen=True):
                 table, preference = total, summary
             else:
                 total = add_terms(table, self._weigh(preference, weight))
-                total, caps = _limit_losses(initial, table, total, capped) if self.keeps_nodes_open else (total, {})
+                total, caps = _limit_losses(table, total, capped) if self.keeps_nodes_open else (total, {})
                 is_accepted = self.decisions.has_open_node(total)
                 if is_accepted or (self.takes_rejected_root and depth == 1):
                     table, capped = ({**table, **total, **caps} if caps else total), caps
@@ -67,16 +64,14 @@ class Receiver(msgspec.Struct, frozen=True):
         return total if not is_limited and is_summable(table) and self.decisions.has_open_node(total) else None
 
 
-def _limit_losses(
-    initial: ScoreTable, before: ScoreTable, after: ScoreTable, capped: Collection[Node]
-) -> tuple[ScoreTable, ScoreTable]:
-    """Return the new scores of the uncapped and of the capped nodes. No node that was initially open is closed."""
+def _limit_losses(before: ScoreTable, after: ScoreTable, capped: Collection[Node]) -> tuple[ScoreTable, ScoreTable]:
+    """Return the new scores of the uncapped and of the capped nodes. No open node is closed."""
     free, caps = {}, {}
     for node, score in before.items():
         if node in capped:
             caps[node] = score
         elif after[node] < 0 < score:
-            caps[node] = 1 if initial[node] >= 0 else -INFINITY
+            caps[node] = 1
         else:
             free[node] = max(after[node], 0) if score == 0 else after[node]
     return free, caps
