@@ -325,7 +325,9 @@ class ActionDispatcher:
                     and transition.fencing_targets()
                 ):
                     return False  # the previous connection host is not fenced yet, so the executor would refuse
-                if transition.external_operations and _awaits_migration_source(action, transition, situation):
+                if transition.external_operations and (
+                    transition.awaits_connection(action) or _awaits_migration_source(action, transition, situation)
+                ):
                     return False
                 if (
                     held_resources

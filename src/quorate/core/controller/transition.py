@@ -229,6 +229,14 @@ class Transition:
         self._unfired_count -= 1
         self.begin(in_flight_action)
 
+    def awaits_connection(self, action: Action) -> bool:
+        """Return whether an external operation is still connecting the action's executor to its remote node.
+
+        Requested now, the action could time out or fail without ever reaching the node.
+        """
+        request = self._external_by_resource.get((action.router_node or "", action.node or ""))
+        return request is not None and request.operation in ("start", "migrate_from")
+
     def add_external(self, requests: Mapping[str, ActionRequest]) -> None:
         """Track operations that are in flight but not in the graph. They count towards the limits."""
         for key, request in requests.items():
