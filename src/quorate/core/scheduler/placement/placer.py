@@ -146,15 +146,13 @@ class Placer:
     def _nest(self, connection: Resource) -> None:
         decisions = self._decisions
         host = decisions.host_of(connection)
-        if host is None or (uplink := host.remote_resource) is None or uplink is connection:
+        if host is None or (uplink := host.remote_resource) is None:
             return
-        self._nested.add(connection)  # The histories of unmanaged containers may show them inside each other.
+        self._nested.add(connection)
+        if uplink in self._nested and not decisions.is_decided(uplink):
+            return  # The histories of unmanaged containers may show them inside each other.
         primaries = (tie.primary for tie in self._problem.followed[uplink])
-        if (
-            uplink not in self._nested
-            and not decisions.is_decided(uplink)
-            and all(map(decisions.is_decided, primaries))
-        ):
+        if not decisions.is_decided(uplink) and all(map(decisions.is_decided, primaries)):
             self.apply(decisions, list_entries(self._problem, uplink))
         if routers := [decisions.node_of(uplink)] if decisions.is_decided(uplink) else uplink.running_on:
             scores = decisions.scores[connection]
