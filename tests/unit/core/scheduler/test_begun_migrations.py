@@ -128,6 +128,14 @@ def test_a_parameter_that_changes_meanwhile_takes_effect(moment):
     assert cluster.run()[-3:] == ["vm stop n2", "vm stop n1", "vm start n2"]
 
 
+def test_a_changed_guest_that_is_to_move_on_migrates(moment):
+    cluster = settled(guest(resource_stickiness=0))
+    remaining = migrate(cluster, moment)
+    cluster.remove(MOVE)
+    cluster.add("primitive", parameters("vm", config="new"))
+    assert cluster.run() == remaining + WAY_BACK
+
+
 def test_a_probe_of_the_target_with_former_parameters_restarts_nothing(moment):
     cluster = settled(guest())
     cluster.add("primitive", parameters("vm", config="new"))

@@ -53,7 +53,7 @@ def find_routes(cluster: Cluster, placement: Placement, outlook: Outlook, change
         elif target is home:
             is_role_outdated = rsc.role > Role.STARTED and (rsc in changed or not rsc.top.promotable)
             routes[rsc] = replace(route, is_interrupted=rsc.needs_restart or rsc in stopping or is_role_outdated)
-        elif _is_transferable(outlook, rsc, home, target) and not (rsc in changed and cluster.assumed_arrival(rsc)):
+        elif _is_transferable(outlook, rsc, home, target):
             routes[rsc] = replace(route, is_interrupted=True, sources=[home], migration_source=home)
         else:
             routes[rsc] = replace(route, is_interrupted=True)
