@@ -7,6 +7,7 @@ from quorate.core.scheduler.execution import simulate_transition
 from quorate.model.cib import Cib
 from quorate.tools.simulate.summary import resource_changes
 from tests.build import NOW, attribute_set, clone, device, meta, parameters, primitive
+from tests.unit.core.scheduler.policy_helpers import Calls
 from tests.unit.core.scheduler.stepping_helpers import SteppedCluster, location, on_top_of
 
 STEPS = ["vm migrate_to n1", "vm migrate_from n2", "vm stop n1"]
@@ -203,6 +204,8 @@ def test_a_partition_without_quorum_stops_the_guest_at_both_ends(moment):
     cluster = settled(guest())
     migrate(cluster, moment)
     cluster.state.cib.root.set("have-quorum", "0")
+    if moment == "begin vm migrate_from n2":
+        assert Calls(cluster.state.cib.root).in_order("vm stop n2", "vm stop n1")
     calls = cluster.run()
     if moment == MOMENTS[0]:  # The result of migrate_to causes another plan.
         calls += cluster.run()

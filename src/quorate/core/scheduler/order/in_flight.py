@@ -77,8 +77,14 @@ def _order_after_adopted(plan: Plan, adopted: Mapping[Step, str]) -> Iterator[Ed
 
 
 def _order_abandoned_migrations(cluster: Cluster, plan: Plan) -> Iterator[Edge]:
-    """Stop a guest on its target only once the source can no longer send it."""
+    """Stop a guest first at the end where a step of its migration is in flight. That stop waits for the step."""
     for pending in cluster.pending_operations:
         rsc, target = pending.rsc, pending.migration_target
         if target is not None and is_abandoned_for_quorum(cluster, rsc):
             yield from link(plan.taken(rsc, "stop", pending.node), plan.taken(rsc, "stop", target), PRECEDES)
+        elif pending.op.task == "migrate_from" and rsc.half_migration and not plan.taken(rsc, "migrate_from"):
+            stops = [
+                stop for node in (pending.node, rsc.half_migration.source) for stop in plan.taken(rsc, "stop", node)
+            ]
+            if not any(stop.is_pseudo for stop in stops):
+                yield from link(stops[:1], stops[1:], PRECEDES)
