@@ -23,5 +23,6 @@ def test_a_stop_does_not_time_out_behind_a_slow_connection():
         cluster.wait(130 * SECOND)
         assert not cluster.owners("site")
         assert cluster.remotes["edge"].machine.boot_id == boot_id, "fenced"
+        cluster.service_checker.check_plans()
 
     assert_catches(mock.patch.object(Transition, "awaits_connection", lambda *_: False), scenario, "fenced")

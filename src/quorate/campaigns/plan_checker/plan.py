@@ -30,6 +30,13 @@ class Step(msgspec.Struct, frozen=True):
     instance: Instance  # Its resource is empty if the step concerns a whole node.
     is_in_flight: bool = False  # An earlier plan began it, so this plan does not answer for it.
     target: str = ""  # The node that a migration leads to.
+    router: str = ""  # The host of the connection through which the step reaches a remote node.
+
+    def awaits(self, external: Step) -> bool:
+        """Return whether the controller holds the step back until this operation outside the graph has ended."""
+        connection = Instance(self.instance.node, self.router)
+        is_connecting = external.instance == connection and external.operation in ("start", "migrate_from")
+        return not self.is_in_flight and (external.instance == self.instance or is_connecting)
 
 
 class Span(msgspec.Struct, eq=False):
@@ -61,12 +68,12 @@ class Plan:
             for synapse in graph.synapses
             for action in synapse.actions
         }
-        # The operations in flight that the graph has not adopted. Other actions of the instance wait for them.
+        # The operations in flight that the graph has not adopted.
         self.external_steps = self._find_external_steps(steps)
         for external in self.external_steps:
             inputs[external.id] = []
             for step in steps:
-                if step.instance == external.instance and not step.is_in_flight:
+                if step.awaits(external):
                     inputs[step.id].append(external.id)
         self._precedence = Precedence(inputs)
         rank = self._precedence.rank
@@ -142,7 +149,7 @@ class Plan:
             operation = "probe"
         instance = Instance(self.cluster.configuration.resource_id(action.resource or ""), node)
         target = action.attributes.get("CRM_meta_migrate_target", "")
-        return Step(action.id, operation, instance, bool(action.in_flight_key), target)
+        return Step(action.id, operation, instance, bool(action.in_flight_key), target, action.router_node or "")
 
     def _find_external_steps(self, steps: list[Step]) -> list[Step]:
         adopted = {(step.instance, step.operation) for step in steps if step.is_in_flight}

@@ -101,7 +101,7 @@ def _record(cib: etree._Element, word: str, call: int) -> None:
 def build_graph(text: str) -> Graph:
     """Return a graph from chains that are separated by ";". Within a chain, each action waits for the one before.
 
-    An action is "OPERATION:RESOURCE@NODE", with ">TARGET" for a migration, and "*" if it is in flight.
+    An action is "OPERATION:RESOURCE@NODE", with ">TARGET" for a migration, "/HOST" for a router, and "*" if it is in flight.
     """
     ids = {word: id for id, word in enumerate(dict.fromkeys(text.replace(";", " ").split()))}
     edges = [edge for chain in text.split(";") for edge in pairwise(chain.split())]
@@ -120,6 +120,7 @@ def build_graph(text: str) -> Graph:
 def _parse_action(word: str, id: int) -> Action:
     operation, _, rest = word.removesuffix("*").partition(":")
     resource, _, nodes = rest.partition("@")
+    nodes, _, router = nodes.partition("/")
     node, _, target = nodes.partition(">")
     return Action(
         id=id,
@@ -127,6 +128,7 @@ def _parse_action(word: str, id: int) -> Action:
         operation=operation,
         key=f"{resource}_{operation}_0",
         node=node,
+        router_node=router or None,
         resource=resource or None,
         attributes={"CRM_meta_migrate_target": target},
         in_flight_key=word if word.endswith("*") else "",

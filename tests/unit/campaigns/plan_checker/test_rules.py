@@ -305,3 +305,12 @@ def test_a_part_of_a_cloned_group_meets_a_colocation_but_no_order() -> None:
     assert "NEEDS c" in broken(cib, "start:c@n2; start:b@n2")
     assert "NEEDS c" in broken(cib, "start:c@n3")
     assert {"NEEDS c", "PROGRESS c"} <= broken(build_cib(resources, constraints, "start:a@n2"), "start:c@n2")
+
+
+@pytest.mark.parametrize("operation", ["start", "migrate_from"])
+def test_a_step_waits_only_for_the_connection_that_its_own_router_is_opening(operation: str) -> None:
+    connection = '<primitive id="r" class="ocf" provider="pacemaker" type="remote"/>'
+    cib = build_cib(connection + A, history=f"{operation}:r@n1*")
+    assert "NEEDS a" not in broken(cib, "stop:a@r/n1 stop:r@n1")
+    assert "NEEDS a" in broken(cib, "stop:a@r/n2 stop:r@n1")
+    assert "NEEDS a" in broken(cib, "stop:a@r/n1; stop:r@n1")
