@@ -332,6 +332,11 @@ CORRECTIONS = (
         partial(_explain_by_rule, "outdated_migration"),
     ),
     Correction(
+        "unconfirmed-exit",
+        "A lost node is fenced even if it has the attribute `shutdown` or `terminate`.",
+        partial(_explain_by_rule, "unconfirmed_exit"),
+    ),
+    Correction(
         "possible-copy",
         "A guest is stopped where a broken migration may have left it, unless it is to run there.",
         _explain_possible_copy,

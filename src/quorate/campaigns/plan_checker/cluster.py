@@ -197,7 +197,8 @@ class Cluster:
             return {"member": Presence.ONLINE, "banned": unexpected}.get(state.get("join", ""), Presence.JOINING)
         if state.get(HOLDING_ATTRIBUTE) is not None:
             return Presence.LOST
-        if state.get("expected") == "member" and not node.has_flag("shutdown"):
+        has_vanished = self.is_live and not (is_member or has_controller)  # After a clean leave, it is not expected.
+        if state.get("expected") == "member" and (has_vanished or not node.has_flag("shutdown")):
             return unexpected
         is_in_maintenance = node.has_flag("maintenance") or self.options.maintenance_mode
         if not is_in_maintenance and any(history.role is not None for _, history in self._parse_histories(node)):

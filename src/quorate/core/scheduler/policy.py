@@ -23,6 +23,7 @@ class Policy(msgspec.Struct, frozen=True, kw_only=True):
 
     # State
     joining_node: bool  # A joining node's services keep running untouched, with or without fencing.
+    unconfirmed_exit: bool  # A lost node is fenced even if it was about to shut down or to be fenced.
     unrecovered_failure: bool  # A monitor's failure does not expire before its recovery.
     begun_migration: bool  # A live migration between healthy nodes finishes before anything else happens to its guest.
     outdated_migration: bool  # A wrong clock does not revive a migration that has been given up.

@@ -66,9 +66,14 @@ def judge_membership(cluster: ClusterSettings, state: Mapping[str, str], attribu
     """Return the node's state. `state` has the XML attributes of its `node_state`."""
     presence, join = _read_presence(cluster, state), state.get("join", "").lower()
     member_since, is_doomed = _read_since(state.get("in_ccm")), _read_since(attributes.get("terminate"))
-    is_terminated = is_doomed and presence is _Presence.GONE and join == "down"
-    is_expected = state.get("expected", "").lower() == "member" and not is_terminated
-    column = _LEAVING if is_leaving(attributes) else _EXPECTED if is_expected else _UNEXPECTED
+    is_expected = state.get("expected", "").lower() == "member"
+    # A live cluster expects a node until its shutdown or fencing is confirmed, and lets nothing fail over before that.
+    is_lost = cluster.policy.unconfirmed_exit and is_expected and presence is _Presence.GONE
+    is_terminated = is_doomed and presence is _Presence.GONE and join == "down" and not is_lost
+    if is_leaving(attributes) and not is_lost:
+        column = _LEAVING
+    else:
+        column = _EXPECTED if is_expected and not is_terminated else _UNEXPECTED
     grounds = (
         (member_since is None, say("reasons.peer-unseen")),
         (join == "banned", say("reasons.peer-failed")),
