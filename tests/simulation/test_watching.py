@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from quorate.campaigns.watching.campaign import run_seed
 from quorate.campaigns.watching.mutants import BUGS
-from quorate.campaigns.watching.plan import SCENARIOS
+from quorate.campaigns.watching.plan import SCENARIOS, draw_plan
+from quorate.campaigns.watching.run import Damage, ServiceRun
+from quorate.model.ids import SECOND
 from tests.simulation.regressions import without_shipped_settings
 
 CATCHING_SEEDS = {
@@ -43,3 +46,13 @@ def test_a_mutant_is_caught(name):
     seed, code = CATCHING_SEEDS[name]
     assert run_seed(seed, BUGS[name].scenarios, BUGS[name]).violation.startswith(code)
     assert run_seed(seed, BUGS[name].scenarios).violation == ""
+
+
+@pytest.mark.parametrize(
+    ("on_fail", "has_events", "is_found"), [("", True, True), ("standby", True, False), ("standby", False, False)]
+)
+def test_only_a_monitor_that_uses_events_finds_a_copy_started_by_hand(on_fail, has_events, is_found):
+    plan = replace(draw_plan(1, ("primary-restart",)), on_fail=on_fail, interval_s=10, gap_ns=18 * SECOND)
+    run = ServiceRun(1, replace(plan, migration_threshold=1, event_delays=(SECOND // 20,)), has_events=has_events)
+    run.run()
+    assert (run.damage is not Damage.TWICE) == is_found

@@ -189,8 +189,9 @@ class ServiceRun(Observer):
         if self.plan.act not in GAP_SCENARIOS:
             raise Violation("two-owners", f"{duplicate} runs on {' and '.join(self._list_owners(duplicate))}")
         self._duplicate_since = self._duplicate_since or self.world.now
+        uses_events = self.has_events and self.plan.on_fail != "standby"  # That monitor is only polled (decision 0301).
         must_detect = (
-            self.has_events and self.plan.has_prompt_events and self.plan.has_reserve and self.plan.on_fail != "block"
+            uses_events and self.plan.has_prompt_events and self.plan.has_reserve and self.plan.on_fail != "block"
         )
         if must_detect and self.world.now - self._duplicate_since > MAX_DUPLICATE_NS:
             raise Violation(
