@@ -72,11 +72,13 @@ def is_fencing_due(cluster: Cluster, name: str) -> bool:
 
 
 def _manages_anything(cluster: Cluster) -> bool:
-    return any(
-        not is_unmanaged(cluster, Instance(id, node))
-        for id in cluster.resources
-        for node in cluster.active_nodes(id) or cluster.nodes
-    )
+    for id, resource in cluster.resources.items():
+        hosts = cluster.active_nodes(id)
+        are_managed = [not is_unmanaged(cluster, Instance(id, node)) for node in hosts or cluster.nodes]
+        # One host in maintenance makes a resource unmanaged everywhere, unless each host has an instance of its own.
+        if all(are_managed) if hosts and not resource.is_anonymous else any(are_managed):
+            return True
+    return False
 
 
 def _is_connection_managed(cluster: Cluster, name: str) -> bool:

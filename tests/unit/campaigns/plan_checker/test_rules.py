@@ -168,6 +168,14 @@ def test_a_lost_node_runs_its_services_until_it_is_fenced(history: str) -> None:
     assert broken(cib, "") == {"PROGRESS n1"}
 
 
+def test_no_fencing_is_due_if_every_resource_is_on_a_node_in_maintenance() -> None:
+    nodes = {"n1": "lost", "n2": pairs("instance_attributes", maintenance=True)}
+    devices = "start:power@n1 start:power@n2"
+    assert not broken(build_cib(A, history=f"{devices} start:a@n2", **nodes), "")
+    assert "PROGRESS n1" in broken(build_cib(A, history=f"{devices} start:a@n3", **nodes), "")
+    assert "PROGRESS n1" in broken(build_cib(clone("a"), history=f"{devices} start:a@n1 start:a@n2", **nodes), "")
+
+
 def test_an_exception_is_counted_by_name() -> None:
     cib = build_cib(primitive("a", requires="quorum"), history="start:a@n1", n1="lost")
     verdict = judge(cib, "stonith:@n1; start:a@n2")
