@@ -21,7 +21,7 @@ from quorate.campaigns.random_faults.mutants import MUTANTS
 from quorate.campaigns.watching.mutants import BUGS as SERVICES_BUGS
 from tests import REPO_ROOT
 
-PAGES = ("docs/dev/rules.md", "docs/dev/scenarios.md", "docs/dev/security.md", "docs/dev/extending.md")
+PAGES = [f"docs/dev/{name}.md" for name in ("safety", "rules", "scenarios", "security", "extending")]
 PATH = re.compile(r"`((?:src|tests|docs|agents|demo|bench)/[\w./-]+)(?:::(\w+))?`")
 BUG = re.compile(r"`([a-z]+(?:-[a-z]+)+)`")
 
