@@ -10,7 +10,9 @@ others.
 
 from __future__ import annotations
 
+import errno
 import os
+import tempfile
 import time
 from collections.abc import Callable
 
@@ -108,6 +110,8 @@ class ReloadLock:
 
     def _wait_reason(self) -> str:
         """Return the reason why this node should not be reloaded now, or "" if there is none."""
+        if reason := self._disk_reason():
+            return reason
         status = self._send_request(protocol.StatusQuery(serial=1))
         if not isinstance(status, protocol.StatusReply) or status.cib is None:
             return "this node is not in the cluster yet"
@@ -130,6 +134,19 @@ class ReloadLock:
             in_words(objection_to_reload(Cib.parse(status.cib), status, self._settings, clock.wall()))
             or self._busy_reason()
         )
+
+    def _disk_reason(self) -> str:
+        """Return a reason for waiting if the state disk has failed, and block for as long as it is frozen.
+
+        The running manager outlasts both, but its successor might not start. For a full disk it has a reserve.
+        """
+        try:
+            with tempfile.TemporaryFile(dir=self._paths.state_dir) as file:
+                os.fsync(file.fileno())
+        except OSError as error:
+            if error.errno in (errno.EROFS, errno.EIO):
+                return f"{self._paths.state_dir} cannot be written ({error.strerror}), so a new manager might not start"
+        return ""
 
     def _busy_reason(self) -> str:
         """Return a reason for waiting if the cluster does not become idle within `_IDLE_WAIT_MS`, and "" if it does."""

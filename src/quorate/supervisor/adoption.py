@@ -123,8 +123,6 @@ class Adoption:
             elif restarts_on_settings_change(child.name) and entry.settings_checksum != _settings_checksum(child):
                 child.is_restart_requested = True
                 send_signal(child.pid, signal.SIGTERM)
-        for name in children.keys() & _ENGINE_USERS:
-            children[name].failure_times = [clock.now()]  # Only a failure at the very first start ends the node.
 
     def watch(self, children: Iterable[ChildProcess]) -> None:
         """Watch those of the running processes that are not children of this one. Raises OSError."""

@@ -88,11 +88,6 @@ class ChildProcess(msgspec.Struct):
     listen_addresses: dict[str, tuple[str, int]] = msgspec.field(default_factory=dict)
     settings_snapshot: object = None  # The settings that it depends on. It must be restarted when they change.
 
-    @property
-    def has_failed(self) -> bool:
-        """Whether an earlier run has failed. An exit in a shortage counts, although it is not in `failure_times`."""
-        return bool(self.failure_count or self.failure_times)
-
 
 def send_signal(pid: int, signal_number: signal.Signals) -> None:
     """Send a signal to a child. Do nothing if `pid` is 0."""

@@ -215,8 +215,7 @@ class ProcessReplacement:
         self._children[name] = successor
         successor.program, successor.is_final, successor.standby_for = program, False, ""
         successor.started_at = self._now
-        # A failure at the very first start shuts the node down. With an entry here, this counts as a restart instead.
-        successor.failure_times = [self._now]
+        successor.failure_times = [self._now]  # `quorate reload` takes this as the sign of a replaced engine.
         send_signal(successor.pid, START_SIGNAL)
         self.is_between_engines = False
 

@@ -47,6 +47,7 @@ from quorate.host.log import STANDARD_ERROR, Log
 from quorate.host.process import memory, realtime
 from quorate.host.process.spare import START_SIGNAL, WAIT
 from quorate.host.process.stop_signals import STOP_SIGNALS, StopSignals, forward_to_manager
+from quorate.host.shared_memory.shared_record import RecordReader
 from quorate.host.shared_memory.stamp import StampReader
 from quorate.host.state import last_exit
 from quorate.host.watchdog.device import ORPHANED_SIGNAL
@@ -54,6 +55,7 @@ from quorate.host.watchdog.disk_list import DiskListWriter
 from quorate.model import settings
 from quorate.model.entries import StopSignal
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.self_fencing.promises import FeederState
 
 from . import engine_switch, preloading
 from .adoption import Adoption, find_survivors
@@ -152,6 +154,8 @@ class Supervisor:
         self._stop_signal_count = 0
         self._exit_code: int | None = None  # The supervisor's exit code, once it has decided to exit.
         self._are_services_stopped = False  # According to the manager's last exit code.
+        # No earlier manager can have left services that the watchdog guards, so a configuration error may disarm it.
+        self._is_first_start = False
         self._wakeup_reader, self._wakeup_writer = socket.socketpair()
         self._children = {child.name: child for child in children}
         # The list is kept without a watchdog too, because a feeder that starts later may find one in quorate.toml.
@@ -166,6 +170,7 @@ class Supervisor:
         if self._reload_coordinator is not None:
             self._reload_coordinator.take_over(self._children, self._start_child, self._liveness)
         self._adopt_survivors()
+        self._is_first_start = not any(child.pid for child in self._children.values()) and not self._has_open_promise()
         program_names = [child.name for child in self._children.values() if isinstance(child.program, list)]
         early_children = [
             self._children[name]
@@ -198,6 +203,11 @@ class Supervisor:
             names = ", ".join(entry.child.name for entry in survivors.processes if entry.process.is_alive())
             self._log.write("warning", "processes-adopted", {"names": names})
         self._adoption.watch(self._children.values())
+
+    def _has_open_promise(self) -> bool:
+        """Return whether a feeder has enforced a promise since the boot, and the node has not stopped cleanly since."""
+        state = RecordReader(self._paths.feeder_state_file, FeederState).read()
+        return state is not None and state.checked_at > 0
 
     def _list_children(self) -> bool:
         switch = self._engine_switcher
@@ -331,6 +341,8 @@ class Supervisor:
             if child is not None:
                 child.pid = 0
                 self._on_child_exited(child, code, now)
+                if child.name in ("engine", "manager"):
+                    self._is_first_start = False
 
     def _on_child_exited(self, child: ChildProcess, code: int | None, now: int) -> None:
         child.exit_code = code
@@ -343,7 +355,7 @@ class Supervisor:
             return
         if child.name == "manager" and self._engine_switcher is not None:
             self._engine_switcher.on_manager_exited(now)
-        is_first_start = not child.has_failed and now - child.started_at < _STABLE_RUN_TIME_NS
+        is_first_start = self._is_first_start and now - child.started_at < _STABLE_RUN_TIME_NS
         if child.name == "engine" and code == EXIT_CONFIGURATION and is_first_start:
             self._exit_code = EXIT_CONFIGURATION  # The engine has logged the reason.
             return
@@ -379,7 +391,7 @@ class Supervisor:
             self._exit_code = EXIT_LEFT_CLUSTER
         elif code == EXIT_NODE_MUST_GO_DOWN:
             self._exit_code = EXIT_NODE_MUST_GO_DOWN
-        elif code == EXIT_CONFIGURATION and not self._children["manager"].has_failed:
+        elif code == EXIT_CONFIGURATION and self._is_first_start:
             self._exit_code = EXIT_CONFIGURATION
         return self._exit_code is not None
 
@@ -487,9 +499,7 @@ class Supervisor:
                     name, [*program, "--tolerant"] if name == "engine" else program
                 )
                 self._start_child(child)
-            # A failure at the very first start shuts the node down. With an entry here, this counts as a restart, and a
-            # failure leads back to the old engine.
-            child.failure_times = [now]
+            child.failure_times = [now]  # `quorate reload` takes this as the sign of a replaced engine.
         if spare is not None:
             send_signal(spare.pid, signal.SIGKILL)
 

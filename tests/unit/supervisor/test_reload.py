@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import signal
 import subprocess
 import sys
 from collections.abc import Callable
 from pathlib import Path
+from unittest.mock import Mock
 
 import click
 import pytest
@@ -133,6 +135,12 @@ def test_unusable_files_are_reported_and_nothing_changes(config: Path, place: st
     (config.parent / place).write_text(text)
     refusal = said(config)
     assert expected in refusal and "Nothing has changed." in refusal
+
+
+@pytest.mark.parametrize(("code", "is_refused"), [(errno.EROFS, True), (errno.EIO, True), (errno.ENOSPC, False)])
+def test_a_manager_is_not_replaced_on_a_failed_disk(config, monkeypatch, code, is_refused):
+    monkeypatch.setattr(os, "fsync", Mock(side_effect=OSError(code, "disk error")))
+    assert ("disk error" in said(config)) == is_refused
 
 
 def test_a_part_of_the_installation_that_is_missing_is_named(config: Path, monkeypatch: pytest.MonkeyPatch) -> None:

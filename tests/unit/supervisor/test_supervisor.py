@@ -12,8 +12,10 @@ from pathlib import Path
 
 import pytest
 
-from quorate.host.shared_memory.shared_record import RecordReader
+from quorate.host import places
+from quorate.host.shared_memory.shared_record import RecordReader, RecordWriter
 from quorate.host.watchdog.disk_list import DiskList
+from quorate.model.self_fencing.promises import FeederReport, FeederState
 from quorate.supervisor import supervisor
 from quorate.supervisor.adoption import find_survivors
 from tests import build
@@ -91,7 +93,7 @@ if manager_does == "returns once":
     supervisor._RESTART_DELAYS_NS = (supervisor._RESTART_DELAYS_NS[0], 3600 * 10**9)
 if manager_does == "pauses":
     supervisor._RESTART_DELAYS_NS = (500_000_000,)
-if manager_does.endswith(("alone", "accompanied", "no thread")):
+if manager_does.endswith(("alone", "accompanied", "no thread", "78")):
     supervisor._RESTART_DELAYS_NS = (10_000_000,)
 if manager_does == "is not forked at first":
     refusals, fork = list(range(8)), os.fork
@@ -116,9 +118,10 @@ def renewed():
     if (directory / "new-settings").exists():
         return [supervisor.ChildProcess("disk-qd", child("disk"), settings_snapshot="new")]
     # by another name, once it has started
-    if manager_does != "is renamed" or not have_all_started():
+    if not manager_does.startswith("is renamed") or not have_all_started():
         return None
-    return [supervisor.ChildProcess("manager", child("renamed manager"), node_name="other")]
+    program = child("renamed manager") if manager_does == "is renamed" else lambda: 78
+    return [supervisor.ChildProcess("manager", program, node_name="other")]
 
 class Switch:
     """Another engine, once the manager has started; it is ready before."""
@@ -367,6 +370,21 @@ def test_a_failed_restart_after_a_shortage_leaves_the_watchdog_armed(house: Hous
     """The first manager may have started services."""
     house.start("cannot start after it had no thread")
     assert (house.code(), house.count("watchdog told")) == (70, 0)
+
+
+def test_a_planned_restart_that_fails_leaves_the_watchdog_armed(house: House) -> None:
+    """A reload restarts the manager in the same way, while the services run."""
+    house.start("is renamed and exits 78")
+    assert (house.code(), house.count("watchdog told")) == (70, 0)
+
+
+@pytest.mark.parametrize(("checked_at", "expected"), [(1, (70, 0)), (0, (78, 1))], ids=["killed", "stopped"])
+def test_a_failed_start_disarms_the_watchdog_only_after_a_clean_stop(house, checked_at, expected):
+    paths = places.places(places.load_settings(house.directory / "quorate.toml"))
+    places.make_places(paths)
+    RecordWriter(paths.feeder_state_file).write(FeederState(report=FeederReport(), checked_at=checked_at, renewed_at=1))
+    house.start("exits 78")
+    assert (house.code(), house.count("watchdog told")) == expected
 
 
 def test_a_supervisor_that_cannot_start_still_stops_the_survivors(house: House) -> None:
