@@ -7,6 +7,7 @@ cut is repeated 5 times, and more often in `make soak`. Other tests break the di
 from __future__ import annotations
 
 import signal
+import sys
 import time
 
 import pytest
@@ -14,6 +15,7 @@ import pytest
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP
 from quorate.lab.stacks.quorate import BIN
+from quorate.model.settings.options import TOKEN_MS_DEFAULT
 from tests.waiting import until
 
 from .disk_cluster import DEVICE, LEASE_MS, NODES, WATCHDOG_MS, DiskCluster, configuration
@@ -22,6 +24,17 @@ from .rounds import cuts, note
 from .web_cluster import OUTAGE_NS_MAX, interruptions
 
 pytestmark = pytest.mark.namespaces
+
+BLOCK_FILE = """
+import fcntl, os, shutil, signal, subprocess, sys, time
+subprocess.run(["mount", "--bind", shutil.copy(sys.argv[1], "/run"), sys.argv[1]], check=True)
+signal.signal(signal.SIGIO, signal.SIG_IGN)
+fcntl.fcntl(os.open(sys.argv[1], os.O_RDONLY), fcntl.F_SETLEASE, fcntl.F_WRLCK)
+if not os.fork():
+    os.setsid()
+    os.closerange(0, 3)
+    time.sleep(int(sys.argv[2]))
+"""
 
 
 @pytest.fixture(scope="module")
@@ -108,6 +121,21 @@ def test_without_disk_and_heartbeats_nobody_serves(evicting: DiskCluster) -> Non
     evicting.mend_disk()
     evicting.settle()
     assert evicting.lab.overlapping_holdings(VIRTUAL_IP) == []
+
+
+def test_a_change_of_the_settings_resets_nobody_while_reads_stall(evicting: DiskCluster) -> None:
+    """A lease on the program of the disk process blocks whoever opens it, as a stalled system disk would."""
+    serving, _ = evicting.settle()
+    command_line = evicting.lab.run("n1", ["pgrep", "-af", "quorate.host.disk.service"]).stdout
+    program = next(word for word in command_line.split() if word.endswith("site-packages"))
+    program += "/quorate/host/disk/service.py"
+    stalled_at, stall_s = boottime_ns(), WATCHDOG_MS // 1000 + 8
+    for node in NODES:
+        evicting.lab.run(node, [sys.executable, "-c", BLOCK_FILE, program, str(stall_s)])
+    evicting.lab.run("n1", [f"{BIN}/quorate", "set", f"token_ms={TOKEN_MS_DEFAULT - 100}", "--yes"])
+    time.sleep(stall_s)
+    assert evicting.strikes(stalled_at) == set()
+    assert interruptions(evicting.lab, serving, stalled_at) == []
 
 
 def test_the_disk_is_removed_and_added_again_without_a_reset(evicting: DiskCluster) -> None:

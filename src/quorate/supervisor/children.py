@@ -43,7 +43,6 @@ from quorate.host.sockets.listening import ANSWERS, CONSOLE_LISTENER, ETCD_LISTE
 from quorate.host.state import kept_settings
 from quorate.model import settings
 from quorate.model.self_fencing.promises import has_feeder
-from quorate.model.settings.parts import ConsoleTable
 
 from . import engine_switch, preloading
 from .engine_switch import module_command
@@ -111,7 +110,6 @@ def children_for_settings(node_settings: settings.Settings, config: Path) -> lis
         if not any(arbiter.is_equivalent(configured_arbiter) for configured_arbiter in node_settings.arbiters)
     ]
     all_settings = msgspec.structs.replace(node_settings, source="")
-    settings_without_console = msgspec.structs.replace(all_settings, console=ConsoleTable())
     console_modules = preloading.CONSOLE_MODULES if node_settings.console.is_enabled else ()
     store_table = node_settings.store
     store_settings, has_store = (
@@ -134,11 +132,7 @@ def children_for_settings(node_settings: settings.Settings, config: Path) -> lis
     return [
         *(ChildProcess(name, program) for name, program in engine_switch.engine_programs(node_settings.engine, config)),
         *(
-            ChildProcess(
-                f"disk-{name}",
-                module_command("quorate.host.disk.service", config, "--arbiter", name),
-                settings_snapshot=settings_without_console,
-            )
+            ChildProcess(f"disk-{name}", module_command("quorate.host.disk.service", config, "--arbiter", name))
             for name in disk_names
         ),
         *(
@@ -214,7 +208,10 @@ def children_for_settings(node_settings: settings.Settings, config: Path) -> lis
 
 
 def restarts_on_settings_change(name: str) -> bool:
-    """Return whether this child is restarted when its settings change. Nothing depends on it during the restart."""
+    """Return whether this child comes and goes with the settings, and is restarted when its snapshot of them changes.
+
+    A disk process that the feeder watches has no snapshot, and follows the settings by itself.
+    """
     return name in ("courier", "console", "store", "etcd") or name.startswith("disk-")
 
 

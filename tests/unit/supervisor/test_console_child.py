@@ -55,12 +55,12 @@ def test_only_the_console_table_starts_it_and_a_change_applies_at_once(config: P
     assert "console" not in (rewritten(text) or {"console": 1})
 
 
-def test_the_console_setting_does_not_affect_the_disk_process(tmp_path: Path) -> None:
+def test_no_setting_restarts_the_disk_process(tmp_path: Path) -> None:
     disk = '[[arbiters]]\nname = "d"\nkind = "disk"\noptions = { device = "/dev/null" }\n'
     with_it, without = (Settings.parse(build.settings_toml() + disk + table, "f") for table in (TABLE, ""))
     held = [
         {child.name: child.settings_snapshot for child in children_for_settings(chosen, tmp_path)}["disk-d"]
-        for chosen in (with_it, without)
+        for chosen in (with_it, msgspec.structs.replace(without, token_ms=9_000))
     ]
     assert held[0] == held[1]
 

@@ -48,7 +48,7 @@ _SILENT_BEATS = 6  # A peer counts as silent when its slot is unchanged for this
 
 
 class Setup(msgspec.Struct, frozen=True, kw_only=True):
-    """The fixed parameters of a `DiskNode`."""
+    """The parameters of a `DiskNode`."""
 
     arbiter: str  # The name under which this disk is configured as an arbiter.
     header: Header
@@ -214,6 +214,16 @@ class DiskNode:
         # How many disks this node may do without if this one is among them. It never exceeds what the slot may state,
         # and is 0 after a poison pill.
         self.spare_disks = setup.spare_disks
+
+    def reconfigure(self, setup: Setup) -> None:
+        """Adopt new times and node names for the same slot of the same disk."""
+        self._setup, self._lease.drift_ppm = setup, setup.drift_ppm
+        for slot, name in enumerate(setup.names[: len(self._names)]):
+            self._names[slot] = name
+
+    @property
+    def has_pill(self) -> bool:
+        return self._pill is not None
 
     def is_healthy(self, now: int) -> bool:
         """Return whether the watchdog may be fed; see the module docstring."""

@@ -93,7 +93,7 @@ class Lease:
         self._boot = boot
         self._names = names
         self._base_term = base_term
-        self._drift_ppm = drift_ppm
+        self.drift_ppm = drift_ppm
         self._stage = LeaseStage.IDLE
         self._request: Question | None = None
         self._is_ballot_as_holder = False  # This node already held the lease when it began the current ballot.
@@ -336,7 +336,7 @@ class Lease:
         if holder.boot != own_record.holder.boot:
             return True, say("disk.held-by-former-boot", node=name)
         lease_ms = max(holder.lease_ms, request.lease_ms)
-        wait_ns = drift_adjusted_ms(lease_ms + holder.margin_ms, self._drift_ppm) * MILLISECOND
+        wait_ns = drift_adjusted_ms(lease_ms + holder.margin_ms, self.drift_ppm) * MILLISECOND
         silent_ns = scan.issued - self._last_claim_seen_at
         if silent_ns >= wait_ns:
             # The holder's lease has expired.

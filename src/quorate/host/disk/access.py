@@ -248,6 +248,9 @@ class DiskThread:
         self._waker.setblocking(False)
         self._thread = threading.Thread(target=self._run_jobs, name=name, daemon=True)
         self._thread.start()
+        # A real-time caller cannot run while this thread holds the interpreter's lock, so both get the same priority.
+        with contextlib.suppress(OSError):
+            os.sched_setscheduler(self._thread.native_id or 0, os.sched_getscheduler(0), os.sched_getparam(0))
 
     def put(self, key: int, job: Callable[[], object]) -> None:
         self._jobs.put((key, job))
@@ -267,8 +270,6 @@ class DiskThread:
         """Stop the thread and wait for at most `timeout_s`. A thread that hangs on the disk is abandoned."""
         self._jobs.put(None)
         self._thread.join(timeout_s)
-        if not self._thread.is_alive():
-            self._waker.close()
         self.readable.close()
 
     def _run_jobs(self) -> None:
@@ -279,9 +280,6 @@ class DiskThread:
             except (OSError, DiskError) as error:
                 result = error
             self._results.put((key, result))
-            try:
+            with contextlib.suppress(OSError):  # Enough wake-ups are queued, or the reader has closed its end.
                 self._waker.send(b".")
-            except BlockingIOError:
-                pass  # enough wake-ups are already queued
-            except OSError:
-                return  # the reader has closed its end
+        self._waker.close()

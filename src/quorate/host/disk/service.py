@@ -20,8 +20,9 @@ updates.
 A new disk process waits on a lock until the previous process for the same disk has exited. The lock is named after the
 disk's ID, because a settings change may give the same disk another device path or another name.
 
-A settings change may also replace the device. If the manager asks about the new device while this process still uses
-the old one, the answer is SILENT (no decision).
+The process follows a change of the settings without a restart. That would happen on all nodes at once and need their
+system disks, with no watchdog fed meanwhile. If the manager asks about a new device while this process still uses the
+old one, the answer is SILENT (no decision).
 
 When the key file changes, the keys are reloaded and the disk's header is rewritten with them, so a key rotation needs
 no extra step for the disk.
@@ -35,8 +36,8 @@ import select
 import signal
 import socket
 import sys
-import threading
 import time
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -57,7 +58,7 @@ from quorate.host.shared_memory.shared_record import RecordReader
 from quorate.host.shared_memory.stamp import ARMED, StampReader, StampWriter, watchdog_stamp_of
 from quorate.host.sockets.admission import is_allowed
 from quorate.host.sockets.half_sent import Deadlines
-from quorate.host.state.kept_settings import node_settings
+from quorate.host.state.kept_settings import AGREED_SETTINGS_FILE, node_settings, with_agreed_settings
 from quorate.model import settings
 from quorate.model.access.table import CONNECTIONS, QUORUM_DISK
 from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Question, Verdict
@@ -77,7 +78,6 @@ _LOCK_RETRY_NS = 100 * MILLISECOND
 _TICK_INTERVAL_NS = disk_timing.STAMP_MS * MILLISECOND
 _QUESTION_DECODER = msgspec.msgpack.Decoder(Question)
 _OPEN_JOB, _SELF_FENCE_JOB = -1, -2  # keys of the disk-thread jobs that do not come from the state machine
-_STACK_BYTES = 512 * 1024  # stack size per thread; all of it is locked in memory
 
 
 class DiskList(msgspec.Struct, frozen=True, kw_only=True):
@@ -108,17 +108,23 @@ class DiskService:
     until `is_stop_requested` is set.
     """
 
-    def __init__(self, local_settings: settings.Settings, paths: places.Places, arbiter: Arbiter, log: Log) -> None:
-        for table_name in ("disk", "flaws"):
-            table(LANGUAGES[0], table_name)  # load the message tables now: while a disk hangs, no file can be read
+    def __init__(
+        self,
+        local_settings: settings.Settings,
+        paths: places.Places,
+        arbiter: Arbiter,
+        keys: tuple[bytes, ...],
+        log: Log,
+    ) -> None:
         self._settings = local_settings
         self._arbiter = arbiter
         self._log = log
         self._device = Path(arbiter.options.get("device", ""))
-        self._timing = disk_timing.times_of(local_settings, arbiter)
+        self._settings_file = paths.state_dir / AGREED_SETTINGS_FILE
+        self._settings_version = (0, 0)
         self._key_file = Path(local_settings.key_file)
-        self._keys = disk_keys(self._key_file)
-        self._keys_mtime_ns = self._key_file.stat().st_mtime_ns
+        self._keys = keys
+        self._keys_mtime_ns = 0
         self._boot_digest = disk_format.boot_digest(clock.boot_id())
         self._run_dir = paths.run
         self._lock_fd = -1  # descriptor of the lock file, once this process may write
@@ -190,13 +196,14 @@ class DiskService:
         while (name := self._timers.pop_due(now)) is not None:
             self._dispatch(disk.TimerFired(name=name))
         if now >= self._next_tick_at:
+            self._follow_settings()
             self._tick(now)
 
     def _open_disk_if_due(self, now: int) -> None:
         if self._disk is not None or self._is_opening or now < self._next_open_at:
             return
         self._is_opening = True
-        self._thread.put(_OPEN_JOB, lambda: open_disk(self._device, self._settings.cluster, self._keys))
+        self._thread.put(_OPEN_JOB, partial(open_disk, self._device, self._settings.cluster, self._keys))
 
     def _acquire_lock(self, header: disk_format.Header) -> bool:
         """Try to become this node's only writer to the disk. Return False if the previous process still holds the lock."""
@@ -237,31 +244,31 @@ class DiskService:
 
     def _start_machine(self, quorum_disk: QuorumDisk, slot: int) -> None:
         self._disk, self._slot, self._problem = quorum_disk, slot, ""
-        name_of = self._settings.name_of
-        timing = self._timing
-        self._machine = disk.DiskNode(
-            disk.Setup(
-                arbiter=self._arbiter.name,
-                header=quorum_disk.header,
-                slot=slot,
-                boot=self._boot_digest,
-                names=tuple((name_of(node) or f"node {node}") if node else "" for node in quorum_disk.header.nodes),
-                interval_ms=timing.interval_ms,
-                # leave time for the answer to reach the manager
-                timeout_ms=max(50, timing.timeout_ms * 9 // 10),
-                # after a successful check for a poison pill, the node counts as healthy for this long
-                watch_ms=timing.watch_ms,
-                drift_ppm=timing.drift_ppm,
-                watchdog_ms=timing.watchdog_ms,
-                # the longest time from a poison pill until this node is off
-                death_ms=disk_timing.death_ms(timing),
-                # the time allowed for the self-fence command
-                end_ms=COMMAND_MS if self._settings.self_fence_command else 0,
-                spare_disks=self._spare_disks,
-            )
-        )
+        self._machine = disk.DiskNode(self._make_setup(quorum_disk))
         self._tick(clock.now())
         self._dispatch(disk.DiskOpened())
+
+    def _make_setup(self, quorum_disk: QuorumDisk) -> disk.Setup:
+        name_of, timing = self._settings.name_of, disk_timing.times_of(self._settings, self._arbiter)
+        return disk.Setup(
+            arbiter=self._arbiter.name,
+            header=quorum_disk.header,
+            slot=self._slot,
+            boot=self._boot_digest,
+            names=tuple((name_of(node) or f"node {node}") if node else "" for node in quorum_disk.header.nodes),
+            interval_ms=timing.interval_ms,
+            # leave time for the answer to reach the manager
+            timeout_ms=max(50, timing.timeout_ms * 9 // 10),
+            # after a successful check for a poison pill, the node counts as healthy for this long
+            watch_ms=timing.watch_ms,
+            drift_ppm=timing.drift_ppm,
+            watchdog_ms=timing.watchdog_ms,
+            # the longest time from a poison pill until this node is off
+            death_ms=disk_timing.death_ms(timing),
+            # the time allowed for the self-fence command
+            end_ms=COMMAND_MS if self._settings.self_fence_command else 0,
+            spare_disks=self._spare_disks,
+        )
 
     def _on_job_done(self, key: int, outcome: object) -> None:
         if key == _OPEN_JOB:
@@ -376,6 +383,42 @@ class DiskService:
             spare_disks=self._count_spare_disks(),
         )
 
+    def _follow_settings(self) -> None:
+        """Apply newly agreed settings. If they lack this disk, the supervisor is about to stop this process."""
+        if self._machine is not None and self._machine.has_pill:
+            return
+        try:
+            version = read_in_thread(places.file_version, self._settings_file)
+            if version == self._settings_version:
+                return
+            require_descriptors(1)
+            self._settings = read_in_thread(self._read_settings, version=version)
+        except (TryAgain, places.PlaceError):
+            return  # The next tick tries again, and the supervisor reports a lasting error.
+        self._settings_version = version
+        disks = {arbiter.name: arbiter for arbiter in self._settings.arbiters if arbiter.kind == "disk"}
+        self._arbiter = disks.get(self._arbiter.name, self._arbiter)
+        if (device := Path(self._arbiter.option("device"))) != self._device:
+            self._change_device(device)
+        elif self._machine is not None and self._disk is not None:
+            self._machine.reconfigure(self._make_setup(self._disk))
+
+    def _read_settings(self) -> settings.Settings:
+        return with_agreed_settings(self._settings)
+
+    def _change_device(self, device: Path) -> None:
+        """Go on with a new thread, because the old device may hang. Its lock is released after its last write."""
+        if self._disk is not None:
+            self._thread.put(_OPEN_JOB, partial(_close_disk, self._disk, self._lock_fd))
+        self._poll.unregister(self._thread.readable)
+        self._thread.close(timeout_s=0)
+        self._thread = DiskThread(f"disk-{self._arbiter.name}")
+        self._poll.register(self._thread.readable, select.POLLIN)
+        for descriptor in list(self._clients):
+            self._disconnect(descriptor)
+        self._device, self._disk, self._machine, self._lock_fd = device, None, None, -1
+        self._problem, self._is_opening, self._next_open_at = "the disk is not open yet", False, 0
+
     def _reload_keys(self) -> None:
         """Reload the keys if the key file has changed."""
         try:
@@ -468,6 +511,11 @@ class DiskService:
         connection.close()
 
 
+def _close_disk(quorum_disk: QuorumDisk, lock_fd: int) -> None:
+    os.close(lock_fd)
+    quorum_disk.file.close()
+
+
 def arbiter_of(local_settings: settings.Settings, name: str) -> Arbiter:
     """Return the quorum disk with this name, or the first one if `name` is empty.
 
@@ -481,20 +529,28 @@ def arbiter_of(local_settings: settings.Settings, name: str) -> Arbiter:
     raise places.PlaceError(f"{local_settings.source}: has {missing}; add one under [[arbiters]]")
 
 
-def run(local_settings: settings.Settings, name: str) -> int:
-    """Run the disk process for the arbiter `name`, and return its exit code."""
+def run(local_settings: settings.Settings, name: str, *, is_successor: bool) -> int:
+    """Run the disk process for the arbiter `name`, and return its exit code.
+
+    All that comes from the system disk is read first. The feeder counts on this process once it has replaced its
+    predecessor, or has created its timestamp.
+    """
     paths = places.places(local_settings)
     log = Log(local_settings.node, f"disk-{name}", local_settings.log_file)
-    threading.stack_size(_STACK_BYTES)
+    for table_name in ("disk", "flaws"):
+        table(LANGUAGES[0], table_name)
     try:
         places.make_places(paths)
         arbiter = arbiter_of(local_settings, name)
-        service = DiskService(local_settings, paths, arbiter, log)
+        first_keys = disk_keys(Path(local_settings.key_file))
     except (places.PlaceError, authkey.AuthKeyError) as error:
         log.write("critical", "cannot-start", {"error": str(error)})
         return EXIT_CONFIGURATION
     for refusal in realtime.become_realtime(realtime.PRIORITY - 1):
         log.write("warning", "realtime-refused", {"what": refusal})
+    if is_successor:
+        wait_for_go()
+    service = DiskService(local_settings, paths, arbiter, first_keys, log)
 
     def stop(*_: object) -> None:
         service.is_stop_requested = True
@@ -517,10 +573,8 @@ def main(arguments: list[str] | None = None) -> int:
     parser.add_argument(WAIT, action="store_true", help="start up, but open nothing until SIGUSR1 arrives")
     options = parser.parse_args(arguments)
     os.environ.setdefault("LC_ALL", "C.UTF-8")
-    if options.wait:
-        wait_for_go()
     try:
-        return run(node_settings(places.config_path(options.config)), options.arbiter)
+        return run(node_settings(places.config_path(options.config)), options.arbiter, is_successor=options.wait)
     except (places.PlaceError, settings.SettingsError) as error:
         print(error, file=sys.stderr)
         return EXIT_CONFIGURATION

@@ -92,7 +92,6 @@ class Feeder:
         log: Log,
         now: int,
     ) -> None:
-        table(LANGUAGES[0], "watchdog")  # Load the messages now, because no file can be read when a disk hangs.
         self._watchdog = ManagedWatchdog(device, timeout_ms, StampWriter(watchdog_stamp_of(paths.run), 0), log)
         self._watched_processes = processes
         self._run_dir = paths.run
@@ -269,6 +268,7 @@ def run(node_config: settings.Settings, wait_for_handover: bool = False) -> int:
         signal.signal(number, lambda number, _: received_signals.add(number))
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGHUP, lambda *_: log.reopen())
+    table(LANGUAGES[0], "watchdog")  # Load the messages now, because no file can be read when a disk hangs.
     for refusal in realtime.become_realtime(_PRIORITY):
         log.write("warning", "realtime-refused", {"what": refusal})
     handover = take_over_watchdog(paths.run) if wait_for_handover else None

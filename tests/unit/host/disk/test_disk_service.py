@@ -34,10 +34,12 @@ from quorate.host.disk.service import DiskService, disk_keys, stamp_of
 from quorate.host.log import Log
 from quorate.host.shared_memory.shared_record import RecordWriter
 from quorate.host.shared_memory.stamp import ARMED, StampReader, StampWriter, watchdog_stamp_of
+from quorate.host.state.kept_settings import store_agreed_settings
 from quorate.model import settings
 from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Operation, Question, Verdict
 from quorate.model.files import authkey
 from quorate.model.self_fencing.promises import FeederReport, FeederState
+from quorate.model.settings.agreed import AgreedSettings
 from tests import REPO_ROOT
 from tests.messages import has_message
 from tests.waiting import PATIENCE_SECONDS, punctual, until
@@ -131,7 +133,11 @@ class House:
         places.make_places(where)
         self.monkeypatch.setenv("QUORATE_BOOT_ID", f"{node}-{boot}")
         return DiskService(
-            chosen, where, arbiter or chosen.arbiters[0], Log(node, "disk", str(self.place / f"log-{node}"))
+            chosen,
+            where,
+            arbiter or chosen.arbiters[0],
+            disk_keys(self.place / "authkey"),
+            Log(node, "disk", str(self.place / f"log-{node}")),
         )
 
     def start(self, node: str, boot: str = "1", arbiter: Arbiter | None = None) -> DiskService:
@@ -349,7 +355,7 @@ def test_another_machine_in_the_same_slot_is_found_and_nothing_is_granted(house:
 
 
 def test_the_old_disk_does_not_answer_for_its_replacement(house: House) -> None:
-    """The new settings apply, but the process has not restarted yet.
+    """The new settings apply, but the process has not read them yet.
 
     Its grant would come from a different disk than the peer's.
     """
@@ -361,6 +367,42 @@ def test_the_old_disk_does_not_answer_for_its_replacement(house: House) -> None:
         request = msgspec.structs.replace(question("n1", Operation.ACQUIRE), party=party)
         driver = open_driver(former, house.surroundings("n1"))
         assert asyncio.run(_once(driver, request)).verdict is verdict
+
+
+def agree_on_options(house: House, **options: str) -> None:
+    chosen = house.chosen("n1")
+    arbiter = msgspec.structs.replace(chosen.arbiters[0], options=chosen.arbiters[0].options | options)
+    agreed = msgspec.structs.replace(AgreedSettings.from_settings(chosen), cluster_id="a", epoch=1, arbiters=(arbiter,))
+    store_agreed_settings(places.places(chosen).state_dir, agreed)
+
+
+def read_first_slot(house: House, device: str) -> form.Record | form.Fault:
+    disk = open_disk(house.place / device, "c", house.keys)
+    try:
+        return disk.read_records()[0]
+    finally:
+        disk.file.close()
+
+
+@pytest.mark.parametrize("device", ["disk", "by-id"])
+def test_the_running_process_follows_the_settings_and_keeps_its_lease(house: House, device: str) -> None:
+    (house.place / "by-id").symlink_to(house.place / "disk")
+    house.start("n1")
+    token = house.granted("n1").token
+    agree_on_options(house, device=str(house.place / device), beat_ms="110")
+    until(lambda: read_first_slot(house, device).interval_ms == 110, house.logs)
+    assert house.asked("n1", Operation.RENEW, token=token).token == token
+
+
+def test_a_device_is_replaced_while_it_hangs(house: House) -> None:
+    service = house.start("n1")
+    house.granted("n1")
+    service._thread.put(0, house.is_over.wait)
+    (house.place / "other").write_bytes(bytes(DISK_BYTES))
+    disk_setup.create_disk(house.place / "other", "c", (1, 2), house.keys, sleep=lambda _: None)
+    agree_on_options(house, device=str(house.place / "other"))
+    house.granted("n1")
+    assert read_first_slot(house, "other").renewal
 
 
 async def _once(driver: Driver, asked: Question) -> ArbiterAnswer:

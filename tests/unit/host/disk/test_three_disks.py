@@ -3,6 +3,7 @@
 import os
 import time
 from contextlib import closing
+from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
@@ -54,7 +55,13 @@ class Disks:
         settings = places.load_settings(self.config)
         paths = places.places(settings)
         DiskListWriter(paths, [f"disk-{name}" for name in NAMES])
-        return service.DiskService(settings, paths, settings.arbiters[0], Log("n1", "disk", str(self.place / "log")))
+        return service.DiskService(
+            settings,
+            paths,
+            settings.arbiters[0],
+            service.disk_keys(Path(settings.key_file)),
+            Log("n1", "disk", str(self.place / "log")),
+        )
 
     @property
     def spares_for_feeder(self):
