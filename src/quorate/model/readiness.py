@@ -141,8 +141,7 @@ class ParameterTrial(msgspec.Struct, frozen=True, kw_only=True):
 class Look(msgspec.Struct, frozen=True, kw_only=True):
     """The input of one node's readiness check: what to inspect there.
 
-    `salt`, `also` and `with_agents` are as in `CouldStart`. With `with_agents`, the OCF agents' own validation runs
-    too.
+    `salt`, `also` and `with_agents` are as in `CouldStart`. Without `with_agents`, no sandbox is started.
     """
 
     node: str

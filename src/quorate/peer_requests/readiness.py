@@ -114,7 +114,9 @@ def _inspect_services(request: CouldStart, settings: Settings, store: SecretStor
             store=store,
             cgroups=cgroups,
         )
-        return validate_proposals(request, common_plan, cluster, describe, _run_check)
+        return validate_proposals(
+            request, common_plan, cluster, describe, lambda plan: _run_check(plan, settings.run_dir)
+        )
     candidates = tuple(
         _describe_primitive(cluster, rsc, settings.node, agent_settings, store, cgroups) for rsc in resources.values()
     )

@@ -1,7 +1,8 @@
 """Adds the comparison of the nodes (`quorate drill --check`) to the doctor's facts.
 
 The comparison takes seconds of CPU time on each node, and runs the services' own tests. So a caller that polls compares
-only the services in which the last `quorate drill --check` found an error.
+only the services in which the last `quorate drill --check` found an error. Nobody expects the doctor to get
+in the way of an unmount, so it runs no test in a cluster that manages storage.
 """
 
 from __future__ import annotations
@@ -11,18 +12,21 @@ from collections.abc import Mapping
 from msgspec.structs import replace
 
 from quorate.core.scheduler import unpack
+from quorate.model.agents.kinds import STORAGE_AGENTS
 from quorate.model.cib import Cib
-from quorate.model.cib.resolved import resolved
 from quorate.model.messages.protocol import StatusReply
+from quorate.model.state.drills import ReadinessProblem
+from quorate.tools.cluster.sandbox_mounts import AGENTS_WITH_OWN_MOUNTS
 from quorate.tools.doctor.gathering import GatheredFacts
 from quorate.tools.failure import CommandFailed
 
-from .check import compare_nodes
+from .check import ReadinessCheckResult, compare_nodes
 from .services import find_services
 
 CHECK_AGE_S_MAX = 30 * 86_400  # For this long, pollers repeat a check that has failed.
 _TIMEOUT_S, _POLLED_TIMEOUT_S = 60.0, 15.0
 _NOT_COMPARED = "whether every node could start the services"
+_TEST_CODES = ("drill.test-fails", "drill.agent-refuses", "drill.no-library")
 
 
 def with_node_comparison(gathered: GatheredFacts, environ: Mapping[str, str], *, is_polled: bool) -> GatheredFacts:
@@ -38,9 +42,6 @@ def with_node_comparison(gathered: GatheredFacts, environ: Mapping[str, str], *,
         return replace(gathered, unchecked=(*gathered.unchecked, f"{_NOT_COMPARED}: actions are in progress"))
     if any(node.relative_release == "older" for node in status.nodes):  # Its check would not give way to a stop.
         return replace(gathered, unchecked=(*gathered.unchecked, f"{_NOT_COMPARED}: a node runs an earlier release"))
-    if mount_id := _find_unknown_mount(facts.cib):
-        reason = f"a test would keep {mount_id} mounted; run `quorate drill --check` in maintenance mode"
-        return replace(gathered, unchecked=(*gathered.unchecked, f"{_NOT_COMPARED}: {reason}"))
     responders = {status.node, *facts.running_cluster.peers}
     try:
         result = compare_nodes(
@@ -49,13 +50,14 @@ def with_node_comparison(gathered: GatheredFacts, environ: Mapping[str, str], *,
             facts.cib,
             names,
             timeout_s=_POLLED_TIMEOUT_S if is_polled else _TIMEOUT_S,
+            storage_agents=STORAGE_AGENTS | AGENTS_WITH_OWN_MOUNTS,
         )
     except CommandFailed as failure:
         return replace(gathered, uninspected=(*gathered.uninspected, f"{_NOT_COMPARED}: {failure.message}"))
     silent_nodes = sorted(responders - {*result.nodes})
     return replace(
         gathered,
-        facts=replace(facts, readiness_problems=result.problems),
+        facts=replace(facts, readiness_problems=(*result.problems, *_stored_test_failures(gathered, result))),
         uninspected=(*gathered.uninspected, *(f"{node}: whether it could start the services" for node in silent_nodes)),
         unchecked=(*gathered.unchecked, *result.unchecked),
     )
@@ -74,12 +76,17 @@ def _services_to_compare(gathered: GatheredFacts, cib: Cib, is_polled: bool) -> 
     return tuple(service.id for service in services if not is_polled or failed_ids & {*service.primitive_ids})
 
 
-def _find_unknown_mount(cib: Cib) -> str:
-    """Return a resource whose mount a sandbox would keep in use after its stop, or "". Checks know only `Filesystem`."""
-    for resource in resolved(cib).primitives():
-        if resource.agent_type == "ZFS" or resource.agent_type.endswith(".mount"):
-            return resource.id
-    return ""
+def _stored_test_failures(gathered: GatheredFacts, result: ReadinessCheckResult) -> tuple[ReadinessProblem, ...]:
+    """Return what the last `quorate drill --check` found with the tests that this comparison has left out."""
+    facts = gathered.facts
+    primitive_ids = {name for service in result.services for name in service.primitive_ids}
+    return tuple(
+        problem
+        for check in (facts.drills.checks if facts.drills is not None and not result.has_run_tests else ())
+        if check.service in primitive_ids and facts.now - check.checked_at <= CHECK_AGE_S_MAX
+        for problem in check.problems
+        if problem.localized_message.code in _TEST_CODES and problem.node in result.nodes
+    )
 
 
 def _is_busy(cib: Cib, status: StatusReply, now: int) -> bool:

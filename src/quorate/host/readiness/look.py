@@ -168,7 +168,9 @@ def _service_report(
         node_facts.packages, local_files, [*programs, *((candidate.program,) if candidate.program else ())]
     )
     libraries: list[str] = []
-    test_results = list(sandboxed_tests.library_facts(request, candidate, programs, libraries))
+    test_results = list(
+        sandboxed_tests.library_facts(request, candidate, programs if request.with_agents else (), libraries)
+    )
     texts = [*path_finder.texts.values()]
     owners = dict.fromkeys(fact.value for fact in service_facts if fact.kind == "owner")
     users = permissions.named_users(parameters, texts)

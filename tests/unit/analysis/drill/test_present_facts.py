@@ -11,6 +11,9 @@ from quorate.analysis.drill import check, text
 from quorate.analysis.drill.for_doctor import with_node_comparison
 from quorate.analysis.drill.services import find_services
 from quorate.diagnosis.doctor import RunningClusterFacts
+from quorate.model.readiness import Readiness
+from quorate.model.sentences import say
+from quorate.model.state.drills import DrillRecord, ReadinessProblem, ServiceReadinessCheck
 from quorate.tools.doctor.gathering import GatheredFacts
 from tests.unit.diagnosis.doctor import clusters
 from tests.unit.diagnosis.doctor.states import NOW
@@ -39,14 +42,39 @@ def test_equal_nodes_are_not_enough(
     assert (text.format_summary(result).partition(":")[0], text.exit_code(result)) == (verdict, exit_code)
 
 
-@pytest.mark.parametrize("agent", ['class="systemd" type="srv.mount"', 'class="ocf" provider="heartbeat" type="ZFS"'])
-def test_the_doctor_starts_no_sandbox_beside_a_mount_that_it_cannot_hold(agent: str) -> None:
+@pytest.mark.parametrize(
+    ("agent", "by_doctor", "by_drill"),
+    [
+        ('class="systemd" type="srv.mount"', False, False),
+        ('class="ocf" provider="heartbeat" type="ZFS"', False, False),
+        ('class="ocf" provider="heartbeat" type="Filesystem"', False, True),
+        ('class="ocf" provider="heartbeat" type="nginx"', True, True),
+    ],
+)
+def test_no_sandbox_gets_in_the_way_of_managed_storage(monkeypatch, agent, by_doctor, by_drill):
+    """A doctor that runs no test reports the last one that failed."""
+    tested = []
+
+    def ask_nodes(environ, requests, *_):
+        tested.extend({request.with_agents for request in requests.values()})
+        return {node: Readiness(node=node) for node in requests}
+
+    monkeypatch.setattr(check, "_ask_nodes", ask_nodes)
+    status = clusters.status()
+    status = replace(status, nodes=tuple(replace(node, supports_drills=True) for node in status.nodes))
     given = clusters.facts(
         configuration=clusters.pair_cib(f'<primitive id="data" {agent}/>'),
-        running_cluster=RunningClusterFacts(status=clusters.status(), peers={"n2": Mock()}),
+        running_cluster=RunningClusterFacts(status=status, peers={"n2": Mock()}),
     )
+    message = say("drill.test-fails", command="test", text="typo")
+    problem = ReadinessProblem(node="n2", services=("data",), severity="error", localized_message=message)
+    stored = ServiceReadinessCheck(service="data", checked_at=given.now, nodes=("n2",), problems=(problem,))
+    given = replace(given, drills=DrillRecord(checks=(stored,)))
     gathered = with_node_comparison(GatheredFacts(facts=given, sources=""), {}, is_polled=False)
-    assert not gathered.uninspected and "keep data mounted" in gathered.unchecked[0]
+    check.compare_nodes({}, status, given.cib, ())
+    assert tested == [by_doctor, by_drill]
+    assert gathered.facts.readiness_problems == (() if by_doctor else (problem,))
+    assert any("the disk of data in use" in line for line in gathered.unchecked) != by_doctor
 
 
 def test_the_doctor_starts_no_sandbox_beside_an_earlier_release():
