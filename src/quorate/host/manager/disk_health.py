@@ -5,7 +5,8 @@ the system and of services that run here, and yellow for other disks. A second a
 which `core/scheduler/revisions/failed_disks` decides what moves.
 
 A disk counts as frozen if it has had pending requests for `FROZEN_AFTER_NS` without completing any, or has been
-suspended for that long. The check does no disk I/O and uses only the kernel's counters.
+suspended for that long. That is logged at once, and published after `FAILED_AFTER_NS`. The check does no disk I/O and
+uses only the kernel's counters.
 
 Source: Documentation/block/stat.rst and Documentation/ABI/stable/sysfs-block-device of Linux.
 """
@@ -34,6 +35,8 @@ from .own_attributes import AttributePublisher
 CHECK_INTERVAL_S = 10.0
 # A disk that is merely busy may take this long. The kernel itself aborts a SCSI command after the same time.
 FROZEN_AFTER_NS = 30 * SECOND
+# A storage array's failover can stall a disk for minutes. A move meanwhile ends in a failed stop, and so in fencing.
+FAILED_AFTER_NS = 300 * SECOND
 SYSTEM_PATHS = ("/", "/usr", "/var", "/tmp")
 _READS, _WRITES, _IN_FLIGHT, _DISCARDS, _FLUSHES = 0, 4, 8, 11, 15  # fields of a device's `stat`
 
@@ -47,6 +50,7 @@ class DiskProblem(msgspec.Struct, frozen=True, kw_only=True):
     condition: str = msgspec.field(name="what")  # "read-only", "frozen" or "suspended"; also the suffix of the log code
     is_needed: bool  # the system or a local service uses the disk
     other_mount_points: tuple[str, ...] = ()  # where the same disk is mounted too
+    may_recover: bool = False  # it has stalled for less than `FAILED_AFTER_NS`
 
 
 class DiskChecker:
@@ -78,16 +82,18 @@ class DiskChecker:
             if (containing_mount := mount_of(mounts, path)) is not None
         }
         by_disk = {mount.source: mount for mount in reversed(mounts)}  # each disk once, with its first mount
+        devices = {source: self._device_number(mount) for source, mount in by_disk.items()}
         stalled_disks = {
-            source: condition for source, mount in by_disk.items() if (condition := self._stall_state(mount, now))
+            source: condition for source, device in devices.items() if (condition := self._stall_state(device, now))
         }
-        for device in self._progress.keys() - {self._device_number(mount) for mount in by_disk.values()}:
+        for device in self._progress.keys() - set(devices.values()):
             del self._progress[device]
         return [
             DiskProblem(
                 mount_point=mount.mount_point,
                 condition=condition,
                 is_needed=source in needed_sources,
+                may_recover=source in stalled_disks and now - self._progress[devices[source]][1] < FAILED_AFTER_NS,
                 other_mount_points=tuple(
                     other.mount_point for other in mounts if other.source == source and other is not mount
                 ),
@@ -106,9 +112,8 @@ class DiskChecker:
             if mount.source == source
         )
 
-    def _stall_state(self, mount: Mount, now: int) -> str:
+    def _stall_state(self, device: str, now: int) -> str:
         """Return "frozen" or "suspended" for a disk that has stopped responding, and "" otherwise."""
-        device = self._device_number(mount)
         directory = self._root / "sys/dev/block" / device
         try:
             fields = [int(text) for text in kernel.read_text(directory / "stat").split()]
@@ -226,7 +231,7 @@ class DiskHealthMonitor:
         for mount_point in self._reported_problems.keys() - current_problems.keys():
             self._report("notice", "disk-well", {"place": mount_point})
         self._reported_problems = current_problems
-        self._publish(problems)
+        self._publish([problem for problem in problems if not problem.may_recover])
         self._loop.call_later(CHECK_INTERVAL_S, self._start_check)
 
 

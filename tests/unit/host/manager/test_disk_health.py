@@ -56,7 +56,12 @@ def disks(machine: Machine) -> DiskChecker:
 def test_a_disk_that_answers_nothing_for_half_a_minute_is_frozen(machine: Machine, disks: DiskChecker) -> None:
     machine.stat("253:2", waiting=3)
     results = [disks.check(("/srv/db",), second * SECOND) for second in (0, 10, 20, 31)]
-    assert results == [[], [], [], [DiskProblem(mount_point="/srv/db", condition="frozen", is_needed=True)]]
+    assert results == [
+        [],
+        [],
+        [],
+        [DiskProblem(mount_point="/srv/db", condition="frozen", is_needed=True, may_recover=True)],
+    ]
     machine.stat("253:2", answered=11, waiting=3)
     assert disks.check(("/srv/db",), 41 * SECOND) == []
 
@@ -71,7 +76,7 @@ def test_a_suspended_disk_needs_no_requests(machine: Machine, disks: DiskChecker
     machine.stat("253:2", suspended=True)
     assert disks.check((), 0) == []
     assert disks.check((), FROZEN_AFTER_NS) == [
-        DiskProblem(mount_point="/srv/db", condition="suspended", is_needed=False)
+        DiskProblem(mount_point="/srv/db", condition="suspended", is_needed=False, may_recover=True)
     ]
 
 
@@ -200,3 +205,14 @@ def test_a_disk_problem_is_published_and_logged_once(disks: DiskChecker) -> None
     monitor.forget()  # the view has changed
     monitor.on_result(trouble)
     assert posted[6:] == ["/srv/db", "red"] * 2
+
+
+@pytest.mark.parametrize(("stall_s", "values"), [(180, []), (310, ["/srv/db", "red"])])
+def test_the_failover_of_a_storage_array_moves_nothing(machine, disks, stall_s, values):
+    posted, logged = [], []
+    monitor = DiskHealthMonitor(Turns(), disks, dict, posted.append, lambda _, code, fields: logged.append(code))
+    for second in range(0, 400, 10):
+        machine.stat("253:2", answered=max(second, stall_s), waiting=3)
+        monitor.on_result(disks.check(("/srv/db",), second * SECOND))
+    assert [event.request.value for event in posted if event.request.value] == values
+    assert logged == ["disk-frozen", "disk-well"]
