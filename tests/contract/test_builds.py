@@ -152,6 +152,13 @@ def test_on_a_full_disk_a_process_warns_and_runs_from_the_installed_files(instal
     assert (process.evaluate("_build.pinned_copy()"), process.evaluate(START_LATE)) == ("None", "old word")
 
 
+def test_root_is_warned_of_a_read_only_installation(installation: Installation) -> None:
+    """A site may make /usr writable only for its upgrades."""
+    refusal = "builds._acquire_copy = Mock(side_effect=OSError(builds.errno.EROFS, 'read-only'))"
+    process = installation.start(f"from unittest.mock import Mock; builds.os.geteuid = lambda: 0; {refusal}")
+    assert "only in maintenance" in process.warning
+
+
 def test_a_build_that_changes_during_the_copy_is_not_kept(installation: Installation) -> None:
     late = installation.package / "host/late.py"
     upgrade = f"build_content.copy_owner = lambda *_: open({str(late)!r}, 'a').write('#')"

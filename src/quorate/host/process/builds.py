@@ -34,9 +34,6 @@ FREE_BYTES_MIN = 256 * 1024 * 1024  # a copy must not take the last space from t
 OUTSIDE_DIRECTORIES = (Path("/usr/local/lib/quorate/builds"), Path("/var/lib/quorate-builds"))
 _QUIET_SECONDS = 3  # An installer that has written no file for this long counts as finished.
 _STAGING_DIRECTORY = "unfinished"  # the name of a copy's directory while it is being written
-# These errors mean a read-only installation, a user who may not write there, or no site-packages. None of them deserves
-# a warning.
-_NOT_WRITABLE_ERRORS = (errno.EROFS, errno.EACCES, errno.EPERM, errno.ENOTDIR)
 
 
 def pin_to_copy() -> str:
@@ -53,7 +50,7 @@ def pin_to_copy() -> str:
             build = Build(package_dir)
             copy = _acquire_copy(build, copies_dir)
         except OSError as error:
-            if error.errno not in _NOT_WRITABLE_ERRORS:
+            if os.geteuid() == 0:  # Other users run only test nodes, and can seldom write there.
                 reason = reason or error.strerror or str(error)
             continue
         _redirect_modules(build, copy)
