@@ -102,7 +102,7 @@ def _mapped_files() -> Iterator[tuple[int, int, str, str]]:
             yield begin, end - begin, fields[1], fields[5].strip()
 
 
-PRIORITY = 50
+PRIORITY = 98  # Only the feeder is higher. Corosync and sbd take 99, so sites run real-time loads above 50.
 LOADING_PRIORITY = 1  # It is above all ordinary programs, and delays no heartbeat.
 _STACK_BYTES = 512 * 1024
 _NICE_FALLBACK = -20
