@@ -251,8 +251,7 @@ class Cluster:
             return Migration(source, target, has_arrived=False)
         if report.operation == "migrate_from":
             return Migration(source, target, has_arrived=not report.is_pending)
-        # Call IDs cannot be compared between nodes, so only the times show which record is newer.
-        is_newer = report.time > max(record.time for record in history.records)
+        is_newer = all(map(report.is_newer_than, history.records))
         has_failed = any(failure.record.operation == "migrate_from" for failure in arrival.failures)
         return Migration(source, target, has_arrived=is_newer or is_stopping or has_failed)
 

@@ -33,13 +33,17 @@ def has_changed_definition(cluster: Cluster, instance: Instance) -> bool:
 
 
 def has_outdated_failure(cluster: Cluster, instance: Instance) -> bool:
-    """Return whether a start or probe failed with other parameters than today's, which earns it another attempt."""
+    """Return whether an operation failed with other parameters than today's, which earns it another attempt."""
     history = cluster.histories.get(instance)
     if history is None or not history.failures:
         return False
-    parameters = cluster.resources[instance.resource].definition.parameters_for(cluster.nodes[instance.node].attributes)
-    return any(
-        not failure.record.interval_ms
-        and failure.record.xml.get("op-digest") not in (None, operation_digest(parameters))
-        for failure in history.failures
-    )
+    definition = cluster.resources[instance.resource].definition
+    parameters = definition.parameters_for(cluster.nodes[instance.node].attributes)
+    for record in (failure.record for failure in history.failures):
+        timeout = {"CRM_meta_timeout": str(definition.timeout_ms(record.operation, record.interval_ms))}
+        op = definition.find_operation(record.operation, record.interval_ms)
+        values = parameters if op is None else parameters | definition.operation_parameters(op, record.operation)
+        digest = operation_digest(values | timeout, interval_ms=record.interval_ms)
+        if record.xml.get("op-digest", digest) != digest:
+            return True
+    return False

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.model.cib.holdings import NEVER_STARTED_ATTRIBUTE
-from quorate.model.cib.status_marks import RETRY_COUNT_ATTRIBUTE
+from quorate.model.cib.status_marks import RETRY_COUNT_ATTRIBUTE, is_awaiting_probe
 
 from .cluster import Cluster, Presence
 from .history import History
@@ -103,6 +103,9 @@ def _has_doomed_carrier(plan: Plan, name: str) -> bool:
     if node.is_remote and node.presence is Presence.OFFLINE:
         if node.state is None and plan.cluster.options.startup_fencing and not plan.find_steps(name, "start"):
             return True  # It has never been seen, and no node can connect to it.
+        histories = () if node.state is None else node.state.iter("lrm_resource")
+        if any(map(is_awaiting_probe, histories)) and not plan.find_steps(name, "start"):
+            return True  # The result of an action was lost with the connection, and no node can probe for it.
         return any(history.failures for history in plan.cluster.histories_of(name).values())
     if not node.is_remote or not any(map(plan.is_doomed, plan.cluster.active_nodes(node.container or name))):
         return False

@@ -5,6 +5,8 @@ Source: Pacemaker Explained, "Status"; Pacemaker Administration, "Resource Agent
 
 from __future__ import annotations
 
+import re
+
 import msgspec
 
 from quorate.model import return_codes as codes
@@ -26,6 +28,7 @@ _ROLE_AFTER = {
     "demote": Role.STARTED,
     "stop": None,
 }
+_TRANSITION_KEY = re.compile(r"\d+:(?P<transition>\d+):\d+:(?P<dc>.+)")
 _HARD_RCS = (codes.OCF_INVALID_PARAMETER, codes.OCF_UNIMPLEMENTED, codes.OCF_PERMISSION, codes.OCF_NOT_INSTALLED)
 
 
@@ -52,6 +55,13 @@ class Record(msgspec.Struct, frozen=True):
     def is_in_flight(self) -> bool:
         """Whether quorate has requested it. Pacemaker plans only when it waits for no operation any more."""
         return self.is_pending and self.xml.get("crm-debug-origin") == PENDING_ORIGIN
+
+    def is_newer_than(self, other: Record) -> bool:
+        """Compare records of different nodes: by their times, and within one second by the transitions of one DC."""
+        own, others = (_TRANSITION_KEY.fullmatch(record.xml.get("transition-key", "")) for record in (self, other))
+        if self.time == other.time and own and others and own["dc"] == others["dc"]:
+            return int(own["transition"]) > int(others["transition"])
+        return self.time > other.time
 
     @property
     def is_hard_error(self) -> bool:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from quorate.model.cib.update_marks import preferred_nodes
 
 from .capacity import has_room
-from .constraints import UNPROMOTED
+from .constraints import UNPROMOTED, base_role
 from .placement import (
     find_ban,
     health_score,
@@ -97,8 +97,14 @@ def _has_unsatisfied_colocation(plan: Plan, ids: list[str]) -> bool:
             if colocation.is_mandatory and colocation.role != UNPROMOTED
             else [plan.initial_state, plan.final_state]
         )
-        for node in nodes_in_role(plan.initial_state, id, colocation.role)
+        for node in _list_present_nodes(plan, id, colocation.role)
     )
+
+
+def _list_present_nodes(plan: Plan, id: str, role: str) -> list[str]:
+    """Return the nodes on which the resource has the role, or is getting it by a start in flight."""
+    starts = plan.find_steps(id, "start") if base_role(role) is Role.STARTED else []
+    return [*nodes_in_role(plan.initial_state, id, role), *(step.instance.node for step in starts if step.is_in_flight)]
 
 
 def _may_pull(plan: Plan, id: str, old_node: str, new_node: str) -> bool:

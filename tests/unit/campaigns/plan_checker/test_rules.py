@@ -13,6 +13,7 @@ from quorate.campaigns.plan_checker import (
     Unjudged,
     check_settled,
 )
+from quorate.model.cib.digests import operation_digest
 
 from .building import NOW, broken, build_cib, clone, colocation, judge, location, order, pairs, primitive
 
@@ -213,6 +214,37 @@ def test_changed_parameters_are_a_cause_for_a_restart() -> None:
     assert broken(cib, "stop:a@n1 start:a@n1") == {"CAUSE a"}
     cib.find(".//lrm_rsc_op[@operation='start']").set("op-digest", "old")
     assert not broken(cib, "stop:a@n1 start:a@n1")
+
+
+@pytest.mark.parametrize("old_parameters", [{}, {"port": "80"}])
+def test_only_changed_parameters_lift_the_ban_of_a_failed_monitor(old_parameters: dict[str, str]) -> None:
+    failed = pairs("instance_attributes", fail_count_a="INFINITY")
+    cib = build_cib(A, history="start:a@n1 monitor:a@n1=1 stop:a@n1", n1=failed)
+    digest = operation_digest(old_parameters | {"CRM_meta_timeout": "20000"}, interval_ms=10000)
+    cib.find(".//lrm_rsc_op[@rc-code='1']").attrib.update({"interval": "10000", "op-digest": digest})
+    assert bool(broken(cib, "start:a@n1")) == (not old_parameters)
+
+
+@pytest.mark.parametrize(("key", "is_stopped"), [("1:3:0:dc", True), ("1:1:0:dc", False), ("1:3:0:other", False)])
+def test_transitions_order_a_migration_and_a_stop_of_the_same_second(key: str, is_stopped: bool) -> None:
+    cib = build_cib(GUEST, history="start:vm@n1 migrate_to:vm@n1>n2 stop:vm@n2")
+    for record in cib.iter("lrm_rsc_op"):
+        record.set("transition-key", key if record.get("operation") == "stop" else "1:2:0:dc")
+    assert ("EXCLUSIVE vm" not in broken(cib, "stop:vm@n1 start:vm@n1")) == is_stopped
+
+
+@pytest.mark.parametrize("primary_node", ["n1", "n2"])
+def test_a_starting_service_may_follow_an_optional_colocation(primary_node: str) -> None:
+    cib = build_cib(A + B, colocation("a", "b", "2000"), f"start:b@{primary_node} start:a@n1*")
+    assert broken(cib, "stop:a@n1 start:a@n2") == ({"CAUSE a"} if primary_node == "n1" else set())
+
+
+@pytest.mark.parametrize("mark", ["", 'sought="true"'])
+def test_a_disconnected_remote_node_is_fenced_only_if_a_service_may_run_there(mark: str) -> None:
+    cib = build_cib(A + '<primitive id="edge" class="ocf" provider="pacemaker" type="remote"/>')
+    histories = f'<lrm><lrm_resources><lrm_resource id="a" {mark}/></lrm_resources></lrm>'
+    cib.find("status").append(etree.fromstring(f'<node_state uname="edge" remote_node="true">{histories}</node_state>'))
+    assert ("CAUSE edge" in broken(cib, "stonith:@edge")) == (not mark)
 
 
 def test_a_move_needs_a_score_that_outweighs_the_stickiness() -> None:
