@@ -2,17 +2,11 @@
 
 from __future__ import annotations
 
-import msgspec
 import pytest
 
 from quorate.campaigns.daily.configuration import (
     format_primitive,
 )
-from quorate.campaigns.group.split import run_split
-from quorate.campaigns.random_faults.cluster import PlannedCluster
-from quorate.campaigns.random_faults.pairs import plan_for_script
-from quorate.core.messaging.engine import HeartbeatEngine
-from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.engines.heartbeat import HeartbeatEngines
@@ -56,7 +50,7 @@ def heal(cluster: SimulatedCluster) -> float:
 
 
 def flap(cluster: SimulatedCluster) -> None:
-    """Cut n1 off three times. After the next cut, the links' probation is eight seconds."""
+    """Cut n1 off three times."""
     for _ in range(3):
         cut(cluster)
         heal(cluster)
@@ -92,25 +86,6 @@ def test_a_node_that_only_tries_to_start_a_harmless_service_does_not_wait_either
     assert heal(cluster) < 2
 
 
-@pytest.mark.parametrize("restart", ["kill_engine", "replace_engine", "replace_manager"])
-def test_the_engine_is_told_again_after_a_restart(restart: str) -> None:
-    cluster = formed(SERVICE, UNFENCED)
-    cut(cluster)
-    node = cluster.nodes["n2"]
-    assert node.engine.detector.has_split_risk
-    getattr(node, restart)()
-    run(cluster, 10)
-    assert node.engine.detector.has_split_risk
-
-
-def test_the_risk_is_withdrawn_when_a_majority_has_all_nodes_back() -> None:
-    cluster = formed(SERVICE, {"stonith-enabled": "false"}, nodes=3)
-    cut(cluster)
-    assert cluster.nodes["n2"].engine.detector.has_split_risk
-    heal(cluster)
-    assert not cluster.nodes["n2"].engine.detector.has_split_risk
-
-
 @pytest.mark.parametrize(
     ("resources", "options"), [(SERVICE, UNFENCED), (HARMLESS, {})], ids=["no fencing", "harmless"]
 )
@@ -132,46 +107,9 @@ def test_an_owner_that_was_paused_does_not_wait_either(resources: str, options: 
     [(SERVICE, UNFENCED, 3), (SERVICE + DEVICE, {}, 2), (HARMLESS + DEVICE, {}, 2)],
     ids=["stopped minority", "fencing", "fencing and harmless"],
 )
-def test_the_probation_stays_where_it_protects(resources: str, options: dict[str, str], nodes: int) -> None:
+def test_protected_nodes_do_not_wait_either(resources: str, options: dict[str, str], nodes: int) -> None:
     cluster = formed(resources, options, nodes)
     cluster.fence_device.fail_probability = 1.0  # A node that is fenced comes back without any probation.
     flap(cluster)
     cut(cluster)
-    assert heal(cluster) >= 8
-
-
-@pytest.mark.parametrize("recipe", ["lock-lapse", "disk-lapse", "watchdog"])
-def test_two_sides_that_an_arbiter_or_a_watchdog_protects_never_both_report_a_risk(recipe: str) -> None:
-    cluster = PlannedCluster(1, msgspec.structs.replace(plan_for_script((recipe, ())), engine="heartbeat"))
-    cluster.form()
-    cluster.allow_fencing()
-    cluster.network.partition([1], [2])
-    for _ in range(600):
-        run(cluster, 0.1)
-        assert not all(node.engine and node.engine.detector.has_split_risk for node in cluster.nodes.values())
-
-
-def test_an_engine_of_an_earlier_release_is_not_sent_the_request(monkeypatch: pytest.MonkeyPatch) -> None:
-    """It would end the manager's connection."""
-    status, on_request = HeartbeatEngine._status, HeartbeatEngine._on_request
-
-    def refuse_unknown(engine: HeartbeatEngine, request: group.EngineRequest, now: int) -> None:
-        assert engine.configuration.node == 1 or not isinstance(request, group.SplitRiskRequest)
-        on_request(engine, request, now)
-
-    def earlier_status(engine: HeartbeatEngine) -> group.EngineStatus:
-        reply = status(engine)
-        return reply if engine.configuration.node == 1 else msgspec.structs.replace(reply, has_split_risk=None)
-
-    monkeypatch.setattr(HeartbeatEngine, "_status", earlier_status)
-    monkeypatch.setattr(HeartbeatEngine, "_on_request", refuse_unknown)
-    cluster = formed(SERVICE, UNFENCED)
-    flap(cluster)
-    cut(cluster)
-    assert heal(cluster) >= 8
-    assert not any("wire-one-way" in line for line in cluster.world.trace)
-
-
-@pytest.mark.parametrize("seed", range(12))
-def test_the_engines_shorten_the_probation_only_if_both_sides_report_a_risk(seed: int) -> None:
-    assert run_split(seed).violation is None
+    assert heal(cluster) < 2

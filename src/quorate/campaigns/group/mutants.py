@@ -41,10 +41,7 @@ from .changes import run_settings_changes
 from .crossed import run_crossed_links
 from .mtu import run_mtu
 from .run import GroupSeedResult, run_group_seed
-from .split import run_split
 from .token import run_adaptive_token_seed
-
-TOLERATED_FLAPS = 2  # the number of link flaps that are tolerated before a link must prove that it is stable
 
 
 class GroupMutant(msgspec.Struct, frozen=True):
@@ -60,7 +57,6 @@ class GroupMutant(msgspec.Struct, frozen=True):
     needs_settings_change: bool = False  # the bug only shows when the settings change
     needs_adaptive_token: bool = False  # the bug only shows when the token timeout adapts
     needs_small_mtu: bool = False  # the bug only shows when a path has a small MTU
-    needs_split_risk: bool = False  # the bug only shows when a manager reports a risk of split brain
     needs_calm: bool = False  # the bug only shows when the nodes send fewer heartbeats
     needs_crossed_links: bool = False  # the bug only shows when each link works in one direction only
 
@@ -74,8 +70,6 @@ class GroupMutant(msgspec.Struct, frozen=True):
             return run_crossed_links(seed)
         if self.needs_calm:
             return run_calm(seed)
-        if self.needs_split_risk:
-            return run_split(seed)
         if self.needs_adaptive_token:
             return GroupSeedResult(seed, nodes, run_adaptive_token_seed(seed).violation)
         return run_group_seed(seed, nodes, kinds=self.fault_kinds)
@@ -245,9 +239,7 @@ def _count_restart_as_flap(original: Callable[..., Any]) -> Callable[..., Any]:
         is_new = run not in (peer.run, peer.goodbye_run) and peer.run
         transitions = original(self, node, link_name, run, is_beat, now)
         for link in peer.links.values() if is_new else ():
-            link.flaps += 1
-            if link.flaps > TOLERATED_FLAPS:
-                link.probation_since = now
+            link.probation_since = now
         return transitions
 
     return on_packet
@@ -487,22 +479,6 @@ MUTANTS: tuple[GroupMutant, ...] = (
         "on_packet",
         _count_restart_as_flap(FailureDetector.on_packet),
         fault_kinds=("restart",),
-    ),
-    GroupMutant(
-        "split-waits",
-        "two nodes that may run the same services wait for the whole probation of their links",
-        FailureDetector,
-        "_is_split_from",
-        lambda self, peer: False,
-        needs_split_risk=True,
-    ),
-    GroupMutant(
-        "one-side-hurries",
-        "a node shortens the probation of its links although the peer has no risk of split brain",
-        FailureDetector,
-        "_is_split_from",
-        lambda self, peer: self.has_split_risk and not peer.is_heard,
-        needs_split_risk=True,
     ),
     GroupMutant(
         "newest-of-any",

@@ -234,17 +234,7 @@ def convergence_bound_seconds(cluster: GroupCluster) -> float:
     This is the longest time that any link needs to prove that it is stable, plus the time to hear the peers, to time
     out twice, and to repair.
     """
-    probation_ns = 0
-    for node in cluster.nodes.values():
-        if node.engine is not None:
-            detector = node.engine.detector
-            probation_ns = max(
-                [
-                    probation_ns,
-                    *(detector.probation_ns(link) for peer in detector.peers.values() for link in peer.links.values()),
-                ]
-            )
-    return (probation_ns + 16 * cluster.token_ns) / SECOND
+    return 17 * cluster.token_ns / SECOND
 
 
 def run_group_seed(

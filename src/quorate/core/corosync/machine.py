@@ -228,8 +228,8 @@ class CorosyncGroup:
                 self._submit(token, payload)
             case group.EngineStatusRequest():
                 pass  # the I/O layer answers this, because it knows the links
-            case group.SplitRiskRequest() | group.PeerOffRequest():
-                pass  # Corosync decides by itself when a link is up, and when a node is lost
+            case group.PeerOffRequest():
+                pass  # Corosync decides by itself when a node is lost
             case group.ReconfigureRequest(settings=agreed):
                 if agreed.epoch >= self.epoch:  # the I/O layer has already reconfigured Corosync
                     self.epoch = agreed.epoch

@@ -87,7 +87,6 @@ from .settings import SettingsTracker
 from .signs_of_life import SignsOfLife
 from .silences import SilenceTracker
 from .situation import current_situation
-from .split_risk import SplitRiskReporter
 from .startup import adopt_unsaved_state, restore_configuration, restore_parts
 from .updating import RollingUpdateCoordinator
 from .waiting_for import WaitReporter
@@ -222,7 +221,6 @@ class Manager:
         self.no_view = NoViewTimeout(  # stops the services if the node has no membership for too long
             cluster, outputs, departure=self.departure, executor=self.executor, settings=self.settings
         )
-        self.split_risk = SplitRiskReporter(cluster, self.executor)  # shortens the links' probation
         self.log_input = LogInput(
             cluster, departure=self.departure, executor=self.executor, restart_facts=self.restart_facts
         )

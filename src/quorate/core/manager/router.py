@@ -47,7 +47,6 @@ from .restart_facts import RestartFacts
 from .safety import SplitBrainGuard
 from .settings import SettingsTracker
 from .silences import SilenceTracker
-from .split_risk import SplitRiskReporter
 from .updating import RollingUpdateCoordinator
 from .waiting_for import WaitReporter
 from .watchdog_waits import WatchdogWaits
@@ -83,7 +82,6 @@ PARTS: Mapping[str, type[ManagerPart]] = {  # the keys are attribute names of `M
     "restart_facts": RestartFacts,  # after all parts whose facts it saves
     "option_dates": OptionChangeTimer,
     "no_view": NoViewTimeout,
-    "split_risk": SplitRiskReporter,
     "last_survivor": LastSurvivor,
     "degraded_nodes": DegradedNodeReporter,
     "disk_prober": DiskProber,

@@ -292,10 +292,6 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True, dict=True):
         return self.pace_ns // 50
 
     @property
-    def link_probation_ns_max(self) -> int:
-        return max(32 * SECOND, self.token_ns)
-
-    @property
     def answer_timeout_ns(self) -> int:
         """A member that does not answer a proposal within this time is left out of the next one."""
         return self.token_ns if self.is_patient else self.token_ns // 2
@@ -319,10 +315,10 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     def pause_window_ns(self) -> int:
         """How long a node that was paused (such as a suspended VM) waits for its former peers to readmit it.
 
-        The wait is this time plus `link_probation_ns_max`. During it, the node forms no view that drops a former member
-        that it still hears.
+        Meanwhile, the node forms no view that drops a former member that it still hears. The wait includes the longest
+        probation of release 0.3.0.
         """
-        return 3 * self.token_ns
+        return 32 * SECOND + 3 * self.token_ns
 
 
 def padded_heartbeat_period(pace_ns: int) -> int:

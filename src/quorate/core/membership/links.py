@@ -6,13 +6,10 @@ packet, the token is the failure detection timeout, and a run is one incarnation
 
 * A link to a peer is up after three beats. It goes down after `token_ns` of silence, on a good-bye packet, or when the
   peer restarts. A peer is heard while any link to it is up.
-* After a link was lost, it is on probation: beats must arrive without interruption for `probation_ns` before it is up
-  again. That time doubles (up to 32 s) with each loss of a link that was up for less than sixty times the
-  *pace*, which is the token but at most a second.
+* After a link was lost, it is on probation: beats must arrive without interruption for one *pace*, which is the token
+  but at most a second. Earlier losses do not lengthen that, because the link may soon be the only one that works.
 * If the token is longer than the pace, a link without a packet for one pace is *quiet*: it stays up, but both ends
   avoid it. A peer whose beats are overdue on all links is *silent* until it is heard or lost (silence.py).
-* The probation is not doubled while it keeps apart two nodes that both report a risk of split brain. Each beat carries
-  its sender's report, so both ends of a link reach the same conclusion.
 * A loss counts against the link only if the peer comes back with the same run. A new run means that the peer restarted
   and the link was not at fault. So a restarted peer needs no probation, and all nodes readmit it after three beats.
 * When the settings change, links and peers are added and removed in place. Those that remain keep their state.
@@ -25,7 +22,7 @@ packet, the token is the failure detection timeout, and a run is one incarnation
   other links. This shortcut is not used while the adaptive timeout equals the token, so that a flapping carrier does
   not cause a healthy peer to be lost each time.
 * A link may pass packets in one direction only. Packets for a peer are sent on links where the *peer* hears this node.
-  A peer that is heard but receives no messages is treated as lost.
+  A peer that is heard but receives no messages is treated as lost, and is not readmitted for `BARRED_TOKENS`.
 """
 
 from __future__ import annotations
@@ -41,8 +38,7 @@ from .steadiness import CALM_AFTER_INSTABILITY_NS, CALM_NS, AdaptiveTimeout
 
 PROBATION_BEATS = 3
 SUSPECT_BEATS = 3  # a link that is silent for this many heartbeat intervals is suspect
-# a link that was up for this many paces is stable, so its loss restarts the flap count
-STABLE_AFTER_PACES = 60
+BARRED_TOKENS = 4  # twice as long as a peer that receives no messages holds up the others each time it is readmitted
 NO_CARRIER_BEATS = 2
 CAUSE_REMOVED = "not in the settings any more"
 CAUSE_UNRESPONSIVE = "heard, but messages do not get through"
@@ -71,12 +67,6 @@ class PeerLink(msgspec.Struct):
         default=0, name="proving_since"
     )  # the start of the probation; -1 if the link needs none
     probation_beats: int = msgspec.field(default=0, name="beats")  # the heartbeats counted during the probation
-    is_probation_shortened: bool = False  # the present probation is not doubled, because it prolongs a split brain
-    flaps: int = 0  # the number of losses in quick succession
-    flaps_before_last_loss: int = msgspec.field(
-        default=0, name="flaps_before"
-    )  # `flaps` without the last loss, which may turn out to be the peer's fault
-    up_since: int = 0
     is_heard_by_peer: bool = msgspec.field(
         default=False, name="heard_there"
     )  # the peer reports that it hears us on this link
@@ -111,7 +101,7 @@ class Peer(msgspec.Struct):
     token_ms: int = 0  # the silence after which it declares this node lost; 0 if not announced recently
     goodbye_run: int = 0  # the run that sent a good-bye
     is_heard: bool = False
-    has_split_risk: bool = False  # its last beat said that it may run the same services as an absent node
+    barred_until: int = 0  # its links stay on probation at least until then
     is_paced_by_token: bool = False  # its release derives all intervals from the token, however long that is
     is_silent: bool = False  # it still counts as heard, but its beats are overdue on all links
 
@@ -131,7 +121,6 @@ class FailureDetector:
         self.version = 0
         self.check_timeouts_after = 0  # no timeout is checked before this time
         self.awake_since = 0  # when this node's last stall ended
-        self.has_split_risk = False  # this node may run the same services as an absent node
         self._no_carrier_since: dict[str, int] = {}  # links whose local NIC has no carrier
         self.apply_configuration(configuration)
 
@@ -191,22 +180,20 @@ class FailureDetector:
             return None
         changes: list[LinkChange] = []
         if run != peer.run:
-            changes += self._take_all_links_down(peer, "the peer restarted", now)
+            changes += self.declare_peer_lost(node, "the peer restarted", now)
             peer.run, peer.protocol_versions, peer.epoch, peer.token_ms = run, None, 0, 0
             for peer_link in peer.links.values():
                 peer_link.probation_beats, peer_link.beat_number, peer_link.peer_timestamp = 0, 0, 0
-                peer_link.flaps = peer_link.flaps_before_last_loss
                 peer_link.probation_since = -1
         link = peer.links[link_name]
         link.packets_received += 1
-        link.flaps_before_last_loss = link.flaps
         if link.adaptive_timeout is not None:
             link.adaptive_timeout.on_packet(
                 now - link.heard_at, self._configuration.token_min_ns, self._configuration.token_ns, now
             )
         if not link.up:
             if is_beat and self._count_probation_beat(peer, link, now):
-                link.up, link.up_since = True, now
+                link.up = True
                 self._update_adaptive_timeout(link, now)
                 changes.append(LinkChange(node, link_name, True, "beats heard"))
                 self._update_heard_peers(peer)
@@ -228,43 +215,17 @@ class FailureDetector:
         """Count a beat on a link that is down, and return whether the link has passed its probation."""
         if link.probation_beats and now - link.heard_at > self.pace_ns_of(peer) // 2:
             link.probation_beats = 0
-            if link.probation_since != -1:
-                link.probation_since = now
         if link.probation_beats == 0 and link.probation_since != -1:
             link.probation_since = now
-        # The first beat is not evaluated yet, so what is known of the peer's risk is out of date. Once shortened, a
-        # probation stays so: links that have healed together then come up together, at both ends.
-        link.is_probation_shortened = link.probation_beats > 0 and (
-            link.is_probation_shortened or self._is_split_from(peer)
-        )
         link.probation_beats += 1
         if link.probation_beats < PROBATION_BEATS:
             return False
-        return link.probation_since == -1 or now - link.probation_since >= self.probation_ns(link)
-
-    def _is_split_from(self, peer: Peer) -> bool:
-        """Return whether this node and the peer are apart, and may be running the same services."""
-        return self.has_split_risk and peer.has_split_risk and not peer.is_heard
-
-    def probation_ns(self, link: PeerLink) -> int:
-        """Return the length of the link's probation, which doubles with each flap unless it is shortened."""
-        doublings = 0 if link.is_probation_shortened else min(max(link.flaps - 1, 0), 10)
-        doubled_ns = self.slowest_pace_ns << doublings
-        return min(doubled_ns, self._configuration.link_probation_ns_max)
-
-    def remaining_probation_ns(self, link: PeerLink, now: int) -> int:
-        """Return how much longer a link that is heard again must stay steady. Return 0 if it is up, silent, or needs no
-        probation.
-        """
-        is_heard = link.probation_beats >= PROBATION_BEATS and now - link.heard_at <= self._configuration.token_ns // 2
-        if link.up or not is_heard or link.probation_since == -1:
-            return 0
-        return max(0, link.probation_since + self.probation_ns(link) - now)
+        return link.probation_since == -1 or now >= max(link.probation_since + self.slowest_pace_ns, peer.barred_until)
 
     def on_goodbye(self, node: NodeId, now: int) -> list[LinkChange]:
         peer = self.peers[node]
         peer.goodbye_run = peer.run
-        return self._take_all_links_down(peer, "the peer said good-bye", now)
+        return self.declare_peer_lost(node, "the peer said good-bye", now)
 
     def check_timeouts(self, now: int) -> list[LinkChange]:
         """Take down the links that have been silent for too long, and return the changes."""
@@ -281,13 +242,13 @@ class FailureDetector:
                 link.is_quiet = now - link.heard_at >= pace_ns
                 peer.is_silent &= now - link.heard_at >= silent_after_ns
                 if link.up and now - link.heard_at >= self._configuration.token_ns:
-                    changes.append(self._record_loss(peer, link, "no heartbeat within the token time-out", now))
+                    changes.append(self._take_down(peer, link, "no heartbeat within the token time-out", now))
             if self._is_silent(peer, timeout_ns, now):
                 silence = min(
                     timeout_ns, now - max(link.heard_at for link in peer.links.values())
                 )  # shorter than `timeout_ns` if a cable has no carrier
                 cause = f"silent for {silence // MILLISECOND} ms, as are all links to the peer"
-                changes += [self._record_loss(peer, link, cause, now) for link in peer.links.values() if link.up]
+                changes += [self._take_down(peer, link, cause, now) for link in peer.links.values() if link.up]
             self._update_heard_peers(peer)
             if peer.token_ms and not peer.is_heard and not self._was_heard_lately(peer, now):
                 peer.token_ms = 0
@@ -296,16 +257,10 @@ class FailureDetector:
     def declare_peer_lost(self, node: NodeId, cause: str, now: int) -> list[LinkChange]:
         """Take down all links to a peer before they time out. They go on probation, as after any loss."""
         peer = self.peers[node]
-        changes = [self._record_loss(peer, link, cause, now) for link in peer.links.values() if link.up]
+        peer.barred_until = now + BARRED_TOKENS * self._configuration.token_ns if cause == CAUSE_UNRESPONSIVE else 0
+        changes = [self._take_down(peer, link, cause, now) for link in peer.links.values() if link.up]
         self._update_heard_peers(peer)
         return changes
-
-    def _record_loss(self, peer: Peer, link: PeerLink, cause: str, now: int) -> LinkChange:
-        was_stable = now - link.up_since >= STABLE_AFTER_PACES * self.slowest_pace_ns
-        link.flaps_before_last_loss = 0 if was_stable else link.flaps
-        link.flaps = link.flaps_before_last_loss + 1
-        self._take_down(link, now)
-        return LinkChange(peer.node, link.link.name, False, cause)
 
     @property
     def own_silence_timeout_ns(self) -> int:
@@ -331,7 +286,7 @@ class FailureDetector:
         if not self._configuration.token_min_ms:
             link.adaptive_timeout = None
         elif link.adaptive_timeout is None:
-            calm_ns = CALM_AFTER_INSTABILITY_NS if link.flaps else CALM_NS
+            calm_ns = CALM_NS if link.probation_since == -1 else CALM_AFTER_INSTABILITY_NS
             link.adaptive_timeout = AdaptiveTimeout(self._configuration.token_ns, now, calm_ns)
 
     def _is_silent(self, peer: Peer, timeout_ns: int, now: int) -> bool:
@@ -452,25 +407,14 @@ class FailureDetector:
             if link_name in peer.links and peer.links[link_name].up and not peer.links[link_name].is_quiet
         )
 
-    def _take_all_links_down(self, peer: Peer, cause: str, now: int) -> list[LinkChange]:
-        """Take down all links to a peer for a reason that lies with the peer. This does not count as a flap of the
-        links.
-        """
-        changes = []
-        for name, link in peer.links.items():
-            if link.up:
-                self._take_down(link, now)
-                changes.append(LinkChange(peer.node, name, False, cause))
-        self._update_heard_peers(peer)
-        return changes
-
     @staticmethod
-    def _take_down(link: PeerLink, now: int) -> None:
+    def _take_down(peer: Peer, link: PeerLink, cause: str, now: int) -> LinkChange:
         link.up = False
         link.adaptive_timeout = None
         link.is_heard_by_peer = False
         link.probation_beats = 0
         link.probation_since = now
+        return LinkChange(peer.node, link.link.name, False, cause)
 
     def _update_heard_peers(self, peer: Peer) -> None:
         is_heard = any(link.up for link in peer.links.values())

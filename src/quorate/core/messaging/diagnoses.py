@@ -60,10 +60,6 @@ class NetworkDiagnoses:
         limit = 2 * self._detector.slowest_pace_ns
         for node, peer in self._detector.peers.items():
             for name, link in peer.links.items():
-                if (remaining_ns := self._detector.remaining_probation_ns(link, now)) > limit:
-                    fields = {"times": str(link.flaps), "seconds": str(-(-remaining_ns // SECOND))}
-                    # the link is heard again, but is still on probation
-                    self.report_throttled("proving", node, name, fields, now)
                 if link.up and link.large_beats_lost >= LARGE_BEATS_LOST_LIMIT:
                     self.report_throttled("large-lost", node, name, {"bytes": str(link.link.mtu_bytes)}, now)
                 if link.up and link.mtu.is_confirmed:

@@ -217,7 +217,6 @@ class HeartbeatEngine:
             case ManagerGone(cause=cause):
                 self._outbox.report("manager-gone", cause=cause)
                 self._delivery.leave(notify=False)
-                self.detector.has_split_risk = False
             case ManagerRevived():
                 if not self._delivery.manager_incarnation:
                     self._outbox.to_manager(group.EngineDied(cause="the manager stalled and was taken out; join again"))
@@ -451,7 +450,7 @@ class HeartbeatEngine:
             | (wire.FLAG_SLOW_LINKS if delivery.uses_slow_link else 0)
             | (wire.FLAG_FROZEN if delivery.is_frozen else 0)  # this node is in the middle of a view change
             | (wire.FLAG_STILL_RENEWS if self._view_changes.renews_while_frozen else 0)
-            | (wire.FLAG_SPLIT_RISK if self.detector.has_split_risk else 0)
+            | wire.FLAG_SHORT_PROBATION
             | (wire.FLAG_SENDS_REQUESTS if self.pacing.sends_requests else 0)
             | (wire.FLAG_PATIENT if self.configuration.is_patient else 0)
             | (wire.FLAG_HAS_SILENT_PEER if self._has_silent_peer else 0)
@@ -573,7 +572,6 @@ class HeartbeatEngine:
             beat.token_ms,
         )
         peer_state.is_paced_by_token = not (beat.flags & wire.FLAG_PATIENT or 0 < beat.token_ms <= PACE_MS_MAX)
-        peer_state.has_split_risk = bool(beat.flags & wire.FLAG_SPLIT_RISK)
         if beat.token_ms and beat.settings_epoch < self._changeover.target.epoch:
             self._send_settings(peer, now)
         link_kind_code = beat.flags >> wire.METHOD_SHIFT & 7
@@ -632,8 +630,6 @@ class HeartbeatEngine:
                 self._outbox.to_manager(self._status())
             case group.ReconfigureRequest(settings=agreed):
                 self._reconfigure(agreed, now)
-            case group.SplitRiskRequest(has_split_risk=has_split_risk):
-                self.detector.has_split_risk = has_split_risk
             case group.PeerOffRequest():
                 self._on_peer_off(request, now)
             case _:
@@ -661,7 +657,6 @@ class HeartbeatEngine:
             links=links,
             counters=counters,
             epoch=self._changeover.target.epoch,
-            has_split_risk=self.detector.has_split_risk,
             silent_peers=self._silent_members,
         )
 

@@ -571,9 +571,7 @@ class ViewChangeProtocol:
         Other nodes may have declared it lost. If the stall exceeds the whole token timeout, they certainly have.
         """
         self._resumed_at = now
-        self._keep_members_after_pause_until = (
-            now + self._configuration.link_probation_ns_max + self._configuration.pause_window_ns
-        )
+        self._keep_members_after_pause_until = now + self._configuration.pause_window_ns
         if gap_ns > self._configuration.token_ns:
             self._own_proposal = None
             self._unconfirmed_install = None

@@ -28,7 +28,14 @@ from quorate.core.manager import Manager
 # The tags of classes, events and methods that no longer exist. A replay skips a retired event. A value of a retired
 # class is left out of the list, set, dict, attribute or field that held it. If a tuple held it, or a struct field
 # without a default, the whole tuple or struct is left out too.
-RETIRED_TAGS: set[str] = {"executor.log", "had-quorum", "power-inquiry", "self-fence"}
+RETIRED_TAGS: set[str] = {
+    "executor.log",
+    "had-quorum",
+    "power-inquiry",
+    "self-fence",
+    "split-risk",
+    "split-risk-reporter",
+}
 
 # Attributes and fields that no longer exist, by the tag of their class. Their values are dropped.
 REMOVED_ATTRIBUTES: dict[str, tuple[str, ...]] = {
@@ -38,13 +45,13 @@ REMOVED_ATTRIBUTES: dict[str, tuple[str, ...]] = {
     "boot-facts": ("keepless_since", "quorum"),
     "departure": ("_expects_first_view", "_leave_deadline"),
     "disk-writes": ("_overdue_key",),
+    "engine-status": ("has_split_risk",),
     "fence-execution": ("_effects",),
     "fence-job": ("looks", "probes_again_at"),
     "fencer": ("_effects", "_measurements", "_metadata_asked", "_metadata_requested", "_races"),
     "power-evidence": ("_effects", "_inquiries"),
     "promise-records": ("_leaving_members",),
     "situation": ("unrivalled",),
-    "split-risk-reporter": ("_fencer",),
     "transition": ("_load", "_node_limit"),
 }
 

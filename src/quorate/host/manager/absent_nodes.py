@@ -45,7 +45,6 @@ _IGNORED_DIAGNOSIS_CODES = (  # diagnoses that are not a sign of life from a pee
     "small-mtu",
     group.MTU_RESTORED,
     group.OUTSIDER_NOTIFIED,
-    "proving",
     "paused",
     "replay",
     "duplicate-id",

@@ -170,7 +170,6 @@ ENGINE = Listener(
         "EngineStatusRequest": Rule("see the state of the links", _ROOT),
         "ReconfigureRequest": Rule("change the nodes and links", _ROOT),
         "PeerOffRequest": Rule("report a silent node as off", _ROOT),
-        "SplitRiskRequest": Rule("report a risk of split brain", _ROOT),
         "KeyStatusRequest": Rule("see which keys the nodes use", _ROOT),
         "ReloadKeysRequest": Rule("read the key file again", _ROOT),
     },

@@ -18,7 +18,6 @@ membership. The contract, tested by one suite for all engines:
 * Each `ReconfigureRequest` ends in a `ReconfigureReply`, unless a newer one supersedes it. It does not end a view by
   itself: only nodes that are added or removed change the view, as if they joined or left. Nodes may be reconfigured at
   different times and in any order.
-* A `SplitRiskRequest` may be sent only to an engine whose `EngineStatus.has_split_risk` is not None. It has no reply.
 * A `PeerOffRequest` may be sent only for one of `EngineStatus.silent_peers`. It has no reply.
 """
 
@@ -144,8 +143,6 @@ class EngineStatus(msgspec.Struct, frozen=True, kw_only=True, tag="status"):
     # The version number of the cluster settings that the engine uses. It is -1 for an old engine that does not support
     # `ReconfigureRequest`.
     epoch: int = -1
-    # What the last `SplitRiskRequest` said. It is None for Corosync and for an old engine, which need no such request.
-    has_split_risk: bool | None = None
     # The nodes that a `PeerOffRequest` can remove early. The engine sends its status unasked when they change.
     silent_peers: tuple[SilentPeer, ...] = ()
 
@@ -250,16 +247,6 @@ class ReconfigureRequest(msgspec.Struct, frozen=True, kw_only=True, tag="reconfi
     settings: AgreedSettings = msgspec.field(name="agreed")
 
 
-class SplitRiskRequest(msgspec.Struct, frozen=True, kw_only=True, tag="split-risk"):
-    """Says whether this node may be running the same services as a node that is absent.
-
-    Two nodes that both say so need only the shortest link probation to meet again. The engine forgets the risk when the
-    manager is gone.
-    """
-
-    has_split_risk: bool
-
-
 class PeerOffRequest(msgspec.Struct, frozen=True, kw_only=True, tag="peer-off"):
     """Says that a fence device reports a silent peer as off, so that the engine need not wait for the token.
 
@@ -270,9 +257,7 @@ class PeerOffRequest(msgspec.Struct, frozen=True, kw_only=True, tag="peer-off"):
     heard_at: int
 
 
-EngineRequest = Union[
-    JoinRequest, LeaveRequest, SubmitRequest, EngineStatusRequest, ReconfigureRequest, SplitRiskRequest, PeerOffRequest
-]
+EngineRequest = Union[JoinRequest, LeaveRequest, SubmitRequest, EngineStatusRequest, ReconfigureRequest, PeerOffRequest]
 
 _encoder = msgspec.msgpack.Encoder()
 _event_decoder: msgspec.msgpack.Decoder[EngineEvent] = msgspec.msgpack.Decoder(EngineEvent)

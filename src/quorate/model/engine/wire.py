@@ -183,8 +183,9 @@ FLAG_FROZEN: Final = 8  # The sender is taking part in a round.
 NODE_FLAGS_MASK: Final = 15  # The mask of the flags above. The next four bits describe the link.
 METHOD_SHIFT: Final = 4  # Three bits: 0 if unspecified, else the position in `LINK_METHODS`, counted from 1.
 FLAG_LARGE_LOST: Final = 128  # The sender does not receive the large heartbeats of some peer on this link.
-# The sender may be running the same services as a node that is absent. Earlier releases ignore this bit.
-FLAG_SPLIT_RISK: Final = 256
+# This is always set. Up to 0.3.0, a node doubles a link's probation with each loss, unless it fears a split brain and
+# its peer sets this flag.
+FLAG_SHORT_PROBATION: Final = 256
 # The sender asks for heartbeats that are overdue, so its peers may send fewer (core/membership/pacing.py). A release
 # without it ignores the next four flags, and takes a request for a repeated heartbeat.
 FLAG_SENDS_REQUESTS: Final = 512

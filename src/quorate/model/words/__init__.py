@@ -57,6 +57,7 @@ RETIRED_CODES = (
     "harmless.no-lifetime",
     "reports.address-restored",
     "reports.addresses-may-expire",
+    "reports.wire-proving",
     "unknown.change-by-force",
     "warnings.unplaced-action",
 )

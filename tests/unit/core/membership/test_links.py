@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.campaigns.group.cluster import engine_configuration
-from quorate.core.membership.links import PROBATION_BEATS, FailureDetector
+from quorate.core.membership.links import CAUSE_UNRESPONSIVE, PROBATION_BEATS, FailureDetector
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
 
 PEER = NodeId(2)
@@ -78,21 +78,19 @@ def test_a_link_silent_for_some_beats_goes_behind_a_slow_one() -> None:
     assert subject.send_links(PEER) == ("serial0",) and subject.is_slow(PEER)
 
 
-def test_a_lost_link_is_on_probation_for_a_token_timeout_which_doubles_when_it_flaps() -> None:
+def test_a_lost_link_is_on_probation_for_one_pace_however_often_it_flaps() -> None:
     subject = detector()
     link = subject.peers[PEER].links["lan"]
     now = beat(subject, 0, 3)
-    for expected in (1, 2, 4, 8, 16, 32, 32):
+    for _ in range(7):
         now += 2 * SECOND
         subject.check_timeouts(now)
         assert not link.up
-        assert subject.probation_ns(link) == expected * SECOND
         beats = 0
         while not link.up:
-            assert subject.remaining_probation_ns(link, now) == (expected * SECOND - beats * BEAT if beats >= 3 else 0)
             now = beat(subject, now, 1)
             beats += 1
-        assert beats == expected * 10 + 1 and subject.remaining_probation_ns(link, now) == 0
+        assert beats == 11
 
 
 def test_a_gap_restarts_the_probation() -> None:
@@ -106,14 +104,14 @@ def test_a_gap_restarts_the_probation() -> None:
     assert subject.hears(PEER)
 
 
-def test_a_link_that_was_up_for_long_is_not_flapping() -> None:
+def test_a_peer_that_takes_no_messages_is_barred_for_four_tokens() -> None:
     subject = detector()
-    link = subject.peers[PEER].links["lan"]
-    now = beat(subject, 0, 3) + 2 * SECOND
-    subject.check_timeouts(now)
-    now = beat(subject, now, 700)
-    subject.check_timeouts(now + 2 * SECOND)
-    assert not link.up and subject.probation_ns(link) == SECOND
+    now = beat(subject, 0, 3)
+    subject.declare_peer_lost(PEER, CAUSE_UNRESPONSIVE, now)
+    now = beat(subject, now, 40)
+    assert not subject.hears(PEER)
+    beat(subject, now, 1)
+    assert subject.hears(PEER)
 
 
 def test_a_new_run_means_that_the_peer_restarted() -> None:
@@ -138,25 +136,6 @@ def test_a_peer_that_restarts_repeatedly_is_believed_at_once_each_time() -> None
             assert not subject.hears(PEER)
         now = beat(subject, now, PROBATION_BEATS, run=run)
         assert subject.hears(PEER)
-    assert [link.flaps for link in subject.peers[PEER].links.values()] == [0, 0]
-
-
-def test_the_same_run_heard_again_shows_that_the_link_lost_it() -> None:
-    """A restart in between brings the link up at once, but does not reset its flap count."""
-    subject = detector()
-    link = subject.peers[PEER].links["lan"]
-    now = beat(subject, 0, 3)
-    for _ in range(2):
-        now += 2 * SECOND
-        subject.check_timeouts(now)
-        while not link.up:
-            now = beat(subject, now, 1)
-    assert link.flaps == 2
-    now = beat(subject, now, PROBATION_BEATS, run=8)
-    assert link.up and link.flaps == 2
-    now += 2 * SECOND
-    subject.check_timeouts(now)
-    assert subject.probation_ns(link) == 4 * SECOND
 
 
 def test_after_a_goodbye_the_run_is_ignored() -> None:

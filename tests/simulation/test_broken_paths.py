@@ -1,0 +1,69 @@
+"""Test whole nodes with the default token timeout on networks that fail only in part."""
+
+from pathlib import Path
+
+from quorate.model.settings import Settings
+from quorate.simulation.cluster import SimulatedCluster
+from quorate.simulation.engines.heartbeat import HeartbeatEngines
+from quorate.simulation.world import World
+from tests.build import cib_xml, device
+from tests.simulation.fence_races import LONG_TOKEN_MS
+from tests.simulation.patient_cluster import SERVICE, PatientCluster
+from tests.unit.tools.served_cluster import format_settings
+
+
+class TwoLinkCluster(PatientCluster):
+    """The nodes have the links net0 and net1, and a fenced node reboots."""
+
+    def __init__(self, size, active="n1"):
+        names = tuple(f"n{number}" for number in range(1, size + 1))
+        addresses = ", ".join(f'{name} = "127.0.1.{name[1:]}"' for name in names)
+        text = format_settings(Path("/unused"), names, token_ms=LONG_TOKEN_MS)
+        text += f'[[links]]\nname = "net1"\nkind = "udp"\naddresses = {{ {addresses} }}\n'
+        configuration = cib_xml(
+            SERVICE + device("bmc", "fence_test", pcmk_host_list=" ".join(names)),
+            f'<rsc_location id="home" rsc="web" node="{active}" score="50"/>',
+            options={"stonith-enabled": "true"},
+        )
+        self.cluster = SimulatedCluster.from_settings(
+            World(1), Settings.parse(text, "quorate.toml"), configuration.encode(), HeartbeatEngines
+        )
+        self.nodes, self.network, self.harm = self.cluster.nodes, self.cluster.network, []
+        for node in self.nodes.values():
+            node.boot()
+        self.wait(10)
+        assert self.cluster.owners("web") == [active]
+        self.cluster.observers[:] = [self]
+
+    @property
+    def fenced(self):
+        return [node for node, harm in self.harm if harm == "is fenced"]
+
+    def cut(self, node, peers, link=None):
+        for peer in peers:
+            self.network.cut(node, peer, link)
+            self.network.cut(peer, node, link)
+
+    def flap(self, node, peers, link=None, *, down_s):
+        """Let the paths fail five times, with longer and longer breaks. They have just returned at the end."""
+        for up_s in (2, 3, 5, 9, 0):
+            self.cut(node, peers, link)
+            self.wait(down_s)
+            self.network.heal()
+            self.wait(up_s)
+
+
+def test_a_link_that_has_flapped_keeps_its_node_when_the_other_link_fails():
+    site = TwoLinkCluster(3)
+    site.flap(1, (2, 3), "net0", down_s=7)
+    site.wait(2)
+    site.cut(1, (2, 3), "net1")
+    site.wait(10)
+    assert site.harm == []
+
+
+def test_a_path_that_keeps_breaking_for_less_than_the_token_costs_nothing():
+    site = TwoLinkCluster(3)
+    site.flap(1, (3,), down_s=5)
+    site.wait(5)
+    assert site.harm == []
