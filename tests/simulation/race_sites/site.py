@@ -154,7 +154,6 @@ class Site(Observer):
                 self.world.after(SECOND, report_error)
 
         report_error()
-        node.receive(events.CarrierChanged(link=CABLE, has_carrier=has_carrier))
 
     def confirm_off(self, target):
         node = self.nodes[peer_of(target)]

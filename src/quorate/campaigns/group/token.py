@@ -8,8 +8,7 @@ Two things are checked:
   times the longest silence so far.
 - A node that crashes in a calm cluster is declared lost within the shortest token timeout.
 
-In a two-node cluster the second link is a direct cable without a switch. It loses its carrier when it is unplugged, and
-when a node loses power.
+In a two-node cluster the second link is a direct cable, which is sometimes unplugged.
 """
 
 from __future__ import annotations
@@ -19,7 +18,6 @@ from collections.abc import Callable
 
 import msgspec
 
-from quorate.core.messaging.interface import CarrierChanged
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.world import Violation
@@ -118,11 +116,9 @@ class _SilenceInjector:
         cluster = self._cluster
         for sender, receiver in ((1, 2), (2, 1)):
             cluster.network.cut(sender, receiver, DIRECT_CABLE_LINK)
-        report_carrier(cluster, False)
         cluster.run(seconds)
         for sender, receiver in ((1, 2), (2, 1)):
             cluster.network.restore(sender, receiver, DIRECT_CABLE_LINK)
-        report_carrier(cluster, True)
 
     def _freeze_host(self, length_ns: int) -> None:
         """Freeze the host on which all nodes run."""
@@ -141,12 +137,6 @@ class _SilenceInjector:
 
 def has_cable(cluster: GroupCluster) -> bool:
     return len(cluster.nodes) == 2 and DIRECT_CABLE_LINK in cluster.network.links
-
-
-def report_carrier(cluster: GroupCluster, has_carrier: bool) -> None:
-    for node in cluster.nodes.values():
-        if node.is_up:
-            node.handle(CarrierChanged(link=DIRECT_CABLE_LINK, has_carrier=has_carrier))
 
 
 def run_adaptive_token_seed(seed: int) -> AdaptiveTokenResult:
@@ -177,8 +167,6 @@ def _simulate(cluster: GroupCluster, result: AdaptiveTokenResult, shortest_ms: i
         injector.inject()
     checker.crashed_node, checker.crashed_at = rng.choice(tuple(cluster.nodes)), cluster.world.now
     cluster.crash(checker.crashed_node)
-    if has_cable(cluster):
-        report_carrier(cluster, False)
     limit_ms = 1.3 * (TOKEN_MS if result.fault_count else shortest_ms)
     cluster.run(limit_ms / 1000)
     if not checker.detected_at:

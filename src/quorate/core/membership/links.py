@@ -17,10 +17,6 @@ packet, the token is the failure detection timeout, and a run is one incarnation
 * If `token_min_ms` is set, the timeout adapts: each link learns how long a timeout it needs (steadiness.py), and the
   nodes announce these timeouts in their beats. A peer is lost when all its links have been silent for the longest
   announced timeout, so all nodes lose it at the same moment. Silence from before the end of a local stall is ignored.
-* In a two-node cluster, a link may be a direct cable, which loses its carrier when the peer loses power. Such a link
-  counts as silent once it has had no carrier for `NO_CARRIER_BEATS`. Half of the adaptive timeout is then enough on the
-  other links. This shortcut is not used while the adaptive timeout equals the token, so that a flapping carrier does
-  not cause a healthy peer to be lost each time.
 * A link may pass packets in one direction only. Packets for a peer are sent on links where the *peer* hears this node.
   A peer that is heard but receives no messages is treated as lost, and is not readmitted for `BARRED_TOKENS`.
 """
@@ -39,7 +35,6 @@ from .steadiness import CALM_AFTER_INSTABILITY_NS, CALM_NS, AdaptiveTimeout
 PROBATION_BEATS = 3
 SUSPECT_BEATS = 3  # a link that is silent for this many heartbeat intervals is suspect
 BARRED_TOKENS = 4  # twice as long as a peer that receives no messages holds up the others each time it is readmitted
-NO_CARRIER_BEATS = 2
 CAUSE_REMOVED = "not in the settings any more"
 CAUSE_UNRESPONSIVE = "heard, but messages do not get through"
 CAUSE_RENAMED = "it has another name"
@@ -121,7 +116,6 @@ class FailureDetector:
         self.version = 0
         self.check_timeouts_after = 0  # no timeout is checked before this time
         self.awake_since = 0  # when this node's last stall ended
-        self._no_carrier_since: dict[str, int] = {}  # links whose local NIC has no carrier
         self.apply_configuration(configuration)
 
     def apply_configuration(self, configuration: EngineConfiguration) -> list[LinkChange]:
@@ -244,10 +238,7 @@ class FailureDetector:
                 if link.up and now - link.heard_at >= self._configuration.token_ns:
                     changes.append(self._take_down(peer, link, "no heartbeat within the token time-out", now))
             if self._is_silent(peer, timeout_ns, now):
-                silence = min(
-                    timeout_ns, now - max(link.heard_at for link in peer.links.values())
-                )  # shorter than `timeout_ns` if a cable has no carrier
-                cause = f"silent for {silence // MILLISECOND} ms, as are all links to the peer"
+                cause = f"silent for {timeout_ns // MILLISECOND} ms, as are all links to the peer"
                 changes += [self._take_down(peer, link, cause, now) for link in peer.links.values() if link.up]
             self._update_heard_peers(peer)
             if peer.token_ms and not peer.is_heard and not self._was_heard_lately(peer, now):
@@ -298,30 +289,8 @@ class FailureDetector:
 
     def _silence_deadline(self, peer: Peer, timeout_ns: int) -> int | None:
         """Return the time at which the peer is lost if nothing more is heard, or None if it is not heard at all."""
-        up_links = [link for link in peer.links.values() if link.up]
-        carrier_deadlines = [
-            self._carrier_deadline(link) if timeout_ns < self._configuration.token_ns else None for link in up_links
-        ]
-        without_carrier = [at for at in carrier_deadlines if at is not None]
-        last_heard = [link.heard_at for link, at in zip(up_links, carrier_deadlines, strict=True) if at is None]
-        if not last_heard:
-            return max(without_carrier, default=None)
-        if without_carrier:
-            return max(*without_carrier, max(self.awake_since, *last_heard) + timeout_ns // 2)
-        return max(self.awake_since, *last_heard) + timeout_ns
-
-    def _carrier_deadline(self, link: PeerLink) -> int | None:
-        """Return the time from which the link's missing carrier counts as silence, or None."""
-        since = self._no_carrier_since.get(link.link.name)
-        if since is None or len(self.peers) > 1 or link.heard_at > since:
-            return None
-        return since + NO_CARRIER_BEATS * self._configuration.heartbeat_interval_ns
-
-    def on_carrier_changed(self, link_name: str, has_carrier: bool, now: int) -> None:
-        if has_carrier:
-            self._no_carrier_since.pop(link_name, None)
-        else:
-            self._no_carrier_since.setdefault(link_name, now)
+        last_heard = [link.heard_at for link in peer.links.values() if link.up]
+        return max(self.awake_since, *last_heard) + timeout_ns if last_heard else None
 
     def _was_heard_lately(self, peer: Peer, now: int) -> bool:
         return any(now - link.heard_at < self._configuration.token_ns for link in peer.links.values())

@@ -42,7 +42,6 @@ from quorate.core.messaging import mtu_probes
 from quorate.core.messaging.changeover import Changeover
 from quorate.core.messaging.diagnoses import FIELD_CHARACTERS_MAX, NetworkDiagnoses
 from quorate.core.messaging.interface import (
-    CarrierChanged,
     Effect,
     Event,
     LinkSendFailed,
@@ -223,9 +222,6 @@ class HeartbeatEngine:
             case LinkSendFailed(link=link, cause=cause):
                 self._send_faults += 1
                 self._diagnoses.report_throttled("send-error", None, link, {"cause": cause}, now)
-            case CarrierChanged(link=link, has_carrier=has_carrier):
-                self.detector.on_carrier_changed(link, has_carrier, now)
-                self._prepare_for_timeout(now)
             case PacketRefused():
                 self._diagnoses.on_packet_refused(event, now)
             case Started():

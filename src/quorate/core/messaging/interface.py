@@ -69,13 +69,6 @@ class LinkSendFailed(msgspec.Struct, frozen=True, kw_only=True):
     cause: str
 
 
-class CarrierChanged(msgspec.Struct, frozen=True, kw_only=True):
-    """The local NIC of a link has lost or regained its carrier. A `LinkSendFailed` with a readable cause precedes a loss."""
-
-    link: str
-    has_carrier: bool
-
-
 class PacketRefused(msgspec.Struct, frozen=True, kw_only=True):
     """The driver has refused a packet (bad seal, replay, foreign cluster, ...). The engine reports it as a
     rate-limited `Diagnosis`.
@@ -104,7 +97,6 @@ Event = Union[
     ManagerGone,
     ManagerRevived,
     LinkSendFailed,
-    CarrierChanged,
     PacketRefused,
     StopRequested,
 ]

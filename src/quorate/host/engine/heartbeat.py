@@ -59,7 +59,6 @@ from . import parts
 from . import process as engine_process
 from .adapters import Link, LinkError
 from .adapters.udp import UdpLink
-from .carrier import drain_netlink_monitor, open_netlink_monitor
 from .counter_file import ViewCounterFile
 from .link_set import LinkSet, make_links, open_links
 from .local_socket import LocalSocket, open_socket
@@ -79,7 +78,6 @@ _RENEWALS_INTERVAL_NS = 150 * MILLISECOND
 # The local socket's deadlines are checked this much early if the loop is awake anyway, which saves a wake-up.
 _DEADLINE_CHECK_EARLY_NS = 100 * MILLISECOND
 _EVENT_ROUNDS_MAX = 100  # events that remain after this many rounds wait for the next loop iteration
-_POLL_AFTER_CHANGE_NS = 2 * SECOND  # the NICs are polled for this long after an interface has changed
 _NONCE_BITS = 63
 _PROBLEM_KINDS_MAX = 256
 # The manager logs the reports with these codes itself. While it is connected, they are logged here at debug level.
@@ -147,10 +145,6 @@ class EngineProcess:
         self._iteration_ended_at = 0
         self._poll_timeout_ns = 0
         self._signal_socket: socket.socket | None = None
-        self._interfaces_changed_at = 0
-        self._netlink = open_netlink_monitor()  # becomes readable when an interface or address changes
-        if self._netlink is not None:
-            self._poll.register(self._netlink.fileno(), select.EPOLLIN)
 
     def watch_signals(self, wakeup_socket: socket.socket) -> None:
         """Watch the signal wake-up socket, so that a signal interrupts the wait in `run_once` (see
@@ -194,12 +188,6 @@ class EngineProcess:
             self._local_socket.on_ready(descriptor, now)
         elif self._signal_socket is not None and descriptor == self._signal_socket.fileno():
             frames.read_available(self._signal_socket)
-        elif self._netlink is not None and descriptor == self._netlink.fileno():
-            drain_netlink_monitor(self._netlink)
-            self._interfaces_changed_at = now
-            # with a short token timeout, a node may be declared lost before the next regular poll
-            if self._config.token_min_ms:
-                self._links.carrier_monitor.changed(now)
 
     def stop(self, cause: str) -> None:
         """Notify the peers that this engine is leaving. `run_once` must not be called afterwards."""
@@ -210,8 +198,6 @@ class EngineProcess:
     def close(self) -> None:
         self._links.close()
         self._local_socket.close()
-        if self._netlink is not None:
-            self._netlink.close()
         self._poll.close()
 
     def _drain_link(self, link: Link, now: int) -> None:
@@ -621,23 +607,11 @@ class EngineProcess:
         if self._links.next_reopen_at is not None:
             self._reopen_links(now)
         self._assembler.expire(now)
-        self._check_carriers(now)
+        for link, cause in self._links.carrier_monitor.faults(now):
+            self._enqueue(interface.LinkSendFailed(link=link, cause=cause))
         if self._key_rotation.is_in_progress and now >= self._keys_check_at:
             self._advance_key_rotation(now)
         self._process_events(now)
-
-    def _check_carriers(self, now: int) -> None:
-        """Poll the NICs, unless all links work and the kernel has reported no change of an interface lately."""
-        if (
-            self._state_machine.pacing.is_calm
-            and self._netlink is not None
-            and now - self._interfaces_changed_at > _POLL_AFTER_CHANGE_NS
-        ):
-            return
-        for link, cause in self._links.carrier_monitor.faults(now):
-            self._enqueue(interface.LinkSendFailed(link=link, cause=cause))
-        for link, has_carrier in self._links.carrier_monitor.poll_changes():
-            self._enqueue(interface.CarrierChanged(link=link, has_carrier=has_carrier))
 
     def _flush(self, now: int) -> None:
         """Write pending data: to slow links as much as their pacing allows, and to the manager as much as it accepts."""

@@ -54,33 +54,13 @@ def test_a_failed_probe_is_not_a_fault(monkeypatch: pytest.MonkeyPatch) -> None:
     assert Carriers([Net0()]).faults(0) == ()
 
 
-def test_a_lost_carrier_is_reported_once_and_checked_when_an_interface_changes(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    plugged = True
-    monkeypatch.setattr(carrier, "card_of", lambda own: "eth7")
-    monkeypatch.setattr(
-        carrier, "state_of", lambda name: InterfaceState(name=name, mac=b"", is_up=True, has_carrier=plugged)
-    )
-    carriers = Carriers([Net0()])
-    carriers.faults(0)
-    assert carriers.poll_changes() == [("net0", True)]
-    plugged = False
-    assert carriers.faults(POLL_NS // 2) == ()
-    carriers.changed(POLL_NS // 2)
-    assert len(carriers.faults(POLL_NS // 2)) == 1
-    assert carriers.poll_changes() == [("net0", False)]
-    carriers.faults(2 * POLL_NS)
-    assert carriers.poll_changes() == []
-
-
 @pytest.mark.namespaces
 def test_the_kernel_reports_carrier_loss_on_a_direct_cable() -> None:
     """The test uses a veth pair in its own network namespace, and takes the other end down."""
     program = (
         "import select, subprocess, time\n"
         "from quorate.host.clock import now\n"
-        "from quorate.host.engine.carrier import Carriers, open_netlink_monitor, drain_netlink_monitor\n"
+        "from quorate.host.engine.carrier import Carriers, open_netlink_monitor\n"
         "class Cable:\n"
         "    name = 'cable'\n"
         "    def own_address(self): return '10.9.0.1'\n"
@@ -90,12 +70,13 @@ def test_the_kernel_reports_carrier_loss_on_a_direct_cable() -> None:
         "ip('link', 'set', 'here', 'up'); ip('link', 'set', 'there', 'up')\n"
         "time.sleep(1.2)\n"
         "news, carriers = open_netlink_monitor(), Carriers([Cable()])\n"
-        "found = carriers.faults(now()); print(carriers.poll_changes())\n"
+        "found = carriers.faults(now()); print(found)\n"
+        "deadline = time.monotonic() + 20\n"
         "ip('link', 'set', 'there', 'down')\n"
-        "while not found:\n"
+        "while not found and time.monotonic() < deadline:\n"
         "    assert select.select([news], [], [], 20)[0], 'the kernel says nothing'\n"
         "    time.sleep(0.02)\n"
-        "    drain_netlink_monitor(news); carriers.changed(now()); found = carriers.faults(now())\n"
+        "    found = carriers.faults(now())\n"
         "print(found)\n"
     )
     done = subprocess.run(
@@ -103,6 +84,6 @@ def test_the_kernel_reports_carrier_loss_on_a_direct_cable() -> None:
     )
     assert done.returncode == 0, done.stderr
     assert done.stdout.splitlines() == [
-        "[('cable', True)]",
+        "()",
         "(('cable', 'here has no carrier; is its cable plugged in?'),)",
     ]

@@ -59,7 +59,6 @@ class LinkMonitor:
             ):
                 self._fault_reported_at[link] = now
                 diagnoses.append(group.Diagnosis(code="send-error", peer=None, link=link, fields={"cause": cause}))
-        self._carrier_monitor.poll_changes()  # drain the queue of carrier changes, which is not needed with Corosync
         return diagnoses
 
     def poll(self) -> list[group.LinkChanged]:
