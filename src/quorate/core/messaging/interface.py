@@ -6,7 +6,6 @@ engine returns *effects*, such as "send this packet", which the driver executes 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
 from enum import IntEnum
 from typing import Union
 
@@ -138,37 +137,4 @@ class StoreViewCounter(msgspec.Struct, frozen=True):
     value: int
 
 
-# The effects that send no packet.
-LocalEffect = Union[SetTimer, CancelTimer, ToManager, StoreViewCounter, EngineReport]
-Effect = Union[SendPacket, LocalEffect]
-
-
-def batch_effects(effects: Iterable[Effect]) -> Iterator[list[SendPacket] | LocalEffect]:
-    """Yield the effects in order, grouping consecutive packets for the same link and peers into lists that can be sent
-    together.
-    """
-    batch: list[SendPacket] = []
-    for effect in effects:
-        if batch and not (isinstance(effect, SendPacket) and _can_batch(batch[0], effect)):
-            yield batch
-            batch = []
-        if isinstance(effect, SendPacket):
-            batch.append(effect)
-        else:
-            yield effect
-    if batch:
-        yield batch
-
-
-def _can_batch(first: SendPacket, second: SendPacket) -> bool:
-    if isinstance(first.packet, wire.MtuProbe):
-        # A virtual interface does not enforce its MTU on a batch, so an oversized probe would wrongly get through.
-        return False
-    is_same_route = (first.link, first.peers, first.priority, first.datagram_bytes) == (
-        second.link,
-        second.peers,
-        second.priority,
-        second.datagram_bytes,
-    )
-    # The types must match too, because a multicast or broadcast link sends some types to all its nodes.
-    return is_same_route and type(first.packet) is type(second.packet)
+Effect = Union[SendPacket, SetTimer, CancelTimer, ToManager, StoreViewCounter, EngineReport]

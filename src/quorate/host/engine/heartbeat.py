@@ -360,7 +360,7 @@ class EngineProcess:
         control = interface.Priority.CONTROL
         for answer in outcome.answers:
             self._send(
-                [interface.SendPacket(link.name, (sender,), answer, control, header.version)], now, header.key_epoch
+                interface.SendPacket(link.name, (sender,), answer, control, header.version), now, header.key_epoch
             )
         if outcome.should_deliver:
             self._enqueue(
@@ -388,35 +388,31 @@ class EngineProcess:
             interface.PacketRefused(code=code, peer=peer, link=link.name, fields=tuple(sorted(fields.items())))
         )
 
-    def _send(self, batch: list[interface.SendPacket], now: int, key_epoch: int = 0) -> None:
-        """Send a batch of packets through the link's adapter. While the link is being reconfigured, also send through
+    def _send(self, effect: interface.SendPacket, now: int, key_epoch: int = 0) -> None:
+        """Send a packet through the link's adapter. While the link is being reconfigured, also send through
         the previous adapter.
         """
-        first_packet = batch[0]
-        link_config = self._link_configs.get(first_packet.link)
+        link_config = self._link_configs.get(effect.link)
         if link_config is None:
             return  # the link was removed in the meantime
         if fault := self._links.open_error(link_config.number):
             self._report_not_open(link_config, fault)
             return
-        peers = link_config.recipients(first_packet.peers, first_packet.packet)
-        bodies = [(wire.encode(item.packet), item.version) for item in batch]
+        peers = link_config.recipients(effect.peers, effect.packet)
+        body = wire.encode(effect.packet)
+        may_fragment = effect.version >= wire.LARGE_BLOCKS_MIN_VERSION and not link_config.is_slow
         adapters = self._links.adapters_for(link_config.number)
         causes = []
         for link in adapters:
-            datagrams: list[bytes] = []
-            for body, version in bodies:
-                sealed = self._cipher.seal(link_config.number, body, version, key_epoch)
-                may_fragment = version >= wire.LARGE_BLOCKS_MIN_VERSION and not link_config.is_slow
-                datagram_bytes = first_packet.datagram_bytes or (link_config.mtu_bytes if may_fragment else len(sealed))
-                datagrams += parts.split_packet(sealed, datagram_bytes)
-            cause = link.send(peers, datagrams, int(first_packet.priority))
+            sealed = self._cipher.seal(link_config.number, body, effect.version, key_epoch)
+            datagram_bytes = effect.datagram_bytes or (link_config.mtu_bytes if may_fragment else len(sealed))
+            cause = link.send(peers, parts.split_packet(sealed, datagram_bytes), int(effect.priority))
             if cause is not None and link.kind == "serial":
                 self._on_link_failed(link, cause, now)
             elif cause is not None:
                 causes.append(cause)
         if causes and len(causes) == len(adapters):
-            self._enqueue(interface.LinkSendFailed(link=first_packet.link, cause=causes[0]))
+            self._enqueue(interface.LinkSendFailed(link=effect.link, cause=causes[0]))
 
     def _report_not_open(self, link_config: configuration.LinkConfiguration, fault: str) -> None:
         """Report a link that cannot be opened. The fencing logic must also learn that this node cannot send on it."""
@@ -576,7 +572,7 @@ class EngineProcess:
             for name, link in self._link_configs.items():
                 peers = tuple(peer for peer, _ in link.peers)
                 send_effect = interface.SendPacket(name, peers, probe, interface.Priority.CONTROL, wire.VERSION_OLDEST)
-                self._send([send_effect], now, self._key_rotation.newest_epoch)
+                self._send(send_effect, now, self._key_rotation.newest_epoch)
 
     def _next_timeout(self) -> float:
         now = clock.now()
@@ -639,7 +635,7 @@ class EngineProcess:
             if self._state_machine.configuration is not self._config:
                 self._on_configuration_changed(now)
             self._publish_renewals(now)
-            for effect in interface.batch_effects(effects):
+            for effect in effects:
                 self._perform(effect, now)
 
     def _publish_renewals(self, now: int) -> None:
@@ -655,8 +651,8 @@ class EngineProcess:
             self._renewals_published_at, self._renewals_published_view = now, renewals.view
             self._renewals_writer.write(renewals.snapshot())
 
-    def _perform(self, effect: list[interface.SendPacket] | interface.LocalEffect, now: int) -> None:
-        if isinstance(effect, list):
+    def _perform(self, effect: interface.Effect, now: int) -> None:
+        if isinstance(effect, interface.SendPacket):
             self._send(effect, now)
         elif isinstance(effect, interface.ToManager):
             if isinstance(effect.event, group.ReconfigureReply):

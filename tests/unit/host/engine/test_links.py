@@ -10,8 +10,6 @@ import termios
 from collections.abc import Iterator
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
 from quorate.host.engine.adapters import LinkError, udp
 from quorate.host.engine.adapters.serial import SerialLink
@@ -49,13 +47,10 @@ def test_one_datagram_goes_to_each_peer_with_its_source(nodes: list[UdpLink]) ->
     assert one.receive(10) == []
 
 
-@pytest.mark.parametrize("is_refused", [False, True], ids=["in one call", "where the way takes no runs"])
-def test_several_datagrams_arrive_as_they_are(
-    nodes: list[UdpLink], monkeypatch: pytest.MonkeyPatch, is_refused: bool
-) -> None:
-    if is_refused:
-        monkeypatch.setattr(udp, "send_run", lambda *_: False)
+def test_several_datagrams_arrive_as_they_are_where_nothing_splits_them(nodes: list[UdpLink]) -> None:
     one, two, three = nodes
+    udp_gro = 104  # With this option, the kernel leaves a packet whole that was sent with segmentation offload.
+    two._socket.setsockopt(socket.IPPROTO_UDP, udp_gro, 1)
     sizes = [1300] * 50 + [700, 1300, 1300, 20, 21, 1300]
     datagrams = [bytes([number]) * size for number, size in enumerate(sizes)]
     assert one.send((2, 3), datagrams, 2) is None and one.dropped == 0
@@ -83,14 +78,6 @@ def test_a_flood_from_other_ports_does_not_keep_the_nodes_out(
         wait_for(two)
         received += [data for data, _ in two.receive(30)]
     assert received == [b"flood"] * 10 + [b"hello"]
-
-
-@given(st.lists(st.binary(min_size=1, max_size=5), max_size=120).map(lambda few: [datagram * 400 for datagram in few]))
-def test_runs_hold_the_same_datagrams_in_order(datagrams: list[bytes]) -> None:
-    parts = udp.join_runs(datagrams)
-    assert all(len(data) <= 60_000 for data, _ in parts)
-    cut = [data[at : at + (size or len(data))] for data, size in parts for at in range(0, len(data), size or len(data))]
-    assert cut == datagrams
 
 
 def test_a_port_in_use_is_reported_with_address_and_remedy(nodes: list[UdpLink]) -> None:

@@ -152,8 +152,7 @@ class SharedLink(UdpLink):
         try:
             if self._needs_socket_setup:
                 self._configure_sockets()
-            for data, size in self._group_for_sending(datagrams):
-                self._send_part(self._socket, data, size, (self._target, self._port))
+            self._send_datagrams(self._socket, datagrams, (self._target, self._port))
             self._needs_socket_setup = False
         except OSError as error:
             self._needs_socket_setup = True

@@ -14,7 +14,6 @@ from __future__ import annotations
 import errno
 import os
 import socket
-import struct
 from collections.abc import Mapping, Sequence
 
 from quorate.host import clock
@@ -22,64 +21,6 @@ from quorate.host.sockets import listening
 from quorate.model.ids import SECOND
 
 from . import Link, LinkError
-
-# Segmentation offload: a "run" of datagrams to one destination is sent in one system call, and the kernel splits it
-# (`UDP_SEGMENT` in man 7 udp). All datagrams of a run have the same size, except that the last may be smaller. The
-# receiver sees individual datagrams. With 1,400-byte packets, one call per packet costs more than all the engine's
-# other work on them.
-
-
-_UDP_SEGMENT = 103  # linux/udp.h; the socket module does not define it
-_RUN_UNSUPPORTED_ERRNOS = (errno.EIO, errno.EINVAL, errno.EMSGSIZE, errno.EOPNOTSUPP)
-_RUN_DATAGRAMS_MAX = 40
-# the kernel treats a run as one packet, which is limited to 65,535 bytes including all headers
-_RUN_BYTES_MAX = 60_000
-
-
-def _supports_runs(sock: socket.socket) -> bool:
-    """Return whether the kernel supports UDP_SEGMENT. A kernel without it would send a run as one large datagram."""
-    try:
-        sock.getsockopt(socket.IPPROTO_UDP, _UDP_SEGMENT)
-    except OSError:
-        return False
-    return True
-
-
-def join_runs(datagrams: Sequence[bytes]) -> list[tuple[bytes, int]]:
-    """Group datagrams into runs, keeping their order. Return (run, datagram size) pairs, with size 0 for a single
-    datagram.
-    """
-    if len(datagrams) == 1:
-        return [(datagrams[0], 0)]
-    parts: list[tuple[bytes, int]] = []
-    start = 0
-    while start < len(datagrams):
-        size = len(datagrams[start])
-        end_max = start + max(1, min(_RUN_DATAGRAMS_MAX, _RUN_BYTES_MAX // max(1, size)))
-        end = start + 1
-        while end < min(end_max, len(datagrams)) and len(datagrams[end]) == size:
-            end += 1
-        if end < min(end_max, len(datagrams)) and 0 < len(datagrams[end]) < size:
-            end += 1
-        parts.append((b"".join(datagrams[start:end]), size) if end > start + 1 else (datagrams[start], 0))
-        start = end
-    return parts
-
-
-def send_run(sock: socket.socket, run: bytes, size: int, destination: tuple[str, int]) -> bool:
-    """Send a run of datagrams in one call. Return False if the route does not support runs, for example through a
-    tunnel.
-
-    Raises OSError for any other failure.
-    """
-    try:
-        sock.sendmsg((run,), ((socket.IPPROTO_UDP, _UDP_SEGMENT, struct.pack("=H", size)),), 0, destination)
-    except OSError as error:
-        if error.errno in _RUN_UNSUPPORTED_ERRNOS:
-            return False
-        raise
-    return True
-
 
 _RECEIVE_BUFFER = 4 * 1024 * 1024
 _SEND_BUFFER = 2 * 1024 * 1024
@@ -107,7 +48,6 @@ class UdpLink:
         self._destinations: dict[int, tuple[tuple[str, int], ...]] = {}
         self.settle()
         self._socket: socket.socket | None = None
-        self._sends_runs = False
         self._other_port_limiter = OtherPortLimiter(port)
         self.dropped = 0  # datagrams lost because the kernel's send buffer was full
 
@@ -129,7 +69,6 @@ class UdpLink:
             raise LinkError(self._format_open_error(error), error) from None
         enlarge(sock)
         mark_urgent(sock)
-        self._sends_runs = _supports_runs(sock)
         self._socket = sock
 
     def close(self) -> None:
@@ -195,13 +134,11 @@ class UdpLink:
         """
         if self._socket is None:
             return "the socket is closed"
-        parts = self._group_for_sending(datagrams)
         cause = None
         for peer in peers:
             for destination in self._destinations.get(peer, ()):
                 try:
-                    for data, size in parts:
-                        self._send_part(self._socket, data, size, destination)
+                    self._send_datagrams(self._socket, datagrams, destination)
                 except OSError as error:
                     cause = f"sending to {self.address_of(peer)} failed: {error.strerror}"
         return cause
@@ -216,23 +153,13 @@ class UdpLink:
             return False  # This is no fault of the link, which needs routes only to the peers.
         return True
 
-    def _group_for_sending(self, datagrams: Sequence[bytes]) -> list[tuple[bytes, int]]:
-        """Group the datagrams into the (data, size) pairs that `_send_part` sends in one call each."""
-        return join_runs(datagrams) if self._sends_runs else [(datagram, 0) for datagram in datagrams]
-
-    def _send_part(self, sock: socket.socket, data: bytes, size: int, destination: tuple[str, int]) -> None:
-        """Send one datagram or, if `size` is not 0, a run of datagrams of that size. Raises OSError if the kernel
-        refuses.
-        """
-        try:
-            if not size:
-                sock.sendto(data, destination)
-            elif not send_run(sock, data, size, destination):
-                self._sends_runs = False
-                for start in range(0, len(data), size):
-                    sock.sendto(data[start : start + size], destination)
-        except BlockingIOError:
-            self.dropped += -(-len(data) // size) if size else 1
+    def _send_datagrams(self, sock: socket.socket, datagrams: Sequence[bytes], destination: tuple[str, int]) -> None:
+        """Send each datagram by itself (decision 0020). Raises OSError if the kernel refuses."""
+        for datagram in datagrams:
+            try:
+                sock.sendto(datagram, destination)
+            except BlockingIOError:
+                self.dropped += 1
 
     def flush(self) -> str | None:
         return None
