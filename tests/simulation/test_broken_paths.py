@@ -39,10 +39,13 @@ class TwoLinkCluster(PatientCluster):
     def fenced(self):
         return [node for node, harm in self.harm if harm == "is fenced"]
 
+    def cut_one_way(self, sender, receiver, link=None):
+        self.network.cut(self.nodes[f"n{sender}"].id, self.nodes[f"n{receiver}"].id, link)
+
     def cut(self, node, peers, link=None):
         for peer in peers:
-            self.network.cut(node, peer, link)
-            self.network.cut(peer, node, link)
+            self.cut_one_way(node, peer, link)
+            self.cut_one_way(peer, node, link)
 
     def flap(self, node, peers, link=None, *, down_s):
         """Let the paths fail five times, with longer and longer breaks. They have just returned at the end."""
