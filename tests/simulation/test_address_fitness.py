@@ -182,13 +182,13 @@ def test_a_loss_that_the_heartbeats_share_and_sit_out_restarts_nothing(fields, n
     assert not cluster.actions
 
 
-@pytest.mark.parametrize("token_ms", [1000, 2000, 6500])
-def test_other_clusters_wait_one_second_for_the_carrier(token_ms):
+@pytest.mark.parametrize(("token_ms", "patience_s"), [(1000, 1), (2000, 2), (6500, 2.4)])
+def test_a_longer_token_never_shortens_the_wait_for_the_carrier(token_ms, patience_s):
     cluster = preferring_n1(token_ms=token_ms)
-    flap(cluster, "n1", count=1, seconds=0.95)
+    flap(cluster, "n1", count=1, seconds=patience_s - 0.05)
     assert not cluster.actions
-    inject(cluster, "nic-down", 3)
-    assert cluster.serving_node == "n2" and cluster.outage_ns <= 1.2 * SECOND
+    inject(cluster, "nic-down", 4)
+    assert cluster.serving_node == "n2" and cluster.outage_ns <= (patience_s + 0.2) * SECOND
 
 
 def test_settling_interrupts_no_restart_of_a_database_while_the_fencing_fails():

@@ -124,5 +124,6 @@ def _patience_ms(address: ConfiguredAddress, nodes: ClusterNodes, seen: Observat
     """Return how long the carrier may be missing before it counts as lost."""
     may_move_data = address.is_stock or not address.is_harmless
     is_unheard = seen.are_links_down and len(nodes.online) > 1  # The cluster could only act when the loss is over.
-    is_patient = nodes.token_ms == TOKEN_MS_VIRTUAL_IP and not address.is_imported
-    return nodes.token_ms if may_move_data or is_unheard or is_patient else pace_ms(nodes.token_ms)
+    if may_move_data or is_unheard:
+        return nodes.token_ms
+    return pace_ms(nodes.token_ms) if address.is_imported else min(nodes.token_ms, TOKEN_MS_VIRTUAL_IP)
