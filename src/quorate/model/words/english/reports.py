@@ -295,6 +295,10 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     ),
     "mtu-restored": ("Large packets pass again between this node and {peer} on link {link}",),
     "wire-not-open": ("This node runs without link {link}, and tries every second to open it: {cause}",),
+    "wire-proving": (  # a flapping link is on probation
+        "{peer} is reachable again on link {link}, which failed {times} times lately: it is used again when it has "
+        "been stable for another {seconds} s; check its cables and plugs",
+    ),
     "wire-version": (  # no common protocol version; {behind} is the node with the older release
         "{peer} speaks protocol version {theirs}, this node {ours}: they share none and cannot be in one group; upgrade "
         "{behind}, through a release that speaks both",
