@@ -285,19 +285,19 @@ def lose_carrier(pair, node):
 
 
 @pytest.mark.parametrize("engine", ["heartbeat", "corosync"])
-@pytest.mark.parametrize("is_reported_earlier", [False, True])
-def test_a_lost_carrier_leaves_the_standby_the_delay_that_the_status_has_announced(engine, is_reported_earlier):
+@pytest.mark.parametrize("has_failed_earlier", [False, True])
+def test_a_lost_carrier_leaves_the_standby_the_delay_that_the_status_has_announced(engine, has_failed_earlier):
     pair = patient_pair(2, engine=engine)
     pair.after(0.01, lambda: lose_carrier(pair, "n2"))
-    pair.wait(10 * is_reported_earlier)
+    pair.wait(10 * has_failed_earlier)
     announced_ms = status(pair.cluster).fence_race.second_after_ms
-    assert (announced_ms > 60_000) == is_reported_earlier
+    assert announced_ms < 21_000
     assert hang_active_node(pair) == pytest.approx((LONG_TOKEN_MS + announced_ms) / 1_000, abs=1)
 
 
 @pytest.mark.parametrize(
     ("carriers", "survivor"),
-    [((True, True), "n1"), ((False, False), "n1"), ((False, True), "n2"), ((None, None), "n2")],
+    [((True, True), "n1"), ((False, False), "n1"), ((False, True), "n2"), ((None, None), "n1")],
 )
 def test_the_nics_of_the_virtual_ips_decide_if_both_nodes_lose_a_carrier(carriers, survivor):
     pair = patient_pair()

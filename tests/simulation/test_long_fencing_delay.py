@@ -96,13 +96,15 @@ def test_no_shorter_delay_is_advised_for_a_device_that_was_slow(options):
     assert causes_of(finding) == {"observation"} and not finding.remedy_lines
 
 
-def test_a_reported_link_fault_is_to_be_repaired():
+def test_a_link_fault_that_an_earlier_release_has_reported_counts_until_the_upgrade():
     pair = Pair(level() | level("pdu"))
+    manager = pair.cluster.nodes["n1"].manager
+    set_private_attribute(manager.state.cib, "n2", FAULTY_LINKS_ATTRIBUTE, "net0")
     assert diagnose(pair, is_running=True) == []
-    set_private_attribute(pair.cluster.nodes["n1"].manager.state.cib, "n2", FAULTY_LINKS_ATTRIBUTE, "net0")
+    manager.fencer.load_tracker.has_plain_turns = False
     (finding,) = diagnose(pair, is_running=True)
     assert finding.problem.fields["wait_ms"] == announced_ms(pair)
-    assert causes_of(finding) == {"levels", "link"} and finding.remedy_lines == ("quorate links",)
+    assert causes_of(finding) == {"levels", "release"}
 
 
 def wait_message(cluster, node):

@@ -155,6 +155,10 @@ class Site(Observer):
 
         report_error()
 
+    def lose_clients(self, name):
+        node = self.nodes[name]
+        node.deliver(import_for(node, "core.events").ClientCarrierChanged(has_carrier=False))
+
     def confirm_off(self, target):
         node = self.nodes[peer_of(target)]
         protocol = import_for(node, "model.messages.protocol")

@@ -130,12 +130,13 @@ def brief_meeting(site, rng):
 
 
 def link_fault(site, rng):
-    """One or both nodes lose a carrier around a split, so a report or its withdrawal may reach only one of them."""
+    """One or both nodes lose a carrier around a split, on the NIC that also has the virtual IP."""
     names = rng.sample(NODES, rng.choice((1, 1, 2)))
     lead_s = rng.choice((0, rng.uniform(0, 0.003), rng.uniform(0, 0.3), rng.uniform(2, 8)))
     is_one_way, is_repaired = rng.random() < 0.25, rng.random() < 0.2
     for name in names:
         site.set_carrier(name, has_carrier=False)
+        site.lose_clients(name)
     site.wait(lead_s)
     if is_repaired:
         site.set_carrier(names[0], has_carrier=True)

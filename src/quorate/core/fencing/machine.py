@@ -40,7 +40,6 @@ from .last_owners import SharedLoadTracker
 from .metadata import MetadataLoads
 from .observations import times_to_store
 from .power_evidence import EvidenceContext, PowerEvidence
-from .race import TIMER as LINKS_TIMER
 from .race import LateFenceCommands, LinkFaultTracker
 from .race_times import RaceTimes
 from .request_delays import RequestDelays
@@ -87,7 +86,7 @@ class Fencer(ManagerPart):
         self._execution.set_token_timeout(token_ms)
         self._late_commands = LateFenceCommands(token_ms)
         # Send errors on this node's links, which lengthen its fencing delay.
-        self._link_faults = LinkFaultTracker(node, token_ms, self.load_tracker)
+        self._link_faults = LinkFaultTracker(node, self.load_tracker)
         self.failover_reporter = FailoverReporter(node)
         # Device -> a node that kept running although the device reported it as off. These have been logged already.
         self._refuted_devices: dict[str, str] = {}
@@ -113,7 +112,7 @@ class Fencer(ManagerPart):
 
     def set_token_timeout(self, token_ms: int) -> None:
         self._delays.token_ms = token_ms
-        for part in (self._execution, self._late_commands, self._link_faults):
+        for part in (self._execution, self._late_commands):
             part.set_token_timeout(token_ms)
 
     def unfinished_requests(self) -> tuple[str, ...]:
@@ -260,7 +259,6 @@ class Fencer(ManagerPart):
                 self.failover_reporter.on_link_changed(moment.name_of(event.peer), event.link, event.up, now)
                 if event.up:
                     self._link_faults.on_link_up(event.link)
-                self._outputs += self._link_faults.publish_faults(self._requester.situation, now, state)
             case ev.ClientCarrierChanged():
                 self._link_faults.has_client_carrier = event.has_carrier
             case group.Diagnosis():
@@ -268,7 +266,6 @@ class Fencer(ManagerPart):
                     self._link_faults.on_send_error(event.link, now)
                 elif event.code == "paused":
                     self._delays.on_paused(now)
-                self._outputs += self._link_faults.publish_faults(self._requester.situation, now, state)
             case _:
                 pass
         execution, capabilities = self._execution, self._metadata_loads.capabilities
@@ -289,7 +286,6 @@ class Fencer(ManagerPart):
         self._report_refuted_devices(state)
         self._requester.retry_operator_requests(now, state)
         self._expiry.on_synced(situation, now, state)
-        self._outputs += self._link_faults.publish_faults(situation, now, state)
         self._requester.submit_due(now, state)
         self._store_fence_times(now, state)
 
@@ -315,8 +311,6 @@ class Fencer(ManagerPart):
                 self._on_result(entry, now, state, is_repeat=event.message == say("refusals.settled"))
                 self._store_fence_times(now, state)
                 self._outputs += own_fencing.self_fence_if_declared_fenced(entry, self.node, state)
-            case entries.AttributeUpdate():
-                self._link_faults.on_attribute_applied(entry, now)
             case _:
                 pass
 
@@ -360,8 +354,6 @@ class Fencer(ManagerPart):
             self._expiry.expire_open_requests(self._requester.situation, now, state)
         elif name == CONFIRMATION_TIMER:
             self._operator_confirmations.resubmit(self._requester.situation, now, state)
-        elif name == LINKS_TIMER:
-            self._outputs += self._link_faults.publish_faults(self._requester.situation, now, state)
 
     def _on_metadata_loaded(self, event: ev.MetadataLoaded, now: int, state: ReplicatedState) -> None:
         if not event.agent.startswith("stonith:"):

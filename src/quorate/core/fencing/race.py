@@ -17,35 +17,22 @@ from collections.abc import Iterable, Mapping
 
 import msgspec
 
-from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.arbitration.own_carrier import LINK_FAULT_DURATION_NS
-from quorate.core.quorum.conditions import blocks_failover, is_present
+from quorate.core.quorum.conditions import is_present
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.private import get_any_attribute
-from quorate.model.fencing.configuration import node_attributes, read_devices
-from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.fencing.configuration import read_devices
 from quorate.model.storage.dlm import FENCE_PROGRAM as DLM_CLIENT
 
 from .device_times import agent_delay_ms, power_off_time
 from .last_owners import NodeLoad, SharedLoadTracker, load_of_node
 
-# Link faults. A node whose NIC has no carrier may be the one that is cut off, so it waits longer in a fence race. It
-# reports the fault in a node attribute over a remaining link, so that its peer knows that it need not wait. When the
-# link recovers, the node withdraws the report. A peer that misses the withdrawal would still fence without waiting. So
-# the node goes on treating itself as faulty until the withdrawal must have arrived, and it never withdraws the report
-# during a split.
-
-
-FAULTY_LINKS_ATTRIBUTE = "#faulty-links"  # A private attribute of the node that has the faulty links.
-TIMER = "fencing-links"
-RESUBMIT_NS = 2 * SECOND  # The delay before resubmitting an update that the log may have lost.
-WITHDRAWAL_HOLD_TOKENS = (
-    5  # After withdrawing a report, the node counts as faulty for at least this many token timeouts.
-)
+# A node of 0.3.0 or earlier sets this private attribute while a link is down. Its peer then expects it to skip a turn.
+FAULTY_LINKS_ATTRIBUTE = "#faulty-links"
 
 
 def has_reported_fault(cib: Cib, node: str) -> bool:
@@ -53,20 +40,12 @@ def has_reported_fault(cib: Cib, node: str) -> bool:
 
 
 class LinkFaultTracker:
-    """Tracks send errors on this node's links, and publishes them in a node attribute."""
+    """Tracks whether this node's own cables are the cause of a split."""
 
-    def __init__(self, node: str, token_ms: int, load_tracker: SharedLoadTracker) -> None:
+    def __init__(self, node: str, load_tracker: SharedLoadTracker) -> None:
         self._node, self._load_tracker = node, load_tracker
         self.has_client_carrier: bool | None = None  # As in `ClientCarrierChanged`.
-        self.set_token_timeout(token_ms)
         self._last_error_at: dict[str, int] = {}  # Link -> time of its last send error, in ns.
-        self._faulty_until = 0
-        self._reported_at = 0  # When this manager's last report of a fault was applied.
-        self._submitted_at = -RESUBMIT_NS
-        self._update_count = 0
-
-    def set_token_timeout(self, token_ms: int) -> None:
-        self._withdrawal_hold_ns = max(LINK_FAULT_DURATION_NS, WITHDRAWAL_HOLD_TOKENS * token_ms * MILLISECOND)
 
     def on_send_error(self, link: str, now: int) -> None:
         self._last_error_at[link] = now
@@ -74,63 +53,17 @@ class LinkFaultTracker:
     def on_link_up(self, link: str) -> None:
         self._last_error_at.pop(link, None)
 
-    def _faulty_links(self, now: int) -> list[str]:
-        """Return the links that count. None does while clients can reach the node: a cable fails at both ends."""
-        if self.has_client_carrier and self._load_tracker.has_plain_turns:
-            return []
-        return sorted(link for link, at in self._last_error_at.items() if now - at <= LINK_FAULT_DURATION_NS)
+    def is_faulty(self, now: int, cib: Cib) -> bool:
+        """Return whether a heartbeat link and the NICs of all virtual IPs are down.
 
-    def faulty_count(self, now: int, state: ReplicatedState) -> int:
-        """Return the number of links with a recent send error. It is at least 1 while other nodes may believe that this
-        node has a fault.
+        A link alone says nothing, because a direct cable fails at both ends. An earlier release counts it anyway, and
+        so does its peer, or the passive node would overtake the active one.
         """
-        return len(self._faulty_links(now)) or int(
-            now < self._faulty_until or has_reported_fault(state.cib, self._node)
-        )
+        has_dead_link = any(now - at <= LINK_FAULT_DURATION_NS for at in self._last_error_at.values())
+        if self._load_tracker.has_plain_turns:
+            return has_dead_link and self.has_client_carrier is False
+        return has_dead_link or has_reported_fault(cib, self._node)
 
-    def may_be_caused_by_peer(self, heard_at: int, cib: Cib) -> bool:
-        """Return whether the death of a peer that was last heard at this time could explain the link faults."""
-        was_reported = self._reported_at <= heard_at and has_reported_fault(cib, self._node)
-        return not was_reported and self.has_client_carrier is not False
-
-    def on_attribute_applied(self, entry: entries.AttributeUpdate, now: int) -> None:
-        if (entry.node, entry.name) != (self._node, FAULTY_LINKS_ATTRIBUTE):
-            return
-        if entry.value is None:
-            self._faulty_until = now + self._withdrawal_hold_ns
-        else:
-            self._reported_at = now
-
-    def publish_faults(
-        self, situation: ev.ClusterSituation | None, now: int, state: ReplicatedState
-    ) -> list[fx.Effect]:
-        """Set or clear the attribute if it no longer matches the state of the links."""
-        is_reported = has_reported_fault(state.cib, self._node)
-        if situation is None or not situation.synced or not (self._last_error_at or is_reported):
-            return []
-        self._last_error_at = {
-            link: at for link, at in self._last_error_at.items() if now - at <= LINK_FAULT_DURATION_NS
-        }
-        timer = fx.SetTimer(name=TIMER, at=now + RESUBMIT_NS)
-        # The cluster may be split if some absent node is not known to be stopped.
-        is_split = any(blocks_failover(state.presence(name)) for name in situation.absent)
-        value = " ".join(self._faulty_links(now)) or None
-        if bool(value) is is_reported or (is_reported and is_split) or now < self._submitted_at + RESUBMIT_NS:
-            return [timer]
-        self._submitted_at = now
-        self._update_count += 1
-        request = f"{FAULTY_LINKS_ATTRIBUTE.lstrip('#')}:{self._node}:{situation.incarnation}:{self._update_count}"
-        return [
-            fx.SubmitEntry(
-                entry=entries.AttributeUpdate(
-                    request_id=request, node=self._node, name=FAULTY_LINKS_ATTRIBUTE, value=value, private=True
-                )
-            ),
-            timer,
-        ]
-
-
-HEALTH_PREFIX = "#health"
 
 # A partition's load (resource priorities, promoted instances, instances), followed by its negated lowest node id.
 PartitionWeight = tuple[int, int, int, int]
@@ -146,22 +79,14 @@ class RacePartitions(msgspec.Struct, frozen=True, kw_only=True):
     is_target_unseen: bool = (
         False  # This manager has never been in a view with the target, which may be about to fence.
     )
-    is_target_faulty: bool  # The target has reported a fault of its own, and therefore waits.
-    may_be_direct_cable: bool = False  # The target's death could explain this partition's fault.
-    has_plain_turns: bool = False  # Both partitions know `entries.PLAIN_TURNS`.
-
-    def skips_for_fault(self, *, is_favoured: bool) -> bool:
-        """Return whether this partition's fault costs it a turn. A direct cable also fails when the peer dies."""
-        return self.is_faulty and (is_favoured or not (self.may_be_direct_cable and self.has_plain_turns))
 
 
 def race_partitions(
     state: ReplicatedState,
     situation: ev.ClusterSituation,
     target: str,
-    faulty_links: int,
+    is_faulty: bool,
     load_tracker: SharedLoadTracker,
-    may_be_direct_cable: bool = False,
 ) -> RacePartitions | None:
     """Return the partitions of the fence race against an absent node, or None if that node cannot fence this one.
 
@@ -176,16 +101,13 @@ def race_partitions(
     local_nodes, other_nodes = (*situation.online, *situation.nodes_in_grace_period), situation.absent
     if node_id(state, target) in load_tracker.lost_members:
         other_nodes = tuple(name for name in other_nodes if node_id(state, name) in load_tracker.lost_members)
-    loads, is_red = load_tracker.shared_loads, any(is_unhealthy(state.cib, node) for node in local_nodes)
+    loads = load_tracker.shared_loads
     return RacePartitions(
         local_nodes=local_nodes or (situation.node,),
         other_nodes=other_nodes or (target,),
         is_heavier=partition_weight(state, local_nodes, loads) > partition_weight(state, other_nodes, loads),
-        is_faulty=bool(faulty_links) or is_red,
-        may_be_direct_cable=may_be_direct_cable and not is_red,
-        has_plain_turns=load_tracker.has_plain_turns,
+        is_faulty=is_faulty,
         is_target_unseen=node_id(state, target) not in load_tracker.seen_members,
-        is_target_faulty=len(local_nodes) == len(other_nodes) == 1 and has_reported_fault(state.cib, target),
     )
 
 
@@ -215,12 +137,6 @@ def partition_weight(
     priorities, promoted, count = (sum(column) for column in zip(*loads, strict=True)) if loads else (0, 0, 0)
     ids = [node_id(state, name) for name in names]
     return (priorities, promoted, count, -min(ids, default=1 << 31))
-
-
-def is_unhealthy(cib: Cib, node: str) -> bool:
-    """Return whether a health agent has marked the node red (Pacemaker's #health attributes)."""
-    attributes = node_attributes(cib, node)
-    return any(name.startswith(HEALTH_PREFIX) and value.lower() == "red" for name, value in attributes.items())
 
 
 def node_id(state: ReplicatedState, name: str) -> int:

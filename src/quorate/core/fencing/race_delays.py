@@ -45,9 +45,7 @@ def begin_turns(
     schedule = schedule_race(times, own, rivals) if is_favoured else schedule_race(times, rivals, own)
     counts_faults = not schedule.is_set_by_devices
     began_at = now
-    skips_turn = partitions.is_target_unseen or (counts_faults and partitions.skips_for_fault(is_favoured=is_favoured))
-    # The second partition may take its report for too late, so only the favored one's skip can be relied on.
-    does_rival_skip = counts_faults and partitions.is_target_faulty and not (is_favoured and partitions.has_plain_turns)
+    skips_turn = partitions.is_target_unseen or (counts_faults and partitions.is_faulty)
     patience_ns = extra_patience_ms(times.token_ms) * MILLISECOND
     if contact is not None and schedule.is_anchored:
         anchor = anchors.anchor_of(contact, times.token_ms or token_ms, is_favoured=is_favoured)
@@ -61,7 +59,7 @@ def begin_turns(
         began_at=began_at,
         schedule=schedule,
         first_turn=(not is_favoured) + 2 * skips_turn + 2 * (not is_first_attempt),
-        rival_turn=is_favoured + 2 * does_rival_skip,
+        rival_turn=int(is_favoured),
     )
 
 

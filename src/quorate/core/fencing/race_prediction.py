@@ -37,8 +37,7 @@ def predict_race(
             local_nodes=(node,),
             other_nodes=(peer,),
             is_heavier=weights[node] > weights[peer],
-            is_faulty=race.has_reported_fault(state.cib, node) or race.is_unhealthy(state.cib, node),
-            is_target_faulty=race.has_reported_fault(state.cib, peer),
+            is_faulty=race.has_reported_fault(state.cib, node) and not tracker.has_plain_turns,
         )
         waits_ms[node] = times.lead_in_ms(peer)
         if tracker.has_former_turns:

@@ -91,13 +91,9 @@ class RequestDelays:
         self._execution.turns_by_target.pop(target, None)
         tracker, faults = self._load_tracker, self._link_faults
         contact = self._last_contacts.get(race.node_id(state, target)) if tracker.shares_fence_times else None
-        heard_at = contact[0] if contact else self._view_changed_at - waits.loss_notice_ns(self.token_ms)
         if contact and tracker.has_plain_turns:
             contact = anchors.contact_after_meeting(contact, self._met_at, self.token_ms)
-        may_be_direct_cable = faults.may_be_caused_by_peer(heard_at, state.cib)
-        partitions = race.race_partitions(
-            state, situation, target, faults.faulty_count(now, state), tracker, may_be_direct_cable
-        )
+        partitions = race.race_partitions(state, situation, target, faults.is_faulty(now, state.cib), tracker)
         if partitions is None:
             return due_request.delay_ms
         if isinstance(turns, FenceRaceTurns) or (turns is None and self._load_tracker.has_former_turns):
@@ -120,9 +116,7 @@ class RequestDelays:
                 was_paused=self._view_changed_at < self._late_until,
             )
             self._load_tracker.on_turns_begun(target, turns)
-        elif partitions.is_target_unseen or (
-            partitions.skips_for_fault(is_favoured=not turns.first_turn % 2) and not turns.schedule.is_set_by_devices
-        ):
+        elif partitions.is_target_unseen or (partitions.is_faulty and not turns.schedule.is_set_by_devices):
             earliest = max(now, last_failed_at + turns.skipped_ns())
         self._execution.turns_by_target[target] = turns
         if (

@@ -49,10 +49,12 @@ REMOVED_ATTRIBUTES: dict[str, tuple[str, ...]] = {
     "fence-execution": ("_effects",),
     "fence-job": ("looks", "probes_again_at"),
     "fencer": ("_effects", "_measurements", "_metadata_asked", "_metadata_requested", "_races"),
+    "own-links": ("_faulty_until", "_reported_at", "_submitted_at", "_update_count", "_withdrawal_hold_ns"),
     "power-evidence": ("_effects", "_inquiries"),
     "promise-records": ("_leaving_members",),
     "situation": ("unrivalled",),
     "transition": ("_load", "_node_limit"),
+    "fencing-turns": ("clear_until", "free_retry_until"),
 }
 
 

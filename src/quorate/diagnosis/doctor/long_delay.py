@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from quorate.core.fencing.device_times import ASSUMED_POWER_OFF_MS, OBSERVED_FACTOR, SLOW_AGENTS, agent_delay_ms
-from quorate.core.fencing.race import RacePartitions, is_unhealthy
+from quorate.core.fencing.race import RacePartitions
 from quorate.core.fencing.race_delays import begin_turns
 from quorate.core.fencing.race_times import RETRIES_MS, RaceTimes
 from quorate.core.fencing.turns import Turns
@@ -19,7 +19,6 @@ from quorate.model.cib import Cib
 from quorate.model.fencing.devices import FenceDevice
 from quorate.model.fencing.stored_times import longest_stored_ms
 from quorate.model.ids import MILLISECOND
-from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import Sentence, say
 
 from .facts import DoctorFacts
@@ -53,7 +52,7 @@ def long_delay_finding(
     status = facts.running_cluster.status if facts.running_cluster and not facts.is_planned else None
     if status is not None and (prediction := status.fence_race) and prediction.second_after_ms > wait_ms:
         wait_ms = prediction.second_after_ms
-        other_causes.append(_present_cause(cib, status, prediction.second))
+        other_causes.append((say("delay.by-release"), (say("delay.upgrade"), ())))
     if wait_ms + random_ms <= LONG_DELAY_MS:
         return None
     causes += [cause for cause, _ in other_causes]
@@ -76,9 +75,7 @@ def _standby_turns(times: RaceTimes) -> Iterator[tuple[str, Turns]]:
     """Yield each node with the turns that its peer has against it if it is the active one, and both are healthy."""
     first, second = times.steps_by_target
     for node, target in ((first, second), (second, first)):
-        partitions = RacePartitions(
-            local_nodes=(node,), other_nodes=(target,), is_heavier=False, is_faulty=False, is_target_faulty=False
-        )
+        partitions = RacePartitions(local_nodes=(node,), other_nodes=(target,), is_heavier=False, is_faulty=False)
         yield target, begin_turns(times, partitions, "", 0)
 
 
@@ -180,15 +177,3 @@ def _other_causes(times: RaceTimes) -> Iterator[tuple[Sentence, _Remedy]]:
     patience_ms = max(turns.schedule.first_patience_ms for _, turns in _standby_turns(times))
     if times.configured_delay_ms != 0 and patience_ms >= _NAMED_PATIENCE_MS_MIN:
         yield say("delay.by-token", added_ms=patience_ms), (say("delay.shorten-token"), ())
-
-
-def _present_cause(cib: Cib, status: StatusReply, node: str) -> tuple[Sentence, _Remedy]:
-    """Return why the status announces a longer wait for this node than the configuration explains, and the remedy.
-
-    The report of a link fault is a private attribute, which clients cannot read. It is the only other cause.
-    """
-    if is_unhealthy(cib, node):
-        return say("delay.by-health", node=node), (say("delay.repair-node", node=node), ())
-    if any(member.relative_release for member in status.nodes) and all(link.up for link in status.links):
-        return say("delay.by-release"), (say("delay.upgrade"), ())
-    return say("delay.by-link", node=node), (say("delay.repair-link"), ("quorate links",))

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from quorate.core.fencing.race import FAULTY_LINKS_ATTRIBUTE
 from quorate.model.cib import status
+from quorate.model.cib.private import set_private_attribute
 from quorate.model.entries import ActionResult
 from tests.build import device
 from tests.entries import make_result
@@ -52,6 +54,11 @@ def half(
     rig.presence(**{"n2" if node == "n1" else "n1": "lost"})
     rig.situation()
     return rig
+
+
+def report_fault(rig: ControllerRig, node: str) -> None:
+    """Record a link fault as 0.3.0 does."""
+    set_private_attribute(rig.state.cib, node, FAULTY_LINKS_ATTRIBUTE, "net0")
 
 
 def first_shot_ms(rig: ControllerRig) -> int:

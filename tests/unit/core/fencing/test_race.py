@@ -20,7 +20,7 @@ from tests.build import device, meta
 from tests.unit.core.controller.rig import ControllerRig, cib_with, operation, synapse
 
 from .fencer_helpers import want
-from .race_helpers import HEAD_START_MS, first_shot_ms, half, started
+from .race_helpers import HEAD_START_MS, first_shot_ms, half, report_fault, started
 
 APART_MS = 11_500  # The least time between the commands of the two nodes: a power-off and 1.5 token timeouts.
 
@@ -121,7 +121,7 @@ def test_while_the_device_fails_the_sides_take_turns(
     for node, after_ms in zip(("n1", "n2"), fails_after_ms, strict=True):
         rig = half(node, second_device=has_levels)
         if node == ill:
-            status.set_attribute(rig.state.cib, node, "#health-smart", "red")
+            report_fault(rig, node)
         command_times.append(shots_ms(rig, after_ms))
     assert min(map(len, command_times)) > 1
     assert min(abs(mine - other) for mine in command_times[0] for other in command_times[1]) >= APART_MS - 50, (
@@ -143,7 +143,7 @@ def test_the_serving_node_uses_each_of_its_turns() -> None:
 
 def test_a_standby_with_a_fault_of_its_own_tries_once_a_minute() -> None:
     rig = half("n2")
-    status.set_attribute(rig.state.cib, "n2", "#health-smart", "red")
+    report_fault(rig, "n2")
     turns = sorted({at // HEAD_START_MS for at in shots_ms(rig, 250)})
     assert turns[0] == 3 and turns[1] - turns[0] >= 4
 
@@ -151,7 +151,7 @@ def test_a_standby_with_a_fault_of_its_own_tries_once_a_minute() -> None:
 def test_a_node_that_waits_for_a_later_turn_notices_that_the_target_is_off() -> None:
     """The serving node lost power while the device was out of order, and a direct cable lost its carrier with it."""
     rig = half("n2")
-    status.set_attribute(rig.state.cib, "n2", "#health-smart", "red")
+    report_fault(rig, "n2")
     first_shot_ms(rig)
     while "fencing-failed" not in rig.codes():
         rig.agent_exits(rc=1)
@@ -234,7 +234,7 @@ def test_whoever_is_ill_the_shots_are_a_head_start_apart() -> None:
     def shot(node: str, is_ill: bool) -> int:
         rig = half(node)
         if is_ill:
-            status.set_attribute(rig.state.cib, node, "#health-smart", "red")
+            report_fault(rig, node)
         return first_shot_ms(rig)
 
     times = {(node, is_ill): shot(node, is_ill) for node in ("n1", "n2") for is_ill in (True, False)}
@@ -273,10 +273,11 @@ def test_a_node_whose_own_links_cannot_send_is_last_even_if_it_serves() -> None:
     assert first_shot_ms(rig) == 0, "that is over"
 
 
-def test_a_node_that_a_health_agent_marked_red_is_last() -> None:
-    rig = half("n1")
-    status.set_attribute(rig.state.cib, "n1", "#health-smart", "red")
-    assert first_shot_ms(rig) == 2 * HEAD_START_MS
+@pytest.mark.parametrize(("node", "wait_ms"), [("n1", 0), ("n2", HEAD_START_MS)])
+def test_a_red_health_attribute_costs_no_turn(node: str, wait_ms: int) -> None:
+    rig = half(node)
+    status.set_attribute(rig.state.cib, node, "#health-smart", "red")
+    assert first_shot_ms(rig) == wait_ms
 
 
 def test_promoted_and_high_priority_resources_outweigh_many_others() -> None:

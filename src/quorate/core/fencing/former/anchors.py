@@ -71,7 +71,7 @@ def first_turns(
     position: RacePosition, boot_id: str, token_ms: int, now: int, *, is_first_attempt: bool
 ) -> tuple[FenceRaceTurns, int]:
     """Return the turns of a new race, and the delay of its first request in milliseconds."""
-    turns = position.make_turns(boot_id, position.anchor or now, is_first_attempt=is_first_attempt)
+    turns = position.make_turns(boot_id, position.anchor or now)
     # A retry without recorded turns means that another node made the first attempt, so skip one round.
     delay_ms = position.first_delay_ms + (0 if is_first_attempt else 2 * position.delay_ms)
     if not position.anchor:

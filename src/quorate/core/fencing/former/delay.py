@@ -144,7 +144,6 @@ class RacePosition(msgspec.Struct, frozen=True, kw_only=True):
     turn_length_ms: int
     is_favoured: bool  # It was running more than the other partition.
     is_faulty: bool  # It knows of a fault of its own, or does not know what the target runs.
-    is_target_faulty: bool  # The target has reported a fault of its own, and therefore waits.
     anchor: int = 0  # The time from which the turns count (`anchors`), or 0 if they count from the first request.
 
     @property
@@ -153,23 +152,16 @@ class RacePosition(msgspec.Struct, frozen=True, kw_only=True):
         wait_ms = 0 if self.is_favoured else self.delay_ms
         if self.is_faulty:
             return wait_ms + UNHEALTHY_DELAYS * self.delay_ms
-        return 0 if self.is_target_faulty else wait_ms
+        return wait_ms
 
-    def make_turns(self, boot_id: str, now: int, *, is_first_attempt: bool) -> FenceRaceTurns:
-        """Return the turns for a race that begins now. `is_first_attempt` is false if another node has already tried,
-        in which case the target's remaining delay is unknown.
-        """
-        # A faulty target waits longer, so this partition may retry freely until one fencing delay before the target's
-        # first attempt.
-        free_retry_ms = (UNHEALTHY_DELAYS - (not self.is_favoured)) * self.delay_ms + self.turn_length_ms
-        may_retry_freely = is_first_attempt and self.is_target_faulty and not self.is_faulty
+    def make_turns(self, boot_id: str, now: int) -> FenceRaceTurns:
+        """Return the turns for a race that begins now."""
         return FenceRaceTurns(
             boot_id=boot_id,
             began_at=now,
             delay_ns=self.delay_ms * MILLISECOND,
             turn_length_ns=self.turn_length_ms * MILLISECOND,
             is_favoured=self.is_favoured,
-            free_retry_until=now + free_retry_ms * MILLISECOND if may_retry_freely else 0,
         )
 
 
@@ -201,7 +193,6 @@ def race_position(
         + min(round(RETRY_TOKENS * token_ms), delay_ms // 3),  # A manually set delay may be very short.
         is_favoured=is_favoured,
         is_faulty=partitions.is_faulty or partitions.is_target_unseen,
-        is_target_faulty=partitions.is_target_faulty,
     )
 
 

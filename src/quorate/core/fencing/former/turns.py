@@ -22,9 +22,6 @@ class FenceRaceTurns(msgspec.Struct, frozen=True, kw_only=True):
     delay_ns: int  # The fencing delay at that time.
     turn_length_ns: int = msgspec.field(name="open_ns")
     is_favoured: bool  # This partition should win, unless it has a fault of its own.
-    free_retry_until: int = msgspec.field(
-        default=0, name="clear_until"
-    )  # Until this time (ns) the other partition is known to wait, regardless of the turns.
     # Both are 0 unless the turns are anchored.
     first_turn_length_ns: int = 0  # The length of the favored partition's first turn.
     early_ns: int = 0  # By how much the other partition's first turn begins before a whole delay has passed.
@@ -54,22 +51,18 @@ class FenceRaceTurns(msgspec.Struct, frozen=True, kw_only=True):
         first_turn_at = self.began_at + (0 if self.is_favoured else self.delay_ns)
         rounds = max(0, now - first_turn_at) // (2 * self.delay_ns)
         if self.is_favoured and not rounds:
-            return max(self._first_turn_closes_at, self.free_retry_until)
-        return max(first_turn_at + 2 * rounds * self.delay_ns + self.turn_length_ns, self.free_retry_until)
+            return self._first_turn_closes_at
+        return first_turn_at + 2 * rounds * self.delay_ns + self.turn_length_ns
 
     def wait_ns(self, now: int) -> int:
         """Return the time until this partition may send a command to a device, or 0 if it may do so now."""
-        if self.is_anchored and now > self.free_retry_until:
+        if self.is_anchored:
             if self.is_favoured and now <= self._first_turn_closes_at:
                 return 0
             if not self.is_favoured and now < self.began_at + self.delay_ns:
                 return max(0, self.began_at + self.delay_ns - self.early_ns - now)
         elapsed_in_turn_ns = (now - self.began_at - (0 if self.is_favoured else self.delay_ns)) % (2 * self.delay_ns)
-        return (
-            0
-            if elapsed_in_turn_ns <= self.turn_length_ns or now <= self.free_retry_until
-            else 2 * self.delay_ns - elapsed_in_turn_ns
-        )
+        return 0 if elapsed_in_turn_ns <= self.turn_length_ns else 2 * self.delay_ns - elapsed_in_turn_ns
 
     def delay_ms(self, now: int, not_before: int) -> int:
         """Return the time until the first moment, from `not_before` on, at which this partition may send a command."""
@@ -88,7 +81,7 @@ class FenceRaceTurns(msgspec.Struct, frozen=True, kw_only=True):
     def backoff_ns(self, failures: int, failed_at: int) -> int:
         """Return the backoff after a failed attempt. It is shorter than the usual one if that would waste a turn."""
         usual_ns = backoff_ns(failures)
-        if failed_at <= max(self.free_retry_until, self._first_turn_closes_at if self.is_favoured else 0):
+        if self.is_favoured and failed_at <= self._first_turn_closes_at:
             return min(SECOND, RETRY_NS << min(failures - 1, 10))
         if self.is_favoured and failed_at < self.began_at + EVERY_TURN_PERIOD_NS:
             return min(usual_ns, self.wait_ns(failed_at) or usual_ns, self.delay_ns)
