@@ -169,6 +169,17 @@ def test_a_daemon_that_stops_between_two_sessions_is_drained():
     assert_drained(cluster)
 
 
+def test_without_fencing_a_stop_through_a_failed_connection_is_repeated_through_the_next():
+    cluster = form_remote()
+    cluster.pick_login_node = lambda: "n2"
+    cluster.run("configure property stonith-enabled=false", 1)
+    RemoteNodeCut(node="edge", duration_ns=35 * SECOND).inject(cluster)
+    PowerCut(node="n1", is_unplugged=True).inject(cluster)
+    cluster.wait(12 * SECOND)
+    cluster.run("resource ban site edge", 30)
+    assert cluster.changes == ["stop site edge", "start site n2"]
+
+
 def test_a_leaving_daemon_does_not_wait_for_a_dead_cluster():
     cluster = form_remote()
     cluster.remotes["edge"].stop_daemon()

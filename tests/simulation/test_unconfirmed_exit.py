@@ -5,6 +5,7 @@ from unittest import mock
 import pytest
 from msgspec.structs import replace
 
+from quorate.campaigns.crossed.faults import isolation
 from quorate.core.scheduler import policy
 from quorate.model.ids import SECOND
 from quorate.simulation.faults.nodes import PowerCut
@@ -50,3 +51,21 @@ def test_a_node_is_lost_before_its_requested_fencing():
         cluster.service_checker.check_plans()
 
     assert_catches(trust_attributes(), scenario, "stays down")
+
+
+@pytest.mark.parametrize("name", ["n1", "n3"], ids=["the DC", "another node"])
+def test_an_empty_node_that_is_cut_off_just_after_its_stop_began_is_not_fenced(name):
+    """Its shutdown is confirmed at once, although a slow action runs elsewhere."""
+    cluster = form_cluster("primitive", "device", "three")
+    service = cluster.workload.service
+    assert cluster.crm(f"configure location only-n2 {service} inf: n2")
+    cluster.wait(2 * SECOND)
+    cluster.agents.duration_override = lambda node, effect: 10 * SECOND if node == "n2" else SECOND // 20
+    assert cluster.crm(f"resource stop {service}")
+    cluster.wait(SECOND)
+    cluster.nodes[name].ask_to_stop()
+    cluster.wait(SECOND // 2)
+    for cut in isolation(cluster, name):
+        cut.inject(cluster)
+    cluster.wait(15 * SECOND)
+    assert not cluster.nodes["n2"].manager.state.fences

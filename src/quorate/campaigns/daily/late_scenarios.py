@@ -17,9 +17,6 @@ from .scenarios import DailyScenario, check_recovers, lose_power
 FAILING_OPERATIONS = ("monitor", "stop", "start")
 JOIN_TIMEOUT_S = 40  # Time for a node to boot and join the cluster.
 RECOVERY_TIMEOUT_S = 170  # Time for a probe, a stop, two more probes with their pauses, a fencing and a start.
-# Like Corosync, the simulated engine drops a fenced node only after the token timeout. One that is back by then may
-# have started the service at boot, so it must be probed again, and no time limit holds.
-SLOW_BOOT_RANGE_NS = (8 * SECOND, 12 * SECOND)
 POLL_MS = 200
 
 
@@ -68,7 +65,6 @@ def fail_agent_after_blackout(day: SimulatedDay) -> str:
     fault = ActionsFail(node=late_node, resource=resource, operations=FAILING_OPERATIONS, hangs=hangs)
     fault.inject(day.cluster)
     day.fencing_checker.allow_fencing()
-    usual_delays_ns, day.cluster.boot_delay_range_ns = day.cluster.boot_delay_range_ns, SLOW_BOOT_RANGE_NS
     Blackout(boot_delays_ns=tuple(day.rng.randint(3, 10) * SECOND for _ in day.node_names)).inject(day.cluster)
     check_recovers(
         day,
@@ -76,7 +72,6 @@ def fail_agent_after_blackout(day: SimulatedDay) -> str:
         JOIN_TIMEOUT_S + RECOVERY_TIMEOUT_S,
         f"was lost with all nodes, and its agent {'hangs' if hangs else 'fails'} on {late_node}",
     )
-    day.cluster.boot_delay_range_ns = usual_delays_ns
     fault.repair(day.cluster)
     day.crm(f"resource cleanup {resource}")
     return f"all nodes lose their power, and the agent for {resource} {'hangs' if hangs else 'fails'} on {late_node} for good"

@@ -68,6 +68,7 @@ from .plan import (
 )
 from .race import node_id, yields_to_earlier_request
 from .race_delays import AnyTurns, first_active_devices, has_room_for_retry, order_after_failure
+from .reboots import choose_reboot_split
 from .turns import AgentRun, Turns
 from .unfencing import is_followed_by_off, refencing_steps, unfencing_obstacle
 from .wall import WallTime
@@ -372,6 +373,7 @@ class FenceExecution:
             request.id,
             default_ms,
             self._agent_capabilities,
+            choose_reboot_split(request.target, state),
         )
         job.step_index, job.step_tries, job.virtual_wait_until, job.step_began_at = 0, 0, 0, 0
         job.begins_try, job.power_off_watch = True, PowerOffWatch()

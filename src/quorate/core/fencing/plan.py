@@ -11,6 +11,7 @@ time of losing contact. A device is *distrusted* if it once claimed to have fenc
 
 from __future__ import annotations
 
+import enum
 import hashlib
 from collections.abc import Collection, Mapping, Sequence
 
@@ -38,6 +39,14 @@ from .watchdog_fencing import NO_SELF_FENCING, WATCHDOG_AGENT, WATCHDOG_DEVICE, 
 
 WAIT_MARGIN_MS = 1_000  # The margin for the timer of a virtual device.
 _HOST_CHECK_ACTIONS = {HostCheck.DYNAMIC: ("list",), HostCheck.STATUS: ("status",)}
+
+
+class RebootSplit(enum.Enum):
+    """When a reboot by a single trusted device is sent as `off` and then `on` (`reboots`)."""
+
+    NEVER = enum.auto()
+    IF_EQUIVALENT = enum.auto()  # The agent's own reboot consists of these two.
+    IF_POSSIBLE = enum.auto()
 
 
 class FenceStep(msgspec.Struct, frozen=True, kw_only=True):
@@ -167,12 +176,12 @@ def steps_of(
     request_id: str,
     timeout_ms: int,
     capabilities_by_agent: Mapping[str, AgentCapabilities],
+    split: RebootSplit = RebootSplit.IF_EQUIVALENT,
 ) -> list[FenceStep]:
     """Return the steps of one level.
 
     As in Pacemaker, a reboot by one device that cannot reboot is `off` alone. A reboot by several devices is `off` on
-    all of them, and then `on` on those that restore power. So is a reboot by one trusted device whose agent would do
-    the same, because that agent would wait for ever for a machine that cannot start.
+    all of them, and then `on` on those that restore power. `split` says when a trusted one gets both too.
     """
     delays = {device.id: device_delay_ms(device, target, request_id) for device in level.devices}
 
@@ -198,9 +207,11 @@ def steps_of(
     def can_reboot(device: FenceDevice) -> bool:
         return device.can_reboot(capabilities_by_agent.get(device.agent, UNKNOWN_AGENT))
 
-    if action == "reboot" and len(level.devices) == len(level.trusted_devices) == 1:
+    if action == "reboot" and len(level.devices) == len(level.trusted_devices) == 1 and split is not RebootSplit.NEVER:
         (device,) = level.devices
-        if device.reboots_by_off_and_on(capabilities_by_agent.get(device.agent, UNKNOWN_AGENT)):
+        capabilities = capabilities_by_agent.get(device.agent, UNKNOWN_AGENT)
+        is_wanted = split is RebootSplit.IF_POSSIBLE or device.reboots_by_off_and_on(capabilities)
+        if is_wanted and device.has_plain_off_and_on(capabilities):
             reboot = make_step(device, action, delayed=True)  # Both steps keep at least its timeout, and its tries.
             off_ms, on_ms = (max(reboot.timeout_ms, device.action_timeout_ms(name, 0)) for name in ("off", "on"))
             return [

@@ -521,6 +521,7 @@ CLASSES: dict[str, type] = {
     "reach": history.LineageProgress,
     "reading": reading.ParsedOptions,
     "ready": remote.Ready,
+    "reboot-split": plan.RebootSplit,
     "rebooting": model_update.RebootPermit,
     "recheck": scheduler_runs.RecheckSchedule,
     "recipient": alerts.Recipient,

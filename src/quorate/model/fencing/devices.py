@@ -144,12 +144,17 @@ class FenceDevice(msgspec.Struct, frozen=True, kw_only=True):
         return bool(capabilities.metadata_error) if configured_action == "reboot" else configured_action != "off"
 
     def reboots_by_off_and_on(self, capabilities: AgentCapabilities) -> bool:
-        """Return whether `off` and then `on` do what the agent's `reboot` does, and the user has set none of them."""
+        """Return whether `off` and then `on` do what the agent's `reboot` does."""
         return (
             bool(capabilities.reboot_method)
             and self.agent not in _SINGLE_HOST_AGENTS
             and (self.parameters.get("method") or capabilities.reboot_method).lower() == "onoff"
-            and {"off", "reboot"} <= capabilities.actions
+        )
+
+    def has_plain_off_and_on(self, capabilities: AgentCapabilities) -> bool:
+        """Return whether `off` and `on` could stand in for `reboot`, and the user has mapped none of the three."""
+        return (
+            {"off", "reboot"} <= capabilities.actions
             and self.restores_power(capabilities)
             and not any(f"pcmk_{action}_action" in self.options for action in ("reboot", "off", "on"))
         )
