@@ -20,6 +20,8 @@ from quorate.model.state.fencings import MANUAL_DEVICE
 from quorate.model.words import in_words
 
 BACKOFF_NS_MAX = 60 * SECOND
+# A device may reset its node and still report a failure. So every so many failures, a server gets the time to boot.
+BOOT_PAUSE_FAILURES, BOOT_PAUSE_NS = 30, 600 * SECOND
 LOST_RETRY_NS = 200 * MILLISECOND  # The delay before resubmitting an entry that the log lost.
 # The target and its required state: "on", "down" (rebooted or off) or "off" (stays off).
 RequiredState = tuple[str, str]
@@ -80,8 +82,10 @@ def find_open_fence(required_state: RequiredState, state: ReplicatedState) -> Fe
 
 def backoff_ns(failures: int) -> int:
     """Return the delay before the next fencing attempt: 1 s after the first failure, doubled with each further one, up
-    to a minute.
+    to a minute, apart from the pauses for a boot.
     """
+    if failures and not failures % BOOT_PAUSE_FAILURES:
+        return BOOT_PAUSE_NS
     return min(BACKOFF_NS_MAX, SECOND << min(failures - 1, 10)) if failures else 0
 
 

@@ -36,7 +36,7 @@ from quorate.model.storage.dlm import FENCE_PROGRAM as DLM_CLIENT
 from quorate.model.words import in_words
 
 from .due_requests import (
-    BACKOFF_NS_MAX,
+    BOOT_PAUSE_NS,
     LOST_RETRY_NS,
     PendingFenceRequest,
     RequiredState,
@@ -305,7 +305,7 @@ class FenceRequester:
             return
         for required_state, due_request in self._due_requests.items():
             self._due_requests[required_state] = msgspec.structs.replace(due_request, not_before=now)
-        self._failures = {key: (count, now - BACKOFF_NS_MAX) for key, (count, _) in self._failures.items()}
+        self._failures = {key: (count, now - BOOT_PAUSE_NS) for key, (count, _) in self._failures.items()}
         if self._due_requests:
             self._effects.set_timer(DUE_TIMER, now)
 
@@ -352,7 +352,7 @@ class FenceRequester:
         elif not result.is_obsolete:
             count, _ = self._failures.get(failure_key, (0, 0))
             is_retry_due = self._has_untried_device(result, state)
-            self._failures[failure_key] = (count + 1, now - BACKOFF_NS_MAX if is_retry_due else now)
+            self._failures[failure_key] = (count + 1, now - BOOT_PAUSE_NS if is_retry_due else now)
 
     def recheck_target(self, node: str, now: int) -> None:
         """Check the due requests against a node again, because its open request has ended."""

@@ -18,7 +18,7 @@ from quorate.model.fencing.devices import FenceDevice
 from quorate.model.ids import MILLISECOND, SECOND
 
 from .device_times import SLOW_POWER_OFF_MS, PowerOffTime, agent_delay_ms, is_passive, power_off_time
-from .due_requests import BACKOFF_NS_MAX, backoff_ns
+from .due_requests import BACKOFF_NS_MAX, BOOT_PAUSE_NS, backoff_ns
 from .race_times import RETRIES_MS, RaceSchedule
 
 # A repair may bring a device that is too slow for the turns, and the other partition cannot know that. So the last two
@@ -117,7 +117,9 @@ class Turns(msgspec.Struct, frozen=True, kw_only=True):
 
     def backoff_ns(self, failures: int, failed_at: int) -> int:
         """Return the backoff after a failed attempt. It is shorter than the usual one if that would waste a turn."""
-        if failed_at >= self.began_at + EVERY_TURN_PERIOD_NS:
+        if failed_at >= self.began_at + 2 * BOOT_PAUSE_NS:  # The quick retries must not bring that pause forward.
             return backoff_ns(failures)
+        if failed_at >= self.began_at + EVERY_TURN_PERIOD_NS:
+            return min(BACKOFF_NS_MAX, backoff_ns(failures))
         left_ns = self.command_window(self.schedule.first_device_ms, failed_at)[1] - failed_at
         return min(SECOND, RETRY_NS << min(failures - 1, 10), max(RETRY_NS // 2, left_ns // 2))
