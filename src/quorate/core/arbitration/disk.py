@@ -15,9 +15,9 @@ request still gets its reply by its deadline. The lease advances only after a he
 exactly as it was written.
 
 The watchdog is fed only while the node is *healthy*. A node is healthy if it has read its mailbox within `watch_ms`. It
-is also healthy while its view has a majority of the nodes' votes, because the nodes outside that view then have no
-quorum and may not fence it. If neither holds, feeding stops. So a node that cannot read a poison pill is still reset in
-time, by its watchdog. Several disks count by majority (`disk_majority`).
+is also healthy while its view has so many votes that the other nodes have no quorum even with all arbiters, and so may
+not fence it. If neither holds, feeding stops. So a node that cannot read a poison pill is still reset in time, by its
+watchdog. Several disks count by majority (`disk_majority`).
 
 If another machine writes to this node's slot, whatever its boot id, this node stops writing permanently. Two machines
 with the same node id must not take turns in one slot.
@@ -97,7 +97,7 @@ class ManagerStatus(msgspec.Struct, frozen=True, kw_only=True):
     """Event: the latest status report from the manager, the node's main cluster process."""
 
     view_bitmap: int = msgspec.field(default=0, name="sees")  # The nodes in its view, one bit per slot.
-    majority: bool = False  # Those nodes have a majority of the nodes' votes.
+    majority: bool = False  # The other nodes have no quorum, even with the votes of all arbiters.
     at: int = 0  # The time of the report in BOOTTIME ns; 0 if there is no report.
     armed: bool = False  # This node's watchdog is armed.
     reset_ms: int = 0  # How long after its last feeding that watchdog resets the node; 0 if that is not known.

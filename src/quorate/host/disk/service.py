@@ -367,6 +367,9 @@ class DiskService:
         _, updated_at, member_bitmap = manager_state
         nodes = self._settings.nodes
         members = [node for index, node in enumerate(nodes) if member_bitmap >> index & 1]
+        member_votes = sum(node.votes for node in members)
+        other_votes = sum(node.votes for node in nodes) - member_votes
+        arbiter_votes = sum(arbiter.quorum_votes for arbiter in self._settings.arbiters)
         slots = [] if self._disk is None else [self._disk.header.slot_of(node.id) for node in members]
         watchdog = self._watchdog_liveness.read_all()
         # The feeder does not watch the process of a disk that is being added, so silence on it proves nothing.
@@ -375,7 +378,7 @@ class DiskService:
         return disk.ManagerStatus(
             # the current members, one bit per slot
             view_bitmap=sum(1 << slot for slot in slots if slot is not None),
-            majority=2 * sum(node.votes for node in members) > sum(node.votes for node in nodes),
+            majority=member_votes >= other_votes + max(1, arbiter_votes),
             at=updated_at,
             armed=is_armed,
             reset_ms=0 if feeder_state is None else feeder_state.report.reset_ms,

@@ -559,6 +559,26 @@ def test_silence_of_a_node_without_an_armed_watchdog_proves_nothing(
     assert has_message(done.output, "disk.writes-on")
 
 
+@pytest.mark.parametrize(("disk_votes", "may_feed"), [(1, True), (2, False)])
+def test_two_of_three_nodes_need_the_disk_if_it_gives_the_third_quorum(
+    house: House, disk_votes: int, may_feed: bool
+) -> None:
+    """The third node would take their silence after a poison pill for their reset."""
+    path = house.place / "quorate-n1.toml"
+    text = (
+        path.read_text()
+        .replace("lease_ms", f"votes = {disk_votes}\nlease_ms")
+        .replace("n2 =", 'n3 = "127.0.0.3", n2 =')
+    )
+    path.write_text(text + '[[nodes]]\nname = "n3"\nid = 3\n')
+    (house.place / "disk").unlink()
+    service, paths = house.make("n1"), places.places(house.chosen("n1"))
+    StampWriter(paths.liveness_file, 0).write_timestamp(clock.now(), 0b011)
+    service.run_once()
+    service.close()
+    assert bool(StampReader(stamp_of(paths.run, "qd")).read()[1]) is may_feed
+
+
 def test_liveness_is_stamped_while_the_mailbox_is_readable_or_a_majority_is_present(house: House) -> None:
     where = places.places(house.chosen("n1"))
     service = house.start("n1")
