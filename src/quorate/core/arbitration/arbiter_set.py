@@ -102,7 +102,8 @@ class ArbiterSet:
 
         It is given once for each loss of quorum.
         """
-        return 2 * max((state.arbiter.timeout_ms for state in self.states.values()), default=0)
+        token_ms = self.token_ns // MILLISECOND
+        return max((state.arbiter.first_answer_wait_ms(token_ms) for state in self.states.values()), default=0)
 
     def handover_ms(self, state: ArbiterState) -> int:
         handover_ms = state.arbiter.handover_ms(len(self.electorate.names), self.token_ns // MILLISECOND)

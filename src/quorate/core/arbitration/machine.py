@@ -466,11 +466,21 @@ class Arbitration:
 
     def _recount(self, now: int) -> None:
         """Recompute the status and the postponed nodes, and increment `version` if they have changed."""
-        result = (self.status(now), self.postponed_nodes(now))
+        status = self.status(now)
+        self._note_veto(status, now)
+        result = (status, self.postponed_nodes(now))
         if result != self._last_result:
             self._last_result = result
             self.version += 1
         self._next_change_at = min(self._upcoming_changes(now), default=NEVER)
+
+    def _note_veto(self, status: ArbiterAnswers, now: int) -> None:
+        """Note whether a veto is in effect, and ask for the votes again when it ends."""
+        was_vetoed = self.partition.is_vetoed
+        self.partition.is_vetoed = bool(self.partition.facts.lost_nodes and status.objections)
+        if was_vetoed and not self.partition.is_vetoed:
+            for state in self._arbiter_set.states.values():
+                self._requests.schedule_first_request(state, now)
 
     def _set_timer(self, now: int) -> None:
         self._next_change_at = min(self._upcoming_changes(now), default=NEVER)

@@ -2,8 +2,8 @@
 
 A grant is requested as soon as the members' own votes are not enough, or would not be after the loss of one more
 member. With the arbiter option `hold`, it is kept permanently. A partition that could not reach a majority even with
-the grant does not request it. A grant is renewed every `interval_ms`, and released when it is no longer needed or its
-holder leaves.
+the grant does not request it, and nor does a vetoed one. A grant is renewed every `interval_ms`, and released when it is
+no longer needed or its holder leaves.
 """
 
 from __future__ import annotations
@@ -29,6 +29,7 @@ class Partition:
     ) -> None:
         self.node = node
         self.facts = NO_FACTS
+        self.is_vetoed = False
         self._arbiter_set = arbiter_set
         self._is_active_member = is_active_member
         self._all_members_have_entry = all_members_have_entry
@@ -38,6 +39,8 @@ class Partition:
         return tuple(name for name in self.facts.members if name != self.node)
 
     def wants_grant(self, state: ArbiterState, now: int) -> bool:
+        if self.is_vetoed:
+            return False  # It may run nothing, so its grant would only keep the other partition from serving.
         former = self._arbiter_set.electorate.former
         if self._wants_votes(
             state, self._arbiter_set.electorate.needed_votes, self._arbiter_set.votes_under_new_settings, now

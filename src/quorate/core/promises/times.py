@@ -53,7 +53,7 @@ class PromiseTiming(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def arbiter_wait_ms(self) -> int:
-        """How long a partition keeps its services while it waits for an arbiter's first answer."""
+        """How long a partition keeps its services while it waits for an arbiter's first answer, at least."""
         return 2 * max(
             (arbiter.timeout_ms for arbiter in self.arbiters if arbiter.nature is not Nature.POSTPONE), default=0
         )
@@ -116,6 +116,7 @@ def derive_times(timing: PromiseTiming, *, stop_ms: int = 0, watchdog_wait_ms: i
         UNPLUGGED_MS if any(arbiter.kind == "disk" and not arbiter.always_holds_grant for arbiter in voters) else 0
     )
     handover_ms = max((arbiter.handover_ms(timing.node_count, token_ms) for arbiter in voters), default=0)
+    answer_wait_ms = max((arbiter.first_answer_wait_ms(token_ms) for arbiter in voters), default=0)
     # A lease is meant to bridge a silence of its arbiter, such as the path failover of a disk.
     silence_ms = max((arbiter.lease_ms - arbiter.interval_ms + MARGIN_MS for arbiter in voters), default=0)
 
@@ -137,7 +138,7 @@ def derive_times(timing: PromiseTiming, *, stop_ms: int = 0, watchdog_wait_ms: i
         clean_stop_off_ms=max(
             shortest_off_ms,
             fresh_ms + stop_ms + timing.watchdog_ms,
-            token_ms + timing.arbiter_wait_ms + handover_ms + stop_ms + MARGIN_MS,
+            token_ms + max(answer_wait_ms, timing.arbiter_wait_ms + handover_ms) + stop_ms + MARGIN_MS,
             timing.stall_ms + max(timing.watchdog_ms, WATCHDOG_MS_MIN),
         ),
         lowest_off_ms=usual_fresh_ms + WATCHDOG_MS_MIN,

@@ -16,7 +16,7 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from quorate.model.arbiters import LEASE_MS_DEFAULT
+from quorate.model.arbiters import LEASE_MS_DEFAULT, PATH_FAILOVER_MARGIN_MS
 from quorate.model.cib import Cib, apply
 from quorate.model.cib.document import Element, detach
 from quorate.model.cib.nvpairs import resource_location, set_pair
@@ -43,7 +43,6 @@ _KEPT_PARAMETERS = ("pcmk_host_list", "pcmk_reboot_action")
 # A poison pill is certain to have worked after two expiries of the watchdog (some need both), the token timeout and
 # at most this time.
 _FENCING_MARGIN_SECONDS = 30
-_LEASE_MARGIN_MS = 3_000  # A stall may begin just before a renewal is due, and the next one takes time.
 _WAIT_OPTIONS = ("stonith-watchdog-timeout", "fencing-watchdog-timeout")
 
 
@@ -175,7 +174,7 @@ def arbiter_options(device: str, watchdog_seconds: int) -> dict[str, str]:
     SBD bears a silent disk for its watchdog's timeout, which users set to the time of a path failover. Here the lease
     must bridge that time.
     """
-    lease_ms = min(watchdog_seconds * 1_000 + _LEASE_MARGIN_MS, _WATCHDOG_SECONDS_MAX * 1_000)
+    lease_ms = min(watchdog_seconds * 1_000 + PATH_FAILOVER_MARGIN_MS, _WATCHDOG_SECONDS_MAX * 1_000)
     return {"device": device} | ({"lease_ms": str(lease_ms)} if lease_ms > LEASE_MS_DEFAULT else {})
 
 

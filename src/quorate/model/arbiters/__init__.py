@@ -28,6 +28,7 @@ ARBITERS_MAX = 8
 LEASE_MS_DEFAULT = 8_000
 LEASE_MS_LONG = 30_000  # quorate chooses no longer lease for a new arbiter, because a failover may wait for it.
 RENEWAL_INTERVAL_MS_MIN = 500  # A long token timeout makes renewals no more frequent than this.
+PATH_FAILOVER_MARGIN_MS = 3_000  # A disk's lease is this much longer than the silence that it is meant to bridge.
 TIMEOUT_MS_DEFAULT = 2_000
 # A settings change may add an arbiter. Until that change is in force, the new arbiter's name carries this suffix.
 COMING = " (next)"
@@ -404,6 +405,14 @@ class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
         """
         needed_ms = RENEWAL_INTERVAL_MS_MIN + token_ms * (2 if node_count > 2 else 1) + self.timeout_ms + 1
         return min(LEASE_MS_LONG, -(-needed_ms * 10_000 // (1_000_000 - self.drift_ppm)) * 100)
+
+    def first_answer_wait_ms(self, token_ms: int) -> int:
+        """Return how long a partition that has lost a member keeps its services without this arbiter's answer.
+
+        A disk's lease is sized for a path failover, which the same fault may have begun one token timeout earlier.
+        """
+        path_failover_ms = self.lease_ms - PATH_FAILOVER_MARGIN_MS if self.kind == "disk" else 0
+        return max(2 * self.timeout_ms, path_failover_ms - token_ms)
 
     def handover_ms(self, node_count: int, token_ms: int) -> int:
         """Return how long the survivors of a holder may have to ask before they get its grant.

@@ -283,7 +283,7 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         minimum=100,
         maximum=60_000,
         description="An answer that takes longer does not count. After losing a peer, a node keeps its services "
-        "running for at most twice this time while it waits for the arbiter.",
+        "running for twice this time while it waits for the arbiter, or longer for a disk with a long lease.",
     ),
     SettingsKey(
         table="arbiters",

@@ -151,6 +151,7 @@ def test_a_partition_that_cannot_reach_a_majority_takes_no_grant() -> None:
 
 def test_the_partition_that_runs_services_asks_first() -> None:
     rig = ArbitrationRig(LOCK, GATE)
+    rig.machine.note_quorum(rig.now, quorate=True)
     rig.take(rig.machine.on_view_changed(rig.now))
     rig.facts(leads=False)
     rig.wait(499)
