@@ -3,14 +3,12 @@ fenced node counts as off.
 
 As in SBD, each node writes heartbeats into its own *slot* on the disk, and reads poison pills from its *mailbox*.
 Message codes call a poison pill a "letter". The disk is also an *arbiter*, which gives its votes to one node at a time
-as a lease. The manager and the disk process each update a *liveness timestamp*, and the watchdog is fed only while
-these are fresh.
+as a lease. The disk process updates a *liveness timestamp*, and the watchdog is fed only while that is fresh.
 
 The calculations are pure functions, used by `quorate disk check` and `quorate doctor`. They determine:
 
 * how long after a poison pill a node is certainly off;
 * how long a fence agent waits if the pill is not acknowledged;
-* how long it takes to reset a node whose manager hangs;
 * which combinations of timeouts are invalid or unwise, each with a message and a remedy.
 
 A node that can read its mailbox self-fences as soon as it finds a pill. A node that cannot read it stays healthy for
@@ -40,7 +38,6 @@ STAMP_MS = 250  # How often the disk process and the manager update their livene
 LIVENESS_STALE_MS = 1_500
 # The time from the loss of a peer until there is a view without it and the manager has reported that.
 VIEW_CHANGE_MS = 3_000
-WATCHDOG_MS_MIN = 2_000
 QUIET_MS = 2_000  # A slot counts as silent only after it is unchanged for this long.
 QUIET_HEARTBEATS = 4  # It must also be unchanged for this many of its node's heartbeat intervals.
 AGENT_OVERHEAD_MS = 2_000  # The time that the fence agent itself needs to start, read and write.
@@ -52,7 +49,6 @@ class DiskTimeouts(msgspec.Struct, frozen=True, kw_only=True):
 
     token_ms: int
     watchdog_ms: int = 0  # 0 if there is no watchdog.
-    manager_stall_ms: int = 10_000  # How long the manager may hang before the watchdog is no longer fed.
     interval_ms: int = HEARTBEAT_INTERVAL_MS
     watch_ms: int = MAILBOX_WATCH_MS
     lease_ms: int = 8_000  # The disk arbiter's lease.
@@ -69,7 +65,6 @@ def times_of(settings: Settings, arbiter: Arbiter) -> DiskTimeouts:
     return DiskTimeouts(
         token_ms=settings.token_ms,
         watchdog_ms=settings.watchdog.timeout_ms if settings.watchdog.device else 0,
-        manager_stall_ms=settings.manager_stall_ms,
         interval_ms=beat_ms,
         watch_ms=max(MAILBOX_WATCH_MS, 6 * beat_ms),
         lease_ms=arbiter.lease_ms,
@@ -122,13 +117,6 @@ def timing_problems(times: DiskTimeouts) -> tuple[TimingProblem, ...]:
     problems: list[TimingProblem] = []
     if times.fence_timeout_ms and not times.watchdog_ms:
         problems.append(_timing_problem(say("disk.no-watchdog"), say("disk.set-watchdog")))
-    if 0 < times.watchdog_ms < WATCHDOG_MS_MIN:
-        problems.append(
-            _timing_problem(
-                say("disk.watchdog-hasty", watchdog_ms=times.watchdog_ms),
-                say("disk.give-more", least_ms=WATCHDOG_MS_MIN),
-            )
-        )
     wait_ms = pill_wait_ms(death_ms(times), times.drift_ppm) if times.watchdog_ms else 0
     longest_ms = wait_ms + silence_threshold_ms(times.interval_ms) + AGENT_OVERHEAD_MS
     if times.fence_timeout_ms and longest_ms > times.fence_timeout_ms:
@@ -141,9 +129,6 @@ def timing_problems(times: DiskTimeouts) -> tuple[TimingProblem, ...]:
                 say("disk.raise-or-leave-out"),
             )
         )
-    if times.watch_ms < 3 * times.interval_ms:
-        problem = say("disk.read-seldom", interval_ms=times.interval_ms, watch_ms=times.watch_ms)
-        problems.append(_timing_problem(problem, say("disk.read-often", most_ms=times.watch_ms // 3)))
     if times.lease_ms < 2 * times.request_interval_ms + 2 * times.timeout_ms:
         problem = say(
             "disk.lease-short", lease_ms=times.lease_ms, ask_ms=times.request_interval_ms, timeout_ms=times.timeout_ms
@@ -159,9 +144,6 @@ def timing_problems(times: DiskTimeouts) -> tuple[TimingProblem, ...]:
         problems.append(
             _timing_problem(say("disk.timeout-short", timeout_ms=times.timeout_ms), say("disk.longer-timeout"))
         )
-    if times.manager_stall_ms and times.watchdog_ms and times.watchdog_ms > 6 * times.manager_stall_ms:
-        problem = say("disk.watchdog-slow", watchdog_ms=times.watchdog_ms, stall_ms=times.manager_stall_ms)
-        problems.append(_timing_problem(problem, say("disk.shorten-watchdog")))
     return tuple(problems)
 
 

@@ -499,11 +499,8 @@ def test_the_default_timeouts_are_consistent() -> None:
         (DiskTimeouts(token_ms=1_000, fence_timeout_ms=60_000), "disk fencing without a watchdog"),
         (DiskTimeouts(token_ms=1_000, watchdog_ms=15_000, fence_timeout_ms=20_000), "raise pcmk_off_timeout"),
         (DiskTimeouts(token_ms=1_000, watchdog_ms=15_000, pill_timeout_ms=5_000), "letter_wait of 5000 ms is shorter"),
-        (DiskTimeouts(token_ms=1_000, watchdog_ms=1_000), "resets healthy nodes"),
-        (DiskTimeouts(token_ms=1_000, interval_ms=2_000), "one slow read resets the node"),
         (DiskTimeouts(token_ms=1_000, lease_ms=3_000), "make lease_ms 8000 or more"),
         (DiskTimeouts(token_ms=1_000, timeout_ms=100, request_interval_ms=1_000), "use 1000 or more"),
-        (DiskTimeouts(token_ms=1_000, watchdog_ms=90_000), "shorten timeout_ms under [watchdog]"),
     ],
 )
 def test_inconsistent_timeouts_are_reported_with_a_remedy(times: DiskTimeouts, said: str) -> None:
