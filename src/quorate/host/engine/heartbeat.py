@@ -23,16 +23,20 @@ start; the others are retried.
 
 from __future__ import annotations
 
+import contextlib
 import os
 import select
 import socket
 import sys
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import msgspec
 
 from quorate.base import frames
+from quorate.base.shortages import TryAgain
 from quorate.core.groups.machine import GroupLayer
 from quorate.core.membership import configuration
 from quorate.core.membership.configuration import engine_configuration_for
@@ -40,6 +44,7 @@ from quorate.core.messaging import interface, replay
 from quorate.core.messaging.engine import HeartbeatEngine
 from quorate.core.messaging.removal_notices import RemovalNotices
 from quorate.host import clock, keys, places
+from quorate.host.event_loop.disk_threads import read_in_thread
 from quorate.host.event_loop.timers import Timers
 from quorate.host.log import Log
 from quorate.host.process import confinement
@@ -126,6 +131,7 @@ class EngineProcess:
         self._key_rotation = KeyRotation({}, tuple(key.epoch for key in auth_keys))
         self._cipher.set_send_epoch(self._key_rotation.send_epoch)
         self._keys_check_at = 0
+        self._sighup_at = 0  # This is 0 once the key file has been read for the last SIGHUP.
         self._reported_key_state: group.KeyState | None = None
         self._timers = Timers()
         self._events: list[interface.Event] = []
@@ -493,19 +499,19 @@ class EngineProcess:
         self._enqueue(interface.ManagerRevived())
 
     def on_control_request(self, request: engine_control.ControlRequest) -> engine_control.ControlAnswer:
-        problem = self.reload_keys() if isinstance(request, engine_control.ReloadKeysRequest) else ""
+        problem = self.reload_keys(keys.load_keys) if isinstance(request, engine_control.ReloadKeysRequest) else ""
         # `quorate keygen --finish` reads the key state from the manager, so update the manager before answering
         self._send_key_state()
         return self._key_rotation.status(self._state_machine.detector.heard_peers, problem)
 
-    def reload_keys(self) -> str:
+    def reload_keys(self, load_keys: Callable[[Path], tuple[authkey.AuthKey, ...]]) -> str:
         """Reload the key file. Return why it was rejected, in which case the running keys stay in use, or "" on
         success.
         """
         now = clock.now()
         problem = ""
         try:
-            file_keys = keys.load_keys(self._key_file)
+            file_keys = load_keys(self._key_file)
         except authkey.AuthKeyError as error:
             problem = str(error)
         else:
@@ -556,7 +562,14 @@ class EngineProcess:
 
     def on_sighup(self) -> None:
         """Reload the key file on SIGHUP, which is also sent when logs are rotated."""
-        self.reload_keys()
+        self._sighup_at = clock.now()
+        self._reload_keys_without_waiting()
+
+    def _reload_keys_without_waiting(self) -> None:
+        """Read the key file in a thread. All nodes rotate their logs at once, and a disk must stop no heartbeat."""
+        with contextlib.suppress(TryAgain):
+            self.reload_keys(partial(read_in_thread, keys.load_keys, version=self._sighup_at))
+            self._sighup_at = 0
 
     def _advance_key_rotation(self, now: int) -> None:
         """Advance a key rotation. This is called once a second while one is in progress."""
@@ -605,6 +618,8 @@ class EngineProcess:
         self._assembler.expire(now)
         for link, cause in self._links.carrier_monitor.faults(now):
             self._enqueue(interface.LinkSendFailed(link=link, cause=cause))
+        if self._sighup_at:
+            self._reload_keys_without_waiting()
         if self._key_rotation.is_in_progress and now >= self._keys_check_at:
             self._advance_key_rotation(now)
         self._process_events(now)
