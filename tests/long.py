@@ -138,7 +138,7 @@ EXTENDED = {
     "cluster/test_promises.py": "lost_in_maintenance",
     "cluster/test_proof_is_true.py": r"command_reads_the_running|\[web-every heartbeat link",
     "cluster/test_protection_documented.py": r"arbiter_is_added.*\[(?:quorum-disk|witness)",
-    "cluster/test_quorum_disk.py": r"plain_lock_is_with|evicts_the_other\[[23]\]|removed_and_added_again",
+    "cluster/test_quorum_disk.py": r"plain_lock_is_with|evicts_the_other\[[23]\]|removed_and_added_again|reads_stall",
     "cluster/test_reference.py": "with_reboot_who",
     "cluster/test_reload.py": (
         r"without_stickiness|take_turns\[heartbeat\]|every_process_is_new\[corosync\]|take_turns\[corosync\]"

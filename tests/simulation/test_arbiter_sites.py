@@ -95,3 +95,12 @@ def test_one_vote_of_a_dead_arbiter_costs_two_of_three_nodes_their_quorum():
     cluster.nodes["n3"].power_off()
     cluster.wait(20)
     assert (cluster.owners("db"), cluster.reset) == ([], [])
+
+
+@pytest.mark.parametrize(("option", "owner"), [("", []), ("last_man_standing = true\n", ["n1"])])
+def test_half_of_the_nodes_outlive_the_tie_breaker_only_with_last_man_standing(option, owner):
+    cluster, _ = make_cluster(4, f'[quorum]\nauto_tie_breaker = true\nauto_tie_breaker_node = "highest"\n{option}')
+    for node in ("n4", "n2"):
+        cluster.nodes[node].power_off()
+        cluster.wait(35)
+    assert (cluster.owners("db"), cluster.reset) == (owner, [])
