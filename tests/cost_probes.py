@@ -9,6 +9,7 @@ from __future__ import annotations
 import cProfile
 import gc
 import json
+import os
 import subprocess
 import sys
 import tempfile
@@ -194,8 +195,10 @@ def cluster_counts() -> dict[str, int]:
 
 def import_counts() -> dict[str, int]:
     with tempfile.TemporaryDirectory() as directory:
-        keeper = ["-IBS", "-X", "importtime", keeper_program.__file__, "", f"{directory}/record", "/bin/true"]
-        import_log = subprocess.run([sys.executable, *keeper], capture_output=True, text=True, check=True).stderr
+        keeper = [sys.executable, "-IBS", "-X", "importtime", keeper_program.__file__]
+        arguments = ("", f"{directory}/record", "/bin/true", "start")
+        variables = os.environ | dict(zip(keeper_program.ARGUMENT_VARIABLES, arguments, strict=True))
+        import_log = subprocess.run(keeper, env=variables, capture_output=True, text=True, check=True).stderr
     preload = [sys.executable, "-Pc", _PRELOAD]
     subprocess.run(preload, stdout=subprocess.DEVNULL, check=True)  # This caches the bytecode.
     return {

@@ -1,8 +1,8 @@
 """Gives each action of an agent a process, and follows that process until it exits.
 
-The action is first recorded in the ledger. It then runs in the first of these that is available: a resident that has
-the agent loaded, a fork of the loaded keeper, or a new process. An action that has had to wait for its process begins
-only if it still may. `runner.py` explains these terms, and decides what an exit means for the service.
+The action is first recorded in the ledger. It then runs in a resident that has the agent loaded, or else in a new
+process. An action that has had to wait for its process begins only if it still may.
+`runner.py` explains these terms, and decides what an exit means for the service.
 """
 
 from __future__ import annotations
@@ -20,14 +20,13 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host import clock
 from quorate.host.event_loop.timers import Loop
-from quorate.host.services.definition import ServiceDefinition
+from quorate.host.services.definition import AGENTS_WITHOUT_PROCESSES, ServiceDefinition
 from quorate.host.services.lifecycle import SPAWNING_ACTIONS, ServiceTracker
 from quorate.model.return_codes import OCF_ERROR
 
 from .agents_log import AgentsLog
 from .blocked_recoveries import BlockedRecoveries
 from .ledger import ACTION_MARK_VARIABLE, ActionLedger
-from .loaded_keeper import ForkedKeeper, ForkedKeeperRun, LoadedKeeper
 from .plans import AgentCommand
 from .postponed import PostponedActions
 from .process import Exit, RunningProcess, SpawnError, format_obstacle
@@ -110,9 +109,6 @@ class AgentLauncher:
         self._report_exit = on_exit
         self._deliver = deliver
         self._residents = ResidentPool(loop, shared_environment, working_directory)
-        self._loaded_keeper = LoadedKeeper(loop, services.keeper, shared_environment, working_directory)
-        # The actions that wait for the loaded keeper to fork, and whether they have been killed meanwhile.
-        self._is_killed_by_forking_key: dict[str, bool] = {}
         self._samplers = SlowActionSampler(
             loop, shared_environment, lambda key, sample: report_slow(ev.AgentSlow(key=key, sample=sample))
         )
@@ -120,11 +116,8 @@ class AgentLauncher:
 
     @property
     def running_count(self) -> int:
-        """The number of calls that have a process, or wait for the loaded keeper to fork."""
-        return len(self._running_processes) + len(self._is_killed_by_forking_key)
-
-    def prepare(self) -> None:
-        self._loaded_keeper.load()
+        """The number of calls that have a process."""
+        return len(self._running_processes)
 
     def start(self, call: AgentCall) -> None:
         command, service, may_start_service = call.command, call.service, call.may_start_service
@@ -139,23 +132,17 @@ class AgentLauncher:
             before_kill=partial(self._services.before_keeper_kill, service) if may_start_service else None,
             timeout_s=call.timeout_ms / 1000,
         )
-        if ledger_entry is not None:  # Without a ledger entry, only a new process can be found again.
-            if command.may_stay_loaded and self._try_resident(launch):
-                return
-            if may_start_service and self._try_loaded_keeper(launch):
-                return
-        self._start_new_process(launch)
+        # Without a ledger entry, only a new process can be found again.
+        if not (ledger_entry is not None and command.may_stay_loaded and self._try_resident(launch)):
+            self._start_new_process(launch)
 
     def kill(self, key: str) -> None:
-        if key in self._is_killed_by_forking_key:
-            self._is_killed_by_forking_key[key] = True
         if (process := self._running_processes.get(key)) is not None:
             process.kill()
 
     def close(self) -> None:
         self._samplers.close()
         self._residents.close()
-        self._loaded_keeper.close()
 
     def _try_resident(self, launch: _Launch) -> bool:
         """Run the call in a resident. Return False if none is available."""
@@ -172,30 +159,17 @@ class AgentLauncher:
         self._track(launch, resident, is_supervised=False)
         return True
 
-    def _try_loaded_keeper(self, launch: _Launch) -> bool:
-        """Ask the loaded keeper to fork for the call. Return False if it cannot be asked."""
-        call = launch.call
-
-        def on_forked(keeper: ForkedKeeper | None, waited_s: float) -> None:
-            self._resume(launch, keeper, waited_s, self._is_killed_by_forking_key.pop(call.key))
-
-        if not self._loaded_keeper.fork(
-            call.service, launch.service_cgroup, call.command.argv, launch.environment, launch.timeout_s, on_forked
-        ):
-            return False
-        self._is_killed_by_forking_key[call.key] = False
-        return True
-
     def _start_new_process(self, launch: _Launch) -> None:
         call, command = launch.call, launch.call.command
         argv, attempted_at = list(command.argv), clock.now()
+        keeper_variables: dict[str, str] = {}
         try:
-            if call.may_start_service:
-                argv = self._services.keeper.wrap_command(call.service, launch.service_cgroup, argv)
+            if call.may_start_service and call.definition.agent not in AGENTS_WITHOUT_PROCESSES:
+                argv, keeper_variables = self._services.keeper.wrap_command(call.service, launch.service_cgroup, argv)
             process = RunningProcess(
                 self._loop,
                 argv,
-                launch.environment,
+                {**launch.environment, **keeper_variables},
                 directory=self._working_directory,
                 stdin=command.stdin,
                 on_spawned=partial(self._ledger.record_pid, launch.ledger_entry),
@@ -206,35 +180,18 @@ class AgentLauncher:
             if call.action is not None and self._blocked_recoveries.record_obstacle(call.action, cause):
                 launch.timeout_s = 0
             obstacle = format_obstacle(command.argv[0], cause)
-            self._postponed.add(call.key, attempted_at, partial(self._resume, launch, None, obstacle=obstacle))
+            self._postponed.add(call.key, attempted_at, partial(self._resume, launch, obstacle))
         except SpawnError as error:
             self._ledger.remove_entry(launch.ledger_entry)
             self._loop.call_soon(self._deliver, spawn_failure_event(call.key, error, call.started_at))
         else:
             self._track(launch, process, is_supervised=argv != list(command.argv))
 
-    def _resume(
-        self, launch: _Launch, keeper: ForkedKeeper | None, waited_s: float, is_killed: bool, obstacle: str = ""
-    ) -> None:
-        """Continue a call that has waited for the loaded keeper to fork, or for a shortage to end."""
+    def _resume(self, launch: _Launch, obstacle: str, waited_s: float, is_killed: bool) -> None:
+        """Continue a call that has waited for a shortage to end."""
         call = launch.call
         launch.timeout_s -= waited_s
-        is_over = is_killed or launch.timeout_s <= 0  # This process may have been paused meanwhile.
-        # The next manager could not find a forked keeper by its mark, so its PID must be in the ledger first.
-        if (
-            keeper is not None
-            and not is_over
-            and self._ledger.record_pid(launch.ledger_entry, keeper.pid)
-            and not self._find_refusal(call)
-            and keeper.begin()
-        ):
-            run = ForkedKeeperRun(self._loop, keeper, before_kill=launch.before_kill, **self._process_options(launch))
-            self._track(launch, run, is_supervised=True)
-            return
-        if keeper is not None:
-            keeper.discard()
-            self._ledger.forget_pid(launch.ledger_entry)
-        if is_over:
+        if is_killed or launch.timeout_s <= 0:
             self._on_exit(
                 launch, Exit(code=-signal.SIGKILL, killed=is_killed, timed_out=not is_killed, reason=obstacle)
             )

@@ -24,6 +24,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.base import directories, kernel
+from quorate.host.services.keeper_program import AGENT_VARIABLE
 from quorate.host.services.processes import read_uid
 
 from .process import is_group_alive, kill_group
@@ -74,23 +75,11 @@ class ActionLedger:
             )
         return path, name
 
-    def record_pid(self, path: Path | None, pid: int) -> bool:
-        """Add the agent's PID and start time to its entry, and return whether that worked.
-
-        If it did not, the next manager can find the process only by its mark.
-        """
+    def record_pid(self, path: Path | None, pid: int) -> None:
+        """Add the agent's PID and start time to its entry. If that fails, the next manager finds it by its mark."""
         if path is not None:
-            with contextlib.suppress(OSError):
-                with open(path, "ab") as file:
-                    file.write(b"%d\t%d\n" % (pid, start_time(pid) or 0))
-                return True
-        return False
-
-    def forget_pid(self, path: Path | None) -> None:
-        """Remove the PID from an entry, because another process will run the action. This works on a full disk too."""
-        if path is not None:
-            with contextlib.suppress(OSError), open(path, "r+b") as file:
-                file.truncate(len(file.readline()))
+            with contextlib.suppress(OSError), open(path, "ab") as file:
+                file.write(b"%d\t%d\n" % (pid, start_time(pid) or 0))
 
     def remove_entry(self, path: Path | None) -> None:
         """Remove an entry. A failure does no harm: the next manager will find that the process is gone."""
@@ -162,7 +151,7 @@ class ActionLedger:
             if (
                 len(fields) == 3
                 and not fields[0].startswith(self._own_entry_prefix)
-                and os.fsencode(fields[2].rpartition(" ")[0]) in command
+                and _runs_agent(fields[2].rpartition(" ")[0], command, environment)
             ):
                 yield fields[1], fields[2], pid, start_time(pid) or 0
 
@@ -188,16 +177,25 @@ def find_marked_process(mark: str, command_line: str) -> int:
     Services that the agent has started inherit the mark, so the command line must match too.
     """
     mark_bytes = f"{ACTION_MARK_VARIABLE}={mark}".encode()
-    argument = command_line.split(" ", 1)[0].encode()
+    agent = command_line.split(" ", 1)[0]
     for entry in sorted((entry for entry in os.listdir("/proc") if entry.isdigit()), key=int):
         try:
             environment = Path("/proc", entry, "environ").read_bytes().split(b"\0")
             command = Path("/proc", entry, "cmdline").read_bytes().split(b"\0")
         except OSError:
             continue
-        if mark_bytes in environment and argument in command and os.getpgid(int(entry)) == int(entry):
+        if (
+            mark_bytes in environment
+            and _runs_agent(agent, command, environment)
+            and os.getpgid(int(entry)) == int(entry)
+        ):
             return int(entry)
     return 0
+
+
+def _runs_agent(agent: str, command: list[bytes], environment: list[bytes]) -> bool:
+    """Return whether a process is the agent with this path, or its keeper."""
+    return os.fsencode(agent) in command or os.fsencode(f"{AGENT_VARIABLE}={agent}") in environment
 
 
 def _may_be_agent(pid: int) -> bool:

@@ -112,7 +112,7 @@ class AgentRunner:
     ) -> None:
         """Set up the runner. Each guard disables its feature, and only that, if its code has an internal error.
 
-        `check_start` is called right before an action that has waited for its keeper begins, because the node may have
+        `check_start` is called right before an action that has had to wait begins, because the node may have
         lost its right to start services in that time.
         """
         self._check_start = check_start
@@ -175,7 +175,6 @@ class AgentRunner:
         with contextlib.suppress(OSError):  # actions then run without entries
             directories.own(self.ledger.directory, 0o700)
         self.services.prepare()
-        self._launcher.prepare()
         self._log.prepare()
         if os.geteuid() == 0 and not AGENT_STATE_DIRECTORY.exists():
             with contextlib.suppress(OSError):  # An agent that needs it will report the error.

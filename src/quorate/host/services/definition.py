@@ -14,6 +14,11 @@ import msgspec
 
 from quorate.model.values import is_true
 
+# These stock agents leave no process of a service, so their starts need not wait for a keeper.
+AGENTS_WITHOUT_PROCESSES = frozenset(
+    {"IPaddr", "IPaddr2", "IPsrcaddr", "Route", "LVM-activate", "drbd", "ping", "Dummy"}
+)
+
 
 class ServiceDefinition(msgspec.Struct, frozen=True, kw_only=True):
     """The agent and the parameters of a resource, reduced to what identifies its processes."""

@@ -8,11 +8,8 @@ the action leaves running.
 from __future__ import annotations
 
 import contextlib
-import marshal
 import os
 from collections.abc import Sequence
-from importlib.machinery import SourceFileLoader
-from importlib.util import MAGIC_NUMBER
 from pathlib import Path
 
 from quorate.base import directories
@@ -27,18 +24,13 @@ _KEEPER_SOURCE = Path(
     keeper_program.__file__
     # read at import, because an upgrade may replace or remove the file before it is installed
 ).read_bytes()
-# The loaded keeper runs from bytecode, because compiling would add a third to its memory for good. After the magic
-# number, the header has 12 bytes about the source, which Python ignores in a script (PEP 552).
-_KEEPER_BYTECODE = (
-    MAGIC_NUMBER + bytes(12) + marshal.dumps(SourceFileLoader("keeper", keeper_program.__file__).get_code("keeper"))
-)
 
 
 class KeeperInstaller:
     """Installs the keeper at `path`, and builds the command lines that run it."""
 
     def __init__(self, path: Path, records: KeeperRecords) -> None:
-        self.path, self.bytecode_path = path, path.with_suffix(".pyc")
+        self.path = path
         self._records = records
 
     def install(self) -> None:
@@ -46,24 +38,17 @@ class KeeperInstaller:
         try:
             directories.own(self._records.directory, 0o700)
             run_reserve.write(self.path, _KEEPER_SOURCE, 0o600)
-            run_reserve.write(self.bytecode_path, _KEEPER_BYTECODE, 0o600)
         except OSError:
-            for path in (self.path, self.bytecode_path):
-                with contextlib.suppress(OSError):
-                    path.unlink()  # an older copy may be from another release
+            with contextlib.suppress(OSError):
+                self.path.unlink()  # an older copy may be from another release
             raise
 
-    def record_path(self, service: str) -> Path | None:
-        """Return where a keeper writes the service's record, or None if the service cannot have a keeper."""
-        return self._records.path_of(service)
-
-    def wrap_command(self, service: str, cgroup: str, argv: Sequence[str]) -> list[str]:
-        """Return the command line that runs an agent under the keeper, or the plain `argv` if the keeper cannot be
-        used. Raises TryAgain.
+    def wrap_command(self, service: str, cgroup: str, argv: Sequence[str]) -> tuple[list[str], dict[str, str]]:
+        """Return the command line and the further variables that run an agent under the keeper, or the plain `argv` if
+        the keeper cannot be used. Raises TryAgain.
         """
-        record_path = self.record_path(service)
-        command = python.script_argv(str(self.path), cgroup, str(record_path or ""), *argv)
-        can_run = (
-            record_path is not None and self.path.exists() and read_in_thread(os.access, command[0], os.X_OK)
-        )  # an upgrade of Python may be in progress
-        return command if can_run else list(argv)
+        record_path, command = self._records.path_of(service), python.script_argv(str(self.path))
+        # An upgrade of Python may be in progress.
+        if record_path is None or not (self.path.exists() and read_in_thread(os.access, command[0], os.X_OK)):
+            return list(argv), {}
+        return command, dict(zip(keeper_program.ARGUMENT_VARIABLES, (cgroup, str(record_path), *argv), strict=True))

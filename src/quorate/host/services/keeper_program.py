@@ -1,8 +1,9 @@
 """The keeper: a wrapper process that runs one resource agent action, such as a start, and records which processes the
 action leaves running. The manager starts it and reads the record.
 
-Usage: `python -IBS keeper_program.py GROUP RECORD AGENT ACTION`. The keeper enters the service's cgroup GROUP
-("" if there is none). Every process that is orphaned while the agent runs becomes the keeper's child
+Its arguments are the variables `ARGUMENT_VARIABLES`, because agents search command lines for the names of their
+services. The keeper enters the service's cgroup GROUP ("" if there is none).
+Every process that is orphaned while the agent runs becomes the keeper's child
 (`man 2 PR_SET_CHILD_SUBREAPER`). When the agent has exited, these children are the service's main processes.
 
 Some agents start their service with `su`, which puts it into a login session. At shutdown, systemd stops sessions
@@ -16,16 +17,12 @@ The keeper exits the same way as the agent. The file RECORD then lists the remai
 could not be executed. If the keeper is killed with its process group, it leaves no record, and whatever the agent has
 started keeps running in the cgroup.
 
-With `--stay-loaded`, the program is the *loaded keeper*: it forks a keeper for each request of the manager, so that an
-action does not wait for Python to start. `host/agents/loaded_keeper.py` describes the exchange.
-
-It runs separately from the rest of quorate, so it uses only the standard library. It avoids `json`, `signal` and
-`socket` in favour of their C modules, because their imports would double its start-up time and add to its memory.
+It runs separately from the rest of quorate, so it uses only the standard library. It avoids `json` and
+`signal` in favour of their C modules, because their imports would double its start-up time and add to its memory.
 """
 
 from __future__ import annotations
 
-import _socket
 import ctypes
 import errno
 import os
@@ -40,14 +37,10 @@ if TYPE_CHECKING:
 else:
     import _signal as signal
 
-LIBC = ctypes.PyDLL(None)  # Calls keep the interpreter's lock, as a fork must.
-PR_SET_PDEATHSIG, PR_SET_DUMPABLE, PR_SET_CHILD_SUBREAPER = 1, 4, 36
-SYS_CLONE3 = 435  # the same on all architectures but Alpha and MIPS, where this number is not in use
-CLONE_PARENT, CLONE_INTO_CGROUP = 0x8000, 0x2_0000_0000
-CloneArguments = ctypes.c_uint64 * 11  # `struct clone_args`: the flags are the first field, and the cgroup is the last
-STAY_LOADED_OPTION = "--stay-loaded"
-MESSAGE_BYTES_MAX = 60_000  # fits into the buffer of a socket
-DESCRIPTOR_BYTES = 4
+LIBC = ctypes.CDLL(None)
+PR_SET_DUMPABLE, PR_SET_CHILD_SUBREAPER = 4, 36
+AGENT_VARIABLE = "QUORATE_KEEPER_AGENT"
+ARGUMENT_VARIABLES = ("QUORATE_KEEPER_GROUP", "QUORATE_KEEPER_RECORD", AGENT_VARIABLE, "QUORATE_KEEPER_ACTION")
 SESSION_SUFFIX = ".scope"
 HOLD_OPTION = "--hold-session"
 SESSION_STOP_SIGNALS = (signal.SIGTERM, signal.SIGHUP)  # systemd sends both to a session that it stops
@@ -195,8 +188,7 @@ def spawn_holder(events_file: str) -> tuple[int, int]:
     The holder gets the service's cgroup as an open file instead of an argument, because agents search command lines for
     the names of their services. It gets none of the agent's variables, which may contain passwords.
     """
-    source_path = sys.argv[0].removesuffix("c")  # Unlike bytecode, the source still runs after an upgrade of Python.
-    command = [*sys.orig_argv[: len(sys.orig_argv) - len(sys.argv)], source_path, HOLD_OPTION]
+    command = [*sys.orig_argv, HOLD_OPTION]
     environment = {
         name: value for name, value in os.environ.items() if name == "LD_LIBRARY_PATH"
     }  # some Python builds need it
@@ -324,15 +316,13 @@ def exit_like_agent(exit_code: int) -> None:
     os.kill(os.getpid(), -exit_code)
 
 
-def keep(
-    service_cgroup: str, record_path: str, command: list[str], environment: Mapping[bytes, bytes], *, has_entered: bool
-) -> None:
-    """Run the agent, write the record, and exit. `has_entered` means that this process is in the cgroup already."""
+def keep(service_cgroup: str, record_path: str, command: list[str]) -> None:
+    """Run the agent, write the record, and exit."""
     # The agent also works outside the cgroup.
-    is_in_service_cgroup = has_entered or (bool(service_cgroup) and move_to_cgroup(0, service_cgroup))
+    is_in_service_cgroup = bool(service_cgroup) and move_to_cgroup(0, service_cgroup)
     LIBC.prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     try:
-        agent_pid = spawn_when_possible(command, environment)
+        agent_pid = spawn_when_possible(command, os.environb)
     except OSError as error:
         write_record(record_path, f'{{"error": {error.errno}}}')
         sys.exit(1)
@@ -345,80 +335,12 @@ def keep(
     exit_like_agent(exit_code)
 
 
-def receive(connection: _socket.socket, descriptor_count: int) -> tuple[bytes, list[int]]:
-    """Return the manager's next message and its descriptors. Exit if the manager has closed the connection."""
-    message, attachments, _, _ = connection.recvmsg(
-        MESSAGE_BYTES_MAX, _socket.CMSG_SPACE(descriptor_count * DESCRIPTOR_BYTES), _socket.MSG_CMSG_CLOEXEC
-    )
-    if not attachments:
-        os._exit(1)
-    return message, list(memoryview(attachments[0][2]).cast("i"))
-
-
-def fork_sibling(cgroup_descriptor: int | None = None) -> int:
-    """Fork a process whose parent is the manager. Return its PID, 0 in the new process, or -1 (`man 2 clone3`).
-
-    The process begins in the given cgroup. Moving it there later would wait for an RCU grace period of the kernel.
-    Bypassing the C library's `fork` is safe, because this program has only one thread.
-    """
-    arguments = CloneArguments(CLONE_PARENT)
-    if cgroup_descriptor is not None:
-        arguments[0], arguments[-1] = CLONE_PARENT | CLONE_INTO_CGROUP, cgroup_descriptor
-    return int(LIBC.syscall(ctypes.c_long(SYS_CLONE3), arguments, ctypes.c_size_t(ctypes.sizeof(arguments))))
-
-
-def fork_keeper(service_cgroup: bytes) -> tuple[int, bool]:
-    """Fork like `fork_sibling`, if possible into the service's cgroup. Also return whether that was possible."""
-    try:
-        descriptor = os.open(service_cgroup, os.O_RDONLY | os.O_DIRECTORY)
-    except OSError:
-        return fork_sibling(), False
-    pid = fork_sibling(descriptor)
-    os.close(descriptor)
-    return (pid, True) if pid >= 0 else (fork_sibling(), False)
-
-
-def stay_loaded() -> None:
-    """Run as the loaded keeper. Standard input is the connection to the manager.
-
-    Only the forked keeper receives the action, so the secrets of one service never reach the keeper of another.
-    """
-    LIBC.prctl(PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)  # Forked keepers do not inherit this.
-    manager = _socket.socket(fileno=os.dup(0))
-    null = os.open(os.devnull, os.O_RDONLY)
-    os.dup2(null, 0)
-    os.close(null)
-    while True:
-        message, (descriptor,) = receive(manager, 1)
-        service_cgroup = message.removesuffix(b"\0")
-        connection = _socket.socket(fileno=descriptor)
-        pid, has_entered = fork_keeper(service_cgroup)
-        if pid < 0:
-            sys.exit(1)  # The manager then starts keepers as new processes.
-        if pid == 0:
-            break
-        connection.send(b"%d" % pid)
-        connection.close()
-    manager.close()
-    request, outputs = receive(connection, 2)
-    connection.close()
-    for target, descriptor in enumerate(outputs, start=1):
-        os.dup2(descriptor, target)
-        os.close(descriptor)
-    record_path, agent, action, *variables = request.split(b"\0")
-    environment = {name: value for name, _, value in (variable.partition(b"=") for variable in variables)}
-    command = [os.fsdecode(agent), os.fsdecode(action)]
-    keep(os.fsdecode(service_cgroup), os.fsdecode(record_path), command, environment, has_entered=has_entered)
-
-
 def main() -> None:
     if sys.argv[1:] == [HOLD_OPTION]:
         hold_session()
-    elif sys.argv[1:] == [STAY_LOADED_OPTION]:
-        stay_loaded()
     else:
-        service_cgroup, record_path, *command = sys.argv[1:]
-        keep(service_cgroup, record_path, command, os.environb, has_entered=False)
+        service_cgroup, record_path, *command = [os.environ.pop(name) for name in ARGUMENT_VARIABLES]
+        keep(service_cgroup, record_path, command)
 
 
 if __name__ == "__main__":

@@ -9,14 +9,11 @@ from __future__ import annotations
 import os
 import sys
 
+from .definition import AGENTS_WITHOUT_PROCESSES
 from .processes import Process, boot_ticks_before_now
 
 PERIODS_MAX = 8  # for each service; the first, which is that of its start, is always kept
 _OPEN_END = sys.maxsize
-# These stock agents have no process, and are often started beside or right after a service that has some.
-_AGENTS_WITHOUT_PROCESSES = frozenset(
-    {"IPaddr", "IPaddr2", "IPsrcaddr", "Route", "Filesystem", "LVM-activate", "drbd", "ping", "Dummy"}
-)
 
 
 class StartPeriods:
@@ -30,7 +27,7 @@ class StartPeriods:
         self._periods[service] = [(0, boot_ticks_before_now(0))]
 
     def begin(self, service: str, agent: str) -> None:
-        if agent not in _AGENTS_WITHOUT_PROCESSES:
+        if agent not in (*AGENTS_WITHOUT_PROCESSES, "Filesystem"):  # A mount has at most a FUSE daemon of its own.
             periods = self._periods.setdefault(service, [])
             periods.append((boot_ticks_before_now(0), _OPEN_END))
             del periods[1 : 1 - PERIODS_MAX]

@@ -259,3 +259,14 @@ def test_a_shared_helper_process_belongs_to_no_service(daemon: AgentRig) -> None
     stopped = daemon.exited(agent("stop"))
     assert (stopped.rc, stopped.killed_leftovers, stopped.running_leftovers) == (0, (), ())
     assert not any(map(is_gone, workers))
+
+
+def test_an_agent_that_searches_command_lines_does_not_find_its_keeper(rig: AgentRig) -> None:
+    rig.ocf("cat /proc/$PPID/cmdline; env | grep ^QUORATE_KEEPER", name="tomcat")
+    output = rig.exited(agent("start", name="tomcat", resource="tomcat")).output
+    assert output.endswith("keeper.py\0") and "tomcat" not in output
+
+
+def test_an_address_does_not_wait_for_a_keeper(rig: AgentRig) -> None:
+    rig.ocf("echo $PPID", name="IPaddr2")
+    assert int(rig.exited(agent("start", name="IPaddr2")).output) == os.getpid()

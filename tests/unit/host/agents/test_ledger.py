@@ -172,19 +172,3 @@ def test_keys_with_tabs_and_lines_stay_one_entry(tmp_path: Path) -> None:
     ledger.remove_entry(path)
     ledger.remove_entry(path)
     assert start_time(2**22 + 1) is None
-
-
-def test_only_the_process_that_took_an_action_over_is_killed(tmp_path: Path) -> None:
-    ledger = ActionLedger(tmp_path)
-    path, _ = ledger.add_entry("k", "x start")
-    assert path is not None
-    with (
-        subprocess.Popen(["cat"], stdin=subprocess.PIPE, process_group=0) as former,
-        subprocess.Popen(["cat"], stdin=subprocess.PIPE, process_group=0) as successor,
-    ):
-        assert ledger.record_pid(path, former.pid)
-        ledger.forget_pid(path)
-        assert ledger.record_pid(path, successor.pid)
-        entry(ledger, path.read_text())
-        assert len(ledger.kill_orphans()) == 1
-    assert (former.returncode, successor.returncode) == (0, -signal.SIGKILL)

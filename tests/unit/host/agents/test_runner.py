@@ -13,7 +13,6 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.agents import AgentRunner
 from quorate.host.agents import process as process_module
-from quorate.host.agents.loaded_keeper import LoadedKeeper
 from tests.messages import has_message
 from tests.waiting import growing, until
 
@@ -115,8 +114,6 @@ def test_the_late_exit_of_an_unkillable_agent_is_reported_too(rig: AgentRig, mon
     monkeypatch.setattr(
         process_module._live_groups, "is_alive", lambda group: ev.AgentExited not in map(type, delivered)
     )
-    # On a busy machine, the short timeout could pass before a forked keeper has begun the agent.
-    monkeypatch.setattr(LoadedKeeper, "load", lambda _: None)
 
     def listen(runner: AgentRunner) -> None:
         deliver = runner._deliver
