@@ -259,6 +259,17 @@ def test_a_unit_starts_despite_its_start_limit(rig: SystemdRig) -> None:
     rig.play(story)
 
 
+def test_a_unit_that_fails_in_a_requested_stop_has_not_crashed(rig: SystemdRig) -> None:
+    async def story(rig: SystemdRig) -> None:
+        assert (await rig.run("start")).rc == 0
+        assert (await rig.run("monitor")).rc == 0
+        for state, job in (("deactivating", 7), ("failed", 0)):
+            rig.web.emit_properties_changed({"ActiveState": state, "Job": [job, "/"]})
+            assert await rig.told() == ev.ServiceStopHint(subject_kind="service", name="web", was_stopped=True)
+
+    rig.play(story)
+
+
 def test_a_unit_that_exits_is_reported_unless_the_cluster_stopped_it(rig: SystemdRig) -> None:
     async def story(rig: SystemdRig) -> None:
         assert (await rig.run("start")).rc == 0

@@ -68,7 +68,7 @@ class Site(SimulatedCluster):
     With `is_cloned`, the unit runs on every node instead, and the group needs an instance beside it.
     """
 
-    def __init__(self, seed, broken_nodes, *, life_ms=None, on_fail=None, constraints="", is_cloned=False):
+    def __init__(self, seed, broken_nodes, *, life_ms=None, on_fail=None, constraints="", is_cloned=False, remotes=()):
         rng = random.Random(seed)
         self.broken_nodes, self.starts = set(broken_nodes), []
         self.life_ns = (life_ms or rng.choice((1, 20, rng.randint(1, 1999)))) * MILLISECOND
@@ -82,18 +82,22 @@ class Site(SimulatedCluster):
         if is_cloned:
             clone, unit = f'<clone id="apps">{unit}</clone>', ""
             constraints += '<rsc_colocation id="beside" rsc="site" with-rsc="apps" score="INFINITY"/>'
+        connections = "".join(
+            f'<primitive id="{name}" class="ocf" provider="pacemaker" type="remote"/>' for name in remotes
+        )
         group = ConfigurationPiece(
             id="site",
-            xml=f'<group id="site">{format_primitive("data", "Service")}{unit}{format_primitive("front", "Service")}</group>{clone}',
+            xml=f'<group id="site">{format_primitive("data", "Service")}{unit}{format_primitive("front", "Service")}</group>{clone}'
+            + connections,
             constraints=f'<rsc_location id="home" rsc="site" node="n1" score="50"/>{constraints}',
         )
         nodes = tuple((name, number, 1) for number, name in enumerate(NODES, 1))
         settings = [
             ManagerConfiguration(cluster="daily", node=name, nodes=nodes, settings_digest="d") for name in NODES
         ]
-        cib = format_cib(NODES, [group], {"stonith-enabled": "true"}, rng.choice((0, 100)))
+        cib = format_cib(NODES, [group], {"stonith-enabled": "true"}, rng.choice((0, 100)), remotes)
         super().__init__(World(seed), settings, cib)
-        for node in self.nodes.values():
+        for node in (*self.nodes.values(), *map(self.add_remote, remotes)):
             self.world.after(0, node.boot)
         while ("app", "n1") not in self.starts:
             assert self.world.now < 120 * SECOND
@@ -233,6 +237,23 @@ def test_a_start_is_not_watched_beside_an_older_release():
         site = Site(0, ["n1"], on_fail="restart")
         site.wait(30)
     assert set(site.hosts_of("app")) == {"n1"}
+
+
+def test_a_verdict_that_a_stall_delays_still_moves_the_unit():
+    site = Site(0, [], life_ms=500, on_fail="fence")
+    site.wait(10)
+    site.broken_nodes, site.lag_ns = {"n1"}, 15 * SECOND
+    for command in ("stop", "start"):
+        assert run_crm(site, "n2", f"resource {command} app")[0] == 0
+        site.wait(30)
+    assert site.owners("front") in (["n2"], ["n3"]) and len({site.boot_count_of(node) for node in NODES}) == 1
+
+
+def test_a_unit_that_dies_on_a_remote_node_moves():
+    preference = '<rsc_location id="next" rsc="site" node="r1" score="20"/>'
+    site = Site(0, ["n1", "r1"], life_ms=500, on_fail="fence", constraints=preference, remotes=("r1",))
+    site.wait(30)
+    assert site.hosts_of("app") == ["n1", "r1", *site.owners("front")] and site.owners("front") in (["n2"], ["n3"])
 
 
 def _keep_ban(cib, start, update=crash_loops.update_waivable_ban):

@@ -25,6 +25,7 @@ CATCHING_SEEDS = {
     "start-not-retried": (20, "worse-than-polling"),
     "all-nodes-banned": (4, "later-than-polling"),
     "ban-stays": (4, "worse-than-polling"),
+    "ban-lifted-early": (44, "second-outage"),
     "no-probe": (21, "twice-unnoticed"),
     "no-last-probe": (48, "worse-than-polling"),
     "failure-not-refuted": (1144, "worse-than-polling"),

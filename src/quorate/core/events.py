@@ -128,7 +128,7 @@ class AgentExited(msgspec.Struct, frozen=True, kw_only=True):
     # The driver did not run the agent, for the reason in `localized_reason`, or a fence device was busy with its monitor.
     is_refused: bool = False
     facts: tuple[Sentence, ...] = ()  # what the node has found out about a failure, such as a signal or a full disk
-    is_recovering: bool = False  # the service's own supervisor is restarting it
+    is_recovering: bool = False  # its own supervisor is restarting the service, or a failed start has left processes
     # A recurring monitor has timed out because of a shortage on this node, which would block the recovery too.
     is_inconclusive: bool = False
     # A unit has started. Another `AgentExited` follows, which fails if the unit has died by itself right afterwards.

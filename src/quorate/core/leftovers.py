@@ -20,6 +20,7 @@ SHARED_DAEMONS = frozenset({
     "ssh", "ssh-agent", "gpg-agent", "dirmngr", "keyboxd", "scdaemon", "dbus-daemon", "dbus-launch", "epmd",
     "conmon", "containerd-shim", "containerd-shim-runc-v2", "aardvark-dns", "slirp4netns", "pasta", "catatonit", "virtlogd", "virtlockd",
     "sendmail", "postdrop", "exim4", "exim",
+    "saphostexec", "saposcol",
 })  # fmt: skip
 # Servers that the first client starts, and that then run the programs of all clients as their children.
 MULTIPLEXERS = frozenset({"tmux"})
@@ -100,7 +101,7 @@ def _is_foreign(lineage: Sequence[ServiceProcess]) -> bool:
         return process.is_foreign_main
     parent = lineage[1]
     if parent.program in MULTIPLEXERS:
-        return process.is_from_other_start
+        return process.is_from_other_start or not process.is_from_own_start  # It may be an administrator's session.
     if (
         not (process.is_from_other_start and process.has_executed)
         or process.is_newcomer

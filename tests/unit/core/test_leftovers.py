@@ -69,6 +69,14 @@ CASES = {
         [ServiceProcess(pid=10, is_main=True, has_exited=True), ServiceProcess(pid=11)],
         set(),
     ),
+    "an administrator's session in the service's tmux server": (
+        [
+            main(10, "tmux"),
+            other(11, "bash", parent_pid=10, has_executed=True, is_group_leader=True),
+            other(12, "java", parent_pid=10, has_executed=True, is_group_leader=True, is_from_own_start=True),
+        ],
+        {12},
+    ),
     "a cycle of parents": ([other(10, "a", parent_pid=11), other(11, "b", parent_pid=10)], set()),
 }
 

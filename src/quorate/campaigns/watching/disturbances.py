@@ -112,9 +112,9 @@ def lose_pid_file(cluster: ServiceEventCluster, node: str) -> None:
         move_service(cluster, node)
 
 
-def move_service(cluster: ServiceEventCluster, node: str) -> None:
+def move_service(cluster: ServiceEventCluster, node: str, constraint_id: str = "away") -> None:
     """Move the service by banning it from this node."""
-    ban = f'<constraints><rsc_location id="away" rsc="site" node="{node}" score="-INFINITY"/></constraints>'
+    ban = f'<constraints><rsc_location id="{constraint_id}" rsc="site" node="{node}" score="-INFINITY"/></constraints>'
     change_cib(cluster, node, "constraints", ban)
 
 

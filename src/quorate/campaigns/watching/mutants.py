@@ -24,7 +24,7 @@ from quorate.campaigns.runner import ScenarioMutant, register_mutant
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core import leftovers
-from quorate.core.executor import gaps
+from quorate.core.executor import gaps, machine
 from quorate.core.executor.bursts import FailureBursts
 from quorate.core.executor.gaps import ServiceGapTracker
 from quorate.core.leftovers import ServiceProcess
@@ -115,6 +115,11 @@ def all_nodes_banned() -> list[Any]:
 @bug("the ban of a start that failed in a gap stays", "crash-and-failed-start")
 def ban_stays() -> list[Any]:
     return [mock.patch.object(ServiceGapTracker, "lift_ban", lambda *_: None)]
+
+
+@bug("the ban of a failed start is lifted while another node runs the service", "crash-and-failed-start")
+def ban_lifted_early() -> list[Any]:
+    return [mock.patch.object(machine, "may_run_elsewhere", lambda *_: False)]
 
 
 @bug("the node is not probed after the service has left it", "restart")

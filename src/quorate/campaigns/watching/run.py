@@ -38,6 +38,7 @@ SHORT_GAP_NS = 18 * SECOND  # an address or a mount that is back by then must st
 SHORT_RESTART_NS = 58 * SECOND  # a server that is back by then must stay on its node
 MAX_DUPLICATE_NS = 15 * SECOND  # the time for the cluster to stop a second copy that was started by hand
 MAX_CRASH_OUTAGE_NS = 6 * SECOND  # the longest time from a crash until the service is available again
+RETURN_TIME_NS = 15 * SECOND  # for the return to a node whose ban yields when no other node remains
 EVENT_SLACK_NS = 8 * SECOND  # how much slower than polling the run with events may be
 
 
@@ -93,6 +94,8 @@ class ServiceRun(Observer):
             self._check_owners()
             if self.outage_ns is None and self._find_serving_node() is not None:
                 self.outage_ns = self.world.now - self._disturbed_at
+            if plan.act == "crash-and-failed-start" and self.outage_ns and self._find_serving_node() is None:
+                raise Violation("second-outage", "the service had recovered, and is down again")
         self.damage = self._assess_damage(node)
 
     def _prepare(self) -> str:
@@ -143,9 +146,17 @@ class ServiceRun(Observer):
             return Damage.DOWN
         if self._was_fenced:
             return Damage.FENCED
-        if self._is_banned(original_node):
+        if self._is_banned(original_node) and not self._returns_when_needed(original_node):
             return Damage.BANNED
         return Damage.NONE if node == original_node else Damage.MOVED
+
+    def _returns_when_needed(self, node: str) -> bool:
+        """Ban the service from all other nodes, and return whether it then runs on this one."""
+        for other_node in self.plan.node_names:
+            if other_node != node:
+                disturbances.move_service(self.cluster, other_node, f"away-from-{other_node}")
+        self.world.run_until(self.world.now + RETURN_TIME_NS)
+        return self._find_serving_node() == node
 
     def count_failures(self, resource: str, node: str | None = None) -> int:
         """Return a resource's fail count on one node, or the sum for all nodes."""

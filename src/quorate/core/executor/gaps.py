@@ -8,7 +8,7 @@ polling would. So from an event until the next regular monitor, the node:
   restarted in place;
 - probes the service before the recovery stops it, because it may have come back since it failed;
 - retries a stop or a start of the recovery if it fails;
-- limits the ban that a failed start causes to this node, and clears that failure later;
+- limits the ban that a failed start causes to this node, and lifts it once if no other node runs the service;
 - probes the service for a while after it was stopped here, because the person or script that stopped it may yet start
   it again.
 
@@ -35,7 +35,9 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.return_codes import (
     OCF_ERROR,
     OCF_NOT_CONFIGURED,
+    OCF_NOT_INSTALLED,
     OCF_NOT_RUNNING,
+    OCF_PERMISSION,
     OP_STATUS_COMPLETE,
     OP_STATUS_TIMEOUT,
 )
@@ -51,7 +53,8 @@ INTENTIONAL_RESTART_NS = 60 * SECOND
 RETRY_NS = SECOND  # between two attempts of a stop or a start
 RECOVERY_NS = 3 * SECOND  # the time that recovery after a regular monitor may need to reach its start action
 PRE_STOP_PROBE_TIMEOUT_MS = 3_000  # the longest that a probe may delay the stop
-BAN_DURATION_NS = 60 * SECOND  # how long until a failed start is cleared
+BAN_DURATION_NS = 60 * SECOND  # the shortest time until a failed start is cleared
+BAN_CHECK_NS = 5 * SECOND  # between the checks whether another node still runs the service
 # the pauses between the probes of a stopped service, ten minutes in all
 PROBE_PAUSES_NS = (2 * SECOND,) * 15 + (10 * SECOND,) * 9 + (30 * SECOND,) * 16
 GAPS_MAX = 4096
@@ -60,6 +63,8 @@ BAN_TIMER = "executor-ban:"
 
 # The exit codes of a soft failure. Any other code may ban the resource from one node or from all.
 _SOFT_CODES = frozenset({OCF_ERROR, OCF_NOT_RUNNING})
+# With these codes, an agent gives up before it touches its service.
+_PRECONDITION_CODES = frozenset({OCF_PERMISSION, OCF_NOT_INSTALLED, OCF_NOT_CONFIGURED})
 
 
 class ServiceGap(msgspec.Struct, kw_only=True):
@@ -79,6 +84,7 @@ class ServiceGap(msgspec.Struct, kw_only=True):
     is_overdue: bool = False
     has_come_back: bool = False  # a probe found the service running, and the log does not show that yet
     has_failed_start: bool = False
+    was_found_stopped: bool = False  # its failed monitor has answered "not running"
     # the number of probes since the last stop; None if the service is not being probed
     probe_count: int | None = msgspec.field(default=None, name="probes")
 
@@ -195,7 +201,7 @@ class ServiceGapTracker:
         self.record_probe_result(resource, True, now)
         return True
 
-    def record_monitor_result(self, monitor: ActionRequest, has_failed: bool, begun_at: int, now: int) -> None:
+    def record_monitor_result(self, monitor: ActionRequest, rc: int, has_failed: bool, begun_at: int, now: int) -> None:
         """Record a result of a recurring monitor that was not held back.
 
         A success closes the gap, unless the agent may have checked the service before the event.
@@ -205,6 +211,7 @@ class ServiceGapTracker:
             return
         if has_failed:
             gap.is_held = False
+            gap.was_found_stopped = rc == OCF_NOT_RUNNING
             gap.is_overdue = gap.intended_until <= now < gap.monitor_due_at
             self._last_failed_gap, self._recovery_until = gap, now + INTENTIONAL_GAP_NS
         elif begun_at < gap.last_event_at:
@@ -259,14 +266,15 @@ class ServiceGapTracker:
         """Return whether to run a failed action again before reporting it to the cluster.
 
         A start is not retried after a crash, because failing over at once is better then. A stop is retried for longer
-        than a start, because a failed stop gets the node fenced.
+        than a start, because a failed stop gets the node fenced. But it is final if it has failed on a living service:
+        the agent may have removed the PID file, and its next stop would then report a false success.
         """
         gap = self._gaps.get(request.resource)
         if gap is None or outcome[1] == OP_STATUS_TIMEOUT or now >= gap.monitor_due_at + RECOVERY_NS:
             return False
         is_short = now < gap.began_at + INTENTIONAL_GAP_NS
         if request.operation == "stop":
-            return is_short or gap.cause != "crash"
+            return (gap.was_found_stopped or outcome[0] in _PRECONDITION_CODES) and (is_short or gap.cause != "crash")
         return request.operation == "start" and is_short and gap.cause != "crash"
 
     def record_action_result(
@@ -302,8 +310,14 @@ class ServiceGapTracker:
         rc, status, reason = outcome
         return OCF_ERROR if rc == OCF_NOT_CONFIGURED else rc, status, reason
 
-    def lift_ban(self, resource: str, now: int) -> None:
-        """Ask the log to clear the failed start. A timer repeats the request until the log has applied it."""
+    def lift_ban(self, resource: str, runs_elsewhere: bool, now: int) -> None:
+        """Ask the log to clear the failed start. A timer repeats the request until the log has applied it.
+
+        That waits while another node runs the service, which would otherwise fail back to a node that may be broken.
+        """
+        if runs_elsewhere:
+            self._effects.set_timer(BAN_TIMER + resource, now + BAN_CHECK_NS)
+            return
         self._effects.report("notice", "failed-start-forgotten", resource=resource)
         self._effects.log(
             HistoryCleared(
@@ -353,6 +367,8 @@ class ServiceGapTracker:
             for resource in [banned_resource for banned_resource in self._bans if cleanup.applies_to(banned_resource)]:
                 del self._bans[resource]
                 self._effects.cancel_timer(BAN_TIMER + resource)
+        if cleanup.resource and cleanup.exact and not cleanup.failcounts:  # The resource has been deleted.
+            self._close(cleanup.resource)
         if cleanup.resource in self._gaps and cleanup == self._build_refresh(cleanup.resource):
             gap = self._gaps[cleanup.resource]
             gap.has_come_back = gap.is_overdue = False

@@ -22,9 +22,9 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.parts import EventContext, ManagerPart
+from quorate.core.parts import ClusterEventContext, EventContext, ManagerPart
 from quorate.model.bounded import put_bounded
-from quorate.model.cib.recovery import RecoveryKind
+from quorate.model.cib.recovery import RecoveryKind, may_run_elsewhere
 from quorate.model.cib.remotes import is_connection
 from quorate.model.cib.status import effective_rc, is_failed_result
 from quorate.model.entries import (
@@ -166,6 +166,8 @@ class Executor(ManagerPart):
                 self._on_agent_slow(event, now)
             case ev.MetadataLoaded():
                 self._result_log.awaiting_metadata.on_metadata_loaded(event)
+            case ev.TimerFired() if event.name.startswith(gaps.BAN_TIMER):
+                self._on_ban_timer(event.name.removeprefix(gaps.BAN_TIMER), moment)
             case ev.TimerFired():
                 self._on_timer(event.name, now)
             case ev.ClusterSituation():
@@ -506,7 +508,8 @@ class Executor(ManagerPart):
             may_retry = is_failure and not (
                 self._stop_all.is_in_progress or resource_queue.jobs or event.is_still_alive or event.is_system_shutdown
             )
-            if may_retry and self._gaps.should_retry(job.request, outcome, now):
+            # A start that has left processes would add a second copy, unless a stop comes first.
+            if may_retry and not event.is_recovering and self._gaps.should_retry(job.request, outcome, now):
                 self._retry(resource_queue, job, outcome, now)
                 return
             outcome = self._gaps.record_action_result(job.request, outcome, is_failure, now)
@@ -533,6 +536,10 @@ class Executor(ManagerPart):
         job.failed_tries, job.not_before, job.diagnosis = job.failed_tries + 1, now + gaps.RETRY_NS, None
         resource_queue.jobs.appendleft(job)
 
+    def _on_ban_timer(self, resource: str, moment: EventContext) -> None:
+        is_served = isinstance(moment, ClusterEventContext) and may_run_elsewhere(moment.state.cib, self.node, resource)
+        self._gaps.lift_ban(resource, is_served, moment.now)
+
     def _on_timer(self, name: str, now: int) -> None:
         if name.startswith(METADATA_TIMER):
             self._result_log.awaiting_metadata.release_results(name.removeprefix(METADATA_TIMER))
@@ -542,9 +549,6 @@ class Executor(ManagerPart):
             return
         if name.startswith(POLL_TIMER):
             self._own_probes.poll_service(name.removeprefix(POLL_TIMER), now)
-            return
-        if name.startswith(gaps.BAN_TIMER):
-            self._gaps.lift_ban(name.removeprefix(gaps.BAN_TIMER), now)
             return
         if name == RESUBMIT_TIMER:
             self._result_log.resubmit_refused()

@@ -189,7 +189,7 @@ class RecurringMonitors:
             return False
         if not is_failure and self._gaps.refutes_failure(request.resource, now):
             return False
-        self._gaps.record_monitor_result(request, is_failure, job.begun_at, now)
+        self._gaps.record_monitor_result(request, outcome[0], is_failure, job.begun_at, now)
         return True
 
     def on_result(

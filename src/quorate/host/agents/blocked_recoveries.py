@@ -3,11 +3,13 @@
 Waiting out a shortage costs nothing while the services run. Once one has died, its outage would last for the timeouts
 of its monitor and of its stop, although another node could take over. If none can, a failed stop would only block the
 services beyond the end of the shortage. For the same reason, the timeout of a living service's monitor is then
-*inconclusive*: its failure would only restart the service once the shortage is over.
+*inconclusive*: its failure would only restart the service once the shortage is over. So it always is if only this
+process has reached its own limit of descriptors, which says nothing about the machine.
 """
 
 from __future__ import annotations
 
+import errno
 from collections.abc import Callable
 
 import msgspec
@@ -33,7 +35,8 @@ class BlockedRecoveries:
         is_recovery_pointless: Callable[[str], bool],
     ) -> None:
         self._is_recovery_pointless = is_recovery_pointless
-        self._delayed_monitors: dict[str, str] = {}  # The service of each monitor that has met a shortage, by key.
+        # For each monitor that has met a shortage, by key: its service, and whether only this process was affected.
+        self._delayed_monitors: dict[str, tuple[str, bool]] = {}
         self._can_fail_over = can_fail_over
         self._has_died = has_died
         self._give_up_at: dict[str, int] = {}
@@ -48,7 +51,8 @@ class BlockedRecoveries:
             return False
         now = clock.now()
         if action.interval_ms:
-            put_bounded(self._delayed_monitors, action.key, action.resource, SERVICES_MAX)
+            is_own_limit = isinstance(cause.__cause__, OSError) and cause.__cause__.errno == errno.EMFILE
+            put_bounded(self._delayed_monitors, action.key, (action.resource, is_own_limit), SERVICES_MAX)
         if action.operation == "monitor" and self._has_died(action.resource):
             # An event must not cost a node that polling would have spared.
             due_at = self._monitored_at.get(action.resource, now) + action.interval_ms * MILLISECOND
@@ -65,8 +69,13 @@ class BlockedRecoveries:
 
     def mark_result(self, event: ev.AgentExited) -> ev.AgentExited:
         """Return an action's result, marked if it is inconclusive. The monitor may have begun too late to finish."""
-        service = self._delayed_monitors.pop(event.key, "")
-        if service and event.timed_out and not self._has_died(service) and self._is_recovery_pointless(service):
+        service, is_own_limit = self._delayed_monitors.pop(event.key, ("", False))
+        if (
+            service
+            and event.timed_out
+            and not self._has_died(service)
+            and (is_own_limit or self._is_recovery_pointless(service))
+        ):
             return msgspec.structs.replace(event, is_inconclusive=True)
         return event
 

@@ -435,6 +435,8 @@ class AgentRunner:
             return
         if call.may_start_service and (spawn_errno := self.services.on_action_finished(service, operation, killed_pid)):
             exit_event = spawn_failure_event(call.key, spawn_error(command.argv[0], spawn_errno), call.started_at)
+        if operation == "start" and exit_event.rc and self.services.main_pids(service):
+            exit_event = msgspec.structs.replace(exit_event, is_recovering=True)
         self._deliver(exit_event)
 
     def _on_unit_result(self, effect: fx.RunAgent, exit_event: ev.AgentExited) -> None:

@@ -102,7 +102,7 @@ class UnitActions:
         except SystemdError as error:
             return ev.AgentExited(key=effect.key, rc=OCF_ERROR, reason=str(error))
         if effect.operation in ("start", "monitor") and rc == OCF_OK:
-            self._systemd.bus.watch(operation.path, partial(self._on_unit_stopping, effect.resource))
+            self._systemd.bus.watch(operation.path, partial(self._on_unit_stopping, effect.resource, operation.path))
             if effect.operation == "start" or not self._services.has_unit(effect.resource):
                 self._services.set_unit_cgroup(effect.resource, await operation.cgroup())
         elif effect.operation == "stop" and rc == OCF_OK:
@@ -167,13 +167,14 @@ class UnitActions:
     async def _read_errors(self, operation: UnitOperation, since: float) -> str:
         return mask_secrets(await unit_journal.read_errors(self._shared_environment, operation.failed_unit, since))
 
-    def _on_unit_stopping(self, service: str, state: str) -> None:
+    def _on_unit_stopping(self, service: str, path: str, state: str) -> None:
         if (stop_signal := self._stop_signals.pop(service, None)) is not None:
             stop_signal.set()
+        # Many units fail at each stop, as Java does with its exit status 143.
+        was_stopped = state == "inactive" or self._systemd.bus.was_stopped_on_request(path)
+        has_crashed = state == "failed" and not was_stopped
         self._on_service_event(
-            ev.ServiceStopHint(
-                subject_kind="service", name=service, has_crashed=state == "failed", was_stopped=state == "inactive"
-            )
+            ev.ServiceStopHint(subject_kind="service", name=service, has_crashed=has_crashed, was_stopped=was_stopped)
         )
 
 

@@ -15,7 +15,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable
-from pathlib import Path
 
 import msgspec
 
@@ -65,7 +64,7 @@ class ServiceExitWatcher:
         self._exits: dict[str, dict[Process, ProcessExit]] = {}
 
     @guarded(None)
-    def watch_service(self, service: str, main_processes: Iterable[Process], cgroup: Path | None) -> None:
+    def watch_service(self, service: str, main_processes: Iterable[Process]) -> None:
         """Watch the main processes of a service. Below each, also watch its only child, that child's only child, and so
         on.
         """
@@ -77,9 +76,7 @@ class ServiceExitWatcher:
         self._chains[service] = tuple(
             (main,) if has_churn else only_child_chain(main) for main in oldest_main_processes
         )
-        self.kernel_watch.watch(
-            service, dict.fromkeys(process for chain in self._chains[service] for process in chain), cgroup
-        )
+        self.kernel_watch.watch(service, dict.fromkeys(process for chain in self._chains[service] for process in chain))
 
     @guarded(False)
     def is_watch_up_to_date(self, service: str) -> bool:
@@ -149,24 +146,15 @@ class ServiceExitWatcher:
         self._changed_services.discard(service)
         self.kernel_watch.forget(service)
 
-    def _on_exit(self, service: str, process: Process | None, status: int | None) -> None:
+    def _on_exit(self, service: str, process: Process, status: int | None) -> None:
         has_crashed = is_crash(status)
         was_stopped = status is not None and not has_crashed
-        ancestors = (
-            [chain[: chain.index(process)] for chain in self._chains.get(service, ()) if process in chain]
-            if process
-            else []
-        )
+        ancestors = [chain[: chain.index(process)] for chain in self._chains.get(service, ()) if process in chain]
         self._changed_services.add(service)
         supervisors = tuple(process for chain in ancestors for process in chain if process.is_alive())
-        if process is not None:
-            exit = ProcessExit(
-                noticed_at=boot_ticks_before_now(0),
-                supervisors=supervisors,
-                has_crashed=has_crashed,
-                wait_status=status,
-            )
-            self._exits.setdefault(service, {})[process] = exit
+        self._exits.setdefault(service, {})[process] = ProcessExit(
+            noticed_at=boot_ticks_before_now(0), supervisors=supervisors, has_crashed=has_crashed, wait_status=status
+        )
         event = ServiceStopHint(
             subject_kind="service",
             name=service,

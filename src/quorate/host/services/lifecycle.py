@@ -313,9 +313,12 @@ class ServiceTracker:
         self._watch(service)
 
     def _watch(self, service: str) -> None:
-        self._exits.watch_service(service, self._known_processes.main_processes(service), self.groups.of(service))
+        self._exits.watch_service(service, self._known_processes.main_processes(service))
         self._known_processes.record_ancestors(service)
-        self._known_processes.record_pid_files(service, self._kernel_watch.is_address_or_mount)
+        if (
+            self._kernel_watch.is_watched(service) or self._exits.guard.is_disabled
+        ):  # Or each monitor would search /run.
+            self._known_processes.record_pid_files(service, self._kernel_watch.is_address_or_mount)
 
     def _describe(self, service: str, definition: ServiceDefinition, live_processes: Survey) -> list[ServiceProcess]:
         return self._known_processes.describe(

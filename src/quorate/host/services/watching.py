@@ -1,23 +1,22 @@
-"""Receives the kernel events that suggest that a service (a resource) has failed: one of its processes exits, its
-cgroup becomes empty, a local address is removed, or a file system is unmounted.
+"""Receives the kernel events that suggest that a service (a resource) has failed: one of its processes exits, a
+local address is removed, or a file system is unmounted.
 
 An event is only a reason to run the resource agent's monitor. It does not say whether the service runs. All events
 reach the event loop through one descriptor. Watching is optional: after an internal error it is disabled, and methods
 marked `@guarded(x)` then return x.
 
-Source: pidfd_open(2), epoll(7), rtnetlink(7); "Control Group v2" of the kernel's documentation on `cgroup.events`;
-proc(5) on `mountinfo`.
+Source: pidfd_open(2), epoll(7), rtnetlink(7); proc(5) on `mountinfo`.
 """
 
 from __future__ import annotations
 
 import contextlib
 import os
+import resource
 import select
 import socket
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from functools import partial
-from pathlib import Path
 
 from quorate.base import kernel
 from quorate.host import clock
@@ -39,14 +38,14 @@ _MOUNTS_FRESH_NS = SECOND  # how long a read of the mount table stays valid whil
 class KernelWatch:
     """Watches for process exits, removed addresses and unmounted file systems. Call `start` before any other method.
 
-    `on_exit` gets the service, the exited process (None if the service's cgroup has become empty), and its wait status
-    if known. `on_address_removed` gets the address, and `on_unmounted` gets the mount point.
+    `on_exit` gets the service, the exited process, and its wait status if known.
+    `on_address_removed` gets the address, and `on_unmounted` gets the mount point.
     """
 
     def __init__(
         self,
         loop: Loop,
-        on_exit: Callable[[str, Process | None, int | None], None],
+        on_exit: Callable[[str, Process, int | None], None],
         on_address_removed: Callable[[str], None],
         on_unmounted: Callable[[str], None],
         guard: OptionalPartGuard | None = None,
@@ -79,12 +78,16 @@ class KernelWatch:
             self._mount_table_fd = table
             self._register(table, select.EPOLLPRI, lambda: None)
 
-    @guarded(0)
-    def watch(self, service: str, processes: Iterable[Process], group: Path | None) -> int:
-        """Watch these processes of a service instead of those watched so far. Return how many are watched."""
+    @guarded(None)
+    def watch(self, service: str, processes: Collection[Process]) -> None:
+        """Watch these processes of a service instead of those watched so far.
+
+        Most descriptors must remain for agents and clients, so further services are left to their regular monitors.
+        """
         self.forget(service)
-        if self._epoll.closed:
-            return 0
+        watched_max = resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 4
+        if self._epoll.closed or len(self._processes) + len(processes) > watched_max:
+            return
         for process in processes:
             with contextlib.suppress(OSError), _close_on_error(os.pidfd_open(process.pid)) as descriptor:
                 if not process.is_alive():
@@ -92,20 +95,10 @@ class KernelWatch:
                 self._register(descriptor, select.EPOLLIN, partial(self._on_process_exit, service, descriptor))
                 self._processes[descriptor] = process
                 self._descriptors.setdefault(service, []).append(descriptor)
-        watched_count = len(self._descriptors.get(service, ()))
-        if group is not None and watched_count:
-            with (
-                contextlib.suppress(OSError),
-                _close_on_error(os.open(group / "cgroup.events", os.O_RDONLY | os.O_CLOEXEC)) as descriptor,
-            ):
-                os.read(descriptor, 4096)  # consume the current state, so that only later changes are events
-                self._register(descriptor, select.EPOLLPRI, partial(self._on_group_event, service, descriptor))
-                self._descriptors[service].append(descriptor)
-        return watched_count
 
     @guarded(False)
     def is_watched(self, service: str) -> bool:
-        return any(descriptor in self._processes for descriptor in self._descriptors.get(service, ()))
+        return bool(self._descriptors.get(service))
 
     def is_address_or_mount(self, value: str) -> bool:
         """Return whether `value` is an address of this machine or a mount point."""
@@ -147,19 +140,6 @@ class KernelWatch:
         self._descriptors[service].remove(descriptor)
         self._unregister(descriptor)
         self._on_exit(service, process, status)
-
-    def _on_group_event(self, service: str, descriptor: int) -> None:
-        """Report the cgroup if it is empty. Other states are ignored, because an exit and a fork within milliseconds
-        look like no change.
-        """
-        try:
-            text = os.pread(descriptor, 4096, 0)
-        except OSError:
-            text = b"populated 0"  # the cgroup is gone
-            self._descriptors[service].remove(descriptor)
-            self._unregister(descriptor)
-        if b"populated 0" in text:
-            self._on_exit(service, None, None)
 
     def _on_address_event(self) -> None:
         assert self._socket is not None

@@ -14,14 +14,15 @@ from quorate.model.values import is_true, parse_score
 
 from .clearing import find_failcounts
 from .document import Cib
+from .holdings import may_be_running
 from .meta import find_meta, find_possible_meta
-from .status import INFINITY
+from .status import INFINITY, find_history
 
 MONITOR_ON_EVENT_META = "monitor-on-event"
 RECOVERY_META = "recovery"  # The meta attribute that carries the prediction in requests to a remote node.
 
 # The kinds of recovery:
-# - "polled": `monitor-on-event` is off or a failure costs the node, so only the regular monitor counts.
+# - "polled": `monitor-on-event` is off or an early recovery would do harm, so only the regular monitor counts.
 # - "restart": the service is restarted on its node.
 # - "move": the service has to leave its node.
 # - "lasting": the cluster cannot undo the recovery, as with a promotion elsewhere or a blocked service.
@@ -57,6 +58,8 @@ def predict_recovery(cib: Cib, monitor: ActionRequest) -> RecoveryKind:
         cib, resource
     ):
         return "polled"
+    if monitor.target_rc == OCF_PROMOTED and monitor.meta.get("promoted_max", "1") != "1":
+        return "polled"  # A Galera server that is back before its peers have dropped it stalls their writes again.
     if monitor.target_rc == OCF_PROMOTED or not restarts_on_failure(monitor):
         return "lasting"
     if count_failures(cib, monitor.node, resource) + 1 < _migration_threshold(cib, resource):
@@ -72,6 +75,13 @@ def read_recovery(monitor: ActionRequest) -> RecoveryKind:
     """Return the prediction that a request carries. An older cluster node sends none, and then the worst is assumed."""
     value = monitor.meta.get(RECOVERY_META)
     return cast("RecoveryKind", value) if value in get_args(RecoveryKind) else "lasting"
+
+
+def may_run_elsewhere(cib: Cib, node: str, resource: str) -> bool:
+    """Return whether the resource may be running on any other node than this one."""
+    names = (state.get("uname", "") for state in cib.status.iterchildren("node_state"))
+    histories = (find_history(cib, name, resource) for name in names if name != node)
+    return any(history is not None and may_be_running(history) for history in histories)
 
 
 def count_failures(cib: Cib, node: str, resource: str) -> int:

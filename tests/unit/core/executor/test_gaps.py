@@ -180,6 +180,13 @@ def test_a_start_that_still_fails_bans_one_node_and_is_forgotten_once(event, fai
     assert node.results("start") == [(fails_at, 1), (100, 1)] and node.clearings() == [(fails_at + 60, "start")]
 
 
+def test_a_start_that_has_left_processes_is_not_retried():
+    node = recovering(start=1)
+    node.flags = {"is_recovering": True}
+    node.ask("start")
+    assert node.results("start") == [(0, 1)]
+
+
 def test_a_ban_is_not_lifted_before_polling_would_have_tried_the_start():
     node = recovering(interval_s=300, start=6)
     node.ask("start")
@@ -236,6 +243,26 @@ def test_a_dependent_service_meets_the_same_gap():
     assert node.results("stop") == [(0, 0), (2, 0)]
 
 
+@pytest.mark.parametrize("rc", [1, 2])
+@pytest.mark.parametrize(("resource", "monitor_rc"), [("dependent", 7), ("r", 1)])
+def test_a_stop_that_has_failed_on_a_living_service_is_not_retried(resource, monitor_rc, rc):
+    """The first attempt may have removed the PID file, so that a second one would succeed."""
+    node = Node()
+    node.lose_service(UNKNOWN, monitor_rc)
+    node.wait(0)
+    node.codes["stop"] = rc
+    node.ask("stop", resource=resource)
+    assert node.results("stop") == [(0, rc)]
+
+
+def test_a_service_that_is_deleted_and_then_started_by_hand_is_left_alone():
+    node = recovering()
+    node.commit(HistoryCleared(request_id="", node="a", resource="r", exact=True, failcounts=False))
+    node.codes.clear()
+    node.wait(200)
+    assert node.runs[-1] == (0, "stop") and node.executor.active_resources() == ()
+
+
 def test_a_service_that_comes_back_after_it_has_left_is_probed_by_the_cluster():
     node = recovering()
     node.wait(9)
@@ -283,7 +310,7 @@ def test_the_probes_end_after_ten_minutes_and_are_not_logged():
     assert node.runs[-1] == (600, "monitor") and len(node.logged) == 2
 
 
-def predict(meta, failures=0, **monitor):
+def predict(meta, failures=0, /, **monitor):
     cib = Cib.parse(
         format_cib(["a"], [ConfigurationPiece(id="r", xml=format_primitive("r", "Service", meta=meta))], {}, 0)
     )
@@ -309,6 +336,11 @@ def test_what_one_more_failure_would_cost(meta, failures, recovery):
 
 def test_a_failed_primary_cannot_be_taken_back():
     assert predict({}, target_rc=8) == "lasting"
+
+
+@pytest.mark.parametrize(("count", "recovery"), [("1", "lasting"), ("3", "polled")])
+def test_one_of_several_primaries_is_left_to_its_regular_monitor(count, recovery):
+    assert predict({}, target_rc=8, meta={"promoted_max": count}) == recovery
 
 
 def test_a_regular_monitor_that_checked_before_the_event_does_not_end_the_wait():

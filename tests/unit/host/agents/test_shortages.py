@@ -117,9 +117,10 @@ def test_a_dead_service_ends_the_wait_no_earlier_than_polling_would_have_failed(
 
 
 @pytest.mark.parametrize("case", ["alone", "watched", "unwatched", "dead", "can fail over", "remote", "probe"])
-def test_a_monitor_is_inconclusive_if_its_failure_would_recover_nothing(rig, monkeypatch, case):
+@pytest.mark.parametrize("number", [errno.ENOMEM, errno.EMFILE])
+def test_a_monitor_is_inconclusive_if_its_failure_would_recover_nothing(rig, monkeypatch, case, number):
     def refuse(*_):
-        raise OSError(errno.EMFILE, "no descriptor")
+        raise OSError(number, os.strerror(number))
 
     rig.settings = msgspec.structs.replace(
         rig.settings,
@@ -131,4 +132,5 @@ def test_a_monitor_is_inconclusive_if_its_failure_would_recover_nothing(rig, mon
     monkeypatch.setattr(ServiceTracker, "is_watched", lambda *_: case == "watched")
     monkeypatch.setattr(os, "eventfd", refuse)
     exited = rig.exited(agent(timeout_ms=1, interval_ms=0 if case == "probe" else 10_000))
-    assert exited.timed_out and exited.is_inconclusive == (case in ("alone", "watched"))
+    is_inconclusive = case not in ("dead", "probe") if number == errno.EMFILE else case in ("alone", "watched")
+    assert exited.timed_out and exited.is_inconclusive == is_inconclusive

@@ -132,7 +132,8 @@ def test_a_database_gets_time_to_save_its_data(rig: AgentRig) -> None:
 
 def test_processes_left_by_a_failed_start_are_killed(rig: AgentRig) -> None:
     rig.ocf(f"{FUNCTIONS}case $1 in start) run main sleep 600; rm main.pid; exit 1;; esac")
-    assert rig.exited(agent("start")).rc == 1
+    started = rig.exited(agent("start"))
+    assert started.rc == 1 and started.is_recovering
     assert rig.exited(agent("stop")).rc == 0 and is_gone(pid(rig, "main"))
 
 

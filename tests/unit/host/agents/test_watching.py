@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import re
+import resource
 import signal
 import socket
 import struct
@@ -169,6 +170,24 @@ def test_a_service_with_very_many_main_processes_does_not_exhaust_descriptors(ri
     on_node(rig, act)
 
 
+def test_many_services_leave_descriptors_for_their_agents(rig: AgentRig) -> None:
+    rig.ocf("case $1 in start) for i in $(seq 16); do sleep 600 & done;; esac")
+    limits = resource.getrlimit(resource.RLIMIT_NOFILE)
+
+    async def act(node: Node) -> None:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (len(os.listdir("/proc/self/fd")) + 80, limits[1]))
+        for name in "abcde":
+            assert (await node.does(agent("start", resource=name))).rc == 0
+            await async_until(lambda: not node.runner.services._settling_services)
+        monitored = await node.does(agent(resource="e", interval_ms=1000, timeout_ms=10_000))
+        assert (monitored.rc, monitored.is_polled) == (0, True)
+
+    try:
+        on_node(rig, act)
+    finally:
+        resource.setrlimit(resource.RLIMIT_NOFILE, limits)
+
+
 def test_a_stop_causes_no_exit_event(rig: AgentRig) -> None:
     rig.ocf(f"{ALONE.removesuffix('esac')} stop) kill -9 $(cat above);; esac")
 
@@ -262,7 +281,8 @@ def test_a_failed_watch_leaks_no_descriptor() -> None:
         me = read_process(os.getpid())
         assert me is not None
         before = os.listdir("/proc/self/fd")
-        assert watch.watch("r", [me[0]], None) == 0
+        watch.watch("r", [me[0]])
+        assert not watch.is_watched("r")
         assert os.listdir("/proc/self/fd") == before
 
     asyncio.run(act())
