@@ -74,7 +74,6 @@ EXCEPTIONS: dict[str, dict[str, str]] = {
         "base/kernel.py": "the way",
         "_commit.py": "must find git's files by their exact paths, and imports nothing of quorate",
         "_build.py": "must find the installed package by its exact path",
-        "host/services/keeper_program.py": "must start the agent by its exact path, and imports only built-in modules",
         "host/web/access.py": "hashes the bytes of a token",
         "model/text/escaping.py": "writes a command's arguments back as they came",
         "store/commands/guardian.py": "puts a path back into an environment",
