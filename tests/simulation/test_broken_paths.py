@@ -2,6 +2,8 @@
 
 from pathlib import Path
 
+import pytest
+
 from quorate.model.settings import Settings
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.engines.heartbeat import HeartbeatEngines
@@ -70,3 +72,26 @@ def test_a_path_that_keeps_breaking_for_less_than_the_token_costs_nothing():
     site.flap(1, (3,), down_s=5)
     site.wait(5)
     assert site.harm == []
+
+
+@pytest.mark.parametrize(("size", "paths"), [(3, [(1, 3), (3, 1)]), (3, [(3, 1)]), (4, [(1, 3)])], ids=str)
+def test_a_broken_path_costs_one_of_its_ends_once_even_the_active_one(size, paths):
+    site = TwoLinkCluster(size, active="n3")
+    for path in paths:
+        site.cut_one_way(*path)
+    site.wait(25)
+    assert site.nodes["n3"].manager.situation.online == ("n3",), "it has booted, and waits outside"
+    assert (site.fenced, site.cluster.owners("web")) == (["n3"], ["n1"])
+    site.network.heal()
+    site.wait(5)
+    assert (site.fenced, site.cluster.owners("web")) == (["n3"], ["n3"])
+
+
+def test_a_link_that_is_up_but_loses_most_packets_holds_up_no_failover():
+    site = TwoLinkCluster(3)
+    site.network.conditions["net0"].loss = 0.7
+    site.wait(10)
+    assert site.harm == []
+    site.nodes["n1"].power_off()
+    site.wait(10)
+    assert site.fenced == ["n1"] and site.cluster.owners("web")

@@ -24,7 +24,7 @@ import msgspec
 
 from quorate.core.membership import conclusion, neighbourhood
 from quorate.core.membership.configuration import EngineConfiguration
-from quorate.core.membership.links import FailureDetector
+from quorate.core.membership.links import BARRED_TOKENS, FailureDetector
 from quorate.core.membership.pacing import HeartbeatPacing, Path
 from quorate.core.membership.steadiness import AdaptiveTimeout
 from quorate.core.messaging.changeover import Changeover
@@ -231,8 +231,8 @@ def _admit_without_challenge(original: Callable[..., Any]) -> Callable[..., Any]
     return admit_any
 
 
-def _count_restart_as_flap(original: Callable[..., Any]) -> Callable[..., Any]:
-    """Count a peer's restart as a flap of each of its links."""
+def _bar_restarted_peer(original: Callable[..., Any]) -> Callable[..., Any]:
+    """Treat a restarted peer like one that takes no messages."""
 
     def on_packet(self: FailureDetector, node: Any, link_name: str, run: int, is_beat: bool, now: int) -> Any:
         peer = self.peers[node]
@@ -240,6 +240,7 @@ def _count_restart_as_flap(original: Callable[..., Any]) -> Callable[..., Any]:
         transitions = original(self, node, link_name, run, is_beat, now)
         for link in peer.links.values() if is_new else ():
             link.probation_since = now
+            peer.barred_until = now + BARRED_TOKENS * self._configuration.token_ns
         return transitions
 
     return on_packet
@@ -477,7 +478,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
         "a peer's restart counts as a loss of its links, which must then prove themselves",
         FailureDetector,
         "on_packet",
-        _count_restart_as_flap(FailureDetector.on_packet),
+        _bar_restarted_peer(FailureDetector.on_packet),
         fault_kinds=("restart",),
     ),
     GroupMutant(
