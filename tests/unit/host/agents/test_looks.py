@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import os
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
 from quorate.core.slowness import diagnose_wait
+from quorate.host.agents import sampling
 from quorate.host.agents.sampling import SampleTarget, SlowActionSampler
 from quorate.model.words import in_words
 from tests.waiting import growing
@@ -37,3 +39,17 @@ def test_an_early_sample_may_take_the_time_that_the_action_has_left(timeout_s: i
     loop = SimpleNamespace(call_later=lambda at, look, key, subject, limit: limits.append(limit))
     SlowActionSampler(loop, {}, lambda key, look: None).on_action_started("k", timeout_s, lambda: SampleTarget(1))  # type: ignore[arg-type]
     assert limits == pytest.approx(limits_s)
+
+
+def test_samplers_that_hang_on_a_dead_disk_do_not_pile_up(monkeypatch):
+    spawn, loop, on_sample = Mock(return_value=(2, (3, 4))), Mock(), Mock()
+    monkeypatch.setattr(sampling, "spawn", spawn)
+    monkeypatch.setattr(sampling, "os", Mock(waitpid=Mock(return_value=(0, 0))))  # No sampler can be killed.
+    timers = []
+    loop.call_later = lambda _, callback, *arguments: timers.append(lambda: callback(*arguments))
+    sampler = SlowActionSampler(loop, {}, on_sample)
+    for number in range(20):
+        sampler.on_action_started(str(number), 20, lambda: SampleTarget(1))
+        while timers:
+            timers.pop()()
+    assert (spawn.call_count, on_sample.call_count) == (sampling.HUNG_SAMPLERS_MAX, 0)
