@@ -18,7 +18,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from quorate.host import places
-from quorate.host.process import lean_imports, memory
+from quorate.host.process import memory
 from quorate.model import settings
 from quorate.model.arbiters import Nature
 
@@ -93,11 +93,10 @@ def preload_modules(modules: Iterable[str]) -> None:
     """
     gc.disable()
     try:
-        with lean_imports.without_docstrings():
-            for module in modules:
-                importlib.import_module(module)
+        for module in modules:
+            importlib.import_module(module)
     finally:
-        memory.fill_heap_gaps()
+        memory.trim_heap()
         _clear_type_cache()
         gc.freeze()
         gc.enable()

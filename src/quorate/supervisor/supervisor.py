@@ -10,7 +10,7 @@ A child that exits is restarted, at once the first time and then with growing de
 is too old is killed and restarted. Services keep running in the meantime, and the new manager adopts them.
 
 When the cluster agrees on new settings, the engine and the manager are notified and keep running. Other processes that
-depend on the settings (the disk processes, the courier) are restarted, and every program reads the new
+depend on the settings (such as the courier) are restarted, and every program reads the new
 settings at its next start. When the node switches to another engine, the new one is started once the old one has exited
 (`engine_switch`); the manager keeps running.
 

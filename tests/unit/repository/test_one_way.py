@@ -54,7 +54,6 @@ JOBS = {
             "host/run_reserve.py": "renames a spare file when there is no room for a new one",
             "tools/server/__init__.py": "a socket",
             "host/agents/commands.py": "symbolic links",
-            "host/process/lean_imports.py": "replaces the constants of a code object, not a file",
             "host/process/builds.py": "renames a whole directory, after one flush of its file system",
             **dict.fromkeys(
                 (

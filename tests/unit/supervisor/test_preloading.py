@@ -93,16 +93,3 @@ assert "quorate.diagnosis.doctor" in sys.modules, "crm_mon needs it"
 print([name for name in LATE_MODULES if name in sys.modules])
 """
     assert subprocess.check_output([sys.executable, "-c", script], text=True, timeout=PATIENCE_SECONDS) == "[]\n"
-
-
-def test_preloading_leaves_few_gaps_in_the_heap() -> None:
-    script = """
-from quorate.host.process import memory
-from quorate.supervisor import preloading
-preloading.preload_modules(preloading._SHARED_MODULES)
-mallinfo2 = memory._libc_function("mallinfo2")
-if mallinfo2:
-    mallinfo2.restype = memory._Mallinfo2
-print(mallinfo2().ordblks if mallinfo2 else 0)
-"""
-    assert int(subprocess.check_output([sys.executable, "-c", script], timeout=PATIENCE_SECONDS)) < 50

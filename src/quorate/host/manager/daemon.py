@@ -19,7 +19,6 @@ import asyncio
 import contextlib
 import gc
 import os
-import sys
 from pathlib import Path
 
 import msgspec
@@ -37,7 +36,6 @@ from quorate.host.state.kept_settings import (
     load_agreed_settings,
     load_engine_switch,
     matches_agreed_settings,
-    node_settings,
 )
 from quorate.model import settings
 from quorate.model.return_codes import EXIT_CONFIGURATION
@@ -141,20 +139,3 @@ def _load_file_settings(local_settings: settings.Settings, log: Log) -> settings
     except (places.PlaceError, settings.SettingsError) as error:
         log.write("warning", "settings", {"advice": str(error)})
         return local_settings
-
-
-def main(arguments: list[str] | None = None) -> int:
-    import argparse  # imported late: the supervisor also imports this module, and never parses arguments
-
-    parser = argparse.ArgumentParser(prog="quorated", description="The main cluster daemon of a node.")
-    parser.add_argument("--config", help="quorate.toml of the node")
-    options = parser.parse_args(arguments)
-    try:
-        return run(node_settings(places.config_path(options.config)))
-    except (places.PlaceError, settings.SettingsError) as error:
-        print(error, file=sys.stderr)
-        return EXIT_CONFIGURATION
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -26,8 +26,6 @@ LARGE_DOCUMENT_BYTES = 1024 * 1024  # handling a CIB of this size makes a trim w
 MCL_CURRENT, MCL_FUTURE, MCL_ONFAULT = 1, 2, 4  # man 2 mlock
 _lock_flags: dict[int, int] = {}  # by PID, because a fork inherits no locks
 _M_MMAP_THRESHOLD = -3
-_FILLER_SIZES = (2040, 1016, 504, 248, 120, 56, 24)  # With its header, each block takes a power of two.
-_FILLERS_PER_SIZE_MAX = 1000
 
 
 def set_mmap_threshold() -> None:
@@ -62,23 +60,6 @@ def lock_used_pages() -> bool:
         return False
     _lock_flags[os.getpid()] = flags
     return True
-
-
-def fill_heap_gaps() -> None:
-    """Occupy the free gaps of the heap for good, before this process forks.
-
-    A fork would put its first allocations into the gaps, and get a private copy of a whole page for each of them.
-    """
-    malloc, mallinfo2 = _libc_function("malloc"), _libc_function("mallinfo2")
-    if not (malloc and mallinfo2):
-        return
-    malloc.argtypes, malloc.restype, mallinfo2.restype = (ctypes.c_size_t,), ctypes.c_void_p, _Mallinfo2
-    trim_heap()  # This also merges adjacent gaps.
-    for size in _FILLER_SIZES:
-        top_bytes = mallinfo2().keepcost  # The free end of the heap, which malloc uses only if no gap fits.
-        for _ in range(_FILLERS_PER_SIZE_MAX):
-            if not malloc(size) or mallinfo2().keepcost != top_bytes:
-                break
 
 
 def keep_small() -> None:

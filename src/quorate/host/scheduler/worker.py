@@ -22,7 +22,6 @@ import resource
 import select
 import signal
 import socket
-import sys
 import threading
 import time
 from collections.abc import Callable
@@ -317,20 +316,3 @@ def run(local_settings: settings.Settings) -> int:
         return recycling.WorkerState(input_archive.next_number, connection)
 
     return recycling.run_workers(serve_jobs, recycling.WorkerState(input_archive.next_number))
-
-
-def main(arguments: list[str] | None = None) -> int:
-    import argparse  # imported late, because the node's parent process imports this module but parses no arguments
-
-    parser = argparse.ArgumentParser(prog="quorate-scheduler", description="The scheduler's process of one node.")
-    parser.add_argument("--config", help="quorate.toml of the node")
-    options = parser.parse_args(arguments)
-    try:
-        return run(places.load_settings(places.config_path(options.config)))
-    except (places.PlaceError, settings.SettingsError) as error:
-        print(error, file=sys.stderr)
-        return 78
-
-
-if __name__ == "__main__":
-    sys.exit(main())
