@@ -12,10 +12,10 @@ from __future__ import annotations
 
 import errno
 import os
-import tempfile
 import time
 from collections.abc import Callable
 
+from quorate.base import atomic_file
 from quorate.diagnosis.doctor import objection_to_reload
 from quorate.host import clock, places
 from quorate.host.sockets.exchange import NotRunning
@@ -140,9 +140,10 @@ class ReloadLock:
 
         The running manager outlasts both, but its successor might not start. For a full disk it has a reserve.
         """
+        probe = self._paths.state_dir / "write-probe"
         try:
-            with tempfile.TemporaryFile(dir=self._paths.state_dir) as file:
-                os.fsync(file.fileno())
+            atomic_file.write(probe, b"", 0o600)
+            probe.unlink()
         except OSError as error:
             if error.errno in (errno.EROFS, errno.EIO):
                 return f"{self._paths.state_dir} cannot be written ({error.strerror}), so a new manager might not start"

@@ -13,6 +13,7 @@ ATOMIC_CALLS = ("atomic_file.write", "atomic_file.create", "atomic_file.remove")
 TESTED_WITH_MOUNT = {"host/process/builds.py"}  # Its rename may be lost, so it acknowledges nothing.
 # No decision of the cluster depends on these writers. They only hand whole files to `atomic_file`, in so many calls.
 WHOLE_FILE_WRITERS = {
+    "cli/reload_lock.py": 1,
     "base/package_managers/rpm.py": 1,
     "cli/quorate_arbiter.py": 3,
     "cli/setup.py": 1,
