@@ -345,3 +345,16 @@ def test_a_stale_survivor_probes_the_remote_node_after_the_others_are_confirmed_
         assert cluster.wait_until(lambda: cluster.owners("site") == ["n3"], 90 * SECOND)
 
     assert_catches(disable(apply, "forget_stops_on_remotes"), scenario, "two-owners")
+
+
+def test_a_cluster_stops_without_fencing_a_remote_node_that_it_has_never_reached():
+    cluster = form_remote(nodes="pair-lock")
+    cluster.fence_device.fail_probability = 1
+    RemoteNodeCut(node="edge").inject(cluster)
+    for name in cluster.nodes:
+        PowerCut(node=name, duration_ns=SECOND).inject(cluster)
+    cluster.wait(90 * SECOND)
+    for node in cluster.nodes.values():
+        node.ask_to_stop()
+    assert cluster.wait_until(lambda: not any(node.manager for node in cluster.nodes.values()), 30 * SECOND)
+    cluster.service_checker.check_plans()

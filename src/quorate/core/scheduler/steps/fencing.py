@@ -132,6 +132,9 @@ def _list_unnoticed(cluster: Cluster, node: Node, unknown: Sequence[Resource]) -
         return []
     if any(host.online and is_refreshed(connection, host) for host in cluster.nodes):
         return []
+    members = [host for host in cluster.nodes if host.online and not host.is_remote_or_guest]
+    if members and all(host.shutdown for host in members):
+        return []  # Nothing is going to start, and the DC would wait for the fencing before it leaves.
     has_failed_start = any(f"fail-count-{connection.id}#start_0" in host.attributes for host in cluster.nodes)
     is_unobserved = has_failed_start and not node.is_followed_since_boot
     return [rsc for rsc in unknown if rsc.managed and not rsc.is_bundled and (is_unobserved or is_refreshed(rsc, node))]
