@@ -2,11 +2,19 @@
 
 from __future__ import annotations
 
+import random
+from unittest import mock
+
 import pytest
+
+from quorate.core.fencing import reboots
 
 from .pair_race import NODES
 from .race_sites import release, stories
 from .race_sites.campaign import STORIES, run_story
+from .race_sites.devices import draw_layout
+from .race_sites.site import Site
+from .regressions import assert_catches
 
 needs_release = pytest.mark.usefixtures("unpacked_release")
 
@@ -46,3 +54,19 @@ def test_the_active_node_wins_beside_the_last_release(name):
 def test_a_schedule_holds_and_the_last_release_fails_it(story, schedule, code):
     assert run_story(story, schedule)[1] is None
     assert run_story(story, schedule, NODES)[1].code == code
+
+
+def test_the_bmc_of_a_replaced_machine_makes_no_second_owner():
+    def scenario():
+        layout = draw_layout(random.Random(1), "bmc")
+        layout.uses_library, layout.devices["bmc-n1"].query_s = True, 0.05
+        site = Site(layout, seed=1, token_ms=6_500, active="n1")
+        site.boot(gap_s=0)
+        stories.dead_board(site, None)
+        site.wait(70)
+        layout.devices["bmc-n1"].nodes, site.nodes["n1"].is_unplugged = (), False
+        site.boot(gap_s=0)
+        site.split()
+        site.settle()
+
+    assert_catches(mock.patch.object(reboots, "_may_be_replaced", lambda *_: False), scenario, "two-owners")
