@@ -123,3 +123,10 @@ def test_a_changed_agent_does_not_inherit_what_the_previous_one_started(known_by
     rig.done(request(known_by, agent="Old", parameters={"a": "1"}))
     run = only(rig.commit(request("stop", agent="New", parameters={"b": "2"})), fx.RunAgent)
     assert (run.agent, run.parameters) == ("Old", {"a": "1"})
+
+
+def test_a_failed_reload_is_soft_but_the_restart_reports_a_hard_error() -> None:
+    rig = ExecutorRig()
+    rig.done(request("start"))
+    steps = (("reload-agent", 6), ("stop", 0), ("start", 6))
+    assert [result(rig.done(request(operation), rc)).rc for operation, rc in steps] == [1, 0, 6]
