@@ -18,6 +18,7 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.options import ClusterOptions
 
 from . import plan_reports
+from .interruptions import defer_interruptions
 from .slots import ActionSlots
 from .transition import Transition
 from .urgency import find_urgent_actions
@@ -50,6 +51,7 @@ class CurrentTransition:
         self._waves = dict(waves)
         slots = ActionSlots(configured_limit=options.node_action_limit, cores=dict(situation.cores), waves=waves)
         urgent_ids = find_urgent_actions(graph, situation.rights, cib, waves)
+        graph = defer_interruptions(graph, urgent_ids, situation.online, cib)
         self.transition = Transition(graph, self.count, self.uuid(), slots, urgent_ids)
         return self.transition
 

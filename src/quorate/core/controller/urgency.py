@@ -14,7 +14,7 @@ from quorate.model.cib.resolved import resolved
 from quorate.model.graph import Action, Graph
 from quorate.model.values import is_true
 
-from .transition import fence_action
+from .transition import fence_action, find_reachable
 from .waves import STOPPING_OPERATIONS, Wave
 
 _LOCK_AGENTS = ("lock", "sfex", "sg_persist", "mpathpersist")
@@ -28,14 +28,9 @@ def find_urgent_actions(graph: Graph, rights: PartitionRights, cib: Cib, waves: 
         stops = _stops_after_loss(stops, cib, waves)
     fencings = [action for action in actions if action.operation == "stonith"]
     # Unfencing does not queue either, but the stops before it are planned ones.
-    queue = [action.id for action in (*stops, *fencings) if fence_action(action) != "on"]
-    urgent_ids = {action.id for action in fencings}
-    inputs = {action.id: synapse.inputs for synapse in graph.synapses for action in synapse.actions} if queue else {}
-    while queue:
-        action_id = queue.pop()
-        urgent_ids.add(action_id)
-        queue += inputs.pop(action_id, ())
-    return frozenset(urgent_ids)
+    last_ids = [action.id for action in (*stops, *fencings) if fence_action(action) != "on"]
+    inputs = {action.id: synapse.inputs for synapse in graph.synapses for action in synapse.actions} if last_ids else {}
+    return frozenset(action.id for action in fencings) | find_reachable(inputs, last_ids)
 
 
 def _stops_after_loss(stops: list[Action], cib: Cib, waves: Mapping[str, Wave]) -> list[Action]:

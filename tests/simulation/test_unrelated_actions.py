@@ -1,0 +1,70 @@
+"""A plan that is made while an action runs, or a timed retry, leaves no service worse off than waiting would."""
+
+from unittest import mock
+
+import pytest
+
+from quorate.analysis.shell import run_crm
+from quorate.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
+from quorate.campaigns.daily.run import SimulatedDay
+from quorate.core.controller import current_transition
+from quorate.model.ids import SECOND
+
+from .regressions import assert_catches
+from .test_notification_order import start_database
+
+EARLY_STOPS = mock.patch.object(current_transition, "defer_interruptions", lambda graph, *_: graph)
+
+
+def start_web(nodes=("n1", "n2"), agent="Service", **options):
+    home = '<rsc_location id="home" rsc="web" node="n1" score="10"/>'
+    web = ConfigurationPiece(id="web", xml=format_primitive("web", agent, monitor_interval_s=2), constraints=home)
+    day = SimulatedDay(1, run_crm, fixed_cib=format_cib(list(nodes), [web], options, 0))
+    day._start_cluster()
+    return day
+
+
+def slow_down_start(day, resource):
+    """Let the resource need 15 s to start. Return a list that collects all further calls but monitors."""
+    calls = []
+
+    def choose_duration(node, effect):
+        if effect.operation != "monitor":
+            calls.append(f"{effect.resource} {effect.operation}")
+        return 15 * SECOND if (effect.resource, effect.operation) == (resource, "start") else None
+
+    day.cluster.agents.duration_override = choose_duration
+    return calls
+
+
+def test_a_primary_serves_until_the_start_that_its_successor_waits_for_has_ended():
+    def scenario():
+        day = start_database()
+        (primary,) = day.cluster.owners("app")
+        replica = max(day.cluster.nodes.keys() - {primary})
+        assert day.crm(f"node standby {replica}") == 0 and day.wait_idle()
+        calls = slow_down_start(day, "db")
+        assert day.crm(f"node online {replica}") == 0
+        day.wait(3_000, 3_000)
+        assert day.crm(f"node standby {primary}") == 0
+        day.wait(8_000, 8_000)
+        assert calls[-1] == "db start", "interrupted"
+        assert day.wait_idle() and set(day.cluster.owners("app")) - {primary}
+
+    assert_catches(EARLY_STOPS, scenario, "interrupted")
+
+
+@pytest.mark.parametrize("has_failed", [False, True])
+def test_only_a_failed_service_stops_long_before_it_can_start(has_failed):
+    day = start_web()
+    calls = slow_down_start(day, "slow")
+    assert day.crm("-F configure primitive slow ocf:simulated:Service meta resource-stickiness=100") == 0
+    assert day.crm("configure order slow-first Optional: slow web") == 0
+    day.wait(2_000, 2_000)
+    if has_failed:
+        day.cluster.crash_service("n1", "web")
+    else:
+        assert day.crm("resource move web n2") == 0
+    day.wait(8_000, 8_000)
+    assert ("web stop" in calls) == has_failed
+    assert day.wait_idle() and day.cluster.owners("web")
