@@ -109,6 +109,7 @@ CONFIRMED_RIVALS = 20  # A minority that is told that a member is off probes the
 STACK_NAME = 21  # The DC keeps `cluster-infrastructure` at `corosync`.
 PLAIN_TURNS = 21  # The second node of a fence race skips no turn for a new link fault, and any meeting ends a race.
 SOLE_DISK = 21  # The only working disk of a pair stores the attributes of agents.
+REQUESTED_NOTICES = 21  # Clones are notified only of the role changes that the cluster has requested.
 NODE_CORES = 21  # The status section records the CPU cores of each node.
 LATE_REMOTE_RESULTS = 21  # An action that fails because its remote node has been fenced is not recorded.
 RESOLVED_ON_FAIL = 21  # Rules, scores and references decide whether `on-fail=ignore` keeps a failure from counting.

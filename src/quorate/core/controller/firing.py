@@ -15,7 +15,7 @@ itself determines the order of the actions.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 
 import msgspec
 
@@ -24,12 +24,13 @@ from quorate.core import events as ev
 from quorate.core.fencing.interface import FencerForController
 from quorate.core.fencing.plan import may_self_fence
 from quorate.core.quorum.conditions import Presence, StopEvidence, stop_evidence
-from quorate.core.replication.notices import CloneInstanceKey, OwedNotice, base_resource_id, is_post_notification_for
+from quorate.core.replication.notices import NOTIFIED_OPERATIONS, base_resource_id, is_post_notification_for
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.holdings import connection_host, may_be_running
 from quorate.model.cib.remotes import remote_names
+from quorate.model.cib.resolved import resolved
 from quorate.model.cib.start_order import start_successors
 from quorate.model.cib.status import find_history
 from quorate.model.entries import ActionRequest
@@ -40,7 +41,7 @@ from . import requests
 from .absence import AbsentNodeWaits
 from .backoff import ActionBackoff, backoff_key
 from .requests import action_request, operation_identity
-from .transition import InFlightAction, Transition, executor_of, fence_action, is_fencing, parse_int
+from .transition import MIGRATION_ENDS, InFlightAction, Transition, executor_of, fence_action, is_fencing, parse_int
 
 # A post-notification is *overdue* if its operation finished under an earlier DC or in an aborted transition, so that no
 # graph contains it any more. Overdue notifications are requested before anything else in the new transition. Each clone
@@ -51,53 +52,51 @@ FIRST_OVERDUE_ACTION_NUMBER = 1_000_000  # action number in the transition key; 
 
 
 def overdue_notifications(
-    # by clone instance: the post-notification that is still to be sent about its last operation
-    due_notices: Mapping[CloneInstanceKey, OwedNotice],
-    pending: Mapping[str, ActionRequest],
-    notified_by_graph: Collection[str],
-    executor_for: Callable[[str], str],
-    key_suffix: str,
+    state: ReplicatedState, online: Collection[str], notified_by_graph: Collection[str] = (), key_suffix: str = ""
 ) -> Iterator[ActionRequest]:
     """Yield a request for each overdue post-notification.
 
     `notified_by_graph` has the keys of the operations for which the graph sends the notifications itself.
-    `executor_for` returns a node's executor, or "" if the executor is offline.
     `key_suffix` is the end of a transition key.
     """
     number = FIRST_OVERDUE_ACTION_NUMBER
     # One notification can cover the operations of several instances, so those that are yielded here count too.
-    notifications = [request for request in pending.values() if request.operation == "notify"] if due_notices else []
-    for _, notice in sorted(due_notices.items()):
-        original_request = notice.request
-        if original_request.key in notified_by_graph:
-            continue
+    notifications = [request for request in state.pending_actions.values() if request.operation == "notify"]
+    notices = (
+        notice for _, notice in sorted(state.owed_notices.items()) if notice.request.key not in notified_by_graph
+    )
+    for notice in sorted(notices, key=lambda notice: NOTIFIED_OPERATIONS.index(notice.request.operation)):
         for node, resource in notice.recipients:
             is_in_flight = any(
                 (request.node, request.resource) == (node, resource)
-                and is_post_notification_for(request, original_request)
+                and is_post_notification_for(request, notice.request)
                 for request in notifications
             )
-            if is_in_flight or not (executor := executor_for(node)):
-                continue
-            number += 1
-            meta = original_request.meta | {
-                "notify_type": "post",
-                "notify_operation": original_request.operation,
-                "on_node": node,
-            }
-            notification = msgspec.structs.replace(
-                original_request,
-                key=f"{number}:{key_suffix}",
-                node=node,
-                executor=executor,
-                resource=resource,
-                operation="notify",
-                meta=meta,
-                target_rc=0,
-                start_delay_ms=0,
-            )
-            notifications.append(notification)
-            yield notification
+            executor = connection_host(state.cib, node) if node in remote_names(state.cib) else node
+            if not is_in_flight and executor in online:
+                number += 1
+                notification = _build_notification(state, notice.request, node, resource)
+                notifications.append(notification)
+                yield msgspec.structs.replace(notification, key=f"{number}:{key_suffix}", executor=executor)
+
+
+def _build_notification(state: ReplicatedState, operation: ActionRequest, node: str, resource: str) -> ActionRequest:
+    """Return a post-notification with the recipient's own parameters, and the timeout of `notify`."""
+    resolver, record = resolved(state.cib), state.live_instances.get((node, resource))
+    timeout_ms = (resolver.find(resource) or resolver.unconfigured_resource()).timeout_ms("notify")
+    own_request = record.request if record else operation
+    meta = own_request.meta | {name: value for name, value in operation.meta.items() if name.startswith("notify_")}
+    meta.update(notify_type="post", notify_operation=operation.operation, on_node=node, timeout=str(timeout_ms))
+    return msgspec.structs.replace(
+        own_request,
+        node=node,
+        resource=resource,
+        operation="notify",
+        meta=meta,
+        timeout_ms=timeout_ms,
+        target_rc=0,
+        start_delay_ms=0,
+    )
 
 
 def _find_outside_notifications(
@@ -173,7 +172,6 @@ def _frozen_successors(cib: Cib) -> Mapping[str, frozenset[str]]:
 # (notifications, monitors, and operations that are not recorded while pending) are matched by what they do.
 
 
-_MIGRATION_ENDS = ("migrate_source", "migrate_target")
 RequestIdentity = tuple[object, ...]
 
 
@@ -185,7 +183,7 @@ def request_identity(request: ActionRequest) -> RequestIdentity:
     if request.operation == "notify":
         details = tuple(sorted(item for item in meta.items() if item[0].startswith("notify_")))
     else:
-        details = tuple((name, meta[name]) for name in _MIGRATION_ENDS if name in meta)
+        details = tuple((name, meta[name]) for name in MIGRATION_ENDS if name in meta)
     return (*operation_identity(request), details)
 
 
@@ -262,9 +260,7 @@ class ActionDispatcher:
         is_graph_current = adopt_in_flight(transition, state.pending_actions, completed_keys)
         in_flight_keys = {action.in_flight_key for action in transition.inherited_actions()}
         key_suffix = f"{transition.number}:0:{transition.uuid}"
-        for request in overdue_notifications(
-            state.owed_notices, state.pending_actions, in_flight_keys, executor_lookup(situation, state), key_suffix
-        ):
+        for request in overdue_notifications(state, situation.online, in_flight_keys, key_suffix):
             self.unapplied_request_keys.add(request.key)
             self._effects.log(request)
         self._effects += self._fencer.retain_cluster_requests(transition.fencing_targets())
@@ -285,9 +281,6 @@ class ActionDispatcher:
             transition, state, situation.online, self.unapplied_request_keys
         )
 
-        def may_fire(action: Action) -> bool:
-            return is_allowed(action) and not self._check_backoff(action, now)
-
         def is_allowed(action: Action) -> bool:
             # `awaits_lapse`: fencing is disabled, and a lost node does not count as stopped yet
             if self._absence.awaits_lapse and not _may_precede_lapse(action):
@@ -306,50 +299,36 @@ class ActionDispatcher:
                 return may_self_fence(situation, target) or not self._absence.is_held_back(
                     target, situation, now, state, within_deadtime=within_deadtime
                 )
-            if action.kind is ActionKind.RESOURCE and not requests.is_delete(action):
-                if (
-                    within_deadtime
-                    and not situation.rights.may_take_over
-                    and requests.needs_failover_permission(action)
-                ):
-                    return False
-                if (
-                    within_deadtime
-                    and requests.is_harmless_start(action)
-                    and not self._absence.is_meeting_time_over(now)
-                ):
-                    return False
-                if (
-                    requests.is_remote_connect(action)
-                    and not situation.rights.may_take_over
-                    and transition.fencing_targets()
-                ):
-                    return False  # the previous connection host is not fenced yet, so the executor would refuse
-                if transition.external_operations and (
-                    transition.awaits_connection(action) or _awaits_migration_source(action, transition, situation)
-                ):
-                    return False
-                if (
-                    held_resources
-                    and action.operation in ("start", "promote")
-                    and base_resource_id(action.resource or "") in held_resources
-                ):
-                    return False
-                if (
-                    action.operation == "notify"
-                    and action.attributes.get("CRM_meta_notify_type") == "pre"
-                    and awaits_post_notifications(
-                        action, transition, state, situation.online, self.unapplied_request_keys
-                    )
-                ):
-                    return False
-                if _disturbs_fence_race(action, transition, situation, state):
-                    return False
-                return executor_of(action) in situation.online and self._is_resource_idle(transition, action)
-            return True
+            if action.kind is not ActionKind.RESOURCE or requests.is_delete(action):
+                return True
+            return not (
+                (within_deadtime and self._awaits_unseen_nodes(action, situation, now))
+                or _awaits_fencing(action, transition, situation, state)
+                or self._awaits_notifications(action, transition, situation, state, held_resources)
+                or executor_of(action) not in situation.online
+                or transition.awaits_connection(action)
+                or not self._is_resource_idle(transition, action)
+            )
 
-        for action in transition.fire(may_fire):
+        for action in transition.fire(lambda action: is_allowed(action) and not self._check_backoff(action, now)):
             self._start_action(transition, action, now, state)
+
+    def _awaits_unseen_nodes(self, action: Action, situation: ev.ClusterSituation, now: int) -> bool:
+        if not situation.rights.may_take_over and requests.needs_failover_permission(action):
+            return True
+        return requests.is_harmless_start(action) and not self._absence.is_meeting_time_over(now)
+
+    def _awaits_notifications(
+        self,
+        action: Action,
+        transition: Transition,
+        situation: ev.ClusterSituation,
+        state: ReplicatedState,
+        held_resources: Collection[str],
+    ) -> bool:
+        if action.operation == "notify" and action.attributes.get("CRM_meta_notify_type") == "pre":
+            return awaits_post_notifications(action, transition, state, situation.online, self.unapplied_request_keys)
+        return action.operation in ("start", "promote") and base_resource_id(action.resource or "") in held_resources
 
     def _check_backoff(self, action: Action, now: int) -> bool:
         """Return whether the backoff delays the action, and if so set the timer for the end of the pause."""
@@ -459,19 +438,6 @@ class ActionDispatcher:
         )
 
 
-def executor_lookup(situation: ev.ClusterSituation, state: ReplicatedState) -> Callable[[str], str]:
-    """Return a function that maps a node to its executor.
-
-    That is the node itself or, for a remote node, its connection host. The function returns "" for an unreachable node.
-    """
-
-    def executor_for(node: str) -> str:
-        executor = connection_host(state.cib, node) if node in remote_names(state.cib) else node
-        return executor if executor in situation.online else ""
-
-    return executor_for
-
-
 def _may_precede_lapse(action: Action) -> bool:
     """Return whether an action may start before a lost node has lapsed.
 
@@ -481,6 +447,17 @@ def _may_precede_lapse(action: Action) -> bool:
     if action.kind is ActionKind.PSEUDO:
         return action.operation != "stonith"  # "stonith" would declare a guest of the lost node stopped
     return action.operation == "monitor" or requests.has_relaxed_requires(action) or requests.is_harmless(action)
+
+
+def _awaits_fencing(
+    action: Action, transition: Transition, situation: ev.ClusterSituation, state: ReplicatedState
+) -> bool:
+    """Return whether the action must follow a fencing, although the graph does not say so."""
+    if requests.is_remote_connect(action) and not situation.rights.may_take_over and transition.fencing_targets():
+        return True  # The previous connection host is not fenced yet, so the executor would refuse.
+    return _awaits_migration_source(action, transition, situation) or _disturbs_fence_race(
+        action, transition, situation, state
+    )
 
 
 def _awaits_migration_source(action: Action, transition: Transition, situation: ev.ClusterSituation) -> bool:

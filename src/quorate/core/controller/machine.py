@@ -42,7 +42,7 @@ from .absence import DEADTIME_TIMER, AbsentNodeWaits, ManagerGrace, RejoinWait
 from .backoff import ActionBackoff
 from .current_transition import ABORT_WAIT_TIMER, CurrentTransition
 from .entry_reactions import EntryReactions
-from .firing import PAUSE_TIMER, ActionDispatcher, executor_lookup
+from .firing import PAUSE_TIMER, ActionDispatcher
 from .requests import ACTION_TIMEOUT_TIMER, ActionTimeouts
 from .run_requests import ABORT_AFTER_WAIT, ABORT_AT_ONCE, RETRY_NS, RETRY_TIMER, RunRequests
 from .scheduler_runs import RecheckSchedule, SchedulerFailures, must_defer_recheck
@@ -391,9 +391,7 @@ class Controller(ManagerPart):
                 if leaves_unmonitored:
                     self._runs.request("a resource in a new role has no monitor yet", ABORT_AFTER_WAIT)
                 elif not self._dispatcher.unapplied_request_keys and any(
-                    firing.overdue_notifications(
-                        state.owed_notices, state.pending_actions, (), executor_lookup(situation, state), ""
-                    )
+                    firing.overdue_notifications(state, situation.online)
                 ):
                     self._runs.request("clone notifications are due", ABORT_AFTER_WAIT)
 

@@ -68,7 +68,14 @@ from quorate.model.words import in_words
 
 from . import sought, unseen
 from .guard import apply_guarded, may_delete_status, protected_nodes, restore_histories, save_histories
-from .notices import drop_notices_of_node, on_action_finished, on_action_requested, on_node_lost, update_live_instances
+from .notices import (
+    drop_notices_of_node,
+    note_role_request,
+    on_action_finished,
+    on_action_requested,
+    on_node_lost,
+    update_live_instances,
+)
 from .remotes import (
     follow_new_remotes,
     forget_stops_on_remotes,
@@ -319,6 +326,8 @@ def _apply_action_request(state: ReplicatedState, entry: entries.ActionRequest, 
     _close_monitors(state, entry, rules)
     state.pending_actions[entry.key] = entry
     on_action_requested(state.owed_notices, entry)
+    if rules.version >= entries.REQUESTED_NOTICES:
+        note_role_request(state.live_instances, entry)
     is_sought = rules.version >= entries.WATCHDOGS and sought.is_sought(state.cib, entry)
     is_never_started_stop = is_stop_of_never_started(state.cib, entry.node, entry.resource, entry.operation)
     should_mark_first_probe = rules.version >= entries.REFUTED_FENCINGS and is_first_probe(state.cib, entry)
@@ -421,13 +430,7 @@ def _apply_action_result(state: ReplicatedState, entry: entries.ActionResult, ru
         return EntryOutcome()
     if request is not None:
         on_action_finished(state.owed_notices, state.pending_actions.values(), request, entry)
-        update_live_instances(
-            state.live_instances,
-            state.owed_notices,
-            request,
-            entry,
-            notifies_found_instances=rules.version >= entries.TRUE_HISTORIES,
-        )
+        update_live_instances(state.live_instances, state.owed_notices, request, entry, rules.version)
     if entry.status == OP_STATUS_CANCELLED:
         _remove_monitors(state, entry.node, entry.resource, (entry.operation, entry.interval_ms))
     is_repeated_failure = status.is_known_failure(state.cib, entry)

@@ -22,10 +22,10 @@ from collections.abc import Collection, Iterable, MutableMapping
 import msgspec
 
 from quorate.model.cib.status import is_failed_result
-from quorate.model.entries import ActionRequest, ActionResult
+from quorate.model.entries import REQUESTED_NOTICES, TRUE_HISTORIES, ActionRequest, ActionResult
 from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_OK, OCF_PROMOTED, OP_STATUS_COMPLETE
 
-NOTIFIED_OPERATIONS = frozenset({"start", "stop", "promote", "demote"})  # the operations that cause notifications
+NOTIFIED_OPERATIONS = ("demote", "stop", "start", "promote")  # in the order of their notifications
 CloneInstanceKey = tuple[str, str]  # (node, resource id as it appears in that node's history)
 
 
@@ -213,22 +213,29 @@ def _synthetic_promote(request: ActionRequest, instance: CloneInstanceKey) -> Ac
 #   that, or replans, the next transition knows nothing of the lost instances.
 # - The node's cluster process crashes during a promotion or demotion. A later probe finds the new role.
 # - A promotion or demotion ends while its node is cut off. It is probed when the node returns.
-# - A lost node returns. Its instances may still replicate from an instance that is no longer promoted.
 #
 # So the state keeps the live instances of each clone with `notify=true`, and the request that showed each to be alive.
-# When such a change is discovered, it opens a notice just as a requested operation would.
+# When such a change is discovered, it opens a notice just as a requested operation would. Nothing else that a probe
+# finds is announced: after a post-promote, `mysql` replays the primary's log from the position of its promotion.
 
-_STATE_OPERATIONS = NOTIFIED_OPERATIONS | {"monitor"}  # the operations whose result shows an instance's state
+_STATE_OPERATIONS = (*NOTIFIED_OPERATIONS, "monitor")  # the operations whose result shows an instance's state
 
 
 class LiveInstanceRecord(msgspec.Struct, frozen=True, array_like=True):
     """The record that an instance of a clone is alive."""
 
-    request: ActionRequest  # the last operation that showed it to be alive
+    request: ActionRequest  # the last operation that showed it to be alive, or a later request to change its role
     is_promoted: bool
 
 
 LiveInstances = MutableMapping[CloneInstanceKey, LiveInstanceRecord]
+
+
+def note_role_request(live_instances: LiveInstances, request: ActionRequest) -> None:
+    """Remember a requested promotion or demotion, so that it is announced even if only a probe reveals its success."""
+    record = live_instances.get((request.node, request.resource))
+    if record is not None and request.operation in ("promote", "demote"):
+        live_instances[request.node, request.resource] = LiveInstanceRecord(request, record.is_promoted)
 
 
 def update_live_instances(
@@ -236,14 +243,9 @@ def update_live_instances(
     owed_notices: OwedNotices,
     request: ActionRequest,
     result: ActionResult,
-    *,
-    notifies_found_instances: bool = True,
+    rules_version: int,
 ) -> None:
-    """Update the live instances from a finished operation, and add the notifications for what a probe has discovered.
-
-    `notifies_found_instances` is true if the software of all members supports notifications about a previously unknown
-    instance that a probe finds.
-    """
+    """Update the live instances from a finished operation, and add the notifications for what a probe has discovered."""
     instance, operation, rc = (request.node, request.resource), request.operation, result.rc
     if request.interval_ms or result.status != OP_STATUS_COMPLETE or operation not in _STATE_OPERATIONS:
         return
@@ -254,18 +256,21 @@ def update_live_instances(
         record = live_instances[instance] = LiveInstanceRecord(request, operation == "promote" or rc == OCF_PROMOTED)
         if operation != "monitor":
             return
-        if previous_record is None and notifies_found_instances:
-            _on_instance_found(live_instances, owed_notices, instance)
-        elif previous_record is not None and previous_record.is_promoted != record.is_promoted:
+        change, is_mixed = "promote" if record.is_promoted else "demote", rules_version < REQUESTED_NOTICES
+        if previous_record is None:
+            if is_mixed and rules_version >= TRUE_HISTORIES:
+                _on_instance_found(live_instances, owed_notices, instance)
+        elif previous_record.is_promoted != record.is_promoted and (
+            is_mixed or previous_record.request.operation == change
+        ):
             instances = _siblings(live_instances, instance) | {instance: previous_record}
             owed_notices[instance] = OwedNotice(
-                _synthetic_request("promote" if record.is_promoted else "demote", instance, record, instances),
-                tuple(sorted(instances)),
+                _synthetic_request(change, instance, record, instances), tuple(sorted(instances))
             )
 
 
 def _on_instance_found(live_instances: LiveInstances, owed_notices: OwedNotices, instance: CloneInstanceKey) -> None:
-    """Open promote notices after a probe has found an unknown instance.
+    """Open promote notices after a probe has found an unknown instance, as members of earlier releases do.
 
     If the found instance is promoted, all instances are notified of that. The found instance is in turn notified of
     every other promoted instance.

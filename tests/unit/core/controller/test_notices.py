@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+from unittest import mock
+
 import msgspec
 import pytest
 
 from quorate.core.quorum.conditions import Presence
+from quorate.core.replication import notices
 from quorate.core.replication.apply import mark_stopped
 from quorate.core.replication.notices import OwedNotice
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib
+from tests import build
 from tests.entries import make_request
 
 from .rig import ControllerRig, change, cib_with, operation, result_of, synapse
@@ -273,12 +277,49 @@ def test_a_stopped_instance_is_not_notified_of_a_loss() -> None:
 
 def test_a_promotion_seen_only_by_a_probe_is_notified() -> None:
     """The manager of the node was killed during the promotion."""
-    rig = came_to_pass(("start", "n2", 0), ("start", "n3", 0), ("monitor", "n2", 8), ("monitor", "n2", 8))
+    rig = came_to_pass(("start", "n2", 0), ("start", "n3", 0))
+    probe = request("monitor", "n2", "7:1:7:former")
+    for entry in (request("promote", "n2"), probe, result_of(probe, rc=8)):
+        rig.foreign(entry)
     (notice,) = rig.state.owed_notices.values()
     assert (notice.request.operation, notice.recipients) == ("promote", (("n2", "s"), ("n3", "s")))
     assert (notice.request.meta["notify_promote_uname"], notice.request.meta["notify_promoted_uname"]) == ("n2", " ")
 
 
+@pytest.mark.parametrize(
+    "probes",
+    [[("n3", 0)], [("n1", 8)], [("n2", 0), ("n3", 0), ("n3", 8)]],
+    ids=["a replica started at boot", "an adopted primary", "a switchover by hand"],
+)
+def test_what_the_cluster_has_not_requested_is_not_announced(probes: list[tuple[str, int]]) -> None:
+    rig = came_to_pass(("start", "n2", 0), ("promote", "n2", 0), *(("monitor", *probe) for probe in probes))
+    assert not rig.state.owed_notices
+
+
+def test_an_overdue_notification_has_its_own_timeout_and_its_recipients_parameters() -> None:
+    agent = build.primitive("s", '<operations><op id="o" name="notify" interval="0" timeout="12s"/></operations>')
+    rig = promoted_elsewhere(cib_with(resources=build.clone("c", agent)))
+    probe = msgspec.structs.replace(request("monitor", "n3", "7:1:7:former"), parameters={"ip": "10.0.0.3"})
+    rig.foreign(probe)
+    rig.foreign(result_of(probe))
+    rig.situation()
+    rig.schedule()
+    calls = [(sent.timeout_ms, sent.meta["timeout"], sent.parameters["ip"]) for sent in rig.requests()]
+    assert calls == [(12_000, "12000", "10.0.0.1"), (12_000, "12000", "10.0.0.3")]
+
+
+def test_an_overdue_demotion_is_announced_before_a_promotion() -> None:
+    """A MariaDB replica leaves its primary in post-demote."""
+    rig = came_to_pass(("start", "n2", 0), ("promote", "n3", 0), ("demote", "n3", 0), ("promote", "n2", 0))
+    rig.situation()
+    rig.schedule()
+    assert [told(sent)[2] for sent in rig.requests()] == ["demote", "demote", "promote", "promote"]
+
+
+BESIDE_AN_EARLIER_RELEASE = mock.patch.object(notices, "REQUESTED_NOTICES", 1_000)
+
+
+@BESIDE_AN_EARLIER_RELEASE
 def test_a_returning_instance_is_notified_of_the_promoted_one() -> None:
     """n3 counted as lost without fencing, and returns with its instance running. It is unknown which primary that
     instance follows.
@@ -288,6 +329,7 @@ def test_a_returning_instance_is_notified_of_the_promoted_one() -> None:
     assert (about, notice.request.operation, notice.recipients) == (("n2", "s"), "promote", (("n3", "s"),))
 
 
+@BESIDE_AN_EARLIER_RELEASE
 def test_two_promoted_instances_are_notified_of_each_other() -> None:
     rig = came_to_pass(("promote", "n2", 0), ("start", "n3", 0), ("monitor", "n1", 8), ("monitor", "n1", 8))
     assert {about: notice.recipients for about, notice in rig.state.owed_notices.items()} == {
