@@ -1,4 +1,4 @@
-"""A plan that is made while an action runs, or a timed retry, leaves no service worse off than waiting would."""
+"""A plan that cannot be completed yet does not take a healthy service down."""
 
 from unittest import mock
 
@@ -7,6 +7,7 @@ import pytest
 from quorate.analysis.shell import run_crm
 from quorate.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
 from quorate.campaigns.daily.run import SimulatedDay
+from quorate.campaigns.scheduler_mutants import without_rule
 from quorate.core.controller import current_transition
 from quorate.model.ids import SECOND
 
@@ -16,9 +17,9 @@ from .test_notification_order import start_database
 EARLY_STOPS = mock.patch.object(current_transition, "defer_interruptions", lambda graph, *_: graph)
 
 
-def start_web(nodes=("n1", "n2"), agent="Service", **options):
+def start_web(nodes=("n1", "n2"), **options):
     home = '<rsc_location id="home" rsc="web" node="n1" score="10"/>'
-    web = ConfigurationPiece(id="web", xml=format_primitive("web", agent, monitor_interval_s=2), constraints=home)
+    web = ConfigurationPiece(id="web", xml=format_primitive("web", "Service", monitor_interval_s=2), constraints=home)
     day = SimulatedDay(1, run_crm, fixed_cib=format_cib(list(nodes), [web], options, 0))
     day._start_cluster()
     return day
@@ -68,3 +69,19 @@ def test_only_a_failed_service_stops_long_before_it_can_start(has_failed):
     day.wait(8_000, 8_000)
     assert ("web stop" in calls) == has_failed
     assert day.wait_idle() and day.cluster.owners("web")
+
+
+def test_a_frozen_partition_does_not_stop_a_service_for_a_better_node():
+    """The other node would refuse the start."""
+
+    def scenario():
+        day = start_web(("n1", "n2", "n3", "n4"), **{"no-quorum-policy": "freeze"})
+        assert day.crm("configure location better web rule 50: defined better") == 0
+        for name in ("n3", "n4"):
+            day.cluster.nodes[name].power_off()
+        day.wait(40_000, 40_000)
+        assert day.crm("node status-attr n2 set better 1") == 0
+        day.wait(5_000, 5_000)
+        assert day.cluster.owners("web") == ["n1"], "not-frozen"
+
+    assert_catches(without_rule("frozen_partition"), scenario, "not-frozen")

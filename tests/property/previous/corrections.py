@@ -15,10 +15,11 @@ from msgspec.structs import replace
 from quorate.campaigns.plan_checker import Violation, check_plan, parse_graph
 from quorate.core.scheduler import policy, schedule
 from quorate.core.scheduler.cluster import Role
-from quorate.core.scheduler.order import migrations
+from quorate.core.scheduler.order import collectives, fencing, in_flight, migrations
 from quorate.core.scheduler.order.phases import work_of
 from quorate.core.scheduler.output.scores import list_score_lines
-from quorate.core.scheduler.placement import choice
+from quorate.core.scheduler.placement import base, choice
+from quorate.core.scheduler.revisions import retries
 from quorate.core.scheduler.steps import routes
 from quorate.core.scheduler.steps.terms import confirmation_task
 from tests.machines.previous_scheduler import plan_with_previous
@@ -177,21 +178,9 @@ def _explain_partial_promotion(comparison: Comparison) -> set[Fact]:
     return {fact for fact in comparison.changes & comparison.facts if fact.kind == "order" and fact.detail in demotions}
 
 
-def _explain_self_hosting(comparison: Comparison) -> set[Fact]:
-    """Return the changes that vanish if a container may choose a node inside itself."""
-    with patch.object(choice, "_is_inside", return_value=False):
-        return comparison.changes - Comparison(comparison.cib, comparison.now).changes
-
-
-def _explain_rebooted_target(comparison: Comparison) -> set[Fact]:
-    """Return the changes that vanish if a resource may migrate to a guest node whose container then stops."""
-    with patch.object(migrations, "_is_rebooted", return_value=False):
-        return comparison.changes - Comparison(comparison.cib, comparison.now).changes
-
-
-def _explain_awaited_dependent(comparison: Comparison) -> set[Fact]:
-    """Return the changes that vanish if a dependent on an absent node keeps its provider running without quorum."""
-    with patch.object(routes, "_must_stop_services", return_value=False):
+def _explain_by_function(module: object, name: str, former_result: object, comparison: Comparison) -> set[Fact]:
+    """Return the changes that vanish if a function always gives the answer that the previous scheduler assumed."""
+    with patch.object(module, name, return_value=former_result):
         return comparison.changes - Comparison(comparison.cib, comparison.now).changes
 
 
@@ -348,7 +337,11 @@ CORRECTIONS = (
     ),
     Correction("idle-recheck", "No plan is due at the timeout of a failure that cannot expire.", _explain_idle_recheck),
     Correction("withdrawn-group", "A cloned group that gets no node is shown as inactive.", _explain_withdrawn_group),
-    Correction("rebooted-target", "Nothing migrates to a guest node that is about to stop.", _explain_rebooted_target),
+    Correction(
+        "rebooted-target",
+        "Nothing migrates to a guest node that is about to stop.",
+        partial(_explain_by_function, migrations, "_is_rebooted", False),
+    ),
     Correction(
         "early-migration",
         "A migration waits for its target's unfencing, and for the possible stops of a dependent group.",
@@ -357,18 +350,47 @@ CORRECTIONS = (
     Correction(
         "awaited-dependent",
         "Without quorum, a provider stops even if its dependent is on an absent node.",
-        _explain_awaited_dependent,
+        partial(_explain_by_function, routes, "_must_stop_services", False),
     ),
     Correction(
         "paused-monitor",
         "Maintenance cancels a monitor even if the resource's primary does not run.",
         node_corrections.explain_paused_monitor,
     ),
-    Correction("self-hosting", "A container is not placed on the node inside itself.", _explain_self_hosting),
+    Correction(
+        "self-hosting",
+        "A container is not placed on the node inside itself.",
+        partial(_explain_by_function, choice, "_is_inside", False),
+    ),
     Correction(
         "idle-score",
         "A failed resource is not pinned to a fenced node, and a ban from all nodes covers a removed one.",
         _explain_idle_scores,
+    ),
+    Correction(
+        "frozen-move",
+        "A frozen partition stops no service for a start that would be refused.",
+        partial(_explain_by_function, base, "_must_stay", False),
+    ),
+    Correction(
+        "stalled-restart",
+        "A restart above a clone waits for the fencing of its lost instance.",
+        partial(_explain_by_function, fencing, "_find_stalled", set()),
+    ),
+    Correction(
+        "serial-order",
+        "A serialized operation in flight goes first.",
+        partial(_explain_by_function, in_flight, "is_in_flight", False),
+    ),
+    Correction(
+        "serial-instance",
+        "In an ordered clone, the instance in flight goes first.",
+        partial(_explain_by_function, collectives, "is_in_flight", False),
+    ),
+    Correction(
+        "disruptive-retry",
+        "A retry takes no service from a working node.",
+        partial(_explain_by_function, retries, "_find_interrupted", set()),
     ),
     Correction(
         "blocked-instance",

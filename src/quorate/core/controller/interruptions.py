@@ -11,11 +11,12 @@ from collections.abc import Collection, Iterable, Mapping
 from msgspec.structs import replace
 
 from quorate.core.replication.notices import base_resource_id
+from quorate.core.scheduler.cycles import list_reachable
 from quorate.model.cib import Cib
 from quorate.model.cib.failures import is_failing
 from quorate.model.graph import Action, ActionKind, Graph
 
-from .transition import executor_of, find_reachable
+from .transition import executor_of
 
 _UNDONE_OPERATIONS = {"start": "stop", "promote": "demote"}
 # A pre-notification interrupts too: it makes a MySQL primary read-only.
@@ -36,11 +37,11 @@ def defer_interruptions(graph: Graph, urgent_ids: Collection[int], online: Colle
     inputs = {action.id: synapse.inputs for synapse in graph.synapses for action in synapse.actions}
     dependents = _invert(inputs)
     failed = {stop.resource for stop in stops if is_failing(cib, stop.node or "", stop.resource or "")}
-    recovery_ids = find_reachable(inputs, (action.id for action in planned.values() if action.resource in failed))
+    recovery_ids = list_reachable(inputs, (action.id for action in planned.values() if action.resource in failed))
     deferred_ids: dict[int, list[int]] = {}
     for adopted_id in adopted_ids:
-        followers = (planned[action_id] for action_id in find_reachable(dependents, [adopted_id]) & planned.keys())
-        earlier_ids = find_reachable(inputs, _list_reversed_stops(stops, followers)) & planned.keys()
+        followers = (planned[action_id] for action_id in list_reachable(dependents, [adopted_id]) & planned.keys())
+        earlier_ids = list_reachable(inputs, _list_reversed_stops(stops, followers)) & planned.keys()
         deferred_ids[adopted_id] = [
             action_id
             for action_id in earlier_ids.difference(recovery_ids, urgent_ids)

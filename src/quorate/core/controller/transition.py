@@ -14,7 +14,7 @@ Source: Pacemaker's description of transition graphs and abort priorities (Pacem
 from __future__ import annotations
 
 import heapq
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 
 import msgspec
 
@@ -413,17 +413,6 @@ class Transition:
         return all(
             sum(node in nodes for nodes in migrations) < self.graph.migration_limit for node in _migration_nodes(action)
         )
-
-
-def find_reachable(neighbours: Mapping[int, Iterable[int]], action_ids: Iterable[int]) -> set[int]:
-    """Return these actions, and all that can be reached from them."""
-    reached = set(action_ids)
-    queue = list(reached)
-    while queue:
-        new_ids = set(neighbours.get(queue.pop(), ())) - reached
-        reached |= new_ids
-        queue += new_ids
-    return reached
 
 
 def _migration_nodes(action: Action) -> set[str]:

@@ -8,13 +8,14 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 
 from quorate.core.events import PartitionRights
+from quorate.core.scheduler.cycles import list_reachable
 from quorate.model.cib import Cib
 from quorate.model.cib.failures import is_failing
 from quorate.model.cib.resolved import resolved
 from quorate.model.graph import Action, Graph
 from quorate.model.values import is_true
 
-from .transition import fence_action, find_reachable
+from .transition import fence_action
 from .waves import STOPPING_OPERATIONS, Wave
 
 _LOCK_AGENTS = ("lock", "sfex", "sg_persist", "mpathpersist")
@@ -30,7 +31,7 @@ def find_urgent_actions(graph: Graph, rights: PartitionRights, cib: Cib, waves: 
     # Unfencing does not queue either, but the stops before it are planned ones.
     last_ids = [action.id for action in (*stops, *fencings) if fence_action(action) != "on"]
     inputs = {action.id: synapse.inputs for synapse in graph.synapses for action in synapse.actions} if last_ids else {}
-    return frozenset(action.id for action in fencings) | find_reachable(inputs, last_ids)
+    return frozenset(action.id for action in fencings).union(list_reachable(inputs, last_ids))
 
 
 def _stops_after_loss(stops: list[Action], cib: Cib, waves: Mapping[str, Wave]) -> list[Action]:

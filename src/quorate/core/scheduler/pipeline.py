@@ -25,6 +25,7 @@ from .revisions import Draft
 from .revisions.doubts import list_doubt_fencings, tighten_holds
 from .revisions.failed_disks import avoid_failed_disks
 from .revisions.futility import ban_futile_instances, free_idle_capacity, keep_providers
+from .revisions.retries import withhold_retries
 from .revisions.waived_bans import waive_last_bans
 from .state import unpack
 from .state.overlaps import assigned_survivors, preferred_survivors
@@ -50,7 +51,8 @@ class Schedule(msgspec.Struct, frozen=True, eq=False, kw_only=True):
 
 
 def run_stages(cib: etree._Element, now: int) -> Schedule:
-    draft = waive_last_bans(partial(avoid_failed_disks, _Passes(cib, now).settle), Restrictions())
+    settle = partial(withhold_retries, _Passes(cib, now).settle)
+    draft = waive_last_bans(partial(avoid_failed_disks, settle), Restrictions())
     stages = (draft.cluster, draft.constraints, draft.plan)
     recheck_at = min(
         (stage.recheck_at for stage in stages if stage.recheck_at and stage.recheck_at > now), default=None
@@ -82,6 +84,7 @@ class _Passes:
         return self._revise(restrictions, Assumptions(counts_guests_as_arrived=True))
 
     def _revise(self, restrictions: Restrictions, assumptions: Assumptions) -> Draft:
+        assumptions = replace(assumptions, withheld_retries=restrictions.withheld_retries)
         while True:  # This ends, because restrictions only grow, and there are finitely many.
             draft = self._draft(restrictions, replace(assumptions, blocked=restrictions.kept))
             for revise in _REVISIONS:

@@ -28,7 +28,7 @@ from .policy_helpers import (
     migrated,
     ran,
 )
-from .stepping_helpers import location
+from .stepping_helpers import location, on_top_of
 
 WEB = primitive("web")
 HARMLESS_WEB = primitive("web", meta("web", overlap="harmless"))
@@ -233,6 +233,55 @@ def test_a_resource_whose_copies_are_all_unexpected_is_started_on_its_new_node()
     web, running = primitive("web", meta("web", multiple_active="stop_unexpected")), ran("web", STARTED)
     calls = Calls(build(web, location("web", "n3", 5), n1=running, n2=running, n3=""))
     assert calls.changes == {"web stop n1", "web stop n2", "web start n3"}
+
+
+@pytest.mark.parametrize("order", [True, False])
+def test_a_restart_on_shared_storage_waits_for_the_fencing_that_unblocks_it(order):
+    resources = POWER + clone("disks", primitive("disk")) + primitive("fs") + monitored("web")
+    constraints = on_top_of("disks", "fs") + (on_top_of("fs", "web") if order else "")
+    n1 = ran("disk", STARTED) + ran("fs", STARTED) + ran("web", STARTED, MONITORED | FAILED)
+    root = build(
+        resources, constraints, n1=n1, n2=ran("disk", STARTED) + ran("web", ABSENT), states={2: LOST}, **FENCING
+    )
+    assert Calls(root).in_order("reboot n2", "web start n1") == order
+
+
+@pytest.mark.parametrize("score, last_call", [(5, "db start n2"), ("-INFINITY", "db stop n2")])
+def test_a_serialized_start_waits_for_a_later_one_that_has_begun(score, last_call):
+    constraints = ordered("web", "db", 'kind="Serialize"') + location("db", "n2", score) + location("web", "n1", 5)
+    calls = Calls(build(WEB + primitive("db"), constraints, n2=ran("db", STARTED | IN_FLIGHT)))
+    assert calls.in_order(last_call, "web start n1")
+
+
+@pytest.mark.parametrize("busy, other", [("n1", "n2"), ("n2", "n1")])
+def test_an_ordered_clone_starts_and_stops_one_instance_at_a_time_across_plans(busy, other):
+    webs = clone("webs", monitored("web"), ordered="true")
+    histories = {busy: ran("web", STARTED | IN_FLIGHT), other: ran("web", STARTED, MONITORED | FAILED)}
+    assert Calls(build(webs, **histories)).in_order(f"web start {busy}", f"web start {other}")
+    histories = {busy: ran("web", STARTED, STOPPED | IN_FLIGHT), other: ran("web", STARTED)}
+    assert Calls(build(webs, **histories, stop_all_resources="true")).in_order(f"web stop {busy}", f"web stop {other}")
+
+
+@pytest.mark.parametrize("is_cloned", [False, True])
+@pytest.mark.parametrize(
+    "score, is_retried",
+    [(0, False), (500, True), ("-INFINITY", True)],
+    ids=["would fail back", "stays anyway", "no other node"],
+)
+def test_a_retry_takes_no_service_from_a_working_node(score, is_retried, is_cloned):
+    agent = "ocf:quorate:lock"
+    lock, top = primitive("lock", agent=agent), "locks" if is_cloned else "lock"
+    root = build(
+        (clone(top, lock) if is_cloned else lock) + WEB,
+        on_top_of(top, "web") + location("web", "n1", 100) + location("web", "n2", score),
+        n1=ran("lock", STARTED | FAILED, STOPPED, agent=agent),
+        n2=ran("lock", STARTED, agent=agent) + ran("web", STARTED),
+    )
+    calls = Calls(
+        add_attributes(root, "n1", {"fail-count-lock#start_0": "INFINITY", "last-failure-lock#start_0": NOW - 30})
+    )
+    assert ("lock clear_failcount n1" in calls) == is_retried
+    assert ("web start n1" in calls) == ("web stop n2" in calls) == (score == "-INFINITY")
 
 
 def test_a_migration_waits_for_fencing():

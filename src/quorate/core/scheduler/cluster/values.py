@@ -329,6 +329,7 @@ class Assumptions(msgspec.Struct, frozen=True):
     fenced: Mapping[str, LocalizedText] = {}  # Further nodes to fence, each with the reason.
     blocked: frozenset[str] = frozenset()  # Further primitives to block.
     survivors: Mapping[str, str] = {}  # The node on which a harmless primitive keeps its copy.
+    withheld_retries: frozenset[str] = frozenset()  # The failed starts of these primitives are not tried again.
     counts_guests_as_arrived: bool = False  # The guests of begun migrations run on their targets only.
     hides_pending_tasks: bool = False  # No resource has a `pending_task`, as after a simulated transition.
 

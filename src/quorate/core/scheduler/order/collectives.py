@@ -14,6 +14,7 @@ from ..steps.lifecycle import NO_NODE, UNMANAGED
 from ..steps.routes import Routes
 from ..steps.terms import PHASE_ENDS, Step, StepIndex, confirmation_task
 from .edges import BLOCKS, ENABLES, FORCES, PRECEDES, SUPPORTS, Addition, Edge, link
+from .in_flight import is_in_flight
 from .phases import (
     ASCENTS,
     ROLE_CHANGES,
@@ -86,7 +87,7 @@ def add_instance_waits(cluster: Cluster, plan: Plan) -> Addition:
     for rsc in cluster.all_resources:
         if rsc.clone is not None and rsc.clone.ordered:
             instances = sorted(rsc.children, key=lambda instance: instance.instance_number)
-            edges += (edge for task in _list_phases(rsc) for edge in _queue_instances(plan, instances, task))
+            edges += (edge for task in _list_phases(rsc) for edge in _queue_instances(cluster, plan, instances, task))
     return Addition(edges=edges)
 
 
@@ -151,9 +152,10 @@ def _list_bundle_starts(steps: StepIndex, bundle: Resource) -> Iterator[Step]:
         yield from (start for start in steps.of(replica.child, "start") if not start.is_latent)
 
 
-def _queue_instances(plan: Plan, instances: Sequence[Resource], task: str) -> Iterator[Edge]:
+def _queue_instances(cluster: Cluster, plan: Plan, instances: Sequence[Resource], task: str) -> Iterator[Edge]:
     previous: Sequence[Step] = ()
-    for instance in instances if task in ASCENTS else instances[::-1]:
+    queue = instances if task in ASCENTS else instances[::-1]
+    for instance in sorted(queue, key=lambda instance: not is_in_flight(cluster, instance, task)):
         yield from link(previous, plan.steps.of(instance, task), PRECEDES)
         ends = [end for end in ends_of(plan.steps, instance, task) if plan.is_taken(end)]
         if any(instance.managed or not end.is_pseudo for end in ends) or task in ROLE_CHANGES:

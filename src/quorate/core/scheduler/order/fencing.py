@@ -16,6 +16,7 @@ from quorate.model.sentences import say
 from ..cluster import CLONE, PRIMITIVE, Cluster, Message, Node, Requires, Resource, Role
 from ..cluster.queries import fail_count_name, strip_instance_number
 from ..constraints.orders import OPPOSITE_TASKS
+from ..cycles import list_reachable
 from ..placement import Placement
 from ..placement.doubts import has_unstoppable_resource_in_doubt
 from ..steps.connections import container_of, is_healthy, is_leaving, is_wanted
@@ -25,11 +26,14 @@ from ..steps.terms import Step, StepIndex
 from ..steps.unfencing import create_unfencing, needs_unfencing
 from .edges import ENABLES, FORCES, PRECEDES, Addition, Edge, link
 from .plan import Plan
+from .providers import Reliance
 
 _ANSWERED = (OP_STATUS_COMPLETE, OP_STATUS_ERROR)  # Old releases of Pacemaker record "not running" as an error.
 
 
-def add_fencings(cluster: Cluster, placement: Placement, outlook: Outlook, steps: StepIndex) -> Addition:
+def add_fencings(
+    cluster: Cluster, placement: Placement, outlook: Outlook, reliances: Sequence[Reliance], steps: StepIndex
+) -> Addition:
     """Return the fencings, with what they wait for and what waits for them."""
     if not outlook.fenced:
         return Addition()
@@ -41,7 +45,7 @@ def add_fencings(cluster: Cluster, placement: Placement, outlook: Outlook, steps
     for guest in (node for node in outlook.fenced if node.is_guest):
         edges += _await_container(outlook, steps, guest)
     edges += _confirm_lost_copies(outlook, steps)
-    edges += _delay_recovery(cluster, placement, outlook, steps)
+    edges += _delay_recovery(cluster, placement, outlook, _find_stalled(outlook, reliances), steps)
     edges += _order_aborted_migrations(cluster, outlook, steps)
     return Addition(list(outlook.fenced.values()), edges)
 
@@ -160,12 +164,25 @@ def _find_overall_stop(steps: StepIndex, rsc: Resource, fenced_node: Node) -> St
     return steps.find(rsc, "stop", nodes[-1])
 
 
-def _delay_recovery(cluster: Cluster, placement: Placement, outlook: Outlook, steps: StepIndex) -> Iterator[Edge]:
+def _find_stalled(outlook: Outlook, reliances: Sequence[Reliance]) -> set[Resource]:
+    """Return what relies on a clone that has an instance on an unclean node. GFS2 and DRBD block I/O until the fencing."""
+    dependents: dict[Resource, list[Resource]] = {}
+    for dependent, provider, _ in reliances:
+        dependents.setdefault(provider.top, []).append(dependent.top)
+    clones = (rsc.top for node in outlook.unclean for rsc in node.running_resources if rsc.top.kind is CLONE)
+    return set(list_reachable(dependents, (rsc for clone in clones for rsc in dependents.get(clone, ()))))
+
+
+def _delay_recovery(
+    cluster: Cluster, placement: Placement, outlook: Outlook, stalled: set[Resource], steps: StepIndex
+) -> Iterator[Edge]:
     """Let starts and promotions follow the fencing of the nodes that could hold a conflicting copy."""
     find_stopped, fencings = cache(_find_stopped), list(outlook.fenced.values())
 
     def is_safe(rsc: Resource, step: Step) -> bool:
-        is_restart = cluster.policy.restart_before_fencing and _restores_role(steps, rsc, step)
+        is_restart = (
+            cluster.policy.restart_before_fencing and rsc.top not in stalled and _restores_role(steps, rsc, step)
+        )
         return is_restart and all(fail_count_name(rsc) in find_stopped(node) for node in outlook.unclean)
 
     for rsc in placement.assignments:

@@ -5,11 +5,14 @@ A step *adopts* such an operation: the controller waits for its result instead o
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import product
 
 from msgspec.structs import replace
 
-from ..cluster import UNDOING_TASKS, Cluster, PendingOperation, Role
+from ..cluster import UNDOING_TASKS, Cluster, PendingOperation, Resource, Role
+from ..cluster.queries import lineage_of
+from ..constraints.orders import Order, OrderKind
 from ..steps.lifecycle import is_abandoned_for_quorum
 from ..steps.routes import Route, Routes
 from ..steps.terms import Step
@@ -37,6 +40,23 @@ def adopt_in_flight(cluster: Cluster, routes: Routes, plan: Plan) -> Plan:
     }
     edges = [*_order_after_adopted(plan, adopted), *_order_abandoned_migrations(cluster, plan)]
     return extend(replace(plan, adopted=adopted), Addition(edges=edges))
+
+
+def is_overtaken(cluster: Cluster, order: Order) -> bool:
+    """Return whether the order only serializes, and its second operation has begun. That one then goes first."""
+    return order.kind is OrderKind.SERIALIZE and is_in_flight(cluster, order.then, order.then_task)
+
+
+def list_serial_waits(cluster: Cluster, orders: Sequence[Order], plan: Plan) -> Iterator[tuple[Step, Step]]:
+    """Yield the steps of each overtaken order in reverse. A stop waits for an operation that is not adopted."""
+    for order in (order for order in orders if is_overtaken(cluster, order)):
+        earlier = (step for task in (order.then_task, "stop") for step in work_of(plan.steps, order.then, task))
+        later = (step for step in work_of(plan.steps, order.first, order.first_task) if step not in plan.adopted)
+        yield from product(filter(plan.is_taken, earlier), filter(plan.is_taken, later))
+
+
+def is_in_flight(cluster: Cluster, rsc: Resource, task: str) -> bool:
+    return any(pending.op.task == task and rsc in lineage_of(pending.rsc) for pending in cluster.pending_operations)
 
 
 def _is_lasting(pending: PendingOperation, route: Route, plan: Plan) -> bool:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 from ..cluster import Cluster
 from ..constraints import Constraints
@@ -15,19 +15,26 @@ from ..steps.unseen import resolve_unseen
 from .cleanups import add_clearings, add_deletions, add_maintenance_notice, list_clearing_waits
 from .edges import PRECEDES, Addition, Edge
 from .fencing import add_fencings, add_shutdowns, add_unfencings, warn_of_blocked_shutdowns
+from .in_flight import list_serial_waits
 from .plan import Plan
 from .probe_waits import list_probe_waits
 from .probes import add_probes
+from .providers import Reliance
 from .remotes import RemoteRules, list_early_departures
 
 
 def add_node_steps(
-    cluster: Cluster, placement: Placement, outlook: Outlook, changes: Changes, steps: StepIndex
+    cluster: Cluster,
+    placement: Placement,
+    outlook: Outlook,
+    changes: Changes,
+    reliances: Sequence[Reliance],
+    steps: StepIndex,
 ) -> Addition:
     """Return what the solver has to know. `steps` are those that change the roles of resources."""
     probes = add_probes(cluster, placement, outlook, steps)
     additions = (
-        add_fencings(cluster, placement, outlook, steps),
+        add_fencings(cluster, placement, outlook, reliances, steps),
         add_unfencings(cluster, placement, outlook, changes, (*steps, *probes.steps)),
         add_clearings(cluster, placement, outlook, changes, steps),
         add_deletions(cluster, placement, outlook, changes, steps),
@@ -53,6 +60,7 @@ def finish_node_steps(
     pairs += list_clearing_waits(plan)
     pairs += list_early_departures(placement, plan)
     pairs += list_probe_waits(cluster, constraints, placement, outlook, plan)
+    pairs += list_serial_waits(cluster, constraints.orders, plan)
     edges = list(_link_without_cycles(plan, pairs))
     messages = [*warn_of_unfenced(cluster, placement, outlook), *warn_of_blocked_shutdowns(cluster, placement, plan)]
     unseen_steps, recheck_at = resolve_unseen(cluster, placement)

@@ -24,7 +24,7 @@ from .constraints import expand_orders
 from .deadlocks import resolve_cycles
 from .edges import Edge
 from .healing import mark_healing_steps
-from .in_flight import adopt_in_flight, list_lasting
+from .in_flight import adopt_in_flight, is_overtaken, list_lasting
 from .interleaving import Gap, narrow_order
 from .migrations import add_migration_waits, find_cold_moves
 from .monitors import add_monitors
@@ -56,7 +56,8 @@ class _Planner:
         self.cluster, self.constraints, self.placement = cluster, constraints, placement
         self.outlook = outlook
         self.changes = find_changes(cluster, placement)
-        self.orders = [narrow_order(cluster, constraints, placement, order) for order in constraints.orders]
+        orders = (order for order in constraints.orders if not is_overtaken(cluster, order))
+        self.orders = [narrow_order(cluster, constraints, placement, order) for order in orders]
         self.reliances = list_reliances(cluster, self.orders)
         kept, demands = find_kept_providers(cluster, constraints), find_demands(cluster, self.outlook)
         self.circumstances = Circumstances(
@@ -101,7 +102,7 @@ class _Planner:
         edges += list_colocation_edges(constraints, steps)
         edges += list_absence_edges(cluster, constraints, self.orders, steps)
         orders = expand_orders(cluster.policy, self.orders, placement, routes, steps)
-        nodes = add_node_steps(cluster, placement, self.outlook, self.changes, steps)
+        nodes = add_node_steps(cluster, placement, self.outlook, self.changes, self.reliances, steps)
         plan = solve(
             [*steps, *orders.steps, *nodes.steps],
             [*edges, *orders.edges, *nodes.edges],

@@ -21,6 +21,7 @@ from ..cluster import (
     Node,
     OnFail,
     QuorumPolicy,
+    Requires,
     Resource,
 )
 from ..cluster.queries import (
@@ -68,7 +69,7 @@ def base_scores(cluster: Cluster, constraints: Constraints, restrictions: Restri
     for rsc in cluster.all_resources:
         if rsc.kind is PRIMITIVE and rsc not in frozen:
             scores[rsc] = _add_inertia(cluster, rsc, scores[rsc])
-            if cluster.have_remote_nodes and (guest_connection_in(rsc) or rsc).managed:
+            if (cluster.have_remote_nodes or is_frozen(cluster)) and (guest_connection_in(rsc) or rsc).managed:
                 scores[rsc] = _ban_unsuitable_nodes(cluster, rsc, scores[rsc])
         elif rsc.children and not rsc.managed:  # It is tied to a node even if its first member there is managed.
             leaders = {node: part for part in reversed([*primitives_below(rsc)]) for node in part.running_on}
@@ -160,10 +161,15 @@ def _ban_unsuitable_nodes(cluster: Cluster, rsc: Resource, scores: Scores) -> Sc
     if rsc.is_remote_connection or rsc.is_fencing_device or (guest_connection_in(rsc) and rsc.replica is None):
         return scores.ban([node for node in scores.by_node if node.is_remote_or_guest], Cause.OPTION, "remote-node")
     if rsc.running_on and cluster.policy.frozen_partition and is_frozen(cluster):
-        scores = scores.ban(
-            [node for node in cluster.nodes if node.is_remote and node not in rsc.running_on], Cause.QUORUM
-        )
+        refusing = (node for node in cluster.nodes if node.is_remote or (not node.is_guest and _must_stay(rsc)))
+        scores = scores.ban([node for node in refusing if node not in rsc.running_on], Cause.QUORUM)
     return scores
+
+
+def _must_stay(rsc: Resource) -> bool:
+    """Return whether a move in a frozen partition would only stop the primitive, because no other node may start it."""
+    is_present = all(node.online and not node.unclean for node in rsc.running_on)
+    return is_present and rsc.requires > Requires.NOTHING and not rsc.migratable
 
 
 def is_frozen(cluster: Cluster) -> bool:

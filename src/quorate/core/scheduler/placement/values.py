@@ -20,6 +20,7 @@ class Restrictions(msgspec.Struct, frozen=True, kw_only=True):
     # and a withheld one nowhere.
     pinned: frozenset[tuple[str, str]] = frozenset()
     withheld: frozenset[tuple[str, str]] = frozenset()
+    withheld_retries: frozenset[str] = frozenset()  # The failed starts of these primitives are not tried again.
     kept: frozenset[str] = frozenset()  # These primitives are blocked, because a blocked resource needs them.
 
 

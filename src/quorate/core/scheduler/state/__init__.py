@@ -31,7 +31,7 @@ def unpack(cib: etree._Element, now: int, assumptions: Assumptions | None = None
     tallies = Tallies(read_configuration(cib, now))
     if with_status:
         Survey(tallies).run()
-        retry_failed_starts(tallies)
+        retry_failed_starts(tallies, assumptions.withheld_retries if assumptions else ())
     if assumptions is None:
         draw_conclusions(tallies)
         settle_locks(tallies, is_planning=False)

@@ -8,7 +8,7 @@ Source: docs/dev/scheduler/state.md, "Expiry".
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from quorate.model.cib.status import effective_rc
 from quorate.model.return_codes import OP_STATUS_NOT_INSTALLED
@@ -22,6 +22,7 @@ from .entries import STATE_RCS, Result, classify, is_in_flight, is_last_failure
 from .tallies import NodeTally, ResourceTally, Tallies
 
 START_RETRY_DELAY_MS = 30_000
+RETRY_REASON = "its start is tried again"
 _NO_FAILURES = FailCount(0, 0)
 
 
@@ -75,7 +76,7 @@ def expire_entries(
     return entries, old
 
 
-def retry_failed_starts(tallies: Tallies) -> None:
+def retry_failed_starts(tallies: Tallies, withheld_ids: Collection[str]) -> None:
     """Clear the count of a start that has failed for lack of something outside the cluster, after a pause."""
     failing_nodes = [node for node in tallies.nodes if node.fail_counts and node.turn]
     for rsc in (rsc for rsc in tallies.resources if failing_nodes and _is_retried(tallies, rsc)):
@@ -85,8 +86,8 @@ def retry_failed_starts(tallies: Tallies) -> None:
             if "start_0" in counted and "stop_0" not in counted and (rsc, node) not in tallies.cleanups:
                 retry_at = node.fail_counts[name].last_failure + START_RETRY_DELAY_MS // 1000
                 tallies.reader.request_recheck(retry_at)
-                if retry_at <= tallies.cluster.now:
-                    tallies.cleanups[rsc, node] = "its start is tried again"
+                if retry_at <= tallies.cluster.now and rsc.settings.definition.id not in withheld_ids:
+                    tallies.cleanups[rsc, node] = RETRY_REASON
 
 
 def _list_old_entries(tallies: Tallies, rsc: ResourceTally, node: NodeTally, entries: Sequence[Entry]) -> list[Entry]:
