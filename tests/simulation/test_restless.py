@@ -2,10 +2,16 @@
 
 from __future__ import annotations
 
+from unittest import mock
+
 from quorate.analysis.shell import run_crm
 from quorate.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
 from quorate.campaigns.daily.run import SimulatedDay
+from quorate.core.controller import backoff
 from quorate.model.ids import SECOND
+
+from .regressions import assert_catches
+from .test_unrelated_actions import start_web
 
 
 def failing_clone(meta: str, stickiness: int) -> SimulatedDay:
@@ -29,3 +35,31 @@ def test_a_service_that_fails_while_somebody_works_on_others() -> None:
         for command in ("unmanage", "manage"):
             assert day.crm(f"resource {command} one") == 0
             day.world.run_until(day.world.now + 5 * SECOND)
+
+
+def fail_starts(threshold: str) -> SimulatedDay:
+    day = start_web(**{"start-failure-is-fatal": "false"})
+    assert day.crm(f"resource meta web set migration-threshold {threshold}") == 0
+    day.cluster.agents.failing_actions.add(("n1", "web", "start"))
+    day.cluster.crash_service("n1", "web")
+    return day
+
+
+def test_no_pause_delays_the_way_to_a_migration_threshold() -> None:
+    def scenario() -> None:
+        day = fail_starts("12")
+        day.wait(15_000, 15_000)
+        assert day.cluster.owners("web") == ["n2"], "delayed"
+
+    assert_catches(mock.patch.object(backoff, "THRESHOLD_MAX", 0), scenario, "delayed")
+
+
+def test_a_service_returns_soon_after_its_problem_has_ended() -> None:
+    def scenario() -> None:
+        day = fail_starts("INFINITY")
+        day.wait(45_000, 45_000)
+        day.cluster.agents.failing_actions.clear()
+        day.wait(6_000, 6_000)
+        assert day.cluster.owners("web"), "delayed"
+
+    assert_catches(mock.patch.object(backoff, "PAUSE_NS_MAX", 60 * SECOND), scenario, "delayed")

@@ -5,10 +5,8 @@ not do what it reports, a node that refuses an action. Such an action is tried a
 pauses that grow up to a limit. Attempts are counted by node, resource and operation, so that nothing else has to wait.
 Actions that stop something are never delayed, and a notification only if its node has refused it.
 
-A resource that runs on only one node is also counted across all nodes, because it would otherwise move from node to
-node at full speed. Its first attempt on each node is still not delayed. A numbered clone instance (`ip:0`) gets fewer
-attempts across all nodes than other resources. The reason is that each scheduler run assigns the instance numbers
-again, so such an instance can move without having failed.
+The limit is short, because the service is down during a pause, and nothing announces that its problem has ended. The
+failures that lead up to a `migration-threshold` are not delayed, because the failover waits for them.
 
 A configuration change may have fixed anything, so each action is then tried once immediately, and the count continues.
 This does not apply to a resource whose agent was running at the time, because that agent may have made the change
@@ -21,39 +19,38 @@ node can show what is delayed.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection
 
 import msgspec
 
 from quorate.core.executor.activity import DEACTIVATING_OPERATIONS
 from quorate.model.bounded import put_bounded
+from quorate.model.cib import Cib
+from quorate.model.cib.resolved import resolved
 from quorate.model.entries import ActionRequest, ActionResult, HistoryCleared
 from quorate.model.graph import Action, ActionKind
 from quorate.model.ids import SECOND
 from quorate.model.sentences import Sentence, say
+from quorate.model.values import score_or_zero
 
 from .transition import parse_int
 
-UNDELAYED_ATTEMPTS = 4  # attempts without a pause on one node; also a numbered clone instance's limit on all nodes
-UNDELAYED_CLUSTER_ATTEMPTS = 16  # the limit on all nodes together for any other resource that runs on only one node
+UNDELAYED_ATTEMPTS = 4  # attempts without a pause on one node
+THRESHOLD_MAX = 100  # A higher `migration-threshold` means "never move".
 FIRST_PAUSE_NS = SECOND  # each further attempt doubles the pause
-PAUSE_NS_MAX = 60 * SECOND
+PAUSE_NS_MAX = 5 * SECOND
 QUIET_NS = 10 * SECOND  # the count restarts if an action is not requested for this long after its pause
 RECORDS_MAX = 10_000
 PRUNING_STEP = 256  # at each multiple of this many records, those of resources that have come to rest are dropped
 
 BackoffKey = tuple[str, str, str, int]  # node, resource, operation, interval in ms
-ALL_NODES = ""  # the node in a key that counts across all nodes
 _FREELY_REPEATED_OPERATIONS = DEACTIVATING_OPERATIONS | {"notify", "cancel"}
-# these bring a resource to a node; probes, in contrast, run on all nodes at once
-_PLACING_OPERATIONS = ("start", "migrate_to")
 
 
 class AttemptRecord(msgspec.Struct):
     """The record of an action that repeats, and of the pause before its next attempt."""
 
     count: int = msgspec.field(default=0, name="times")  # consecutive attempts
-    first_at: int = msgspec.field(default=0, name="first")  # time of the first attempt, in ns
     last_at: int = msgspec.field(default=0, name="last")  # time of the last attempt, in ns
     paused_until: int = msgspec.field(default=0, name="until")  # in ns
     is_reported: bool = msgspec.field(default=False, name="told")  # whether the repetition has been reported
@@ -92,7 +89,7 @@ class ActionBackoff:
         """Reset the counts that a cleanup names, because the operator wants those actions tried again."""
         for records in (self._attempts, self._refused_attempts):
             for key in list(records):
-                if cleanup.applies_to(key[1]) and key[0] in (ALL_NODES, cleanup.node or key[0]):
+                if cleanup.applies_to(key[1]) and key[0] == (cleanup.node or key[0]):
                     del records[key]
 
     def forget_refusals(self) -> None:
@@ -111,30 +108,22 @@ class ActionBackoff:
         refusal_record = self._refused_attempts.get(key)
         if refusal_record is not None and refusal_record.is_paused(now):
             return refusal_record.paused_until
-        if action.operation in _FREELY_REPEATED_OPERATIONS:
+        attempts = self._attempts.get(key)
+        if action.operation in _FREELY_REPEATED_OPERATIONS or attempts is None or not attempts.is_paused(now):
             return 0
-        paused_records = [attempts for attempts in self._records_for(key) if attempts.is_paused(now)]
-        if not paused_records:
-            return 0
-        longest_pause = max(paused_records, key=lambda attempts: attempts.paused_until)
-        if not longest_pause.is_reported:
-            longest_pause.is_reported = True
-            self._report(action, longest_pause.count)
-        return longest_pause.paused_until
+        if not attempts.is_reported:
+            attempts.is_reported = True
+            self._report(action, attempts.count)
+        return attempts.paused_until
 
-    def _records_for(self, key: BackoffKey) -> Iterator[AttemptRecord]:
-        """Yield the records that can delay the action with this key."""
-        node_record, cluster_record = self._attempts.get(key), self._attempts.get((ALL_NODES, *key[1:]))
-        if node_record is not None:
-            yield node_record
-            if cluster_record is not None and node_record.last_at >= cluster_record.first_at:
-                yield cluster_record
-
-    def on_action_request(self, request: ActionRequest, now: int) -> None:
+    def on_action_request(self, request: ActionRequest, now: int, cib: Cib) -> None:
         key = (request.node, request.resource, request.operation, request.interval_ms)
         self.count_attempt(key, now)
-        if request.operation in _PLACING_OPERATIONS and _runs_on_one_node(request.meta):
-            self.count_attempt((ALL_NODES, *key[1:]), now)
+        attempts = self._attempts[key]
+        if attempts.is_paused(now) and (resource := resolved(cib).find(request.resource)):
+            attempts.skips_pause = (
+                attempts.count < score_or_zero(resource.meta.get("migration-threshold", "")) <= THRESHOLD_MAX
+            )
 
     def count_attempt(self, key: BackoffKey, now: int) -> None:
         """Count an attempt, and set the pause before the next one."""
@@ -144,12 +133,12 @@ class ActionBackoff:
                 self._attempts.clear()
             elif attempts is None and len(self._attempts) % PRUNING_STEP == 0:
                 self._forget_quiet_resources(now)
-            attempts = self._attempts[key] = AttemptRecord(first_at=now)
+            attempts = self._attempts[key] = AttemptRecord()
         attempts.count += 1
         attempts.last_at = now
         attempts.skips_pause = False
-        if attempts.count >= _undelayed_attempts(key):
-            attempts.paused_until = now + _pause_ns(attempts.count - _undelayed_attempts(key))
+        if attempts.count >= UNDELAYED_ATTEMPTS:
+            attempts.paused_until = now + _pause_ns(attempts.count - UNDELAYED_ATTEMPTS)
 
     def _forget_quiet_resources(self, now: int) -> None:
         busy_resources = {
@@ -161,24 +150,13 @@ class ActionBackoff:
 
     def delay_messages(self, now: int) -> list[Sentence]:
         """Return a localized message for each delayed action, for the cluster status."""
-        delayed_counts = {
-            key: attempts.count
-            for key, attempts in sorted(self._attempts.items())
-            if attempts.count > _undelayed_attempts(key)
+        return [
+            say("manager.slowed-down", operation=operation, resource=resource, place=node, times=attempts.count)
+            for (node, resource, operation, _), attempts in sorted(self._attempts.items())
+            if attempts.count > UNDELAYED_ATTEMPTS
+            and operation not in _FREELY_REPEATED_OPERATIONS
             and not attempts.skips_pause
             and now <= max(attempts.last_at, attempts.paused_until) + QUIET_NS
-        }
-        delayed_on_a_node = {key[1:] for key in delayed_counts if key[0] != ALL_NODES}
-        return [
-            say(
-                "manager.slowed-down",
-                operation=key[2],
-                resource=key[1],
-                place=key[0] or say("manager.node-after-node"),
-                times=times,
-            )
-            for key, times in delayed_counts.items()
-            if key[2] not in _FREELY_REPEATED_OPERATIONS and (key[0] != ALL_NODES or key[1:] not in delayed_on_a_node)
         ]
 
     def on_refused(self, result: ActionResult, now: int) -> None:
@@ -188,25 +166,11 @@ class ActionBackoff:
         """
         key = (result.node, result.resource, result.operation, result.interval_ms)
         self._attempts.pop(key, None)
-        if (cluster_record := self._attempts.get((ALL_NODES, *key[1:]))) is not None:
-            cluster_record.count, cluster_record.paused_until = cluster_record.count - 1, 0
         attempts = self._refused_attempts.get(key) or AttemptRecord()
         put_bounded(self._refused_attempts, key, attempts, RECORDS_MAX)
         attempts.count += 1
         attempts.paused_until = now + _pause_ns(attempts.count - 1)
         attempts.skips_pause = False
-
-
-def _runs_on_one_node(meta: Mapping[str, str]) -> bool:
-    """Return whether the resource runs on only one node at a time.
-
-    That is false only for an anonymous clone, whose instances run on many nodes under one name.
-    """
-    return "clone" not in meta or meta.get("globally_unique") == "true"
-
-
-def _undelayed_attempts(key: BackoffKey) -> int:
-    return UNDELAYED_ATTEMPTS if key[0] != ALL_NODES or ":" in key[1] else UNDELAYED_CLUSTER_ATTEMPTS
 
 
 def _pause_ns(doublings: int) -> int:

@@ -270,7 +270,7 @@ class Controller(ManagerPart):
         """Update the backoff from a log entry. Every node does this, because any node may become DC."""
         match event.entry:
             case entries.ActionRequest():
-                self._backoff.on_action_request(event.entry, now)
+                self._backoff.on_action_request(event.entry, now, state.cib)
             case entries.ActionResult(rc=return_codes.OCF_REFUSED):
                 self._backoff.on_refused(event.entry, now)
             case entries.Change() if event.rc == 0 and event.changed:

@@ -13,7 +13,6 @@ from typing import Literal
 
 import msgspec
 
-from quorate.core.executor.activity import DEACTIVATING_OPERATIONS
 from quorate.core.executor.job_queues import PARALLEL_AGENTS_MAX
 from quorate.model.cib.remotes import CONNECTION_AGENT
 from quorate.model.entries import ActionRequest
@@ -29,7 +28,7 @@ _AGENTLESS_OPERATIONS = ("cancel", "delete", "lrm_delete")
 _FIXED_LIMITS = {"light": PARALLEL_AGENTS_MAX, "urgent": 2 * PARALLEL_AGENTS_MAX}
 
 # An executor, and a kind of action that is counted separately there.
-Pool = tuple[str, Literal["main", "stops", "probes", "light", "urgent"]]
+Pool = tuple[str, Literal["main", "probes", "light", "urgent"]]
 Claim = tuple[Pool, str, str]  # The pool, node and resource of an action.
 
 
@@ -89,6 +88,4 @@ class ActionSlots(msgspec.Struct, kw_only=True):
     def _pool(self, executor: str, operation: str, *, is_light: bool) -> Pool:
         if is_light or operation in _AGENTLESS_OPERATIONS:
             return executor, "light"
-        if self._follows_cores(executor):
-            return executor, "probes" if operation == "monitor" else "main"
-        return executor, "stops" if operation in DEACTIVATING_OPERATIONS else "main"
+        return executor, "probes" if operation == "monitor" and self._follows_cores(executor) else "main"

@@ -50,6 +50,7 @@ REMOVED_ATTRIBUTES: dict[str, tuple[str, ...]] = {
     "fence-job": ("looks", "probes_again_at"),
     "fencer": ("_effects", "_measurements", "_metadata_asked", "_metadata_requested", "_races"),
     "own-links": ("_faulty_until", "_reported_at", "_submitted_at", "_update_count", "_withdrawal_hold_ns"),
+    "habit": ("first",),
     "power-evidence": ("_effects", "_inquiries"),
     "promise-records": ("_leaving_members",),
     "situation": ("unrivalled",),

@@ -65,6 +65,7 @@ RETIRED_CODES = (
     "forms.first-type",
     "harmless.manage-again",
     "harmless.no-lifetime",
+    "manager.node-after-node",
     "reports.address-restored",
     "reports.addresses-may-expire",
     "reports.wire-proving",

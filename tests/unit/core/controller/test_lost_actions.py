@@ -135,7 +135,7 @@ def test_what_comes_again_and_again_is_slowed_down_and_named_and_the_rest_goes_o
         times.append(rig.now)
         rig.result(rig.requests()[-1].key, rc=1)
     pauses = [(after - before) // 10**9 for before, after in zip(times, times[1:], strict=False)]
-    assert pauses[:3] == [0, 0, 0] and pauses[3:] == [1, 2, 4, 8, 16, 32, 60, 60]
+    assert pauses[:3] == [0, 0, 0] and pauses[3:] == [1, 2, 4, 5, 5, 5, 5, 5]
     assert rig.codes().count("action-repeats") == 1
     assert [(message.fields["resource"], message.fields["place"]) for message in rig.controller.delay_messages()] == [
         ("a", "n1")

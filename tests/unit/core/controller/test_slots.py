@@ -83,3 +83,9 @@ def test_a_missing_ticket_hurries_only_a_plan_that_it_causes(target, name, count
     rig = new_rig(build.cib(resources, f'<rsc_ticket id="t" ticket="site" {target}/>', nodes=3, sections=tags))
     rig.schedule(*map(synapse, actions_of(name, 5)))
     assert len(rig.requests()) == count
+
+
+def test_a_configured_limit_of_one_lets_no_stop_run_beside_a_start():
+    rig = new_rig(cib_with({"node-action-limit": "1"}))
+    rig.schedule(*map(synapse, actions_of("start", 1) + actions_of("stop", 1, first=2)))
+    assert len(rig.requests()) == 1

@@ -83,9 +83,9 @@ def test_a_node_is_given_no_more_than_it_runs_at_once(options: dict[str, str], l
         places = [(request.node, request.operation) for request in rig.requests()]
         return tuple(places.count(place) for place in (("n1", "start"), ("n1", "stop"), ("n2", "start")))
 
-    assert asked() == (limit, limit, 1)
+    assert asked() == (limit, 0, 1)
     rig.result(rig.requests()[0].key)
-    assert asked() == (limit + 1, limit, 1)
+    assert asked() == (limit + 1, 0, 1)
 
 
 def test_nothing_waits_for_a_monitor_that_begins_later() -> None:

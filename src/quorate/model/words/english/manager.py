@@ -162,10 +162,9 @@ SENTENCES: Mapping[str, str] = {
     ),
     "slowed-down": (
         "{operation} of {resource} on {place} keeps repeating ({times} times): it is throttled, with pauses of up "
-        "to a minute. \nFind the cause with `quorate explain {resource} --incident`. After the repair, `crm "
+        "to 5 s. \nFind the cause with `quorate explain {resource} --incident`. After the repair, `crm "
         "resource cleanup {resource}` ends the pause"
     ),
-    "node-after-node": "one node after another",  # inserted into "slowed-down" as {place}
     "files-differ": (
         "THE FILES DIFFER in the cluster's nodes or votes: compared with {node}, in the quorate.toml of {other} "
         "{differences}. Running services keep running; nothing is started, fenced or failed over. \nFix the wrong "
