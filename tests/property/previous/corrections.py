@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from quorate.campaigns.plan_checker import Violation, check_plan, parse_graph
 from quorate.core.scheduler import policy, schedule
 from quorate.core.scheduler.cluster import Role
-from quorate.core.scheduler.order import collectives, fencing, in_flight, migrations
+from quorate.core.scheduler.order import collectives, fencing, in_flight, migrations, probe_waits
 from quorate.core.scheduler.order.phases import work_of
 from quorate.core.scheduler.output.scores import list_score_lines
 from quorate.core.scheduler.placement import base, choice
@@ -391,6 +391,11 @@ CORRECTIONS = (
         "disruptive-retry",
         "A retry takes no service from a working node.",
         partial(_explain_by_function, retries, "_find_interrupted", set()),
+    ),
+    Correction(
+        "unprobed-capacity",
+        "Nothing takes the capacity that a refreshed resource may be using.",
+        partial(_explain_by_function, probe_waits, "_pair_capacity_users", ()),
     ),
     Correction(
         "blocked-instance",

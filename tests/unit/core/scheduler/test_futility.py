@@ -51,3 +51,10 @@ def test_an_instance_without_its_provider_keeps_no_service_from_starting():
     resources += clone("dbs", meta("dbs", priority=9, interleave="true") + primitive("db", cpu("db")))
     constraints = ordered("disks", "dbs") + location("disks", "n1", "-INFINITY")
     assert plan_with_one_cpu(resources, constraints, n2=ran("disk", STARTED)) == {"web start n1"}
+
+
+def test_nothing_takes_the_room_of_a_refreshed_service_before_its_probe():
+    resources = primitive("db", cpu("db")) + primitive("web", cpu("web"))
+    root = build(resources, n1=ran("web", sought="true"), placement_strategy="utilization")
+    root.find("configuration/nodes/node").append(etree.fromstring(cpu("n1")))
+    assert Calls(root).in_order("web probe n1", "db start n1")

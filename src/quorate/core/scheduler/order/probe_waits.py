@@ -48,7 +48,19 @@ def list_probe_waits(
             pairs += [(probe, step) for probe in by_resource.get(step.resource, ())]
     if cluster.policy.refresh_awaits_probe:
         pairs += _pair_members(constraints, plan, probes)
+        pairs += _pair_capacity_users(cluster, plan, probes)
     return pairs
+
+
+def _pair_capacity_users(cluster: Cluster, plan: Plan, probes: Sequence[Step]) -> Iterator[tuple[Step, Step]]:
+    """Let nothing take the capacity that a refreshed resource may be using, unless the plan has reserved it."""
+    if cluster.options.placement_strategy == "default":
+        return
+    starts = [step for step in plan.inputs if step.task == "start" and step.resource and step.resource.utilization]
+    for probe in probes:
+        rsc, node = probe.resource, probe.node
+        if rsc and node and rsc.utilization and is_refreshed(rsc, node) and not plan.steps.find(rsc, "start", node):
+            yield from ((probe, start) for start in starts if start.node is node)
 
 
 def _list_stop_followers(
