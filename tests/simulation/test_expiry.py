@@ -169,3 +169,15 @@ def test_a_service_that_died_while_it_was_unmanaged_is_recovered_afterwards() ->
     scenario()
     with EARLY_EXPIRY:  # A DC of an earlier release forgets the failure, so the executor must report it again.
         assert_catches(mock.patch.object(Executor, "_on_history_cleared", lambda *_: None), scenario, "not on n1")
+
+
+def test_an_ignored_monitor_is_counted_and_moves_nothing() -> None:
+    day = start_group(on_fail="ignore")
+    assert day.crm("resource meta fs set migration-threshold 1") == 0
+    assert day.crm("resource meta stack set failure-timeout 20s") == 0
+    for change in (day.cluster.agents.failing_actions.add, day.cluster.agents.failing_actions.remove):
+        change(("n1", "fs", "monitor"))
+        day.wait(7_000, 7_000)
+        assert "value=1" in run_crm(day.cluster, "n1", "resource failcount fs show n1")[1]
+    day.wait(20_000, 20_000)
+    assert_runs_on(day, "n1")

@@ -236,7 +236,7 @@ def test_the_instance_and_the_target_are_apart_from_the_executor(cib: Cib) -> No
         (result("promote", rc=1), "1"),
         (result("demote", rc=1), "1"),
         (result("monitor", 10_000, rc=0, status=OP_STATUS_NOT_CONNECTED), "1"),
-        (result("monitor", 20_000, rc=7), None),  # on-fail=ignore
+        (result("monitor", 20_000, rc=7), "1"),  # on-fail=ignore
         (result("monitor", 0, rc=1, target=7), None),
         (result("migrate_to", rc=1), None),
         (result("reload-agent", rc=1), None),

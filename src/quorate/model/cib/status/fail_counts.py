@@ -26,7 +26,7 @@ def increment_fail_count(cib: Cib, result: ActionResult, *, resolves_on_fail: bo
     """Increment the fail count of a failed operation.
 
     Recurring operations, promote and demote add one. A start adds one, or sets INFINITY with start-failure-is-fatal. A
-    stop sets INFINITY. Probes, migrations, reloads and operations with on-fail=ignore do not count.
+    stop sets INFINITY. Probes, migrations, reloads and non-recurring operations with on-fail=ignore do not count.
     `resolves_on_fail` is false while a member is older than the rule version `RESOLVED_ON_FAIL`.
     """
     if result.rc == OCF_REFUSED or not is_failed_result(effective_rc(result.rc), result.status, result.key):
@@ -40,7 +40,7 @@ def increment_fail_count(cib: Cib, result: ActionResult, *, resolves_on_fail: bo
     elif not result.interval_ms and result.operation not in ("promote", "demote", "asyncmon"):
         return False
     on_fail = _effective_on_fail(cib, result) if resolves_on_fail else _former_on_fail(cib, result)
-    if operation_option_value("on-fail", on_fail) == "ignore":
+    if operation_option_value("on-fail", on_fail) == "ignore" and not (resolves_on_fail and result.interval_ms):
         return False
     suffix = failure_suffix(result.resource, result.operation, result.interval_ms)
     count = INFINITY if is_fatal else _parse_score(get_attribute(cib, result.node, f"fail-count-{suffix}")) + 1
