@@ -70,7 +70,7 @@ from . import sought, unseen
 from .guard import apply_guarded, may_delete_status, protected_nodes, restore_histories, save_histories
 from .notices import (
     drop_notices_of_node,
-    note_role_request,
+    note_requested_change,
     on_action_finished,
     on_action_requested,
     on_node_lost,
@@ -327,7 +327,7 @@ def _apply_action_request(state: ReplicatedState, entry: entries.ActionRequest, 
     state.pending_actions[entry.key] = entry
     on_action_requested(state.owed_notices, entry)
     if rules.version >= entries.REQUESTED_NOTICES:
-        note_role_request(state.live_instances, entry)
+        note_requested_change(state.live_instances, entry)
     is_sought = rules.version >= entries.WATCHDOGS and sought.is_sought(state.cib, entry)
     is_never_started_stop = is_stop_of_never_started(state.cib, entry.node, entry.resource, entry.operation)
     should_mark_first_probe = rules.version >= entries.REFUTED_FENCINGS and is_first_probe(state.cib, entry)

@@ -224,17 +224,17 @@ _STATE_OPERATIONS = (*NOTIFIED_OPERATIONS, "monitor")  # the operations whose re
 class LiveInstanceRecord(msgspec.Struct, frozen=True, array_like=True):
     """The record that an instance of a clone is alive."""
 
-    request: ActionRequest  # the last operation that showed it to be alive, or a later request to change its role
+    request: ActionRequest  # the last operation that showed it to be alive, or a later request to change it
     is_promoted: bool
 
 
 LiveInstances = MutableMapping[CloneInstanceKey, LiveInstanceRecord]
 
 
-def note_role_request(live_instances: LiveInstances, request: ActionRequest) -> None:
-    """Remember a requested promotion or demotion, so that it is announced even if only a probe reveals its success."""
+def note_requested_change(live_instances: LiveInstances, request: ActionRequest) -> None:
+    """Remember new parameters, or a role change that must be announced even if only a probe reveals its success."""
     record = live_instances.get((request.node, request.resource))
-    if record is not None and request.operation in ("promote", "demote"):
+    if record is not None and request.operation in ("promote", "demote", "reload", "reload-agent"):
         live_instances[request.node, request.resource] = LiveInstanceRecord(request, record.is_promoted)
 
 

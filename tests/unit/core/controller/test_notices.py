@@ -299,9 +299,10 @@ def test_what_the_cluster_has_not_requested_is_not_announced(probes: list[tuple[
 def test_an_overdue_notification_has_its_own_timeout_and_its_recipients_parameters() -> None:
     agent = build.primitive("s", '<operations><op id="o" name="notify" interval="0" timeout="12s"/></operations>')
     rig = promoted_elsewhere(cib_with(resources=build.clone("c", agent)))
-    probe = msgspec.structs.replace(request("monitor", "n3", "7:1:7:former"), parameters={"ip": "10.0.0.3"})
-    rig.foreign(probe)
-    rig.foreign(result_of(probe))
+    probe = request("monitor", "n3", "7:1:7:former")
+    reload = msgspec.structs.replace(request("reload-agent", "n3"), parameters={"ip": "10.0.0.3"})
+    for entry in (probe, result_of(probe), reload, result_of(reload)):
+        rig.foreign(entry)
     rig.situation()
     rig.schedule()
     calls = [(sent.timeout_ms, sent.meta["timeout"], sent.parameters["ip"]) for sent in rig.requests()]
