@@ -51,6 +51,9 @@ def test_the_time_of_the_failure_decides_on_every_replica() -> None:
     assert fails(text, at=1002) == "INFINITY"
 
 
-@pytest.mark.parametrize(("value", "count"), [("Ignore", None), ("nothing", None), ("ignroe", "1"), ("restart", "1")])
+@pytest.mark.parametrize(
+    ("value", "count"), [("Ignore", None), ("nothing", None), ("ignroe", "INFINITY"), ("restart", "INFINITY")]
+)
 def test_an_ignored_failure_does_not_count(value: str, count: str | None) -> None:
-    assert fails(CONFIGURATION.replace(b'on-fail="ignore"', f'on-fail="{value}"'.encode()), 20_000) == count
+    start = f'<operations><op id="first" name="start" interval="0" on-fail="{value}"/>'
+    assert fails(CONFIGURATION.replace(b"<operations>", start.encode())) == count
