@@ -107,6 +107,7 @@ SENTENCES: Mapping[str, str] = {
         "{resource} 的 {operation} 操作在{place}上反复执行（{times} 次），已放慢，每次最多间隔 5 秒。\n"
         "请用 `quorate explain {resource} --incident` 查找原因。修复后，`crm resource cleanup {resource}` 可结束等待"
     ),
+    "node-after-node": "多个节点",
     "files-differ": (
         "配置文件对集群成员或计票方式的设置不一致：与 {node} 相比，{other} 的 quorate.toml 有以下差异：{differences}。"
         "正在运行的服务继续运行，但不会启动、隔离或接管任何东西。\n请改正错误的文件，停止该节点（`quorate stop`），然后重新启动{remedy}"

@@ -165,6 +165,7 @@ SENTENCES: Mapping[str, str] = {
         "to 5 s. \nFind the cause with `quorate explain {resource} --incident`. After the repair, `crm "
         "resource cleanup {resource}` ends the pause"
     ),
+    "node-after-node": "one node after another",  # inserted into "slowed-down" as {place}
     "files-differ": (
         "THE FILES DIFFER in the cluster's nodes or votes: compared with {node}, in the quorate.toml of {other} "
         "{differences}. Running services keep running; nothing is started, fenced or failed over. \nFix the wrong "
