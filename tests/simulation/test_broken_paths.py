@@ -95,3 +95,12 @@ def test_a_link_that_is_up_but_loses_most_packets_holds_up_no_failover():
     site.nodes["n1"].power_off()
     site.wait(10)
     assert site.fenced == ["n1"] and site.cluster.owners("web")
+
+
+def test_an_outage_that_only_just_outlasts_the_token_costs_the_node():
+    site = TwoLinkCluster(3)
+    site.cut(1, (2, 3))
+    site.wait(7)
+    site.network.heal()
+    site.wait(15)
+    assert (site.fenced, site.cluster.owners("web")) == (["n1"], ["n1"])
