@@ -7,13 +7,18 @@ from unittest import mock
 
 import pytest
 
-from quorate.core.replication import blank_status
+from quorate.core.replication import establish, machine
 from quorate.core.replication.state import ReplicatedState
+from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.ids import SECOND
+from quorate.model.messages import protocol
+from quorate.simulation.cluster import FenceDevice
+from quorate.simulation.expected import is_ticket_granted
 from tests.simulation.regressions import assert_catches
 
 from .incident_stories import FREEZE_S, Story, freeze_peers, reboot, start_cluster
+from .outages import Outage
 
 
 def read_state(story: Story) -> ReplicatedState:
@@ -60,7 +65,7 @@ def test_tickets_failures_and_fencings_survive(separate: Callable[[Story, str], 
         assert fencings and fencings <= set(read_state(story).fences)
         assert status.get_attribute(read_state(story).cib, "n2", "fail-count-mail#monitor_10000") == "1"
 
-    assert_catches(mock.patch.object(blank_status, "is_blank", return_value=False), play, "healthy node")
+    assert_catches(mock.patch.object(machine, "BLANK_STATUS_OFFSET", 0), play, "healthy node")
 
 
 def test_a_ticket_that_the_rebooted_node_revokes_stays_revoked() -> None:
@@ -85,3 +90,68 @@ def test_a_node_that_has_shut_down_keeps_its_lock_and_is_not_fenced() -> None:
     story.run(60)
     assert story.cluster.boot_count_of("n3") == 1
     assert story.cluster.owners("server") and not story.cluster.owners("mail")
+
+
+def force_option(story: Story) -> None:
+    pair = '<nvpair id="limit" name="batch-limit" value="7"/>'
+    xml = f'<cluster_property_set id="options">{pair}</cluster_property_set>'.encode()
+    serial, request = story.cluster.new_request("change")
+    change = protocol.CibChange(
+        serial=serial, request=request, kind="modify", section="crm_config", xml=xml, forced=True
+    )
+    story.cluster.ask("n1", change)
+    story.run(1)
+
+
+def reboot_alone() -> Story:
+    story = start_with_ticket()
+    isolate_all(story, "n1")
+    reboot(story, "n1", 2)
+    story.run(4)
+    return story
+
+
+def test_the_status_survives_a_newer_configuration_of_the_rebooted_node() -> None:
+    def play() -> None:
+        story = reboot_alone()
+        force_option(story)
+        story.heal()
+        assert story.cluster.owners("mail") == ["n2"], "a healthy node has lost its service"
+        assert story.cluster.boot_count_of("n2") == 1 and read_state(story).fences
+        assert read_state(story).cib.find_id("limit") is not None
+        assert len({node.manager.state.digest() for node in story.nodes.values()}) == 1
+
+    assert_catches(mock.patch.object(establish, "_pick_status_source", lambda _, newest: newest), play, "healthy node")
+
+
+def test_members_agree_on_one_source_beside_an_earlier_release() -> None:
+    with mock.patch.object(entries, "RULES", entries.SEPARATE_STATUS - 1):
+        story = reboot_alone()
+        force_option(story)
+        with mock.patch.object(ReplicatedState, "adopt_configuration", side_effect=AssertionError):
+            story.heal()
+    assert story.nodes["n3"].manager.state.cib.find_id("limit") is not None
+
+
+def test_the_status_survives_the_revocation_of_another_ticket() -> None:
+    story = reboot_alone()
+    story.change('<tickets><ticket_state id="other" granted="false"/></tickets>', "status")
+    story.heal()
+    assert story.cluster.boot_count_of("n2") == 1 and story.cluster.owners("mail") == ["n2"]
+
+
+def test_a_node_that_missed_a_revocation_does_not_bring_the_ticket_back() -> None:
+    def play() -> None:
+        outage = Outage(3)
+        outage.cluster.devices["power"] = FenceDevice(fail_probability=1.0)
+        assert outage.crm("-F site ticket grant t")[0] == 0
+        outage.cut("n3")
+        outage.wait(10)
+        assert outage.crm("-F site ticket revoke t")[0] == 0
+        outage.power_off("n1", "n2")
+        outage.heal()
+        outage.reboot("n1")
+        assert not is_ticket_granted(outage.nodes["n1"].manager.state.cib.configuration, "t"), "the ticket is back"
+
+    mutant = mock.patch.object(establish, "_pick_status_source", lambda hellos, _: hellos[-1])
+    assert_catches(mutant, play, "ticket is back")

@@ -13,6 +13,8 @@ from quorate.simulation.cluster import FenceDevice
 from quorate.simulation.expected import is_ticket_granted
 from tests.messages import has_message
 
+from .outages import Outage
+
 GRANT, REVOKE = ("-t site-a -g --force -S owner -v1 -S term -v1", "-t site-a -r --force -S owner -v0 -S term -v1")
 
 
@@ -100,3 +102,21 @@ def test_a_command_is_not_confirmed_if_quorum_is_lost_while_it_is_in_flight(apar
     assert run_crm(apart.cluster, "n3", order, "crm_ticket")[0]
     meet(apart)
     assert not any(granted(apart, name) for name in apart.node_names)
+
+
+@pytest.mark.parametrize("orders", [(REVOKE,), (REVOKE, GRANT), ("-t site-a --standby", "-t site-a --activate")])
+def test_the_last_command_in_one_half_of_a_pair_outlasts_the_split(orders: tuple[str, ...]) -> None:
+    outage = Outage(2)
+    outage.cluster.devices["power"] = FenceDevice(fail_probability=1.0)
+    assert run_crm(outage.cluster, "n1", GRANT, "crm_ticket")[0] == 0
+    outage.cut("n2")
+    outage.wait(8)
+    for order in orders:
+        assert run_crm(outage.cluster, "n2", order, "crm_ticket")[0] == 0
+    for count in range(20):  # The status with more updates wins.
+        outage.crm(f"node status-attr n1 set count {count}")
+    outage.heal()
+    outage.wait(20)
+    for node in outage.nodes.values():
+        ticket = node.manager.state.cib.status.find("tickets/ticket_state")
+        assert (ticket.get("granted") == "true" and ticket.get("standby") != "true") == (orders[-1] != REVOKE)

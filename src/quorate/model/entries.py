@@ -110,6 +110,7 @@ STACK_NAME = 21  # The DC keeps `cluster-infrastructure` at `corosync`.
 PLAIN_TURNS = 21  # The second node of a fence race skips no turn for a new link fault, and any meeting ends a race.
 SOLE_DISK = 21  # The only working disk of a pair stores the attributes of agents.
 REQUESTED_NOTICES = 21  # Clones are notified only of the role changes that the cluster has requested.
+SEPARATE_STATUS = 21  # A view may take its configuration from one member, and its status from another.
 NODE_CORES = 21  # The status section records the CPU cores of each node.
 LATE_REMOTE_RESULTS = 21  # An action that fails because its remote node has been fenced is not recorded.
 RESOLVED_ON_FAIL = 21  # Rules, scores and references decide whether `on-fail=ignore` keeps a failure from counting.
@@ -138,7 +139,7 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     feature_set: str
     promised: int  # The highest epoch that it has taken part in.
     position: Position  # Provisional changes do not count.
-    cib_version: tuple[int, int, int]  # Only for ranking: the last part may be negative (`replication/blank_status`).
+    cib_version: tuple[int, int, int]  # Only for ranking: the last part is negative for a blank status.
     config_digest: str
     state_digest: str
     settings_digest: str  # The digest of the parts of the configuration file that must be equal on all nodes.

@@ -82,6 +82,7 @@ ADDED_ATTRIBUTES: dict[str, dict[str, Callable[[Any, Manager], object]]] = {
     "manager": {"_marks_survivor": lambda owner, manager: False},
     "replication": {
         "has_assumed_promises": lambda replica, manager: manager.promise_records.has_assumed_promises,
+        "has_blank_status": lambda replica, manager: False,
         "marks_survivor": lambda replica, manager: False,
         "stored_epoch": lambda replica, manager: replica.promised_epoch,
     },

@@ -27,6 +27,7 @@ from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.confirmed_nodes import read_confirmed_nodes, write_confirmed_nodes
 from quorate.model.cib.cores import record_cores
+from quorate.model.cib.document import VERSION_MAX
 from quorate.model.cib.handovers import hand_over_history, is_reloading
 from quorate.model.cib.holdings import reset_history_for_probing
 from quorate.model.cib.migrations import probe_unconfirmed_arrivals
@@ -62,6 +63,10 @@ from .remotes import (
 from .sought import seek_unrecorded_services
 from .state import ReplicatedState, entry_for_rules, fence_result_for_rules
 from .unseen import is_still_followed, set_followed_since_boot
+
+# A status is *blank* until it has been in a view that had a majority or could write. It lacks the cluster's tickets,
+# shutdown locks and fencings, so a hello lowers its `num_updates` below any real count. All releases compare that alike.
+BLANK_STATUS_OFFSET = VERSION_MAX + 1
 
 # The functions below compute the plan for a view: the source, the new epoch, which members need a snapshot, what
 # happens to each member's own history, and the DC. They depend only on the hellos, so every member gets the same
@@ -157,6 +162,15 @@ class SyncPlan(msgspec.Struct, frozen=True, kw_only=True):
     rules_version: int = msgspec.field(
         default=RULES, name="rules"
     )  # the newest version of the log's rules that all members know
+    other_configuration_source: str = ""  # the member whose configuration replaces that of `source`, if any
+
+    @property
+    def configuration_source(self) -> str:
+        return self.other_configuration_source or self.source
+
+
+def has_blank_status(hello: Hello) -> bool:
+    return not hello.synced or hello.cib_version[2] < 0
 
 
 def source_rank(hello: Hello) -> tuple[object, ...]:
@@ -167,9 +181,26 @@ def source_rank(hello: Hello) -> tuple[object, ...]:
 
     Equal positions mean equal configurations, apart from provisional changes. A member that held the state of its last
     view then wins, because it also knows the status, which a member that started from its disk does not. The remaining
-    criteria are the later CIB version (see `blank_status`) and the lowest node id.
+    criteria are the later CIB version (see `BLANK_STATUS_OFFSET`) and the lowest node id.
     """
     return (hello.position, hello.synced, hello.cib_version, -hello.node_id)
+
+
+def _pick_status_source(hellos: Sequence[Hello], newest: Hello) -> Hello:
+    """Return the member whose status goes with the configuration of `newest`.
+
+    A status from an earlier lineage has missed a view with quorum, which may have revoked a ticket or seen a stopped
+    node start. One with other settings may name other nodes.
+    """
+    if not has_blank_status(newest) or any(hello.rules < entries.SEPARATE_STATUS for hello in hellos):
+        return newest
+    candidates = (
+        hello
+        for hello in hellos
+        if (hello.position.lineage, hello.settings_epoch) == (newest.position.lineage, newest.settings_epoch)
+        and not has_blank_status(hello)
+    )
+    return max(candidates, key=source_rank, default=newest)
 
 
 def make_plan(hellos: Mapping[str, Hello], excluded_hellos: Collection[Hello] = ()) -> SyncPlan:
@@ -184,7 +215,8 @@ def make_plan(hellos: Mapping[str, Hello], excluded_hellos: Collection[Hello] = 
     they do not accept its snapshot.
     """
     sorted_hellos = sorted(hellos.values(), key=lambda hello: hello.node_id)
-    source = max(sorted_hellos, key=source_rank)
+    newest = max(sorted_hellos, key=source_rank)
+    source = _pick_status_source(sorted_hellos, newest)
     up_to_date = [
         hello
         for hello in sorted_hellos
@@ -205,9 +237,10 @@ def make_plan(hellos: Mapping[str, Hello], excluded_hellos: Collection[Hello] = 
     return SyncPlan(
         source=source.node,
         epoch=(promised_epoch // MAJORITY_STEP + 1) * MAJORITY_STEP
-        if _is_majority(sorted_hellos, source)
+        if _is_majority(sorted_hellos, newest)
         else promised_epoch + 1,
-        needs_snapshot=needs_snapshot,
+        other_configuration_source="" if source is newest else newest.node,
+        needs_snapshot=needs_snapshot if source is newest else tuple(hello.node for hello in sorted_hellos),
         members_with_own_history=own_history,
         members_with_unknown_history=unknown_history,
         feature_set=min((hello.feature_set for hello in sorted_hellos), key=_feature_set_sort_key),

@@ -48,14 +48,22 @@ from quorate.model.settings.agreed import agreed_settings
 
 from . import apply as rules
 from . import provisional
-from .blank_status import rank_cib_version
 from .commits import ACK_DELAY_NS, ACK_RETRY_NS, ACK_TIMER, RECEIPT_TIMER
 from .disk_writes import DISK_DEADLINE_NS, DISK_TIMER
 from .entry_log import EntryLog
-from .establish import SyncPlan, establish_view_state, foreign_members, make_plan, outdated_members, self_fence_effects
+from .establish import (
+    BLANK_STATUS_OFFSET,
+    SyncPlan,
+    establish_view_state,
+    foreign_members,
+    has_blank_status,
+    make_plan,
+    outdated_members,
+    self_fence_effects,
+)
 from .outbox import FLOW_TIMER
 from .replica import Phase
-from .saving import fork_effects
+from .saving import cib_version_tuple, fork_effects
 from .state import ReplicatedState
 from .unsaved import UnsavedState
 from .unseen import normalize_never_seen_marks
@@ -237,6 +245,8 @@ class ReplicationMachine(EntryLog):
     def _send_hello(self, view: group.View, now: int) -> None:
         keeps_mark = self._is_hello_held and self._disk_saver.may_have_survivor_mark
         self._is_hello_held = False
+        is_blank = self.has_state and self.has_blank_status
+        admin_epoch, epoch, num_updates = cib_version_tuple(self.state.cib)
         hello = Hello(
             view=view.id,
             node=self.identity.node,
@@ -246,7 +256,7 @@ class ReplicationMachine(EntryLog):
             feature_set=self.identity.feature_set,
             promised=self.promised_epoch,
             position=self.state.confirmed_position,
-            cib_version=rank_cib_version(self.state, self.electorate),
+            cib_version=(admin_epoch, epoch, num_updates - BLANK_STATUS_OFFSET if is_blank else num_updates),
             config_digest=self.state.cib.config_digest(),
             state_digest=self.state.digest(),
             settings_digest=self.identity.settings_digest,
@@ -376,7 +386,7 @@ class ReplicationMachine(EntryLog):
             case Proceed():
                 self._on_proceed(message)
             case Snapshot():
-                self._on_snapshot(message)
+                self._on_snapshot(sender, message)
             case Synced():
                 self._on_member_synced(message)
             case Ack():
@@ -430,7 +440,7 @@ class ReplicationMachine(EntryLog):
         )
         self._normalize_status_marks(plan)
         own_name = self.identity.node
-        if own_name == plan.source and plan.needs_snapshot:
+        if own_name in (plan.source, plan.configuration_source) and plan.needs_snapshot:
             self._send(
                 Snapshot(
                     view=self.view.id,
@@ -490,7 +500,7 @@ class ReplicationMachine(EntryLog):
         """Return whether every voter has sent a hello."""
         return all(name in self._hellos for name in self.electorate.votes)
 
-    def _on_snapshot(self, message: Snapshot) -> None:
+    def _on_snapshot(self, sender: int, message: Snapshot) -> None:
         """Adopt the source's state. This node's own configuration is first saved as a fork if it has changes that would
         be lost.
         """
@@ -507,10 +517,17 @@ class ReplicationMachine(EntryLog):
             )
             self._leave_and_rejoin("the snapshot is damaged")
             return
+        source = self._plan.configuration_source
+        if self._plan.other_configuration_source:
+            self._snapshots[sender] = state
+            if len(self._snapshots) < 2:
+                return
+            state = self._snapshots.pop(self._hellos[self._plan.source].node_id)
+            state.adopt_configuration(self._snapshots.pop(self._hellos[source].node_id))
         self._accept_provisional_changes(state, self._plan)
-        self._outputs += fork_effects(self.state, state, dirty=self._disk_saver.dirty, source=self._plan.source)
+        self._outputs += fork_effects(self.state, state, dirty=self._disk_saver.dirty, source=source)
         self.state.adopt(state)
-        self._disk_saver.dirty = False
+        self._disk_saver.dirty &= source == self.identity.node
         self._start_view_from(self.state)
 
     def _start_view_from(self, state: ReplicatedState) -> None:
@@ -522,7 +539,7 @@ class ReplicationMachine(EntryLog):
         )
         idle_nodes = tuple(name for name, hello in sorted(self.foreign_members.items()) if not hello.synced)
         establish_view_state(state, self._plan, self.view, self._decompressed_hellos(), self.identity.nodes, idle_nodes)
-        self.has_state = True
+        self.has_state, self.has_blank_status = True, has_blank_status(self._hellos[self._plan.source])
         self._agreed_settings = agreed_settings(state.cib)
         self._disk_saver.promised_epoch = self.epoch
         self._starting_state_write_key = self._disk_saver.save_starting_state(

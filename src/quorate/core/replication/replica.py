@@ -123,6 +123,8 @@ class Replica:
         self.any_member_has_seen_all_nodes = False
         self.dc: str | None = None
         self.has_state = False  # This manager process has been in sync at least once.
+        self.has_blank_status = True  # See `establish.BLANK_STATUS_OFFSET`.
+        self._snapshots: dict[int, ReplicatedState] = {}  # By sender, until all that the plan names have arrived.
         self._is_hello_held = False  # This node's hello waits until its disk no longer marks it as the last survivor.
         self.incident_shares: list[entries.IncidentsShared] = []  # The incident record takes them from here.
         self._hellos: dict[str, Hello] = {}
@@ -352,12 +354,15 @@ class Replica:
         stored_names = tuple(name for name in self._synced if name not in self.unstored_members)
         is_majority = self.electorate.has_majority(stored_names)
         member_count = len(self.view.members) - len(self._excluded_ids)
-        if is_majority or (len(stored_names) == member_count and self._have_absent_voters_stopped_writing()):
+        is_sole_partition = self._have_absent_voters_stopped_writing()
+        if is_sole_partition or self.electorate.has_majority(tuple(self._synced)):
+            self.has_blank_status = False
+        if is_majority or (len(stored_names) == member_count and is_sole_partition):
             self.may_commit_config = True
             self._end_suspension()
             if self.state.position.lineage == self.epoch:
                 return  # One disk has begun it, and it may have changes already.
-            if is_majority or self._hellos[self._plan.source].dirty:
+            if is_majority or self._hellos[self._plan.configuration_source].dirty:
                 self._begin_lineage(index=0)
             else:
                 self._is_lineage_due = True
@@ -434,7 +439,7 @@ class Replica:
         self._plan = None
         self._synced = {}
         self.disk_problems, self.unstored_members = {}, set()
-        self._buffer = []
+        self._buffer, self._snapshots = [], {}
         self._commits = CommitTracker()
         self._disk_saver.disk.leave_view()
         self._starting_state_write_key = None

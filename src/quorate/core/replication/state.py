@@ -19,6 +19,7 @@ from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
 from quorate.model.agents.error_output import without_middle
 from quorate.model.cib import Cib
+from quorate.model.cib.uncommitted_overlaps import read_suspended_ids, write_suspended_ids
 from quorate.model.encoding.decoding import decoded
 from quorate.model.entries import Position
 from quorate.model.sentences import LocalizedText
@@ -209,6 +210,14 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
             source_state.owed_notices,
             source_state.live_instances,
         )
+
+    def adopt_configuration(self, other: ReplicatedState) -> None:
+        """Take everything from `other` that describes the configuration, and keep the status. This consumes `other`."""
+        write_suspended_ids(self.cib, read_suspended_ids(other.cib.root))
+        other.cib.root.replace(other.cib.status, self.cib.status)
+        other.cib.invalidate_caches()
+        self.cib, self.position, self.fork_name = other.cib, other.position, other.fork_name
+        self.lineages, self.request_outcomes = other.lineages, other.request_outcomes
 
     def record_request_outcome(self, request: str, rc: int, message: LocalizedText) -> None:
         """Record the outcome of a request. The message is stored as plain text, so that members of other releases store

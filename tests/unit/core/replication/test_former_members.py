@@ -30,9 +30,9 @@ class Former(ReplicationMachine):
             message = msgspec.structs.replace(message, rules=entries.REFUTED_FENCINGS)
         super()._send(message)
 
-    def _on_snapshot(self, message: entries.Snapshot) -> None:
+    def _on_snapshot(self, sender: int, message: entries.Snapshot) -> None:
         type(self).given = zlib.decompress(message.state)
-        super()._on_snapshot(message)
+        super()._on_snapshot(sender, message)
 
     def _on_message(self, sender: int, message: Any, *, is_own: bool, now: int) -> None:
         if isinstance(message, entries.FenceResult):

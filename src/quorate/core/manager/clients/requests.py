@@ -354,6 +354,9 @@ class ClientRequestHandler(ManagerPart):
         """Pass an applied, committed or lost log entry to the request that waits for it."""
         entry = event.entry
         self._unversioned_changes.on_log_event(event)
+        if isinstance(event, ev.EntryApplied) and isinstance(entry, entries.Change):
+            if entry.changes_only_status and event.changed and not event.rc:
+                self._writes.tickets.on_applied(entry)
         if isinstance(entry, entries.FenceResult):
             return self._fence_requests.on_result(entry, event) if isinstance(event, ev.EntryApplied) else []
         # the entries by which clients wait for the cluster to become idle

@@ -8,6 +8,9 @@ So a partition without quorum grants no ticket. A *withdrawal*, which revokes a 
 executed so that the services in this partition stop, but the client gets an error. The command is repeated as soon as
 there is quorum, unless the ticket has been granted again meanwhile. Booth numbers its commands (`term`), and that
 number decides which is later. Manual commands have no number, so their timestamps are compared instead.
+
+A partition that has quorum without a majority, such as half of a pair, can lose a merge too. Its withdrawals succeed, and
+are repeated in the same way.
 """
 
 from __future__ import annotations
@@ -77,12 +80,30 @@ class TicketCommands:
             return None
         if grants := [ticket for ticket, command in commands.items() if not _is_withdrawn(command)]:
             return [], say("refusals.ticket-without-quorum", ticket=grants[0])
+        self._remember_withdrawals(entry)
+        return [fx.SubmitEntry(entry=entry)], say("refusals.ticket-taken-here", ticket=next(iter(commands)))
+
+    def on_applied(self, entry: entries.Change) -> None:
+        """Forget the withdrawals that a change supersedes, and remember its own unless this view wins every merge."""
+        commands = _ticket_commands(entry.xml)
+        grants = {ticket: command for ticket, command in commands.items() if not _is_withdrawn(command)}
+        for ticket in grants.keys() & self._withdrawals.keys():
+            withdrawal = _ticket_commands(self._withdrawals[ticket].entry.xml)[ticket]
+            if any(name in grants[ticket].attrib and name in withdrawal.attrib for name in ("granted", "standby")):
+                del self._withdrawals[ticket]
+        if commands and not grants and entry.kind == "modify" and not self._has_own_lineage:
+            self._remember_withdrawals(entry)
+
+    @property
+    def _has_own_lineage(self) -> bool:
+        return self._cluster.state.position.lineage == self._cluster.log.epoch
+
+    def _remember_withdrawals(self, entry: entries.Change) -> None:
         states = self._ticket_states()
         self._withdrawals |= {
             ticket: _TicketWithdrawal(entry, _last_granted(states.get(ticket)), command.get("term", ""))
-            for ticket, command in commands.items()
+            for ticket, command in _ticket_commands(entry.xml).items()
         }
-        return [fx.SubmitEntry(entry=entry)], say("refusals.ticket-taken-here", ticket=next(iter(commands)))
 
     def repeat_withdrawals(self, situation: ev.ClusterSituation, epoch: int) -> list[ManagerOutput]:
         """Once there is quorum, resubmit the withdrawals that the merge has undone.
@@ -102,7 +123,7 @@ class TicketCommands:
             for ticket, withdrawal in self._withdrawals.items()
             if _must_repeat(states.get(ticket), withdrawal)
         ]
-        if not outstanding_entries:
+        if not outstanding_entries and self._has_own_lineage:
             self._withdrawals.clear()
         unique_entries = {entry.request_id: entry for entry in outstanding_entries}.values()
         return [
