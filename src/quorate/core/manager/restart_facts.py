@@ -39,6 +39,7 @@ from .cluster import ClusterView, OutputCollector
 from .effective_token import EffectiveTokenView
 from .feeder_terms import FeederLinkView
 from .losses import LossHistoryView
+from .own_status import encode_own_status, is_only_member
 from .promise_records import PromiseRecordsView
 from .saved_facts import FACTS_FORMAT, SavedAbsentNode, SavedFacts
 from .watchdog_waits import WatchdogWaitsView
@@ -115,6 +116,10 @@ class RestartFacts(ManagerPart):
                 self.save()
             case ev.EntryApplied(entry=entries.ArbiterGrant()) if (
                 self._arbitration_inputs.arbitration.needed_fencing_token
+            ):
+                self.save()
+            case ev.EntryApplied(entry=entries.Change() | entries.AttributeUpdate(), changed=True) if is_only_member(
+                moment.state, self._cluster.node
             ):
                 self.save()
             case ev.TimerFired():
@@ -244,6 +249,7 @@ class RestartFacts(ManagerPart):
                 race=None if is_exiting else self._load_tracker.facts(),
                 unsaved=None if is_exiting and not activities else replica.unsaved_state(),
                 lineage_ceiling=replica.lineage_ceiling if replica.own_disk_problem else None,
+                own_status=b"" if is_exiting else encode_own_status(cluster.state, cluster.node),
                 unstored_expiries=replica.unstored_expiries,
                 excused_until={} if is_exiting else dict(arbitration_inputs.patience.deadlines),
             )

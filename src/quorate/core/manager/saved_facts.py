@@ -65,4 +65,5 @@ class SavedFacts(msgspec.Struct, frozen=True, kw_only=True):
     lineage_ceiling: int | None = None  # as in `Replica`, together with `unsaved`
     unstored_expiries: tuple[entries.UnstoredExpiry, ...] = ()  # as in `Replica`
     excused_until: dict[str, int] = {}  # as `RestartPatience.deadlines`
+    own_status: bytes = b""  # see `own_status`
     format: int = 1

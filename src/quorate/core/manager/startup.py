@@ -23,6 +23,7 @@ from .cluster import ClusterKnowledge, InvariantError, OutputCollector
 from .effective_token import EffectiveTokenTimeout
 from .feeder_terms import FeederLink
 from .losses import NodeLossHistory
+from .own_status import restore_own_status
 from .promise_records import PromiseRecords
 from .saved_facts import SavedAbsentNode, SavedFacts
 from .watchdog_waits import WatchdogWaits
@@ -96,6 +97,8 @@ def restore_parts(
     effective_token.restore(facts.token_ms, now)
     for name, absent_node in sorted(facts.absent_nodes.items()):
         _restore_absent(cluster, arbitration_inputs, records, name, absent_node)
+    if facts.own_status:
+        restore_own_status(cluster.state, cluster.node, facts.boot_id, facts.own_status)
     losses.restore(facts.losses)
     for name, until in facts.engine_change_deadlines:
         arbitration_inputs.engine_restarts.expect_engine_change(name, until)
