@@ -1,4 +1,4 @@
-"""The survivor of a pair changes its fencing, and nothing else, before it has fenced its peer."""
+"""The survivor of a pair changes only its fencing and the attributes of agents before it has fenced its peer."""
 
 from __future__ import annotations
 

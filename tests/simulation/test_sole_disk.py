@@ -8,7 +8,7 @@ import pytest
 
 from quorate.analysis import shell
 from quorate.campaigns.crossed.protections import Voters
-from quorate.core.manager.clients import logged_requests
+from quorate.core.manager.clients import fencing_repairs, logged_requests
 from quorate.core.manager.promise_records import PromiseRecords
 from quorate.core.replication.replica import Replica
 from quorate.model import entries
@@ -245,3 +245,28 @@ def test_both_disks_are_needed_under_earlier_rules():
         cluster = Outage(2).cluster
         DiskFull(node="n2").begin(cluster)
         assert write(cluster, "DISCONNECT") in FAILURES
+
+
+def lose_standby_and_its_device(*commands):
+    outage = Outage(2, *commands)
+    outage.cluster.fence_device.fail_probability = 1.0
+    outage.power_off("n2")
+    outage.wait(30)
+    return outage
+
+
+def test_an_agent_writes_while_the_lost_peer_cannot_be_fenced():
+    outage = lose_standby_and_its_device()
+    assert write(outage.cluster, "DISCONNECT") == 0
+    assert call(outage.cluster, "-n stonith-enabled -v false")[0]
+    assert call(outage.cluster, "-l forever -N n1 -n standby -v on")[0]
+    outage.reboot("n2")
+    assert read(outage.cluster, "n2") == "DISCONNECT" and not outage.nodes["n1"].manager.state.fork_name
+
+
+def test_a_synchronous_replica_is_not_given_up_before_its_fencing():
+    def play():
+        database = "-F configure primitive db ocf:heartbeat:pgsql params rep_mode=sync meta target-role=Stopped"
+        assert write(lose_standby_and_its_device(database).cluster, "DISCONNECT"), "the primary commits alone"
+
+    assert_catches(mock.patch.object(fencing_repairs, "_has_synchronous_replicas", lambda _: False), play, "alone")

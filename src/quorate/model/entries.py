@@ -111,6 +111,7 @@ PLAIN_TURNS = 21  # The second node of a fence race skips no turn for a new link
 SOLE_DISK = 21  # The only working disk of a pair stores the attributes of agents.
 REQUESTED_NOTICES = 21  # Clones are notified only of the role changes that the cluster has requested.
 SEPARATE_STATUS = 21  # A view may take its configuration from one member, and its status from another.
+SURVIVOR_ATTRIBUTES = 21  # The attributes of agents do not wait for a fencing.
 NODE_CORES = 21  # The status section records the CPU cores of each node.
 LATE_REMOTE_RESULTS = 21  # An action that fails because its remote node has been fenced is not recorded.
 RESOLVED_ON_FAIL = 21  # Rules, scores and references decide whether `on-fail=ignore` keeps a failure from counting.

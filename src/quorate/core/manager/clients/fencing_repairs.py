@@ -2,6 +2,7 @@
 
 Such a partition is a *survivor*. The usual one is a node of a pair whose peer is lost.
 - A *repair* changes only the fencing, and shortens no wait for a lost node. It is written at once, as a fork.
+- An agent's attribute counts as a repair, because a monitor that cannot store it fails.
 - A *provisional* change of a cluster without data is written at once too, even without quorum (`provisional_changes`).
 - Any other change is held while the lost nodes may soon be back or off, and is refused as soon as that is unlikely.
 
@@ -20,6 +21,7 @@ from quorate.core.fencing.interface import FencerView
 from quorate.core.fencing.watchdog_fencing import DISK_AGENT, WATCHDOG_AGENT
 from quorate.core.quorum.conditions import Presence, blocks_failover
 from quorate.core.quorum.stop_timeouts import longest_configured_stop_ms
+from quorate.core.replication.agent_attributes import is_agent_attribute
 from quorate.core.replication.apply import cib_operation_for
 from quorate.core.replication.guard import apply_guarded, hide_internal_sets
 from quorate.core.replication.provisional import is_in_scope
@@ -69,12 +71,24 @@ def judge_repair(cluster: ClusterView, change: entries.Change) -> bool | ChangeR
         return outcome
     if outcome.config_changed and etree.tostring(before.configuration) == etree.tostring(after.configuration):
         return False  # It only raises the version.
-    if _header_and_status(before) != _header_and_status(after) or not changes_only_fencing(before, after):
+    is_attribute = is_agent_attribute(before, change) and not _has_synchronous_replicas(before)
+    is_attribute &= not cluster.log.members_older_than(entries.SURVIVOR_ATTRIBUTES)
+    if _header_and_status(before) != _header_and_status(after) or not (
+        is_attribute or changes_only_fencing(before, after)
+    ):
         return False
     if setting := _shortened_wait(cluster, before, after):
         message = say("refusals.shortens-wait", node=unfenced_nodes(cluster)[0], setting=setting)
         return ChangeRefusal(RC_QUORUM, message)
     return True
+
+
+def _has_synchronous_replicas(cib: Cib) -> bool:
+    """Return whether a `pgsql` primary would commit without its replica as soon as it has marked that as outdated.
+
+    The lost node does not see the mark. If it won the fence race, it would be promoted without those commits.
+    """
+    return cib.configuration.find("resources//nvpair[@name='rep_mode'][@value='sync']") is not None
 
 
 def judge_provisional(cluster: ClusterView, change: entries.Change) -> bool | ChangeRefusal:
