@@ -11,7 +11,6 @@ from quorate.analysis.shell import run_crm
 from quorate.campaigns.disks.campaign import run_seed
 from quorate.campaigns.disks.mutants import BUGS
 from quorate.core import events as ev
-from quorate.core.manager.disk_probes import DiskProber
 from quorate.core.manager.promise_records import PromiseRecords
 from quorate.core.replication.replica import Replica
 from quorate.core.replication.saving import DiskSaver
@@ -169,22 +168,17 @@ def test_the_status_says_which_node_could_not_promote_a_database_that_writes_att
     assert [text for text in outage.status().banners if "TAKE OVER" in text][0].startswith("n2 CANNOT TAKE OVER db")
 
 
-def test_the_status_warns_of_a_stall_before_a_database_has_to_write() -> None:
-    def scenario() -> None:
-        primitive = "-F configure primitive db ocf:heartbeat:pgsql meta target-role=Stopped"
-        outage = Outage(2, primitive, "-F configure clone dbs db meta promotable=true")
-        outage.wait(20)
-        DiskStall(node="n1").begin(outage.cluster)
-        outage.wait(16)
-        assert "manager.no-takeover-write" in banners(outage), "no warning"
-        assert "manager.no-takeover-now" not in banners(outage)
-        outage.cut("n2")
-        outage.power_off("n2")
-        outage.wait(30)
-        assert outage.fenced == ["n2"] and "manager.no-takeover-now" in banners(outage)
-        assert "nothing was changed" in outage.crm("node attribute n1 set db-data-status LATEST")[1]
-
-    assert_catches(mock.patch.object(DiskProber, "handle", lambda *_: ()), scenario, "no warning")
+def test_a_stall_degrades_a_node_only_when_it_has_to_write() -> None:
+    primitive = "-F configure primitive db ocf:heartbeat:pgsql meta target-role=Stopped"
+    outage = Outage(2, primitive, "-F configure clone dbs db meta promotable=true")
+    DiskStall(node="n1").begin(outage.cluster)
+    outage.wait(30)
+    assert "manager.degraded" not in banners(outage)
+    outage.cut("n2")
+    outage.power_off("n2")
+    outage.wait(30)
+    assert outage.fenced == ["n2"] and "manager.no-takeover-now" in banners(outage)
+    assert "nothing was changed" in outage.crm("node attribute n1 set db-data-status LATEST")[1]
 
 
 def test_the_healthy_node_of_a_pair_stores_any_attribute_once_its_degraded_peer_is_fenced() -> None:

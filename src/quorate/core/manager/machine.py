@@ -60,7 +60,6 @@ from .cluster import ClusterKnowledge, InvariantError, OutputCollector, initial_
 from .configuration import ManagerConfiguration
 from .degraded_nodes import DegradedNodeReporter
 from .departure import NodeDeparture
-from .disk_probes import DiskProber
 from .effective_token import EffectiveTokenTimeout
 from .engine_restarts import HEARTBEAT_REFUSED_CODE
 from .feeder_terms import FeederLink, is_promise_covered_start
@@ -155,7 +154,6 @@ class Manager:
         )
         self.last_survivor = LastSurvivor(cluster, self.fencer, signs)
         self.degraded_nodes = DegradedNodeReporter(cluster)
-        self.disk_prober = DiskProber(cluster)
         self.first_cib_merge = FirstCibMerge()
         self.fork_adoption = ForkAdoption(cluster)
         self.safety = SplitBrainGuard(cluster)  # maintains the option `two-nodes-without-defence`

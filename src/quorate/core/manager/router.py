@@ -26,7 +26,6 @@ from .arbitration_inputs import ArbitrationInputs
 from .clients import ClientRequestHandler
 from .degraded_nodes import DegradedNodeReporter
 from .departure import NodeDeparture
-from .disk_probes import DiskProber
 from .feeder_terms import FeederLink
 from .first_cib_merge import FirstCibMerge
 from .fork_adoption import ForkAdoption
@@ -84,7 +83,6 @@ PARTS: Mapping[str, type[ManagerPart]] = {  # the keys are attribute names of `M
     "no_view": NoViewTimeout,
     "last_survivor": LastSurvivor,
     "degraded_nodes": DegradedNodeReporter,
-    "disk_prober": DiskProber,
     "log_input": LogInput,  # late, because on a membership change the parts above still need the old membership
     "incidents": IncidentKeeper,  # after the log, to see the starting state of a view before any entry
 }

@@ -29,6 +29,7 @@ from quorate.core.manager import Manager
 # class is left out of the list, set, dict, attribute or field that held it. If a tuple held it, or a struct field
 # without a default, the whole tuple or struct is left out too.
 RETIRED_TAGS: set[str] = {
+    "disk-prober",
     "executor.log",
     "had-quorum",
     "power-inquiry",

@@ -147,12 +147,6 @@ class ReplicaForIncidents(ReplicaView, Protocol):
     def send_incidents(self, messages: Sequence[entries.IncidentsShared]) -> list[ManagerOutput]: ...
 
 
-class ReplicaForProbes(ReplicaView, Protocol):
-    """The disk prober has the replica write to the state disk."""
-
-    def probe_disk(self, now: int) -> list[ManagerOutput]: ...
-
-
 class ReplicaForSurvivor(ReplicaView, Protocol):
     """The last survivor of a pair ends the wait for its peer."""
 

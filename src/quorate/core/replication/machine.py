@@ -108,13 +108,6 @@ class ReplicationMachine(EntryLog):
             return [effect]
         return self._disk_saver.save_promise_table(effect, now)
 
-    def probe_disk(self, now: int) -> list[ManagerOutput]:
-        """Write again what the disk already has, unless a failure would make this node leave."""
-        self._now = now
-        if self.is_synced and not self.own_disk_problem and not self._must_have_disk():
-            self._disk_saver.rewrite_promised_epoch(now)
-        return self._take_outputs()
-
     def submit(self, entry: entries.Entry) -> list[ManagerOutput]:
         """Submit an entry to the log: now, or as soon as this node is synced and the engine has room."""
         if not self.is_synced or not self._outbox.can_send_now:

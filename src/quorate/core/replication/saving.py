@@ -264,9 +264,6 @@ class DiskSaver:
         self._saved_position = self._state.position
         self._write(self._promise_effect(self._begin_write(now), epoch))
 
-    def rewrite_promised_epoch(self, now: int) -> None:
-        self._write(self._promise_effect(self._begin_write(now), self._state.position.lineage))
-
     def save_marks(self, now: int) -> None:
         """Write `dirty` and the name of the fork to disk if they have changed.
 
