@@ -304,17 +304,10 @@ def _cib_for_dry_run(cib: Cib, entry: entries.Change) -> Cib:
     return Cib(root)
 
 
-def permission_errors(
-    cib: Cib, user: str | None, operation: Operation, groups: Collection[str] = ()
-) -> list[Diagnostic]:
-    """Return the errors that forbid a user's operation, without changing the CIB. An empty list means that it may run."""
-    return dry_run(cib, user, operation, groups)[1]
-
-
 def dry_run(
     cib: Cib, user: str | None, operation: Operation, groups: Collection[str] = ()
 ) -> tuple[Cib, list[Diagnostic]]:
-    """Run an operation on a copy. Return the resulting CIB and the errors that `permission_errors` reports."""
+    """Run an operation on a copy. Return the resulting CIB and the errors that forbid it for the user."""
     after = cib.copy()
     user_operation = msgspec.structs.replace(operation, user=user, groups=tuple(groups))
     outcome = apply(after, user_operation, with_patch=False, attributes_max=ATTRIBUTES_MAX)

@@ -19,6 +19,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from datetime import datetime, timedelta
 from typing import assert_never
 
 import msgspec
@@ -266,24 +267,9 @@ def _apply_change(state: ReplicatedState, entry: entries.Change, rules: ApplyCon
     )
 
 
-_DAYS = ("Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed")
-_MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
-
-
 def _format_ctime(timestamp: int) -> str:
     """Format wall-clock seconds like ctime(), in UTC. Every replica must write the same text, whatever its time zone."""
-    days, seconds = divmod(timestamp, 86_400)
-    # H. Hinnant's algorithm `civil_from_days`
-    shifted = days + 719_468
-    era, day_of_era = divmod(shifted, 146_097)
-    year_of_era = (day_of_era - day_of_era // 1_460 + day_of_era // 36_524 - day_of_era // 146_096) // 365
-    day_of_year = day_of_era - (365 * year_of_era + year_of_era // 4 - year_of_era // 100)
-    month_from_march = (5 * day_of_year + 2) // 153
-    day = day_of_year - (153 * month_from_march + 2) // 5 + 1
-    month = month_from_march + 3 if month_from_march < 10 else month_from_march - 9
-    year = year_of_era + era * 400 + (1 if month <= 2 else 0)
-    clock = f"{seconds // 3600:02}:{seconds % 3600 // 60:02}:{seconds % 60:02}"
-    return f"{_DAYS[days % 7]} {_MONTHS[month - 1]} {day:2} {clock} {year}"
+    return (datetime(1970, 1, 1) + timedelta(seconds=timestamp)).ctime()
 
 
 def next_attribute_value(current_value: str | None, name: str, value: str) -> str:

@@ -9,7 +9,7 @@ import time
 import pytest
 from lxml import etree
 
-from quorate.core.access.changes import permission_errors
+from quorate.core.access.changes import dry_run
 from quorate.model.cib import Cib, Operation, acl
 
 HEAD = '<cib epoch="3" num_updates="0" admin_epoch="0" validate-with="pacemaker-3.9"><!-- top --><configuration>'
@@ -139,4 +139,4 @@ def test_an_unevaluable_rule_grants_nothing_and_denies_everything(xpath: str) ->
         deeper = ('read xpath="//resources"', 'read object-type="nvpair" attribute="name"')
         cib = document('write xpath="/cib"', f'deny xpath="{search}"{attribute}', *deeper)
         assert acl.readable_copy(cib, "eve") is None
-        assert permission_errors(cib, "eve", Operation(kind="delete", xml=b'<primitive id="db"/>', section="resources"))
+        assert dry_run(cib, "eve", Operation(kind="delete", xml=b'<primitive id="db"/>', section="resources"))[1]

@@ -7,7 +7,7 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from quorate.core.access.changes import permission_errors
+from quorate.core.access.changes import dry_run
 from quorate.model.cib import (
     Cib,
     CibError,
@@ -258,12 +258,12 @@ def test_a_user_reads_only_what_the_acls_allow() -> None:
 def test_a_user_writes_only_what_the_acls_allow(xml: bytes, allowed: bool) -> None:
     document = restricted()
     operation = Operation(kind="modify", xml=xml)
-    reports = permission_errors(document, "ann", operation)
+    reports = dry_run(document, "ann", operation)[1]
     assert (not reports) == allowed
     outcome = apply(document, Operation(kind="modify", xml=xml, user="ann"))
     assert outcome.rc == (ExitCode.OK if allowed else ExitCode.INSUFFICIENT_PRIV)
     assert document.serialize() == restricted().serialize() or allowed
-    assert permission_errors(document, "hacluster", operation) == []
+    assert dry_run(document, "hacluster", operation)[1] == []
 
 
 LIMITED = b"""<cib validate-with="pacemaker-3.9" crm_feature_set="3.20.1" epoch="1" num_updates="0" admin_epoch="0"><configuration>
