@@ -86,6 +86,16 @@ def test_a_node_in_capitals_is_the_one_of_the_configuration(place: Place) -> Non
     assert [node.name for node in place.settings().nodes] == ["n1", "n2"]
 
 
+@pytest.mark.parametrize("kind", ["write", "deny"])
+def test_an_acl_grant_that_gives_less_is_reported(place: Place, kind: str) -> None:
+    cib = Cib.parse((place.directory / "cib.xml").read_bytes()[3:])
+    permission = f'<acl_permission id="described" kind="{kind}" object-type="primitive" attribute="description"/>'
+    cib.configuration.append(parse_fragment(f'<acls><acl_role id="role">{permission}</acl_role></acls>'.encode()))
+    path = place.directory / "acls.xml"
+    path.write_bytes(cib.serialize())
+    assert ("//primitive[@description]" in place.run("--cib", str(path), "--dry-run").output) == (kind == "write")
+
+
 def test_a_date_that_is_interpreted_differently_is_reported(place: Place) -> None:
     cib = Cib.parse((place.directory / "cib.xml").read_bytes()[3:])
     rule = '<rule id="r" score="-INFINITY"><date_expression id="autumn" operation="gt" start="2026-09"/></rule>'

@@ -10,6 +10,8 @@ import pytest
 
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import capturing_invocation
+from quorate.tools.shell.levels import site
+from quorate.tools.shell.session import Session
 
 STATUS = """<status><node_state id="1" uname="node1" in_ccm="true" crmd="online" join="member" expected="member"><lrm id="1">
 <lrm_resources><lrm_resource id="r1" type="Dummy" class="ocf" provider="test"><lrm_rsc_op id="r1_last_0" operation_key="r1_start_0"
@@ -147,6 +149,13 @@ def test_site_grants_and_shows_tickets(place: Place) -> None:
     assert place.crm("site", "ticket", "grant", "t1")[0] == 0
     assert "t1" in place.crm("site", "ticket", "show", "t1")[1]
     assert "did you mean grant?" in place.crm("site", "ticket", "gramt", "t1")[2]
+
+
+def test_an_empty_answer_grants_no_ticket(place: Place) -> None:
+    call = capturing_invocation("crm", environ={"CIB_file": str(place.path / "cib.xml")})[0]
+    session = Session(call, execute=pacemaker_commands.execute)
+    session.ask = lambda _: ""
+    assert site._ticket(session, ["grant", "t1"]) and "ticket" not in (place.path / "cib.xml").read_text()
 
 
 def test_a_quiet_status_has_no_times(place: Place) -> None:

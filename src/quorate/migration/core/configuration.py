@@ -20,7 +20,7 @@ from quorate.model.cib.holdings import HOLDING_ATTRIBUTE, UNKNOWN_BOOT, possibly
 from quorate.model.cib.nvpairs import cluster_options_location, set_pair
 from quorate.model.cib.old_defaults import NEW_LOCATION_BY_OLD_DEFAULT, old_default_move_operations
 from quorate.model.cib.options import STACK, STACK_OPTION
-from quorate.model.cib.pitfalls import ambiguous_dates, is_clustermon_with_agent
+from quorate.model.cib.pitfalls import ambiguous_dates, is_clustermon_with_agent, narrower_grants
 from quorate.model.cib.remotes import remote_and_guest_names
 from quorate.model.cib.status import ensure_node_state, find_node_state, set_attribute, transient_attributes
 from quorate.model.cib.unsupported import dlm_resources, unsupported_resources
@@ -195,7 +195,7 @@ def configuration_differences(
         if is_clustermon_with_agent(primitive):
             yield BehaviourDifference(place=primitive.get("id") or "", consequence=say("migration.calls-program"))
     yield from spelling_differences(pacemaker_cib)
-    for id, message in ambiguous_dates(pacemaker_cib.configuration):
+    for id, message in (*ambiguous_dates(pacemaker_cib.configuration), *narrower_grants(pacemaker_cib.configuration)):
         yield BehaviourDifference(place=id, consequence=message)
     for device, limitation in ineffective_devices(pacemaker_cib, read_devices(pacemaker_cib)):
         yield BehaviourDifference(place=device.id, consequence=format_agent_problem(device.agent, limitation))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from quorate.model.dates.time import ambiguous_month_warning
-from quorate.model.sentences import Sentence
+from quorate.model.sentences import Sentence, say
 from quorate.model.text.patterns import lazy_pattern
 
 from .document import Element
@@ -20,6 +20,14 @@ def ambiguous_dates(element: Element) -> Iterator[tuple[str, Sentence]]:
         for name in ("start", "end"):
             if (message := ambiguous_month_warning(expression.get(name) or "")) is not None:
                 yield expression.get("id") or "", message
+
+
+def narrower_grants(element: Element) -> Iterator[tuple[str, Sentence]]:
+    """Yield (ID, warning) for each ACL grant that covers whole elements in Pacemaker, and here only one attribute."""
+    for permission in element.iter("acl_permission", "read", "write"):
+        name, tag = permission.get("attribute"), permission.get("object-type") or permission.get("tag")
+        if name and tag and permission.get("kind") != "deny":
+            yield permission.get("id") or "", say("migration.narrower-grant", name=name, xpath=f"//{tag}[@{name}]")
 
 
 def is_clustermon_with_agent(primitive: Element) -> bool:

@@ -8,6 +8,7 @@ SENTENCES: Mapping[str, str] = {
     "node": "节点 {node}",
     "ring": "环 {ring}",
     "rests": "{problem}；它保留在配置中，但不起作用",
+    "narrower-grant": '它只授权属性 {name}，而不是带有该属性的元素；要授权这些元素，请使用 xpath="{xpath}"',
     "bundle": "它的容器会重新启动，以 `quorate remote` 代替 pacemaker-remoted；请先把 quorate 装入镜像（docs/recipes/bundles.md）",
     "remote-node": "远程节点由 `quorate remote` 服务，而不是 pacemaker_remote；那里需要单独的密钥（docs/recipes/remote.md）",
     "node-left-out": "只在配置中，不在 corosync.conf 中；不予采用",

@@ -14,6 +14,7 @@ SENTENCES: Mapping[str, str] = {
     "ring": "ring {ring}",
     # an unsupported element is kept, but inactive
     "rests": "{problem}; it stays in the configuration but is inactive",
+    "narrower-grant": 'it grants only the attribute {name}, not the elements that have it; for those, use xpath="{xpath}"',
     "bundle": (
         "its containers are restarted, with `quorate remote` in place of pacemaker-remoted; put quorate into the "
         "image first (docs/recipes/bundles.md)"

@@ -35,7 +35,8 @@ def _ticket(session: Session, args: list[str]) -> int:
             remedy="one of " + ", ".join(_OPTIONS_BY_ACTION),
         )
     question = _CONFIRMATIONS.get(action)
-    if question is not None and not session.confirm(f"{ticket}: {question}", default=True):
+    # Released scripts rely on going ahead without -F, but at a terminal an empty answer must not.
+    if question is not None and not session.confirm(f"{ticket}: {question}", default=session.ask is None):
         return session.error("nothing was done")
     force_option = ["--force"] if question is not None else []  # The shell has already handled the confirmation.
     code = session.run("crm_ticket", "-t", ticket, *_OPTIONS_BY_ACTION[action], *force_option)
