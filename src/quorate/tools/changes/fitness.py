@@ -50,6 +50,11 @@ def check_proposed_settings(config: Path, proposal: AgreedSettings) -> CheckSett
         objections.append(f"its configuration cannot be used: {error.problems[0]}")
     else:
         file_settings = AgreedSettings.from_settings(current)
+        if not file_settings.is_equivalent(proposal) and not _is_replaceable(config.resolve()):
+            objections.append(
+                f"{config} cannot be rewritten, so the node would restart with the old settings; "
+                "make it writable, or make the change in the files of all nodes"
+            )
         objections += _link_problems(current, proposal)
         objections += _engine_problems(current, proposal)
         arbiter_problems = _arbiter_problems(config, current, proposal)
@@ -64,6 +69,10 @@ def check_proposed_settings(config: Path, proposal: AgreedSettings) -> CheckSett
         wall_ms=int(now * 1000),
         took_ms=max(0, int((now - start_time) * 1000)),
     )
+
+
+def _is_replaceable(path: Path) -> bool:
+    return os.access(path, os.W_OK) and os.access(path.parent, os.W_OK)
 
 
 def _link_problems(current: Settings, proposal: AgreedSettings) -> Iterator[str]:

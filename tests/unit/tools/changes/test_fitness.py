@@ -140,3 +140,11 @@ def test_another_engine_needs_its_program_file_and_key(home, monkeypatch):
         "Corosync is already running here, but not for this cluster"
         in check_proposed_settings(config, wanted).objections[0]
     )
+
+
+def test_a_read_only_file_vetoes_a_change_that_it_lacks(home, monkeypatch):
+    monkeypatch.setattr(os, "access", lambda path, mode: mode != os.W_OK)
+    config, settings = home / "quorate.toml", present(home)
+    assert not check_proposed_settings(config, settings).objections
+    (objection,) = check_proposed_settings(config, remove_node(settings, "n1")).objections
+    assert "cannot be rewritten" in objection
