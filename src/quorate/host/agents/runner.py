@@ -186,7 +186,7 @@ class AgentRunner:
             self._perform_now(effect)
         elif self._secret_values.needs_exchange(effect):
             self._secret_values.wait_for_exchange(
-                effect.key, partial(self._perform_now, effect), partial(self._postpone, effect)
+                effect, partial(self._perform_now, effect), partial(self._postpone, effect)
             )
         elif self._secret_values.may_be_outdated(effect):
             self._secret_values.wait_for_current_values(effect, partial(self._perform_late, self._perform_now, effect))

@@ -131,17 +131,20 @@ class SecretValues:
             return self._exchange.is_pending() and not self._are_stored(action.resource, unknown)
         return action.operation == "monitor" and not action.interval_ms and self._exchange.is_pending()
 
-    def wait_for_exchange(self, key: str, resume: Callable[[], None], postpone: Callable[[], None]) -> None:
-        """Call `resume` once the exchange is over. After `ARRIVAL_WAIT_SECONDS`, one member's secrets are enough.
-        Without any, call `postpone`.
+    def wait_for_exchange(
+        self, action: fx.RunAgent | fx.RunFenceAgent, resume: Callable[[], None], postpone: Callable[[], None]
+    ) -> None:
+        """Call `resume` once the exchange is over. After `ARRIVAL_WAIT_SECONDS`, the stored values are enough,
+        because no node recovers a resource while its probe waits. Call `postpone` if a missing value may still arrive.
         """
+        key, resource = action.key, action.resource if isinstance(action, fx.RunAgent) else action.device
         deadline = clock.now() + ARRIVAL_WAIT_SECONDS * SECOND
 
         def poll() -> None:
             del self._timers[key]
             if clock.now() < deadline and self._exchange.is_pending():
                 self._timers[key] = self._loop.call_later(ARRIVAL_POLL_SECONDS, poll)
-            elif self._exchange.awaits_all_peers():
+            elif self._exchange.awaits_all_peers() and not self._are_stored(resource, action.parameters):
                 postpone()
             else:
                 resume()

@@ -194,6 +194,15 @@ def test_a_slow_exchange_postpones_an_action_but_not_forever(
     assert joining.exited(action).rc == 0
 
 
+@pytest.mark.parametrize("action", [PROBE, DEVICE_CHECK])
+def test_a_broken_exchange_does_not_postpone_an_action_that_has_its_value(
+    joining: AgentRig, action: fx.Effect, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(secret_values, "ARRIVAL_WAIT_SECONDS", 0)
+    store_late_secret(joining)
+    assert joining.exited(action).rc == 0
+
+
 def test_a_failover_does_not_wait_for_the_secrets_of_a_newcomer(joining: AgentRig) -> None:
     store_late_secret(joining)
     assert joining.exited(agent("start", parameters=LATE)).rc == 0
