@@ -264,6 +264,15 @@ def test_an_agent_writes_while_the_lost_peer_cannot_be_fenced():
     assert read(outage.cluster, "n2") == "DISCONNECT" and not outage.nodes["n1"].manager.state.fork_name
 
 
+@pytest.mark.parametrize(("writer", "peer"), [("n1", "n2"), ("n2", "n1")])
+def test_an_agents_write_succeeds_if_the_peer_is_lost_meanwhile(writer, peer):
+    cluster = Outage(2).cluster
+    cluster.fence_device.fail_probability = 1.0
+    cluster.nodes[peer].power_off()
+    deadline = cluster.world.now + 10 * SECOND
+    assert write(cluster, "DISCONNECT", writer) == 0 and cluster.world.now < deadline
+
+
 def test_a_synchronous_replica_is_not_given_up_before_its_fencing():
     def play():
         database = "-F configure primitive db ocf:heartbeat:pgsql params rep_mode=sync meta target-role=Stopped"

@@ -47,7 +47,7 @@ FILES_BY_REASON = {
         model/cib/acl_changes.py model/options/reading.py model/cib/private.py model/cib/status/attributes.py
         model/fencing/stored_times.py migration/core/configuration.py peer_requests/visitors/console_socket.py
         core/incidents/entries.py tools/shell/levels/configure_load.py tools/shell/levels/node.py
-        core/replication/provisional_scope.py core/replication/agent_attributes.py
+        core/replication/provisional_scope.py core/replication/agent_attributes.py core/manager/own_status.py
     """,
     "only looks whether a name occurs at all, to save work": """
         model/cib/overlap.py model/cib/recovery.py model/cib/start_requirements.py

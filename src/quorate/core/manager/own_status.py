@@ -27,13 +27,10 @@ def encode_own_status(state: ReplicatedState, node: str) -> bytes:
         return b""
     root = etree.Element("status")
     root.extend(copy.deepcopy(tickets) for tickets in state.cib.status.iterchildren("tickets"))
-    if (node_state := status.find_node_state(state.cib, node)) is not None:
-        for set_type in status.SET_TYPES:
-            for pair in node_state.iterfind(f"transient_attributes/{set_type}/nvpair"):
-                if not pair.get("name", "").startswith(_FAILURE_PREFIXES):
-                    etree.SubElement(
-                        root, "nvpair", name=pair.get("name", ""), value=pair.get("value", ""), set=set_type
-                    )
+    for set_type in status.SET_TYPES:
+        for name, value in status.transient_attributes(state.cib, node, set_type).items():
+            if not name.startswith(_FAILURE_PREFIXES):
+                etree.SubElement(root, "nvpair", name=name, value=value, set=set_type)
     return etree.tostring(root) if len(root) else b""
 
 

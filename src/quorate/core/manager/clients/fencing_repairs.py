@@ -29,6 +29,7 @@ from quorate.core.replication.provisional_scope import WRITE_ATTRIBUTES
 from quorate.model import entries
 from quorate.model.cib import Cib, CibResult
 from quorate.model.cib.document import attributes_of
+from quorate.model.cib.resolved import resolved
 from quorate.model.fencing.configuration import disabled_devices, read_devices
 from quorate.model.fencing.scope import changes_only_fencing
 from quorate.model.ids import MILLISECOND, SECOND
@@ -71,8 +72,7 @@ def judge_repair(cluster: ClusterView, change: entries.Change) -> bool | ChangeR
         return outcome
     if outcome.config_changed and etree.tostring(before.configuration) == etree.tostring(after.configuration):
         return False  # It only raises the version.
-    is_attribute = is_agent_attribute(before, change) and not _has_synchronous_replicas(before)
-    is_attribute &= not cluster.log.members_older_than(entries.SURVIVOR_ATTRIBUTES)
+    is_attribute = is_agent_attribute(before, change) and accepts_agent_attributes(cluster)
     if _header_and_status(before) != _header_and_status(after) or not (
         is_attribute or changes_only_fencing(before, after)
     ):
@@ -83,12 +83,17 @@ def judge_repair(cluster: ClusterView, change: entries.Change) -> bool | ChangeR
     return True
 
 
+def accepts_agent_attributes(cluster: ClusterView) -> bool:
+    is_supported = is_survivor(cluster) and not cluster.log.members_older_than(entries.SURVIVOR_ATTRIBUTES)
+    return is_supported and not _has_synchronous_replicas(cluster.state.cib)
+
+
 def _has_synchronous_replicas(cib: Cib) -> bool:
     """Return whether a `pgsql` primary would commit without its replica as soon as it has marked that as outdated.
 
     The lost node does not see the mark. If it won the fence race, it would be promoted without those commits.
     """
-    return cib.configuration.find("resources//nvpair[@name='rep_mode'][@value='sync']") is not None
+    return any(primitive.parameters().get("rep_mode") == "sync" for primitive in resolved(cib).primitives())
 
 
 def judge_provisional(cluster: ClusterView, change: entries.Change) -> bool | ChangeRefusal:

@@ -87,6 +87,8 @@ class LoggedRequests:
             return outcome
         open_request = self._open_requests.get(key)
         is_exempt = open_request is not None and (open_request.is_repair or open_request.is_provisional)
+        if open_request is not None and open_request.is_agent_attribute:  # The peer may have been lost meanwhile.
+            is_exempt |= fencing_repairs.accepts_agent_attributes(self._cluster)
         forced = is_exempt or (entry is not None and entry.forced)
         needs_no_disk = entry is not None and entry.changes_only_status and self._cluster.situation.rights.quorate
         is_lasting = needs_no_disk if replica.disk_problems and replica.blocking_disks else forced and replica.is_synced
