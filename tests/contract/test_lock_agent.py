@@ -326,7 +326,7 @@ def test_the_lock_survives_a_name_server_that_hangs_after_the_start(
     agent = load_agent()
     configuration = agent.Configuration()
     results: queue.Queue[tuple[int, str]] = queue.Queue()
-    state = agent.State(configuration.state_path())
+    state = agent.State(agent.state_path())
     keeper = agent.Keeper(configuration, agent.Service(configuration), state, lambda *said: results.put(said))
     running_keeper = threading.Thread(target=keeper.run, args=(clock.now() + int(PATIENCE_SECONDS * 1e9),))
     running_keeper.start()
@@ -392,3 +392,26 @@ def test_the_token_of_another_node_is_refused_at_once(tmp_path: Path, running: L
     code, reason = Agent(tmp_path, "n1", running, token_file=running.token_file("n2"))("start")
     assert code == PERM
     assert "may not ask in the name of 'n1'" in reason
+
+
+@pytest.mark.parametrize("name, value", [("stop_ms", "20000"), ("url", "arbiter:5480")])
+def test_a_stop_needs_no_valid_parameters(nodes: tuple[Agent, Agent], name: str, value: str):
+    """A stop follows each refused start, and its failure would get the node fenced."""
+    holder, other = nodes
+    holder("start")
+    keeper = holder.keeper()
+    for agent in nodes:
+        agent.environment[f"OCF_RESKEY_{name}"] = value
+    assert other("start")[0] == CONFIGURED
+    assert other("stop") == holder("stop") == (SUCCESS, "")
+    assert not is_alive(keeper)
+
+
+def test_a_lock_that_cannot_be_recorded_is_not_kept(
+    tmp_path: Path, nodes: tuple[Agent, Agent], running: LockServiceProcess
+):
+    """Without the state file, no stop would find the keeper."""
+    first, _ = nodes
+    (first.directory / "quorate-lock-serve-once.new").mkdir()
+    assert first("start")[0] == GENERIC
+    assert looked_at(running, tmp_path.name[:40])["outcome"] == "free"
