@@ -193,8 +193,8 @@ def test_exactly_one_partition_wins_and_the_loser_is_powered_off(service: Servic
             assert (renewed.verdict, renewed.token) == (Verdict.GRANTED, won.token)
             assert (await one.ask(question("n1", Operation.ACQUIRE))).verdict is Verdict.HELD
             assert service.fence("n1", "off", "n2").returncode == 1  # the loser may not fence back
-            result = service.fence("n2", "reboot", "n1")
-            assert result.returncode == 0 and service.switched() == ["reboot n1"]  # the recent fencing is not repeated
+            result = service.fence("n2", "off", "n1")
+            assert result.returncode == 0 and service.switched() == ["reboot n1", "off n1"]
 
     asyncio.run(scenario())
     record = subprocess.run(
@@ -452,3 +452,47 @@ def test_check_and_a_second_process_say_what_is_wrong(service: Service) -> None:
         [*command, "run", "--config", str(other)], capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False
     )
     assert second.returncode == 1 and "another process uses it" in second.stderr
+
+
+def test_a_cluster_with_the_fence_device_decides_itself_who_is_fenced(service: Service) -> None:
+    """The cluster may spare a lost node, as in maintenance mode. Each action that it asks for reaches the device."""
+    service.start()
+
+    async def scenario() -> None:
+        async with service.drivers() as (one, two):
+            assert service.fence("n1", "monitor").returncode == 0
+            await two._send_state(NodeFacts(members=("n2",), active_resources=4))
+            assert (await one.ask(question("n1", Operation.ACQUIRE))).verdict is Verdict.GRANTED
+            for action in ("off", "on", "off"):
+                assert service.fence("n1", action, "n2").returncode == 0
+            assert service.switched() == ["off n2", "on n2", "off n2"]
+
+    asyncio.run(scenario())
+
+
+def test_a_running_reboot_does_not_answer_a_request_to_power_off(service: Service) -> None:
+    service.start()
+    agent = service.directory / "fence_fake"
+    agent.write_text(f"{agent.read_text()}sleep 0.3\n")
+
+    async def scenario() -> None:
+        async with service.drivers() as (one, two):
+            await two._send_state(NodeFacts(members=("n2",), active_resources=4))
+            await one.ask(question("n1", Operation.ACQUIRE))
+            assert (await one._post("power", b'{"action": "off", "target": "n2"}')).status == 200
+            assert service.switched() == ["reboot n2", "off n2"]
+
+    asyncio.run(scenario())
+
+
+def test_a_full_audit_log_prevents_no_fencing(service: Service) -> None:
+    (service.directory / "state" / "witness.record").symlink_to("/dev/full")
+    service.start()
+
+    async def scenario() -> None:
+        async with service.drivers() as (one, _):
+            await one.ask(question("n1", Operation.ACQUIRE))
+            assert service.fence("n1", "off", "n2").returncode == 0
+
+    asyncio.run(scenario())
+    assert service.switched() == ["off n2"] and "cutting node=n2" in service.log()

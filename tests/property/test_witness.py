@@ -59,7 +59,7 @@ def test_one_winner_and_no_cut_without_proof(story: list[tuple[str, str, tuple[s
         for one in NODES:
             for other in NODES:
                 allowed = witness.power_off_permission(one, other, now, is_startup_wait_over=True)
-                if allowed.is_allowed and not allowed.is_already_off and now < grant_until:
+                if allowed.is_allowed and now < grant_until:
                     assert one in grant_partition
                 assert not (allowed.is_allowed and one == other)
 

@@ -24,7 +24,7 @@ Rules:
 * A node may ask for another node to be powered off if its own partition holds the grant. While nobody holds the grant,
   the requester's partition must contain the target (a misbehaving member) or be a majority, and the witness must not
   have just started. So if two partitions try to fence each other, one is refused.
-* A target that was just powered off, and has not been heard from since, is not powered off again.
+* Once the cluster has monitored the witness as its fence device, nodes are powered off only on request.
 """
 
 from __future__ import annotations
@@ -59,7 +59,6 @@ class PowerOffPermission(msgspec.Struct, frozen=True, kw_only=True):
     """The answer to a request to power off a node."""
 
     is_allowed: bool
-    is_already_off: bool = False
     reason: LocalizedText = ""  # One sentence.
 
 
@@ -119,6 +118,10 @@ class Witness:
         for name in {state.node, *state.members}:
             # It is alive, so it has rebooted or the fence device was wrong. Either way it is not known to be off.
             self._powered_off.pop(name, None)
+
+    def on_fence_device_monitored(self) -> None:
+        """Leave fencing to the cluster, which alone knows of maintenance mode, vetoes and postponed failovers."""
+        self._powers_off_losers = False
 
     def fresh_states(self, now: int) -> dict[str, NodeState]:
         """Return the reports that are not stale, by node."""
@@ -210,11 +213,6 @@ class Witness:
         """Return whether the node `requester` may have the target powered off."""
         if target == requester:
             return PowerOffPermission(is_allowed=False, reason=say("witness.own-power"))
-        if self.is_powered_off(target, now):
-            # Its power was cut already.
-            return PowerOffPermission(
-                is_allowed=True, is_already_off=True, reason=say("witness.cut-already", node=target)
-            )
         grant = self._grant
         if grant is not None and now < grant.expires_at:
             if requester not in grant.partition.members:
@@ -259,9 +257,7 @@ class Witness:
                 last_report.was_member = False
 
     def is_powered_off(self, node: str, now: int) -> bool:
-        """Return whether the node was powered off recently and has not been heard from since, so that it need not be
-        powered off again.
-        """
+        """Return whether the status shows the node as powered off: recently, and without a report since."""
         _, powered_off_at = self._powered_off.get(node, ("", 0))
         return node in self._powered_off and now - powered_off_at <= RECENT_POWER_OFF_NS
 

@@ -113,7 +113,8 @@ class _ClusterState:
             stale_after_ns=cluster.silent_ms * MILLISECOND,
             powers_off_losers=cluster.cut,
         )
-        self.power_cuts: dict[str, asyncio.Task[power.PowerResult]] = {}  # power cuts in flight, by target
+        # power cuts in flight, by target; each task is named after its action
+        self.power_cuts: dict[str, asyncio.Task[power.PowerResult]] = {}
         # other actions in flight, by (target, action)
         self.pending_actions: dict[tuple[str, str], asyncio.Task[power.PowerResult]] = {}
 
@@ -222,7 +223,7 @@ class WitnessApi(JsonApi):
         reply = await self._service.decide_request(lock_request)
         if reply.outcome is LockOutcome.GRANTED:
             if previous_lock.token != reply.lock.token:
-                self._try_record_event(
+                self._record_event(
                     "granted", cluster_state, side=" ".join(partition.members), holder=node, token=reply.lock.token
                 )
             for power_off in cluster_state.witness.on_granted(partition, reply.lock.expires_at, clock.now()):
@@ -303,6 +304,8 @@ class WitnessApi(JsonApi):
     async def _on_power_request(self, request: Request, client: TokenClient) -> Response:
         cluster_state, node = self._resolve_client(request, client)
         body = await self._decode_body(request, PowerRequest)
+        if body.action == "monitor":
+            cluster_state.witness.on_fence_device_monitored()
         if body.action in ("list", "monitor"):
             fenceable_nodes = tuple(name for name, served_node in cluster_state.nodes.items() if served_node.power)
             problems = await cluster_state.device_problems()
@@ -316,17 +319,16 @@ class WitnessApi(JsonApi):
         if body.action == "status":
             result = await cluster_state.run_shared_action(body.target, "status")
             return json_response(PowerResponse(is_done=result.is_confirmed, message=result.message, state=result.state))
+        # A reboot that is in flight does not leave the node off.
+        while body.action == "off" and (cut := cluster_state.power_cuts.get(body.target)) and cut.get_name() != "off":
+            await asyncio.wait([cut])
         permission = cluster_state.witness.power_off_permission(
             node, body.target, clock.now(), is_startup_wait_over=self._service.remaining_settling_ms() == 0
         )
         if not permission.is_allowed:
             if self._refusal_limiter.allows(f"{client.name} {body.target}", RECORDED_REFUSALS_PER_S, clock.now()):
-                self._try_record_event(
-                    "refused", cluster_state, node=body.target, by=node, why=in_words(permission.reason)
-                )
+                self._record_event("refused", cluster_state, node=body.target, by=node, why=in_words(permission.reason))
             raise HttpRefusal(409, "refused", in_words(permission.reason))
-        if permission.is_already_off and body.action != "on":
-            return json_response(PowerResponse(is_done=True, message=in_words(permission.reason)))
         if body.action == "on":
             result = await cluster_state.run_shared_action(body.target, "on")
             return json_response(PowerResponse(is_done=result.is_confirmed, message=result.message))
@@ -345,7 +347,7 @@ class WitnessApi(JsonApi):
     def _start_power_cut(
         self, cluster_state: _ClusterState, power_off: PowerOffOrder, action: str
     ) -> asyncio.Task[power.PowerResult]:
-        task = asyncio.get_running_loop().create_task(self._cut_power(cluster_state, power_off, action))
+        task = asyncio.get_running_loop().create_task(self._cut_power(cluster_state, power_off, action), name=action)
         cluster_state.power_cuts[power_off.node] = task
         return task
 
@@ -364,7 +366,7 @@ class WitnessApi(JsonApi):
             )
             result = await cluster_state.run_action(power_off.node, action)
             is_off = result.is_confirmed
-            self._try_record_event(
+            self._record_event(
                 "cut" if is_off else "cut-failed",
                 cluster_state,
                 node=power_off.node,
@@ -372,11 +374,6 @@ class WitnessApi(JsonApi):
                 result=result.message,
             )
             return result
-        except OSError as error:
-            return power.PowerResult(
-                is_confirmed=False,
-                message=f"the audit log cannot be written: {error.strerror}; no node was powered off",
-            )
         finally:
             cluster_state.power_cuts.pop(power_off.node, None)
             cluster_state.witness.on_power_off_finished(power_off.node, power_off.boot_id, is_off, clock.now())
@@ -402,16 +399,12 @@ class WitnessApi(JsonApi):
         return tuple(sorted({node, *members}))
 
     def _record_event(self, event: str, cluster_state: _ClusterState, **fields: str | int) -> None:
-        """Write an event to the log and the audit log. Raises OSError if it could not be recorded."""
+        """Write an event to the log and the audit log. A failure is only logged, so a full disk prevents no fencing."""
         self._log(
             "notice",
             f"{cluster_state.cluster.name}: {event} " + " ".join(f"{name}={value}" for name, value in fields.items()),
         )
-        self._audit_log.write(event, cluster_state.cluster.name, **fields)
-
-    def _try_record_event(self, event: str, cluster_state: _ClusterState, **fields: str | int) -> None:
-        """Record an event that has already happened. A failure is only logged."""
         try:
-            self._record_event(event, cluster_state, **fields)
+            self._audit_log.write(event, cluster_state.cluster.name, **fields)
         except OSError as error:
             self._log("error", f"the audit log cannot be written: {error.strerror}")

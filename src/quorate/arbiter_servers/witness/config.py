@@ -57,7 +57,8 @@ class ServedCluster(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
 
     name: str
     nodes: tuple[ServedNode, ...]
-    # True: the witness powers off the losing partition at once. False: only when the winning partition asks for it.
+    # True: the witness powers off the losing partition at once, unless the cluster has it as a fence device.
+    # False: only when the winning partition asks for it.
     cut: bool = True
     # how long the witness waits for the other partitions to ask before it decides
     settle_ms: Annotated[int, msgspec.Meta(ge=0, le=10_000)] = 600
@@ -179,7 +180,7 @@ key = "/etc/quorate/witness.key"
 
 [[clusters]]
 name = "pair"                     # as in its quorate.toml
-cut = true                        # cut the loser's power at once; false: only when the winner asks for it
+cut = true                        # cut the loser's power unasked; set false if the cluster has fence_quorate_witness
 
 [[clusters.nodes]]
 name = "n1"

@@ -71,6 +71,7 @@ RETIRED_CODES = (
     "reports.wire-proving",
     "unknown.change-by-force",
     "warnings.unplaced-action",
+    "witness.cut-already",
 )
 _REMEDY_SEPARATOR = "\n"
 _PROBLEM_SUFFIX, _REMEDY_SUFFIX = "/problem", "/remedy"  # suffixes of a message code that select only that part

@@ -209,20 +209,16 @@ def test_a_grant_that_has_run_out_allows_nothing() -> None:
     assert not one.power_off_permission("n1", "n2", 10 * SECOND, is_startup_wait_over=True).is_allowed
 
 
-def test_a_node_is_not_powered_off_again_unless_it_was_seen_since() -> None:
+def test_a_node_is_shown_as_off_until_it_is_seen() -> None:
     one = witness()
     together(one)
-    one.on_granted(ONE, 60 * SECOND, SECOND)
     one.on_power_off_finished("n2", "b1", True, 2 * SECOND)
-    assert one.power_off_permission("n1", "n2", 3 * SECOND, is_startup_wait_over=True).is_already_off
-    assert not one.power_off_permission(
-        "n1", "n2", 3 * SECOND + RECENT_POWER_OFF_NS, is_startup_wait_over=True
-    ).is_already_off
-    for word in (state("n2", "n2", boot="b2"), state("n1", "n1", "n2")):
+    assert one.is_powered_off("n2", 3 * SECOND) and not one.is_powered_off("n2", 3 * SECOND + RECENT_POWER_OFF_NS)
+    for report in (state("n2", "n2", boot="b2"), state("n1", "n1", "n2")):
         one.on_power_off_finished("n2", "", True, 4 * SECOND)
-        assert one.power_off_permission("n1", "n2", 5 * SECOND, is_startup_wait_over=True).is_already_off
-        one.record_report(word, 5 * SECOND)
-        assert not one.power_off_permission("n1", "n2", 5 * SECOND, is_startup_wait_over=True).is_already_off
+        assert one.is_powered_off("n2", 5 * SECOND)
+        one.record_report(report, 5 * SECOND)
+        assert not one.is_powered_off("n2", 5 * SECOND)
 
 
 def test_every_situation_of_two_nodes_has_one_winner_and_never_two_permissions() -> None:
