@@ -14,6 +14,7 @@ The columns `lineage` and `epoch` hold the newest version of the client cluster'
 
 from __future__ import annotations
 
+import contextlib
 import os
 import sqlite3
 import time
@@ -28,6 +29,7 @@ from .store import FORMAT, Doubt, RunMarker, StoreContents, StoreError, WriteBat
 FILE_NAME = "locks.sqlite"
 SCHEMA_VERSION = 1  # A release refuses a higher number, so a compatible change raises only `FORMAT`.
 FREE_BYTES_MIN = 64 << 20  # warn if less disk space is free
+LOG_BYTES = 5 << 20  # SQLite reuses its write-ahead log from the beginning after 1,000 pages of 4 KiB.
 _SCHEMA = """
 CREATE TABLE IF NOT EXISTS lock (
     space TEXT NOT NULL, name TEXT NOT NULL, owner TEXT NOT NULL, token INTEGER NOT NULL, lease_ms INTEGER NOT NULL,
@@ -111,9 +113,16 @@ class SqliteStore:
         }
         self._connection.executemany("INSERT OR REPLACE INTO counter VALUES (?, ?)", counters.items())
         execute("COMMIT")
+        self._reserve_log_space()
         atomic_file.sync_directory(self._path.parent)
         if not is_created:
             self._run_marker.write(self._batch_count)
+
+    def _reserve_log_space(self) -> None:
+        """Allocate the whole write-ahead log, so that locks are granted on a full disk. SQLite ignores the zeros."""
+        with contextlib.suppress(OSError, sqlite3.OperationalError), open(f"{self._path}-wal", "r+b") as log:
+            self._connection.execute("PRAGMA wal_checkpoint")  # This allocates the tables of a new file.
+            os.posix_fallocate(log.fileno(), 0, LOG_BYTES)
 
     def _format_damage(self, detail: str) -> str:
         return (
@@ -194,7 +203,7 @@ class SqliteStore:
         if usage.f_bavail * usage.f_frsize >= FREE_BYTES_MIN:
             return ()
         return (
-            f"{self._path}: less than {FREE_BYTES_MIN >> 20} MiB are free there; when it is full, no lock is granted. Make room",
+            f"{self._path}: less than {FREE_BYTES_MIN >> 20} MiB are free there; when it is full, grants can fail. Make room",
         )
 
     def close(self) -> None:

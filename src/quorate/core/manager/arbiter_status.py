@@ -22,7 +22,7 @@ from .cluster import ClusterView
 
 
 def arbiter_banners(arbitration: ArbitrationView) -> list[Sentence]:
-    """Return a status banner for each arbiter that objects to a node or does not answer.
+    """Return a status banner for each arbiter that objects to a node, does not answer or refuses this configuration.
 
     Only the node that polls an arbiter knows that it does not answer.
     """
@@ -41,6 +41,8 @@ def arbiter_banners(arbitration: ArbitrationView) -> list[Sentence]:
         elif state.last_answer is not None and state.last_answer.verdict is Verdict.SILENT:
             problem = state.last_answer.detail or say("manager.no-answer")
             messages.append(say("manager.arbiter-silent", name=state.arbiter.name, detail=problem))
+        elif state.last_answer is not None and state.last_answer.verdict is Verdict.STALE:
+            messages.append(say("manager.arbiter-stale", name=state.arbiter.name))
     return messages
 
 

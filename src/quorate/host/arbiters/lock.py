@@ -166,6 +166,9 @@ def verdict_of(lock_answer: LockAnswer, question: Question) -> Verdict | None:
         is_requested = question.operation in (Operation.ACQUIRE, Operation.RENEW)
         token_matches = question.operation is not Operation.RENEW or lock_answer.token == question.token
         return Verdict.GRANTED if is_requested and is_owner and lock_answer.token > 0 and token_matches else None
+    is_behind = 0 < question.lineage < lock_answer.lineage
+    if is_behind and question.operation is Operation.LOOK and lock_answer.outcome == "free":
+        return Verdict.STALE  # Otherwise nobody would learn before a failover that the grant will be refused.
     if lock_answer.outcome in ("released", "free"):
         return Verdict.FREE if question.operation in (Operation.RELEASE, Operation.LOOK) else None
     if lock_answer.outcome in ("held", "settling"):

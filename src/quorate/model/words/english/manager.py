@@ -52,6 +52,10 @@ SENTENCES: Mapping[str, str] = {
     # the state of an arbiter that only delays failovers
     "postpones": "postpones the failover of {nodes:spaced}",
     "arbiter-silent": "ARBITER {name} DOES NOT ANSWER: {detail} (`quorate arbiters`)",
+    "arbiter-stale": (
+        "ARBITER {name} REFUSES ITS VOTE, because it knows a newer configuration. If all nodes are online, another "
+        "cluster has used the same lock"
+    ),
     "file-differs": (
         "THE FILE OF {node} DIFFERS from the cluster's settings, which take precedence: {differences}. `quorate "
         "settings adopt {node}` applies the file to the cluster, `quorate settings discard` rewrites it"
