@@ -8,6 +8,7 @@ from __future__ import annotations
 import errno
 import os
 import select
+import shutil
 import socket
 import sqlite3
 import subprocess
@@ -15,6 +16,7 @@ import sys
 import xml.etree.ElementTree as ElementTree
 from collections import Counter
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager
 from importlib.machinery import SourceFileLoader
 from importlib.util import module_from_spec, spec_from_loader
@@ -139,6 +141,40 @@ def test_a_client_that_has_not_reconnected_yet_is_kept(server: Server, monkeypat
     later = server.agent.now() + 601
     monkeypatch.setattr(server.agent, "now", lambda: later)
     assert server("monitor") == 0 and record.read_text() == f"{b'new'.hex()}\n"
+
+
+def test_clients_keep_their_locks_when_two_sets_move_together(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The stop of the first set restarts the server, which then knows no client of the second."""
+    other = server.root / "other"
+    other.mkdir()
+
+    def run_other_set(action: str) -> None:
+        with monkeypatch.context() as patch:
+            patch.setenv("OCF_RESOURCE_INSTANCE", "clients-md21")
+            assert server(action, directories=str(other)) == 0
+
+    server("start")
+    run_other_set("start")
+    next_day = server.agent.now() + 86_400
+    monkeypatch.setattr(server.agent, "now", lambda: next_day)
+    server.client(1, "desk", server.files.stat().st_dev)
+    server("monitor")
+    run_other_set("stop")
+    shutil.rmtree(server.root / "nfsd/clients/1")
+    assert server("stop") == server("start") == 0 and server.known() == {b"desk"}
+
+
+def test_a_monitor_waits_while_another_set_restarts_the_server(server: Server) -> None:
+    server("start")
+    with ThreadPoolExecutor() as threads:
+        monitors = []
+
+        def begin_monitor() -> None:
+            monitors.append(threads.submit(server, "monitor"))
+            wait(monitors, timeout=0.2)
+
+        server.agent.restart_server("c1-c2", 90, begin_monitor)
+        assert monitors[0].result() == 0
 
 
 def test_locks_outlive_the_volume_that_was_named_first(server: Server) -> None:
