@@ -29,8 +29,8 @@ def this_node() -> str:
 class ReservationKeys:
     """Maps SCSI reservation keys to this cluster's controllers. `own` is the key of this controller."""
 
-    def __init__(self) -> None:
-        self.cluster = cluster_name()
+    def __init__(self, cluster: str = "") -> None:
+        self.cluster = cluster or cluster_name()
         self.own = key_of(self.cluster, this_node())
         self._members: dict[int, str] | None = None
 

@@ -119,9 +119,9 @@ def examine_disk(
 def _check_kind(name: str, path: str) -> None:
     if kind(name) == "partition":
         raise Failure(CONFIGURED, f"{path} is a partition; a reservation is for a whole disk, so name that")
-    if kind(name) == "dm":
+    if kind(name) == "dm":  # Not CONFIGURED, because multipathd may have taken the disk on this controller only.
         raise Failure(
-            CONFIGURED, f"{path} is a device-mapper device, which has no reservation of its own; name the disk below it"
+            GENERIC, f"{path} is a device-mapper device, which has no reservation of its own; name the disk below it"
         )
 
 

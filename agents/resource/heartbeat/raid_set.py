@@ -69,6 +69,7 @@ class RaidSet:
     def __init__(self, name: str, paths: list[str], journal: str, old_name: str = "") -> None:
         self.name, self.path, self.journal, self.old_name = name, device(name), journal, old_name
         self._marker = Marker(f"makeRAID-{name}")
+        self._cluster_at_start = Marker(f"makeRAID-{name}-cluster")  # the name in the reservation key, in hexadecimal
         self._former_owner = Marker(
             f"makeRAID-{name}-former"
         )  # the system ID that the volume group keeps until a monitor changes it
@@ -98,6 +99,10 @@ class RaidSet:
         reserved = {name: path for path in self._marker.names if (name := kernel_name(path))}
         return {name: device(name) for name, state in members.items() if "journal" not in state} | reserved | self.disks
 
+    def _keys_at_start(self) -> ReservationKeys:
+        """Return the keys that the start used. The settings file may have changed or become unreadable since."""
+        return ReservationKeys(bytes.fromhex("".join(self._cluster_at_start.names)).decode())
+
     def start(self) -> int:
         if self._array() is not None:
             try:
@@ -118,6 +123,7 @@ class RaidSet:
         self._disassemble()
         self._peer_journal_stale.remove()
         self._marker.write(list(self.disks.values()))
+        self._cluster_at_start.write([reservation_keys.cluster.encode().hex()])
         undo: list[Callable[[], None]] = [self._release_reservations]
         try:
             for path in self.disks.values():
@@ -286,7 +292,7 @@ class RaidSet:
         if array.volumes and not short_ways.deactivate([volume_name(volume) for volume in array.volumes]):
             try:
                 group = self._group()
-                former = group.owner if self._is_changing_owner(group, is_probe=True) else ""
+                former = "" if group.owner == system_id() else group.owner
                 run(*self._vgchange(group.name, "--activate", "n", "--noudevsync", former=former))
             except Failure:
                 if not array.is_broken:
@@ -314,7 +320,7 @@ class RaidSet:
                 continue  # the disk was replaced and now belongs to another set
             try:
                 with Disk(path) as disk:
-                    disk.give_up(ReservationKeys().own)
+                    disk.give_up(self._keys_at_start().own)
                 has_released = True
             except Silent as error:
                 first_error = first_error or str(error)
@@ -326,6 +332,7 @@ class RaidSet:
         if first_error and not has_released and self._marker.exists:
             raise Failure(GENERIC, f"no reservation of {self.name} can be given up: {first_error}")
         self._marker.remove()
+        self._cluster_at_start.remove()
 
     def monitor(self, is_probe: bool = False) -> int:
         """Return the OCF status of the set. A probe (`is_probe`) does not change the set."""
@@ -402,7 +409,7 @@ class RaidSet:
         been unresponsive during the takeover and still have a dead controller's reservation, which is preempted. Or it
         may now belong to a set of the other controller, and is left alone.
         """
-        reservation_keys = ReservationKeys()
+        reservation_keys = self._keys_at_start()
         own, unreserved, is_ours, disk_error = reservation_keys.own, dict[str, set[int]](), False, ""
         for name, path in self._all_disks(array).items():
             try:

@@ -14,6 +14,7 @@ from quorate.host.agents.plans import find
 from tests.unit.host.agents.conftest import AgentRig
 from tests.waiting import PATIENCE_SECONDS
 
+from .storage_commands import write_group
 from .storage_shelf import AGENT, MEBIBYTE, Storage, is_clean, md_superblock, writers
 
 STEPS = ("drbdadm primary", "mdadm --assemble", "vgchange .*--systemid", "vgchange .*--activate y")
@@ -101,6 +102,20 @@ def test_volumes_in_use_keep_the_right_to_write(storage: Storage) -> None:
     (storage.c1.root / "sys/class/block/dm-110/open").touch()
     code, reason = storage(storage.c1, "stop")
     assert code == 1 and "vmd11/lun in use" in reason and writers(storage) == "c1"
+
+
+@pytest.mark.parametrize("text", ["", 'cluster = "renamed"\n'])
+def test_an_edit_of_the_settings_file_leaves_a_running_set_its_key(storage: Storage, text: str) -> None:
+    storage(storage.c1, "start")
+    (storage.c1.root / "quorate.toml").write_text(text)
+    assert storage(storage.c1, "monitor") == storage(storage.c1, "stop") == (0, "")
+    assert is_clean(storage, storage.c1) and storage(storage.c2, "start") == (0, "")
+
+
+def test_a_set_stops_after_the_host_name_has_changed(storage: Storage) -> None:
+    storage(storage.c1, "start")
+    write_group(storage.shelf.root / "array", "vmd11", "old-name", ["lun", "home"])
+    assert storage(storage.c1, "stop") == (0, "") and is_clean(storage, storage.c1)
 
 
 def test_a_stop_needs_no_valid_parameters(storage: Storage) -> None:
@@ -207,7 +222,8 @@ def test_a_start_that_is_refused_touches_nothing(storage: Storage, spoil: object
     spoil(storage)
     before = [disk.load()["keys"] for disk in storage.shelf.disks]
     code, reason = storage(storage.c1, "start")
-    assert code in (1, 6) and word in reason
+    # "Not configured" would also keep the set off the other controller, where multipathd may leave the disks alone.
+    assert code == (6 if spoil is partition else 1) and word in reason
     assert [disk.load()["keys"] for disk in storage.shelf.disks] == before
     assert storage.c1.calls() == [] and not list((storage.c1.root / "run").iterdir())
     assert storage(storage.c1, "stop") == (0, "")
