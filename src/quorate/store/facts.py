@@ -50,16 +50,18 @@ from quorate.store.core.machine import Store
 PUBLISHED_KEYS_MAX = 10
 # these prefixes have another meaning to the cluster
 _RESERVED_PREFIXES = ("fail-count-", "last-failure-", "master-")
+# why a store is closed while its disk fails, and while it rejoins afterwards
+_DISK_REASONS = ("disk", "disk-slow", "disk-full", "may-be-old")
 
 GetAttribute = Callable[[str], Awaitable[str]]
 SetAttribute = Callable[[str, str | None], Awaitable[bool]]  # returns whether it succeeded; None deletes the attribute
 
 
-def local_holdings(store: Store) -> tuple[won.WonKeysReport, list[bytes]] | None:
+def local_holdings(store: Store, reported_keys: Iterable[bytes] = ()) -> tuple[won.WonKeysReport, list[bytes]] | None:
     """Return the report for the managers, and the keys that this node's programs have won.
 
     The report lists this node's holdings, or says why its store does not serve requests. Return None if neither is
-    known yet. The last report to the managers then remains valid.
+    known yet. The last report to the managers, which had `reported_keys`, then remains valid.
     """
     reason, table = store.reason_to_refuse_writes(), store.log.table
     if not store.is_readable and not store.closed_reason:
@@ -67,13 +69,19 @@ def local_holdings(store: Store) -> tuple[won.WonKeysReport, list[bytes]] | None
     holdings, keys = (
         (table.contested_key_counts(store.node), table.contested_keys_without_claims(store.node))
         if store.is_readable
-        else (won.WonKeysReport(), [])
+        else (won.WonKeysReport(), _unexpired_keys(store, reported_keys) if reason in _DISK_REASONS else [])
     )
     return (
         msgspec.structs.replace(holdings, closed_reason=reason, other_node=store.peer_name)
         if reason in won.PERSISTENT_REASONS
         else holdings
     ), keys
+
+
+def _unexpired_keys(store: Store, keys: Iterable[bytes]) -> list[bytes]:
+    """Return the keys whose local lease still lasts. The other node cannot win them yet, so their virtual IPs stay."""
+    lease_ids = store.leases.tracked_by_id.keys() - store.leases.expired_leases()
+    return [key for key in keys if (row := store.log.table.rows.get(key)) is not None and row.lease in lease_ids]
 
 
 def attribute_names(keys: Iterable[bytes]) -> frozenset[str]:
@@ -98,31 +106,32 @@ class PublishedKeys:
 
     def __init__(self) -> None:
         self.desired_names: frozenset[str] | None = None  # the attributes that should exist; None: not known yet
-        self._published_names: frozenset[str] | None = None
+        self._published_names: frozenset[str] | None = None  # None unless the last update was completed
+        self._possible_names: frozenset[str] | None = None  # the attributes that may exist
 
     def forget(self) -> None:
         """Forget which attributes are published, so that they are read again from a restarted manager."""
-        self._published_names = None
+        self._published_names = self._possible_names = None
 
     async def publish(self, get_attribute: GetAttribute, set_attribute: SetAttribute) -> None:
         """Set and delete attributes until they match `desired_names`."""
-        if self.desired_names is None:
+        desired_names = self.desired_names
+        if desired_names is None or desired_names == self._published_names:
             return
-        if self._published_names is None:
-            self._published_names = frozenset((await get_attribute(INDEX_ATTRIBUTE)).split())
-        published_names, desired_names = self._published_names, self.desired_names
-        if published_names == desired_names:
-            return
-        if not published_names >= desired_names and not await set_attribute(
-            INDEX_ATTRIBUTE, " ".join(sorted(published_names | desired_names))
-        ):
+        # After an interrupted update, the index may list attributes that do not exist. So each one is written.
+        self._published_names = None
+        if self._possible_names is None:
+            self._possible_names = frozenset((await get_attribute(INDEX_ATTRIBUTE)).split())
+        all_names = self._possible_names = self._possible_names | desired_names
+        if desired_names and not await set_attribute(INDEX_ATTRIBUTE, " ".join(sorted(all_names))):
             return  # retried in the next call
         results = [
-            await set_attribute(name, PUBLISHED_VALUE if name in desired_names else None)
-            for name in sorted(published_names ^ desired_names)
+            await set_attribute(name, PUBLISHED_VALUE if name in desired_names else None) for name in sorted(all_names)
         ]
-        if all(results) and await set_attribute(INDEX_ATTRIBUTE, " ".join(sorted(desired_names)) or None):
-            self._published_names = desired_names
+        if all(results) and (
+            all_names == desired_names or await set_attribute(INDEX_ATTRIBUTE, " ".join(sorted(desired_names)) or None)
+        ):
+            self._published_names = self._possible_names = desired_names
 
 
 def store_wait_reason(

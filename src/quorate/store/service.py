@@ -110,6 +110,7 @@ class StoreService:
         self._disk_and_replica_set = "", ReplicaSet()  # the disk's identity and its replica set, for the fault record
         # the store's state at the last report of this node's holdings
         self._reported_inputs: tuple[object, ...] = ()
+        self._reported_keys: list[bytes] = []
 
     async def run(self) -> None:
         """Run the store until cancelled."""
@@ -202,9 +203,10 @@ class StoreService:
         """Report this node's holdings to the manager, or why its store stays closed, if that may have changed."""
         store = self._store
         inputs = store.log.table.revision, store.reason_to_refuse_writes(), store.is_readable, store.closed_reason
-        if inputs != self._reported_inputs:
+        if inputs != self._reported_inputs or not store.is_readable:  # Leases then expire without a new revision.
             self._reported_inputs = inputs
-            if (holdings := local_holdings(store)) is not None:
+            if (holdings := local_holdings(store, self._reported_keys)) is not None:
+                _, self._reported_keys = holdings
                 self._manager_follower.set_holdings(*holdings)
 
     async def _exit_when_files_usable(self, directory: Path) -> None:

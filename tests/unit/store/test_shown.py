@@ -90,3 +90,21 @@ def test_a_refused_attribute_is_retried() -> None:
     assert tell(shown, manager) == {INDEX_ATTRIBUTE: LEADER}
     manager.refused = ""
     assert tell(shown, manager) == {LEADER: "1", INDEX_ATTRIBUTE: LEADER}
+
+
+def test_an_attribute_is_set_although_the_manager_was_lost_halfway() -> None:
+    """Otherwise the primary would never get its virtual IP."""
+    shown, manager = PublishedKeys(), Manager()
+    shown.desired_names, manager.refused = frozenset({LEADER}), LEADER
+    tell(shown, manager)
+    shown.forget()
+    manager.refused = ""
+    assert tell(shown, manager) == {LEADER: "1", INDEX_ATTRIBUTE: LEADER}
+
+
+def test_a_key_that_returns_during_a_failed_update_gets_its_attribute_back() -> None:
+    shown, manager = PublishedKeys(), Manager()
+    for names, refused in (({LEADER}, ""), (set(), INDEX_ATTRIBUTE), ({LEADER}, "")):
+        shown.desired_names, manager.refused = frozenset(names), refused
+        tell(shown, manager)
+    assert manager.values == {LEADER: "1", INDEX_ATTRIBUTE: LEADER}

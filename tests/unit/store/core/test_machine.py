@@ -312,3 +312,20 @@ def test_a_node_whose_store_has_withdrawn_has_won_nothing() -> None:
     """The other node may be the primary by then, and the virtual IP must follow."""
     machine = Store("n1", "n2", "b1", "", StoreSnapshot(), None, seed=1, now=0, load_error_code="disk-full")
     assert local_holdings(machine) == (WonKeysReport(closed_reason="disk-full", other_node="n2"), [])
+
+
+def test_a_leader_keeps_its_virtual_ip_during_a_disk_stall_until_its_lease_expires() -> None:
+    key = b"/service/main/leader"
+    machine = Store("n1", "n2", "b1", "", StoreSnapshot(), None, seed=1, now=0, load_error_code="disk-slow")
+    machine.leases.add(Lease(7, 30_000, "n1", "b1"))
+    machine.log.table.rows[key] = KeyValue(b"n1", 1, 1, 1, 7, True)
+
+    def published_keys(reported_keys: list[bytes]) -> list[bytes]:
+        holdings = local_holdings(machine, reported_keys)
+        assert holdings is not None
+        return holdings[1]
+
+    assert published_keys([]) == []  # A new process cannot know how old the lease is.
+    for second in range(1, 32):
+        machine.handle(ev.Tick(), second * SECOND)
+        assert published_keys([key]) == ([key] if second < 30 else [])
