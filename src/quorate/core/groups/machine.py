@@ -241,7 +241,7 @@ class GroupLayer:
                 client = self._client_by_group.get(message.group)
                 if client is not None and client.last_members is not None:
                     group_message = applications.GroupMessage(
-                        sender=self._names[sender], payload=message.payload, token=token
+                        sender=self._name_of(sender), payload=message.payload, token=token
                     )
                     self._effects.append(ToClient(client.connection_number, group_message))
 
@@ -270,10 +270,14 @@ class GroupLayer:
         group_view = applications.GroupView(
             id=(*_roster_view_id_of(view.id), self._membership_changes),
             node=self._names[self._node],
-            members=tuple(sorted(self._names[node] for node in members)),
-            transitional_members=tuple(sorted(self._names[node] for node in continuing_nodes)),
+            members=tuple(sorted(map(self._name_of, members))),
+            transitional_members=tuple(sorted(map(self._name_of, continuing_nodes))),
         )
         self._effects.append(ToClient(client.connection_number, group_view))
+
+    def _name_of(self, node: NodeId) -> str:
+        """Return a node's name, or its ID if Corosync has admitted a node that the settings do not list yet."""
+        return self._names.get(node, str(node))
 
     def _on_client_request(self, event: ClientRequest) -> None:
         client = self._clients.get(event.client)

@@ -136,3 +136,13 @@ def test_messages_of_a_later_version_are_ignored() -> None:
         view=view.id, sender=NodeId(1), payload=applications.ENVELOPE_PREFIX + b"\x92\x63\x00"
     )
     assert layer.handle(interface.FromEngine(unknown), 0) == []
+
+
+def test_a_member_on_a_node_without_a_known_name_does_not_crash_the_engine(trio: Cluster) -> None:
+    """Corosync admits a node by its own list, which may be ahead of this node's settings."""
+    del trio.stations[1].layer._names[NodeId(3)]
+    one, three = trio.program(1), trio.program(3)
+    trio.run(1)
+    trio.say(three, b"hello")
+    trio.run(1)
+    assert one.members == ("3", "n1") and one.payloads == [b"hello"]
