@@ -26,6 +26,7 @@ HARMLESS_TOKEN_SHARE = 2 / 3  # The manual promises that a shorter outage has no
 ARBITER_NOTICE_NS = 5 * SECOND  # A silent arbiter is noticed within this time.
 # A reset may follow this long after its cause has ended, plus two tokens: a lease must expire, or a device must act.
 AFTERMATH_NS = 12 * SECOND
+RECOVERY_MIN_NS = 10 * MILLISECOND  # Two outages with less time between them are one: no heartbeat was answered.
 NEVER = -(10**18)
 
 
@@ -34,14 +35,16 @@ class _Outage(msgspec.Struct):
 
     since: int | None = None
     serious_at: int = NEVER
+    previous: tuple[int, int] = (NEVER, NEVER)  # When it began and ended the last time.
 
     def update(self, holds: bool, now: int, harmless_ns: int) -> None:
         if self.since is not None and now - self.since > harmless_ns:
             self.serious_at = now
-        if not holds:
-            self.since = None
-        elif self.since is None:
-            self.since = now
+        if not holds and self.since is not None:
+            self.previous, self.since = (self.since, now), None
+        elif holds and self.since is None:
+            began_at, ended_at = self.previous
+            self.since = began_at if now - ended_at < RECOVERY_MIN_NS else now
 
 
 class _BootFacts(msgspec.Struct):
