@@ -42,6 +42,8 @@ def judge_preference(plan: Plan, instance: Instance, role: Role) -> Finding:
         return None
     if role is Role.STARTED and not has_room(cluster, plan.final_state, instance.node, related_ids):
         return Unjudged.CAPACITY
+    if role is Role.STARTED and successors and _may_make_room_for_lost(plan, instance.node, related_ids):
+        return Unjudged.CAPACITY
     if any(colocation.score < 0 for id in related_ids for colocation in cluster.configuration.colocations[id]):
         if _has_unsatisfied_colocation(plan, related_ids) or any(
             plan.find_steps(id, "start", "promote", "migrate_from", node=instance.node) for id in related_ids
@@ -66,6 +68,13 @@ def judge_preference(plan: Plan, instance: Instance, role: Role) -> Finding:
     ):
         return Unjudged.SCORES
     return f"gives way to {successors[0]} although no score prefers that"
+
+
+def _may_make_room_for_lost(plan: Plan, node: str, ids: list[str]) -> bool:
+    """Return whether the node lacks room for a resource that waits on a lost node. Pacemaker reserves that room too."""
+    cluster, state = plan.cluster, plan.final_state
+    waiting_ids = [instance.resource for instance in state.phases if cluster.is_lost(instance.node)]
+    return not has_room(cluster, state, node, [*ids, *waiting_ids])
 
 
 def _threshold(plan: Plan, instance: Instance, role: Role) -> int:
