@@ -46,3 +46,23 @@ def test_a_service_stops_with_its_connection_although_its_dependent_is_awaited()
     )
     stops = {key for key, _ in actions(root) if "_stop_" in key}
     assert stops == {"a_stop_0", "far_stop_0"}
+
+
+@pytest.mark.parametrize("host", [1, 2])
+def test_an_arriving_guest_is_stopped_only_through_a_host_that_is_present(host: int) -> None:
+    status = {1: "", 2: history("vm", ("start", 0, 0), ("migrate_to", 0, 0))}
+    status[host] += history("far", ("start", 0, 0)).replace(DUMMY, REMOTE)
+    root = live_cib(
+        primitive("vm") + f'<primitive id="far" {REMOTE}/>' + DEVICE,
+        options={"fencing-enabled": "true"},
+        nodes=2,
+        status=status,
+        states={2: f'{LOST} return-awaited="true"'},
+    )
+    root.set("have-quorum", "0")
+    pending = {"call-id": "-1", "rc-code": "193", "op-status": "-1", "crm-debug-origin": "quorate"}
+    root.find(".//*[@operation='migrate_to']").attrib.update(
+        pending | {"migrate_source": "n2", "migrate_target": "far"}
+    )
+    etree.SubElement(root.find("status"), "node_state", id="far", uname="far", remote_node="true", in_ccm="true")
+    assert (("vm_stop_0", "far") in actions(root)) == (host == 1)

@@ -86,11 +86,18 @@ def _find_unavailable(cluster: Cluster, reachable: Set[Node]) -> dict[Node, str]
     for node in cluster.nodes:
         if node.pending:
             reasons[node] = "a joining node"
-        elif node.is_guest and not can_fence(cluster, node):
+        elif (node.is_guest and not can_fence(cluster, node)) or _is_held_by_absent_host(node):
             reasons[node] = "a lost host"
         elif node not in reachable and (node.remote_requires_reset or not node.is_guest):
             reasons[node] = "an offline node"
     return reasons
+
+
+def _is_held_by_absent_host(node: Node) -> bool:
+    """Return whether the node's connection stays on a host that has left with it, or is awaited."""
+    connection = node.remote_resource
+    hosts = connection.running_on if connection is not None and connection.blocked else ()
+    return bool(hosts) and all(host.is_holding and not host.online for host in hosts)
 
 
 def _explain_lost_control(
