@@ -66,3 +66,10 @@ def test_the_survivor_goes_on_with_two_of_three_disks() -> None:
     proof = prove(three_disks, cib(EVICT, service("web")), is_selected=lambda fault: fault.text == text, seeds_max=1)
     run = proof.find_verdict(text).worst_run
     assert (run.self_fenced_nodes, run.placement["web"]) == ((), ("db2",))
+
+
+def test_two_of_three_nodes_are_reset_without_a_disk_that_could_give_the_third_quorum() -> None:
+    disk_settings = settings(3, more=WATCHDOG + DISK.replace("kind =", "votes = 2\nkind ="))
+    text = "db1 loses power and qd fails"
+    proof = prove(disk_settings, cib(EVICT, service("web")), is_selected=lambda fault: fault.text == text, seeds_max=1)
+    assert proof.find_verdict(text).worst_run.self_fenced_nodes == ("db2", "db3")

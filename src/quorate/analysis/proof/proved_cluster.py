@@ -553,7 +553,7 @@ class SimulatedUserCluster(SimulatedCluster):
         return disk_timing.pill_wait_ms(disk_timing.death_ms(times), times.drift_ppm) * MILLISECOND
 
     def _is_disk_healthy(self, node: SimulatedNode) -> bool:
-        """Return whether a node can read enough quorum disks or is in a majority.
+        """Return whether a node can read enough quorum disks, or its view has the votes to do without them.
 
         If neither is true, the node's watchdog is no longer fed.
         """
@@ -561,8 +561,7 @@ class SimulatedUserCluster(SimulatedCluster):
         if disk_count - self._count_disks(node.name) <= disk_majority.count_spare_disks(disk_count):
             return True
         view = node.manager.situation.view if node.manager is not None else None
-        votes = {node_settings.id: node_settings.votes for node_settings in self.settings.nodes}
-        return view is not None and 2 * sum(votes.get(member, 0) for member in view.members) > sum(votes.values())
+        return view is not None and disk_majority.may_feed_without_disks(self.settings, view.members)
 
 
 class _SelfFenceObserver(Observer):

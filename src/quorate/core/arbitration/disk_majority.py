@@ -8,9 +8,11 @@ Source: sbd's `quorum_read` and `quorum_write`. A node needs one of two disks or
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 import msgspec
+
+from quorate.model.settings import Settings
 
 
 class DiskEvidence(msgspec.Struct, frozen=True, kw_only=True):
@@ -23,6 +25,14 @@ class DiskEvidence(msgspec.Struct, frozen=True, kw_only=True):
     quiet_at: int = 0  # Until then its last write is too recent to call it silent, in BOOTTIME ns.
     spare_disks: int = 0  # As its slot states.
     text: str = ""
+
+
+def may_feed_without_disks(settings: Settings, member_ids: Collection[int]) -> bool:
+    """Return whether the other nodes have no quorum even with all arbiters, and so may send these members no pill."""
+    member_votes = sum(node.votes for node in settings.nodes if node.id in member_ids)
+    other_votes = sum(node.votes for node in settings.nodes) - member_votes
+    arbiter_votes = sum(arbiter.quorum_votes for arbiter in settings.arbiters)
+    return member_votes >= other_votes + max(1, arbiter_votes)
 
 
 def count_spare_disks(disk_count: int) -> int:

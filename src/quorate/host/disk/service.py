@@ -45,7 +45,7 @@ import msgspec
 from quorate.base import frames
 from quorate.base.shortages import TryAgain, pause_after_failed_accept, require_descriptors, try_start_thread
 from quorate.core.arbitration import disk, disk_format, disk_timing
-from quorate.core.arbitration.disk_majority import count_spare_disks
+from quorate.core.arbitration.disk_majority import count_spare_disks, may_feed_without_disks
 from quorate.host import clock, keys, places, run_reserve, sockets
 from quorate.host.disk.endpoint import FRAME_BYTES_MAX, socket_of
 from quorate.host.event_loop.disk_threads import read_in_thread
@@ -365,12 +365,8 @@ class DiskService:
         if manager_state is None:
             return disk.ManagerStatus(spare_disks=self._count_spare_disks())
         _, updated_at, member_bitmap = manager_state
-        nodes = self._settings.nodes
-        members = [node for index, node in enumerate(nodes) if member_bitmap >> index & 1]
-        member_votes = sum(node.votes for node in members)
-        other_votes = sum(node.votes for node in nodes) - member_votes
-        arbiter_votes = sum(arbiter.quorum_votes for arbiter in self._settings.arbiters)
-        slots = [] if self._disk is None else [self._disk.header.slot_of(node.id) for node in members]
+        member_ids = [node.id for index, node in enumerate(self._settings.nodes) if member_bitmap >> index & 1]
+        slots = [] if self._disk is None else [self._disk.header.slot_of(node_id) for node_id in member_ids]
         watchdog = self._watchdog_liveness.read_all()
         # The feeder does not watch the process of a disk that is being added, so silence on it proves nothing.
         is_armed = watchdog is not None and watchdog[2] == ARMED and not self._arbiter.name.endswith(COMING)
@@ -378,7 +374,7 @@ class DiskService:
         return disk.ManagerStatus(
             # the current members, one bit per slot
             view_bitmap=sum(1 << slot for slot in slots if slot is not None),
-            majority=member_votes >= other_votes + max(1, arbiter_votes),
+            majority=may_feed_without_disks(self._settings, member_ids),
             at=updated_at,
             armed=is_armed,
             reset_ms=0 if feeder_state is None else feeder_state.report.reset_ms,
