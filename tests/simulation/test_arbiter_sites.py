@@ -9,7 +9,7 @@ from quorate.migration.core.sbd import arbiter_options
 from quorate.model.arbiters import Arbiter, Verdict
 from quorate.model.settings.options import TOKEN_MS_DEFAULT
 from tests.simulation.regressions import assert_catches
-from tests.simulation.watchdog_cluster import WatchdogCluster
+from tests.simulation.watchdog_cluster import LOCK, WatchdogCluster
 
 DISK = '[[arbiters]]\nname = "disk"\nkind = "disk"\noptions.device = "/dev/shared"\n'
 GATEWAY = '[[arbiters]]\nname = "gateway"\nkind = "reference"\noptions.addresses = "192.0.2.1"\n'
@@ -51,6 +51,44 @@ def test_a_survivor_that_has_lost_the_gateway_too_serves_again_when_it_answers()
     arbiters["gateway"].heal()
     cluster.wait(20)
     assert (cluster.owners("db"), cluster.reset) == (["n1"], [])
+
+
+@pytest.mark.parametrize(("time", "reset"), [("auto", ["n1"]), ("clean-stop", [])])
+def test_a_vetoed_node_has_the_failover_time_to_stop(time, reset):
+    cluster, arbiters = make_cluster(2, DISK + GATEWAY, options={"failover-time": time})
+    cluster.set_result("n1", "stop", seconds=19)
+    arbiters["gateway"].verdicts["n1"] = Verdict.OBJECTS
+    cluster.cut("n1")
+    cluster.wait(60)
+    assert (cluster.owners("db"), cluster.reset) == (["n2"], reset)
+
+
+@pytest.mark.parametrize(("time", "reset"), [("auto", ["n1"]), ("70s", [])])
+def test_a_stopped_peer_can_get_the_vote_that_the_last_node_has_lost(time, reset):
+    """So the last node must keep its promise. SBD with qdevice waits 70 s, which leaves time for the stop."""
+    cluster, arbiters = make_cluster(2, LOCK, options={"failover-time": time})
+    cluster.set_result("n1", "stop", seconds=19)
+    cluster.nodes["n2"].ask_to_stop()
+    cluster.wait(15)
+    cluster.nodes["n2"].power_off()
+    arbiters["office"].cut_off_nodes.add("n1")
+    cluster.cut("n1")
+    cluster.nodes["n2"].boot()
+    cluster.wait(25 if reset else 80)
+    assert (cluster.owners("db"), cluster.reset) == (["n2"], reset)
+
+
+def test_an_idle_node_that_gets_a_start_unheard_is_reset_before_the_failover():
+    cluster, _ = make_cluster(3)
+    cluster.set_result("n1", "stop", seconds=1)
+    cluster.set_result("n3", "stop", seconds=19)
+    cluster.crm("resource move db n3")
+    for peer in ("n1", "n2"):
+        cluster.cluster.network.cut(cluster.nodes["n3"].id, cluster.nodes[peer].id)
+    cluster.wait(3)
+    assert cluster.owners("db") == ["n3"]
+    cluster.wait(17)
+    assert (cluster.owners("db"), cluster.reset) == (["n1"], ["n3"])
 
 
 def test_the_survivor_outlasts_a_path_failover_that_begins_with_the_loss_of_its_peer():
