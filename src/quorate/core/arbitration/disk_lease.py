@@ -108,10 +108,6 @@ class Lease:
         """The open request, if there is one."""
         return self._request
 
-    @property
-    def stage(self) -> LeaseStage:
-        return self._stage
-
     def ask(self, request: Question) -> None:
         """Replace the open request. A ballot in progress continues for the new request."""
         self._request = request
