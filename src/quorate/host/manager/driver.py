@@ -133,6 +133,7 @@ class ManagerDriver:
         self._last_wall_seconds = -1
         self._timers = Timers()
         self._timer_alarm = TimerAlarm(self._loop, self._timers, self.post)
+        self._members: tuple[int, ...] = ()
         self._member_bitmap = 0  # bitmap of the current members, one bit per node in the order of the settings
         self._restart_facts = RestartFactsFile(paths.run, self._report)
         self._network_problems = NetworkProblemTracker()
@@ -350,12 +351,14 @@ class ManagerDriver:
 
     def _publish_view(self, members: tuple[int, ...]) -> None:
         """Write the current members to shared memory, beside the liveness timestamp, for the node's other processes."""
+        self._members = members
         self._member_bitmap = sum(1 << index for index, node in enumerate(self._settings.nodes) if node.id in members)
         self._update_liveness()
 
     def _apply_settings(self, local_settings: settings.Settings) -> None:
         """Switch to the new settings on which the cluster has agreed."""
         previous_settings, self._settings = self._settings, local_settings
+        self._publish_view(self._members)  # The bits move with the list of nodes, and no new view may follow.
         if self._addresses is not None:
             self._addresses.apply_settings(local_settings)
         if (local_settings.arbiters, local_settings.nodes) != (previous_settings.arbiters, previous_settings.nodes):

@@ -9,6 +9,7 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from quorate.core import effects, events
 from quorate.host import clock, places
@@ -294,6 +295,20 @@ def test_the_loop_updates_the_liveness_timestamp(tmp_path: Path, monkeypatch: py
         first = reader.read()
         assert first is not None and first[0] == os.getpid()
         await async_until(lambda: (reader.read() or first)[1] > first[1])
+
+    inside(test, tmp_path, monkeypatch)
+
+
+def test_the_published_members_follow_the_removal_of_a_node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The disk process reads them by the new list of nodes, and would miss its majority when the disk fails."""
+
+    async def test(house: House) -> None:
+        three_nodes = build.settings(nodes=3, network="127.0.0")
+        house.driver._apply_settings(three_nodes)
+        view = group.View(id=ViewId(1, 1), nodes=(1, 3), members=(1, 3), transitional=(1,))
+        house.driver._on_engine_event(group.ViewChanged(view=view))
+        house.driver._apply_settings(replace(three_nodes, nodes=three_nodes.nodes[::2]))
+        assert StampReader(house.places.liveness_file).read_all()[2] == 0b11
 
     inside(test, tmp_path, monkeypatch)
 
