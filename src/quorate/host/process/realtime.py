@@ -13,6 +13,7 @@ import _thread
 import ctypes
 import gc
 import os
+import resource
 import signal
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -104,6 +105,7 @@ def _mapped_files() -> Iterator[tuple[int, int, str, str]]:
 
 PRIORITY = 98  # Only the feeder is higher. Corosync and sbd take 99, so sites run real-time loads above 50.
 LOADING_PRIORITY = 1  # It is above all ordinary programs, and delays no heartbeat.
+_PRIORITY_MAX = 99
 _STACK_BYTES = 512 * 1024
 _NICE_FALLBACK = -20
 _NICE_RAISED = -10
@@ -113,13 +115,20 @@ _SCHED_RESET_ON_FORK = 0x40000000
 
 
 def set_realtime_priority(priority: int) -> list[str]:
-    """Switch to round-robin real-time scheduling, or else to nice -20. Return a message for each refusal."""
-    try:
-        os.sched_setscheduler(0, os.SCHED_RR | _SCHED_RESET_ON_FORK, os.sched_param(priority))
-    except OSError as error:
-        remedy = f"allow CAP_SYS_NICE or RLIMIT_RTPRIO {priority}"
-        return [f"real-time scheduling was refused ({error.strerror}): {remedy}", *_set_nice(_NICE_FALLBACK)]
-    return []
+    """Switch to round-robin real-time scheduling, or else to nice -20. Return a message for each refusal.
+
+    Under a lower RLIMIT_RTPRIO, all priorities drop alike, so that the feeder stays above the engine.
+    """
+    limit = resource.getrlimit(resource.RLIMIT_RTPRIO)[0]
+    for candidate in (priority, max(1, priority - max(0, _PRIORITY_MAX - limit))):
+        try:
+            os.sched_setscheduler(0, os.SCHED_RR | _SCHED_RESET_ON_FORK, os.sched_param(candidate))
+        except OSError as error:
+            cause = error.strerror
+        else:
+            return []
+    remedy = f"allow CAP_SYS_NICE or RLIMIT_RTPRIO {priority}"
+    return [f"real-time scheduling was refused ({cause}): {remedy}", *_set_nice(_NICE_FALLBACK)]
 
 
 def become_realtime(priority: int = PRIORITY, warm_up: Callable[[], None] | None = None) -> list[str]:

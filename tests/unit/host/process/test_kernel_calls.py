@@ -48,3 +48,20 @@ def test_the_clock_counts_the_time_of_a_suspend(monkeypatch):
     monkeypatch.setattr(clock, "time", Mock(wraps=time, CLOCK_BOOTTIME=time.CLOCK_BOOTTIME))
     clock.now()
     clock.time.clock_gettime_ns.assert_called_once_with(time.CLOCK_BOOTTIME)
+
+
+@pytest.mark.parametrize(("limit", "expected"), [(99, [99, 98, 1]), (51, [51, 50, 1]), (0, [])])
+def test_a_lower_limit_keeps_real_time_and_the_order_of_priorities(monkeypatch, limit, expected):
+    """Earlier releases told containers to allow 51."""
+    granted = []
+
+    def set_scheduler(pid, policy, parameters):
+        if parameters.sched_priority > limit:
+            raise PermissionError
+        granted.append(parameters.sched_priority)
+
+    monkeypatch.setattr(os, "sched_setscheduler", set_scheduler)
+    monkeypatch.setattr(os, "setpriority", Mock())
+    monkeypatch.setattr(realtime.resource, "getrlimit", lambda _: (limit, limit))
+    refusals = [realtime.set_realtime_priority(priority) for priority in (99, 98, 1)]
+    assert (granted, any(refusals)) == (expected, not expected)
