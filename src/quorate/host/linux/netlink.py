@@ -1,4 +1,4 @@
-"""The framing of rtnetlink, by which a process reads and changes the kernel's interfaces, addresses and routes.
+"""The framing of netlink, by which a process reads and changes the kernel's interfaces, addresses, routes and sockets.
 
 Source: netlink(7), rtnetlink(7).
 """
@@ -18,6 +18,7 @@ NLM_F_REPLACE, NLM_F_EXCL, NLM_F_CREATE = 0x100, 0x200, 0x400
 IFA_ADDRESS, IFA_LOCAL = 1, 2
 ADDRESS_HEADER = struct.Struct("=BBBBI")  # struct ifaddrmsg: family, prefix length, flags, scope, interface
 DATAGRAM_BYTES_MAX = 64 * 1024
+_NETLINK_SOCK_DIAG, _SOCK_DIAG_BY_FAMILY = 4, 20
 _NLMSG_ERROR, _NLMSG_DONE = 2, 3
 _NLM_F_REQUEST, _NLM_F_ACK, _NLM_F_DUMP_INTR, _NLM_F_DUMP = 0x1, 0x4, 0x10, 0x300
 _HEADER, _ATTRIBUTE = struct.Struct("=IHHII"), struct.Struct("=HH")  # struct nlmsghdr and struct rtattr
@@ -110,18 +111,32 @@ def _borrow_socket() -> Iterator[socket.socket]:
         _spare_sockets.append(netlink)
 
 
+def query_sockets(request: bytes, *, is_dump: bool, timeout_s: float = _TIMEOUT_S) -> Iterator[bytes]:
+    """Yield the bodies of the answers to a request of sock_diag(7). Raises OSError."""
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_SOCK_DIAG) as netlink:
+        netlink.settimeout(timeout_s)
+        for _, body in _request(netlink, _SOCK_DIAG_BY_FAMILY, _NLM_F_DUMP if is_dump else _NLM_F_ACK, request):
+            if body:
+                yield body
+
+
 def _exchange(kind: int, flags: int, body: bytes) -> tuple[list[bytes], bool]:
-    bodies: list[bytes] = []
-    is_consistent = True
     with _borrow_socket() as netlink:
         netlink.settimeout(_TIMEOUT_S)
-        netlink.send(_HEADER.pack(_HEADER.size + len(body), kind, flags | _NLM_F_REQUEST, 1, 0) + body)
-        while True:
-            for reply_kind, reply_flags, reply in split_messages(netlink.recv(DATAGRAM_BYTES_MAX)):
-                is_consistent &= not reply_flags & _NLM_F_DUMP_INTR
-                if reply_kind not in (_NLMSG_ERROR, _NLMSG_DONE):
-                    bodies.append(reply)
-                elif code := -struct.unpack_from("=i", reply)[0]:
-                    raise OSError(code, os.strerror(code))
-                else:
-                    return bodies, is_consistent
+        replies = list(_request(netlink, kind, flags, body))
+    is_consistent = not any(reply_flags & _NLM_F_DUMP_INTR for reply_flags, _ in replies)
+    return [reply for _, reply in replies[:-1]], is_consistent
+
+
+def _request(netlink: socket.socket, kind: int, flags: int, body: bytes) -> Iterator[tuple[int, bytes]]:
+    """Send a request, and yield the flags and the body of each reply. The last one has no body."""
+    netlink.send(_HEADER.pack(_HEADER.size + len(body), kind, flags | _NLM_F_REQUEST, 1, 0) + body)
+    while True:
+        for reply_kind, reply_flags, reply in split_messages(netlink.recv(DATAGRAM_BYTES_MAX)):
+            if reply_kind not in (_NLMSG_ERROR, _NLMSG_DONE):
+                yield reply_flags, reply
+            elif code := -struct.unpack_from("=i", reply)[0]:
+                raise OSError(code, os.strerror(code))
+            else:
+                yield reply_flags, b""
+                return

@@ -12,8 +12,12 @@ import fcntl
 import os
 import socket
 import struct
+import sys
 import termios
+from itertools import islice
 from typing import Any, NamedTuple
+
+from quorate.host.linux import netlink
 
 from . import tasks
 from .tasks import POLL_CALLS
@@ -23,7 +27,7 @@ POLLED_DESCRIPTORS_MAX = 64  # Most descriptors of one poll call that are examin
 TABLE_BYTES_MAX = 8 * 1024 * 1024
 DESCRIPTORS_MAX = 5000
 _ESTABLISHED, _SYN_SENT, _LISTEN = 1, 2, 10  # TCP states, as the kernel numbers them
-_SOCK_DIAG = 4  # NETLINK_SOCK_DIAG
+_UNIX_DIAG_PEER, _INET_DIAG_INFO = 2, 2
 _PROTOCOL_NAMES = {socket.SOCK_STREAM: "tcp", socket.SOCK_DGRAM: "udp", socket.SOCK_RAW: "raw"}
 _UINT32_RANGE = 1 << 32
 
@@ -195,21 +199,10 @@ def _peer_inode(inode: int) -> int:
     """
     request = struct.pack("=BBHIIIII", socket.AF_UNIX, 0, 0, 0xFFFFFFFF, inode, 4, 0xFFFFFFFF, 0xFFFFFFFF)
     try:
-        with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _SOCK_DIAG) as netlink:
-            netlink.settimeout(tasks.CALL_TIMEOUT_S)
-            netlink.send(struct.pack("=IHHII", 16 + len(request), 20, 1, 1, 0) + request)
-            reply = netlink.recv(4096)
+        (reply,) = netlink.query_sockets(request, is_dump=False, timeout_s=tasks.CALL_TIMEOUT_S)
     except OSError:
         return 0
-    if struct.unpack_from("=H", reply, 4)[0] != 20:
-        return 0
-    offset = 16 + 16  # Skip both headers.
-    while offset + 4 <= len(reply):
-        size, attribute_type = struct.unpack_from("=HH", reply, offset)
-        if attribute_type == 2 and size >= 8:
-            return int(struct.unpack_from("=I", reply, offset + 4)[0])
-        offset += max(4, size + 3 & ~3)
-    return 0
+    return int.from_bytes(netlink.split_attributes(reply[16:]).get(_UNIX_DIAG_PEER, b""), sys.byteorder)
 
 
 def owning_pids(inodes: list[int], pids: list[int], kind: str = "socket") -> list[int]:
@@ -276,7 +269,7 @@ def _socket_inodes(pids: list[int]) -> set[int]:
     return {int(target[8:-1]) for target in targets if target.startswith("socket:[")}
 
 
-_DUMP_BYTES_MAX = 4 * 1024 * 1024
+_CONNECTIONS_MAX = 12_000
 _INFO_BYTES = 136  # The size of `struct tcp_info` up to and including the count of received bytes.
 _IPV4_IN_IPV6 = bytes(10) + b"\xff\xff"
 
@@ -287,46 +280,26 @@ def _connections(states: int) -> list[_Connection]:
     """
     connections: list[_Connection] = []
     for family in (socket.AF_INET, socket.AF_INET6):
-        request = struct.pack("=BBBBI", family, socket.IPPROTO_TCP, 1 << 1, 0, states) + bytes(
-            48
-        )  # The request asks for INET_DIAG_INFO.
+        request = struct.pack("=BBBBI48x", family, socket.IPPROTO_TCP, 1 << (_INET_DIAG_INFO - 1), 0, states)
+        replies = netlink.query_sockets(request, is_dump=True, timeout_s=tasks.CALL_TIMEOUT_S)
         try:
-            with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _SOCK_DIAG) as netlink:
-                netlink.settimeout(tasks.CALL_TIMEOUT_S)
-                netlink.send(struct.pack("=IHHII", 16 + len(request), 20, 0x301, 1, 0) + request)
-                size = 0
-                while size < _DUMP_BYTES_MAX and (reply := netlink.recv(65536)):
-                    size += len(reply)
-                    if not _parse_reply(connections, reply):
-                        break
+            connections += map(_parse_reply, islice(replies, _CONNECTIONS_MAX))
         except OSError:
             continue
     return connections
 
 
-def _parse_reply(connections: list[_Connection], reply: bytes) -> bool:
-    """Append the connections in a netlink reply to `connections`. Return whether more replies follow."""
-    offset = 0
-    while offset + 16 <= len(reply):
-        size, kind = struct.unpack_from("=IH", reply, offset)
-        if kind != 20:  # The end of the dump, or an error.
-            return False
-        size_of_address = 4 if reply[offset + 16] == socket.AF_INET else 16
-        local, peer = [
-            reply[start : start + size_of_address].removeprefix(_IPV4_IN_IPV6) + reply[port : port + 2]
-            for start, port in ((offset + 24, offset + 20), (offset + 40, offset + 22))
-        ]
-        inode = struct.unpack_from("=I", reply, offset + 16 + 68)[0]
-        last_sent_age_ms = -1
-        attribute_at = offset + 16 + 72
-        while attribute_at + 4 <= offset + size:
-            length, attribute_type = struct.unpack_from("=HH", reply, attribute_at)
-            if attribute_type == 2 and length >= 4 + _INFO_BYTES:
-                acknowledged, received = struct.unpack_from("=QQ", reply, attribute_at + 4 + 120)
-                # A new connection has sent nothing, whatever its timestamps say.
-                if acknowledged > 1 and received:
-                    last_sent_age_ms = struct.unpack_from("=I", reply, attribute_at + 4 + 44)[0]
-            attribute_at += max(4, length + 3 & ~3)
-        connections.append(_Connection(local, peer, inode, last_sent_age_ms))
-        offset += size + 3 & ~3
-    return True
+def _parse_reply(reply: bytes) -> _Connection:
+    size_of_address = 4 if reply[0] == socket.AF_INET else 16
+    local, peer = [
+        reply[start : start + size_of_address].removeprefix(_IPV4_IN_IPV6) + reply[port : port + 2]
+        for start, port in ((8, 4), (24, 6))
+    ]
+    inode = struct.unpack_from("=I", reply, 68)[0]
+    last_sent_age_ms = -1
+    if len(info := netlink.split_attributes(reply[72:]).get(_INET_DIAG_INFO, b"")) >= _INFO_BYTES:
+        acknowledged, received = struct.unpack_from("=QQ", info, 120)
+        # A new connection has sent nothing, whatever its timestamps say.
+        if acknowledged > 1 and received:
+            last_sent_age_ms = struct.unpack_from("=I", info, 44)[0]
+    return _Connection(local, peer, inode, last_sent_age_ms)
