@@ -9,7 +9,6 @@ import msgspec
 
 from quorate.model.readiness import Candidate, CouldStart, Look, ParameterTrial, Readiness
 from quorate.model.sentences import say
-from quorate.tools.cluster.sandbox_mounts import find_managed_storage
 
 if TYPE_CHECKING:  # Until its reload, an earlier release runs this file with its own scheduler.
     from quorate.core.scheduler import Cluster
@@ -32,8 +31,6 @@ def validate_proposals(
         rsc = running.get(proposal.resource)
         if rsc is None or rsc.agent_class != "ocf" or not (present := describe(rsc)).program:
             verdicts.append(proposal.unchecked(say("commit.not-running")))
-        elif storage_id := find_managed_storage(cluster):
-            verdicts.append(proposal.unchecked(say("commit.storage-in-use", resource=storage_id)))
         elif (proposed := describe(rsc, changes=proposal.changes)).no_secret:
             verdicts.append(proposal.unchecked(proposed.no_secret))
         else:

@@ -156,15 +156,6 @@ def test_services_are_named_by_their_parts() -> None:
         find_services(configuration, NOW, ("x",))
 
 
-def test_a_commit_starts_no_sandbox_beside_a_mount_unit(worker, monkeypatch):
-    cib = pair_cib(POWER, DUMMY, '<primitive id="data" class="systemd" type="srv.mount"/>', status=started("power"))
-    monkeypatch.setattr(Manager, "ask", lambda *_: msgspec.structs.replace(told(), cib=cib.serialize()))
-    proposal = ParameterProposal(resource="goods", node="n2", changes={"state": "/run/b"})
-    answer = worker.execute_request(CouldStart(services=(), salt=b"", proposals=(proposal,)))
-    (verdict,) = decode_readiness(answer.data).verdicts
-    assert verdict.not_checked.code == "commit.storage-in-use"
-
-
 @pytest.mark.soak
 def test_the_real_agent_judges_new_parameters(worker: PeerRequestExecutor) -> None:
     proposals = tuple(

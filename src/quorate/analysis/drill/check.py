@@ -9,12 +9,11 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Container, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 
 import msgspec
 
 from quorate.core.readiness import find_problems, follow_up_requests
-from quorate.core.scheduler import unpack
 from quorate.diagnosis.doctor import format_point, summarize_health
 from quorate.diagnosis.doctor.boot import find_boot_conflicts, managed_units
 from quorate.model.boot import UNIT_CLASSES
@@ -28,7 +27,6 @@ from quorate.model.state.drills import DrillRecord, ReadinessProblem, ServiceRea
 from quorate.model.words import in_words
 from quorate.tools.cluster import drills
 from quorate.tools.cluster.peer_requests import ask_peers
-from quorate.tools.cluster.sandbox_mounts import AGENTS_WITH_OWN_MOUNTS, find_managed_storage
 from quorate.tools.commands.boot_check import ask_boot_facts
 
 from .services import DrilledService, find_services
@@ -56,7 +54,6 @@ class ReadinessCheckResult(msgspec.Struct, frozen=True, kw_only=True):
     notes: tuple[str, ...] = ()  # things that cannot be compared, because their disk is in use on another node
     ports: tuple[int, ...] = ()  # the TCP ports on which the services listen
     outages: tuple[str, ...] = ()  # a description of each current outage of these services
-    has_run_tests: bool = True  # whether the tests that need a sandbox were included
 
     @property
     def nodes_differ(self) -> bool:
@@ -117,11 +114,11 @@ def compare_nodes(
     cib: Cib,
     service_names: tuple[str, ...],
     timeout_s: float = INSPECT_TIMEOUT_S,
-    storage_agents: Container[str] = AGENTS_WITH_OWN_MOUNTS,
+    with_tests: bool = True,
 ) -> ReadinessCheckResult:
     """Ask the nodes whether they could start the services. Raises CommandFailed.
 
-    The services' own tests are left out beside a mount unit, or a resource with one of `storage_agents`.
+    `with_tests` includes the services' own tests, which need a sandbox.
     """
     started_at, now = _now(), int(time.time())
     services = find_services(cib, now, service_names)
@@ -135,13 +132,11 @@ def compare_nodes(
     unchecked += [f"{node.name}: it is not in the cluster" for node in status.nodes if node not in online_nodes]
     nodes = tuple(node.name for node in online_nodes if node.supports_drills)
     primitive_ids = tuple(dict.fromkeys(primitive_id for service in services for primitive_id in service.primitive_ids))
-    if storage_id := find_managed_storage(unpack(cib.copy().root, now), storage_agents):
-        unchecked.append(f"the services' own tests: {in_words(say('commit.storage-in-use', resource=storage_id))}")
     salt = os.urandom(32)  # random; the nodes use it for the digests in their replies
     answers = (
         _ask_nodes(
             environ,
-            {node: CouldStart(services=primitive_ids, salt=salt, with_agents=not storage_id) for node in nodes},
+            {node: CouldStart(services=primitive_ids, salt=salt, with_agents=with_tests) for node in nodes},
             timeout_s,
             unchecked,
         )
@@ -171,7 +166,6 @@ def compare_nodes(
         took_s=_now() - started_at,
         ports=tuple(dict.fromkeys(_listening_ports(answers))),
         notes=tuple(notes),
-        has_run_tests=not storage_id,
     )
 
 

@@ -15,8 +15,9 @@ from quorate.core.scheduler import unpack
 from quorate.model.agents.kinds import STORAGE_AGENTS
 from quorate.model.cib import Cib
 from quorate.model.messages.protocol import StatusReply
+from quorate.model.sentences import say
 from quorate.model.state.drills import ReadinessProblem
-from quorate.tools.cluster.sandbox_mounts import AGENTS_WITH_OWN_MOUNTS
+from quorate.model.words import in_words
 from quorate.tools.doctor.gathering import GatheredFacts
 from quorate.tools.failure import CommandFailed
 
@@ -26,6 +27,7 @@ from .services import find_services
 CHECK_AGE_S_MAX = 30 * 86_400  # For this long, pollers repeat a check that has failed.
 _TIMEOUT_S, _POLLED_TIMEOUT_S = 60.0, 15.0
 _NOT_COMPARED = "whether every node could start the services"
+_MOUNTING_AGENTS = STORAGE_AGENTS | {"Lustre", "lustre"}
 _TEST_CODES = ("drill.test-fails", "drill.agent-refuses", "drill.no-library")
 
 
@@ -42,6 +44,9 @@ def with_node_comparison(gathered: GatheredFacts, environ: Mapping[str, str], *,
         return replace(gathered, unchecked=(*gathered.unchecked, f"{_NOT_COMPARED}: actions are in progress"))
     if any(node.relative_release == "older" for node in status.nodes):  # Its check would not give way to a stop.
         return replace(gathered, unchecked=(*gathered.unchecked, f"{_NOT_COMPARED}: a node runs an earlier release"))
+    if storage_id := _find_managed_storage(facts.cib, facts.now):
+        reason = in_words(say("commit.storage-in-use", resource=storage_id))
+        gathered = replace(gathered, unchecked=(*gathered.unchecked, f"the services' own tests: {reason}"))
     responders = {status.node, *facts.running_cluster.peers}
     try:
         result = compare_nodes(
@@ -50,14 +55,15 @@ def with_node_comparison(gathered: GatheredFacts, environ: Mapping[str, str], *,
             facts.cib,
             names,
             timeout_s=_POLLED_TIMEOUT_S if is_polled else _TIMEOUT_S,
-            storage_agents=STORAGE_AGENTS | AGENTS_WITH_OWN_MOUNTS,
+            with_tests=not storage_id,
         )
     except CommandFailed as failure:
         return replace(gathered, uninspected=(*gathered.uninspected, f"{_NOT_COMPARED}: {failure.message}"))
+    stored_failures = _stored_test_failures(gathered, result) if storage_id else ()
     silent_nodes = sorted(responders - {*result.nodes})
     return replace(
         gathered,
-        facts=replace(facts, readiness_problems=(*result.problems, *_stored_test_failures(gathered, result))),
+        facts=replace(facts, readiness_problems=(*result.problems, *stored_failures)),
         uninspected=(*gathered.uninspected, *(f"{node}: whether it could start the services" for node in silent_nodes)),
         unchecked=(*gathered.unchecked, *result.unchecked),
     )
@@ -76,13 +82,21 @@ def _services_to_compare(gathered: GatheredFacts, cib: Cib, is_polled: bool) -> 
     return tuple(service.id for service in services if not is_polled or failed_ids & {*service.primitive_ids})
 
 
+def _find_managed_storage(cib: Cib, now: int) -> str:
+    """Return the ID of a managed resource that provides or mounts a disk, or ""."""
+    for rsc in unpack(cib.copy().root, now).all_resources:
+        if rsc.managed and (rsc.agent_type in _MOUNTING_AGENTS or rsc.agent_type.endswith(".mount")):
+            return rsc.history_id
+    return ""
+
+
 def _stored_test_failures(gathered: GatheredFacts, result: ReadinessCheckResult) -> tuple[ReadinessProblem, ...]:
     """Return what the last `quorate drill --check` found with the tests that this comparison has left out."""
     facts = gathered.facts
     primitive_ids = {name for service in result.services for name in service.primitive_ids}
     return tuple(
         problem
-        for check in (facts.drills.checks if facts.drills is not None and not result.has_run_tests else ())
+        for check in (facts.drills.checks if facts.drills is not None else ())
         if check.service in primitive_ids and facts.now - check.checked_at <= CHECK_AGE_S_MAX
         for problem in check.problems
         if problem.localized_message.code in _TEST_CODES and problem.node in result.nodes

@@ -25,6 +25,7 @@ from .own_attributes import (
     LocalCheck,
     UsageMonitor,
 )
+from .stop_gate import StopGate
 
 
 class AgentExecutor(Protocol):
@@ -82,9 +83,8 @@ def agent_runner_factory(
         loop: asyncio.AbstractEventLoop, post: Callable[[events.Event], None], check_start: StartCheck
     ) -> AgentExecutor:
         agent_times = AgentDurationRecorder(loop, paths.state_dir, post, lambda: manager.state.cib if manager else None)
-        runner = AgentRunner(
-            loop, agent_times.on_event, agent_settings, guards["events"], check_start, guards["incidents"]
-        )
+        gate = StopGate(loop, paths.run, agent_times.on_event)
+        runner = AgentRunner(loop, gate.on_event, agent_settings, guards["events"], check_start, guards["incidents"])
         for orphan in runner.prepare():
             severity = "error" if orphan.outcome == "survives" else "notice"
             log.write(
@@ -104,6 +104,7 @@ def agent_runner_factory(
         checks.append(disk_health_monitor)
         checks.append(disk_space)
         checks.append(LeftoverProcessPublisher(loop, runner.services.left_running, post))
-        return agent_times.wrap(runner if addresses is None else addresses.wrap(runner, agent_times.on_event))
+        gate.wrap(runner)
+        return agent_times.wrap(gate if addresses is None else addresses.wrap(gate, agent_times.on_event))
 
     return make_runner

@@ -312,7 +312,8 @@ def main() -> int:
         os.nice(5)  # with a higher nice value it would get almost no CPU time on a busy node
     request = decode_msgpack(sys.stdin.buffer.read(), Look)
     try:
-        with watch_for_unmounts(Path(sys.argv[1])) if sys.argv[1:] else contextlib.nullcontext():
+        has_sandboxes = bool(sys.argv[1:]) and request.with_agents
+        with watch_for_unmounts(Path(sys.argv[1])) if has_sandboxes else contextlib.nullcontext():
             readiness = collect_readiness(request)
     except UnmountBegun as interruption:
         sys.stderr.write(f"{interruption}\n")

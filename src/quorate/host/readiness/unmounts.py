@@ -1,19 +1,27 @@
-"""Ends a readiness check when the cluster stops a resource on this node.
+"""Ends a readiness check before the cluster stops a resource on this node.
 
-The sandbox of a test keeps the cluster's file systems busy. Their agent retries the unmount only until its timeout, and
-a failed stop gets the node fenced. Any other agent may unmount something too.
+The sandbox of a test has a copy of every mount. An unmount beside it either fails, or succeeds while the disk is still
+in use, so that two nodes could write to it. Any agent or unit may unmount something.
+
+A check holds a shared lock on `CHECK_LOCK_FILE` until its sandboxes are gone. The file's size is the number of
+stops that the manager runs or holds back (`manager/stop_gate`).
 """
 
 from __future__ import annotations
 
 import contextlib
+import ctypes
+import fcntl
+import os
 import signal
 from collections.abc import Iterator
 from pathlib import Path
 
-from quorate.host.agents.ledger import LEDGER_DIRECTORY, ActionLedger
+from . import CHECK_LOCK_FILE
+from .network import with_descendants
 
-_POLL_SECONDS = 0.1
+_POLL_SECONDS = 0.02
+_PR_SET_CHILD_SUBREAPER = 36
 
 
 class UnmountBegun(KeyboardInterrupt):
@@ -22,14 +30,20 @@ class UnmountBegun(KeyboardInterrupt):
 
 @contextlib.contextmanager
 def watch_for_unmounts(run_directory: Path) -> Iterator[None]:
-    """Interrupt the block as soon as the ledger lists such a stop. Raises UnmountBegun."""
-    ledger = ActionLedger(run_directory / LEDGER_DIRECTORY)
+    """Interrupt the block as soon as a stop is due, and end all child processes. Raises UnmountBegun."""
+    try:
+        lock = os.open(run_directory / CHECK_LOCK_FILE, os.O_RDONLY)
+    except FileNotFoundError:  # The manager is of an earlier release, or /run was full at its start.
+        yield
+        return
 
     def poll(*_: object) -> None:
-        if any(line.endswith((" stop", " demote")) for line in ledger.read_command_lines()):
+        if os.fstat(lock).st_size:
             raise UnmountBegun("it was cancelled, because a resource is being stopped")
         signal.setitimer(signal.ITIMER_REAL, _POLL_SECONDS)
 
+    fcntl.flock(lock, fcntl.LOCK_SH)
+    ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)  # A killed sandbox may outlive its parent.
     signal.signal(signal.SIGALRM, poll)
     signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGALRM})
     try:
@@ -37,3 +51,14 @@ def watch_for_unmounts(run_directory: Path) -> Iterator[None]:
         yield
     finally:
         signal.signal(signal.SIGALRM, signal.SIG_IGN)
+        _end_descendants()
+        os.close(lock)
+
+
+def _end_descendants() -> None:
+    with contextlib.suppress(ChildProcessError):
+        while True:
+            for pid in with_descendants([os.getpid()]) - {os.getpid()}:
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(pid, signal.SIGKILL)
+            os.wait()

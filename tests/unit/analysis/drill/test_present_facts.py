@@ -43,15 +43,15 @@ def test_equal_nodes_are_not_enough(
 
 
 @pytest.mark.parametrize(
-    ("agent", "by_doctor", "by_drill"),
+    ("agent", "by_doctor"),
     [
-        ('class="systemd" type="srv.mount"', False, False),
-        ('class="ocf" provider="heartbeat" type="ZFS"', False, False),
-        ('class="ocf" provider="heartbeat" type="Filesystem"', False, True),
-        ('class="ocf" provider="heartbeat" type="nginx"', True, True),
+        ('class="systemd" type="srv.mount"', False),
+        ('class="ocf" provider="heartbeat" type="ZFS"', False),
+        ('class="ocf" provider="heartbeat" type="Filesystem"', False),
+        ('class="ocf" provider="heartbeat" type="nginx"', True),
     ],
 )
-def test_no_sandbox_gets_in_the_way_of_managed_storage(monkeypatch, agent, by_doctor, by_drill):
+def test_only_the_doctor_leaves_out_tests_beside_managed_storage(monkeypatch, agent, by_doctor):
     """A doctor that runs no test reports the last one that failed."""
     tested = []
 
@@ -72,7 +72,7 @@ def test_no_sandbox_gets_in_the_way_of_managed_storage(monkeypatch, agent, by_do
     given = replace(given, drills=DrillRecord(checks=(stored,)))
     gathered = with_node_comparison(GatheredFacts(facts=given, sources=""), {}, is_polled=False)
     check.compare_nodes({}, status, given.cib, ())
-    assert tested == [by_doctor, by_drill]
+    assert tested == [by_doctor, True]
     assert gathered.facts.readiness_problems == (() if by_doctor else (problem,))
     assert any("the disk of data in use" in line for line in gathered.unchecked) != by_doctor
 

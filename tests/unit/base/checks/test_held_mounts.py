@@ -11,7 +11,6 @@ import msgspec
 import pytest
 
 from quorate.base.checks.programs import ProgramResult
-from quorate.host.agents.ledger import ActionLedger
 from quorate.host.readiness import sandboxed_tests
 from quorate.model.readiness import Candidate, Look
 
@@ -65,8 +64,8 @@ STOP_SCRIPT = """
 mount -n -t tmpfs disk disk
 "$0" -m quorate.host.readiness.look "$PWD" <request >/dev/null &
 until ls -l /proc/$!/fd | grep -q "$PWD/disk"; do kill -0 $! || exit; sleep 0.05; done
-mv later ledger
-wait $! || until umount -n disk; do sleep 0.05; done
+truncate -s 1 check.lock
+wait $! || umount -n disk
 """
 
 
@@ -78,7 +77,7 @@ def test_a_check_ends_when_the_cluster_stops_a_file_system(tmp_path: Path) -> No
     candidate = Candidate(id="db", standard="ocf", agent="agent", program=str(tmp_path / "agent"))
     request = Look(node="n1", candidates=(candidate,), salt=b"", disks={str(tmp_path / "disk"): True})
     (tmp_path / "request").write_bytes(msgspec.msgpack.encode(request))
-    ActionLedger(tmp_path / "later").add_entry("key", "/usr/lib/ocf/resource.d/site/volume stop")
+    (tmp_path / "check.lock").touch()
     argv = ["unshare", "--mount", "sh", "-c", STOP_SCRIPT, sys.executable]
     result = subprocess.run(argv, cwd=tmp_path, capture_output=True, text=True, check=True, timeout=120)
     assert "a resource is being stopped" in result.stderr
