@@ -41,7 +41,6 @@ class ProbeEvidence:
     def __init__(self, memory: AddressMemory, own_name: str) -> None:
         self.memory = memory
         self.foreign_mac = ""  # a machine that is no node has answered in the last test
-        self.is_blind = False  # according to the last reports of other nodes
         self._own_name = own_name
         # The sign after a release stays until the next release, because no other test can disprove it.
         self._proxy_signs: set[_ProxySign] = {"after-release"} if own_name in memory.proxied_by else set()
@@ -65,8 +64,6 @@ class ProbeEvidence:
     def learn(self, address: ConfiguredAddress, nodes: ClusterNodes) -> None:
         """Remember the reports of the online nodes, because they are needed when those nodes are gone."""
         reports = {node: report for node, report in address.peer_reports.items() if report.ip == address.parameters.ip}
-        if reports:
-            self.is_blind = any(report.verdict == "blind" for report in reports.values())
         macs = self.memory.macs | {node: report.macs[:MACS_MAX] for node, report in reports.items() if report.macs}
         proxied_by = {node for node in self.memory.proxied_by if node not in reports}
         proxied_by |= {node for node, report in reports.items() if report.verdict == "proxied"}

@@ -102,7 +102,6 @@ class Alerts(ManagerPart):
         self._queue = AlertQueue(self._new_alerts_dropped_event, self._store_record)
         self._questions = OpenQuestions(self._enqueue_question, self._store_record)
         self._last_reported: OrderedDict[str, str] = OrderedDict()  # the last reported state, by subject
-        self._reported_at: dict[str, int] = {}
         # recent operation results, so that none is reported twice
         self._recent_results: OrderedDict[tuple[str, str, int, int, int], None] = OrderedDict()
         # holds back alerts while a node's engine (its membership and messaging process) is reloaded

@@ -40,6 +40,7 @@ RETIRED_TAGS: set[str] = {
 
 # Attributes and fields that no longer exist, by the tag of their class. Their values are dropped.
 REMOVED_ATTRIBUTES: dict[str, tuple[str, ...]] = {
+    "alerts": ("_reported_at",),
     "arbiter-line": ("renewals_due", "renewals_until"),
     "arbitration": ("_effects",),
     "arbitration-inputs": ("_effective_token", "_stop_at", "_stop_ms", "keepless_since", "unmoved"),

@@ -1,9 +1,8 @@
 """Finds out who holds an address on the local network, with ARP for IPv4 and Neighbour Discovery for IPv6. It needs
 root.
 
-All responders within the timeout are returned, so a duplicate address shows as two MACs. The requests change no host's
-neighbour table: by default, the ARP request is a probe without a source address (RFC 5227). Some machines ignore such
-probes, so the caller can give a `source_address`.
+All responders within the timeout are returned, so a duplicate address shows as two MACs. On a named interface, the ARP
+request is a probe without a source address (RFC 5227). Otherwise it has the route's source, since some ignore probes.
 """
 
 from __future__ import annotations
@@ -32,7 +31,6 @@ async def holders(
     *,
     interface_name: str = "",
     until_first: bool = False,
-    source_address: str = "",
     include_local: bool = False,
 ) -> frozenset[str]:
     """Return the MACs that claim `address`, excluding this machine's own.
@@ -40,11 +38,12 @@ async def holders(
     With `include_local`, only the MAC of the sending NIC is excluded. With `until_first`, return at the first reply.
     Raises ProbeError if the address is not on one of this machine's networks, or the socket cannot be opened.
     """
+    source_address = ""
     if not interface_name:
         route = interface.route_to(address)
         if route.gateway:
             raise ProbeError(f"{address} is behind the gateway {route.gateway}: it cannot be probed on a local network")
-        interface_name, source_address = route.interface, source_address or route.source
+        interface_name, source_address = route.interface, route.source
     state = interface.state_of(interface_name)
     if not state.is_up or state.has_carrier is False:
         raise ProbeError(f"interface {interface_name} has no carrier: check the cable and the switch port")
