@@ -273,6 +273,41 @@ def test_an_agents_write_succeeds_if_the_peer_is_lost_meanwhile(writer, peer):
     assert write(cluster, "DISCONNECT", writer) == 0 and cluster.world.now < deadline
 
 
+def lose_all_but(survivors, size, policy):
+    outage = Outage(size, f"-F configure property no-quorum-policy={policy}")
+    outage.cluster.fence_device.fail_probability = 1.0
+    outage.power_off(*list(outage.nodes)[survivors:])
+    outage.wait(10)
+    return outage
+
+
+def boot_n1_last(outage):
+    outage.power_off(*outage.nodes)
+    for node in reversed(outage.nodes.values()):
+        node.boot()
+        outage.wait(5)
+
+
+def test_an_agent_writes_in_a_frozen_half():
+    outage = lose_all_but(2, 4, "freeze")
+    assert write(outage.cluster, "DISCONNECT") == 0
+    assert call(outage.cluster, "-n no-quorum-policy -v ignore")[0]
+    assert outage.crm("-F configure primitive other stonith:fence_dummy")[0]
+    boot_n1_last(outage)
+    assert read(outage.cluster, "n4") == "DISCONNECT"
+
+
+@pytest.mark.parametrize("policy", ["ignore", "freeze"])
+def test_no_attribute_is_acknowledged_that_the_unfenced_majority_would_discard(policy):
+    def play():
+        outage = lose_all_but(1, 3, policy)
+        code = write(outage.cluster, "DISCONNECT")
+        boot_n1_last(outage)
+        assert code or read(outage.cluster) == "DISCONNECT", "the attribute is lost"
+
+    assert_catches(mock.patch.object(fencing_repairs, "accepts_agent_attributes", lambda _: True), play, "is lost")
+
+
 def test_a_synchronous_replica_is_not_given_up_before_its_fencing():
     def play():
         database = "-F configure primitive db ocf:heartbeat:pgsql params rep_mode=sync meta target-role=Stopped"
