@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
+from unittest import mock
+
 import pytest
 
 from quorate.analysis.shell import run_crm
 from quorate.campaigns.daily.configuration import format_cib
 from quorate.campaigns.daily.run import SimulatedDay
 from quorate.campaigns.daily.scenarios import heal_network, isolate_node
+from quorate.core.manager.clients import ticket_commands
 from quorate.model.ids import SECOND
 from quorate.simulation.cluster import FenceDevice
 from quorate.simulation.expected import is_ticket_granted
+from quorate.simulation.faults.nodes import KillManager
 from tests.messages import has_message
 
 from .outages import Outage
+from .regressions import assert_catches
 
 GRANT, REVOKE = ("-t site-a -g --force -S owner -v1 -S term -v1", "-t site-a -r --force -S owner -v0 -S term -v1")
 
@@ -120,3 +125,54 @@ def test_the_last_command_in_one_half_of_a_pair_outlasts_the_split(orders: tuple
     for node in outage.nodes.values():
         ticket = node.manager.state.cib.status.find("tickets/ticket_state")
         assert (ticket.get("granted") == "true" and ticket.get("standby") != "true") == (orders[-1] != REVOKE)
+
+
+def command_ticket(outage: Outage, node: str, option: str) -> None:
+    assert run_crm(outage.cluster, node, f"-t site --force {option}", "crm_ticket")[0] == 0
+
+
+def withdraw_in_losing_half(option: str) -> Outage:
+    outage = Outage(2, "-F site ticket grant site", "configure rsc_ticket needs site: web loss-policy=stop")
+    outage.cluster.fence_device.fail_probability = 1.0
+    outage.cut("n2")
+    outage.wait(8)
+    command_ticket(outage, "n2", option)
+    for count in range(20):
+        outage.crm(f"node status-attr n1 set count {count}")
+    return outage
+
+
+def test_a_revocation_outlasts_restarts_of_the_manager() -> None:
+    outage = withdraw_in_losing_half("--revoke")
+    for _ in range(2):
+        KillManager(node="n2").inject(outage.cluster)
+        outage.wait(10)
+    outage.heal()
+    outage.wait(20)
+    assert not outage.owners
+
+
+@pytest.mark.parametrize("node", ["n1", "n2"])
+def test_a_standby_does_not_replace_a_revocation(node: str) -> None:
+    def play() -> None:
+        outage = withdraw_in_losing_half("--revoke")
+        command_ticket(outage, node, "--standby")
+        outage.heal()
+        outage.wait(20)
+        command_ticket(outage, node, "--activate")
+        outage.wait(5)
+        assert not outage.owners, "the ticket is back"
+
+    assert_catches(mock.patch.object(ticket_commands, "_is_revocation", return_value=False), play, "is back")
+
+
+def test_a_node_that_missed_the_activation_does_not_repeat_an_old_standby() -> None:
+    outage = withdraw_in_losing_half("--standby")
+    outage.heal()
+    outage.wait(20)
+    outage.nodes["n2"].ask_to_stop()
+    outage.wait(10)
+    command_ticket(outage, "n1", "--activate")
+    outage.nodes["n2"].start_software()
+    outage.wait(20)
+    assert outage.owners

@@ -56,6 +56,7 @@ from quorate.model.settings.agreed import AgreedSettings
 from .arbitration_inputs import ArbitrationInputs
 from .clients import ClientRequestHandler
 from .clients.status_page import StatusReplyBuilder
+from .clients.ticket_commands import TicketCommands
 from .cluster import ClusterKnowledge, InvariantError, OutputCollector, initial_situation
 from .configuration import ManagerConfiguration
 from .degraded_nodes import DegradedNodeReporter
@@ -161,6 +162,7 @@ class Manager:
         self.updating = RollingUpdateCoordinator(cluster, self.controller)  # rolling updates
         self.losses = NodeLossHistory(cluster, arbitration)  # the history of node losses
         self.incidents = IncidentKeeper(cluster)
+        tickets = TicketCommands(cluster)
         self.restart_facts = RestartFacts(  # what the next manager in this boot must know
             cluster,
             outputs,
@@ -172,6 +174,7 @@ class Manager:
             feeder_link=self.feeder_link,
             watchdog_waits=self.watchdog_waits,
             load_tracker=self.fencer.load_tracker,
+            tickets=tickets,
         )
         self.departure = NodeDeparture(
             cluster,
@@ -212,6 +215,7 @@ class Manager:
             waiting_for=self.waiting_for,
             updating=self.updating,
             link_facts=self.link_facts,
+            tickets=tickets,
         )
         # records what each node runs, for a fence race
         self.owner_notes = NodeLoadRecorder(cluster, self.fencer.load_tracker)

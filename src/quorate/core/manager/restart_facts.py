@@ -41,7 +41,7 @@ from .feeder_terms import FeederLinkView
 from .losses import LossHistoryView
 from .own_status import encode_own_status, is_only_member
 from .promise_records import PromiseRecordsView
-from .saved_facts import FACTS_FORMAT, SavedAbsentNode, SavedFacts
+from .saved_facts import FACTS_FORMAT, SavedAbsentNode, SavedFacts, TicketWithdrawal
 from .watchdog_waits import WatchdogWaitsView
 
 FACTS_TIMER = "node-facts"
@@ -56,6 +56,12 @@ class RestartFactsForSaving(Protocol):
     def save_at_exit(
         self, *, is_expected: bool, spared_services: Collection[str] | None = None
     ) -> fx.SaveRestartFacts: ...
+
+
+class TicketsForRestart(Protocol):
+    """The withdrawals of tickets that a merge could still undo are saved and restored."""
+
+    withdrawals: dict[str, TicketWithdrawal]
 
 
 class RestartFacts(ManagerPart):
@@ -80,6 +86,7 @@ class RestartFacts(ManagerPart):
         feeder_link: FeederLinkView,
         watchdog_waits: WatchdogWaitsView,
         load_tracker: LoadTrackerForRestart,
+        tickets: TicketsForRestart,
     ) -> None:
         self._cluster = cluster
         self._outputs = outputs
@@ -91,6 +98,8 @@ class RestartFacts(ManagerPart):
         self._feeder_link = feeder_link
         self._watchdog_waits = watchdog_waits
         self._load_tracker = load_tracker
+        self._tickets = tickets
+        self._saved_withdrawals: dict[str, TicketWithdrawal] = {}
         self._saved_facts = b""  # the encoded facts as they were last saved
         self._is_save_scheduled = False  # the timer for a delayed save is running
         self._last_activity_changes = 0
@@ -105,6 +114,9 @@ class RestartFacts(ManagerPart):
                 replica = self._cluster.replica
                 if replica is not None and (version := replica.unsaved_version()) != self._unsaved_version:
                     self._unsaved_version = version
+                    self.save()
+                if self._tickets.withdrawals != self._saved_withdrawals:
+                    self._saved_withdrawals = dict(self._tickets.withdrawals)
                     self.save()
                 self._schedule_save(moment.now)
             # `FailoverDecisionMade` is an operator's decision to allow or forbid the failover from a lost node
@@ -141,6 +153,7 @@ class RestartFacts(ManagerPart):
         if facts.boot_id != event.boot_id:
             return None
         self._activities, self._saved_arrivals = facts.activities, facts.arriving_services
+        self._tickets.withdrawals = dict(facts.ticket_withdrawals)
         return facts
 
     def resume_running_services(self) -> None:
@@ -250,6 +263,7 @@ class RestartFacts(ManagerPart):
                 unsaved=None if is_exiting and not activities else replica.unsaved_state(),
                 lineage_ceiling=replica.lineage_ceiling if replica.own_disk_problem else None,
                 own_status=b"" if is_exiting else encode_own_status(cluster.state, cluster.node),
+                ticket_withdrawals=self._tickets.withdrawals,
                 unstored_expiries=replica.unstored_expiries,
                 excused_until={} if is_exiting else dict(arbitration_inputs.patience.deadlines),
             )

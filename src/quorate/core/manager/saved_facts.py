@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 import msgspec
 
 from quorate.core.fencing.last_owners import RaceFacts
@@ -27,6 +29,14 @@ class SavedAbsentNode(msgspec.Struct, frozen=True, array_like=True):
     is_unpromised: bool = msgspec.field(
         name="unmoved"
     )  # the node made no promise to self-fence (saved for managers of earlier releases)
+
+
+class TicketWithdrawal(NamedTuple):
+    """A command that withdrew a ticket in a partition that can lose a merge (see `clients/ticket_commands`)."""
+
+    entry: entries.Change
+    last_granted: str  # the ticket's `last-granted` time, as this partition knew it then
+    term: str  # booth's number for the command; "" for a manual command
 
 
 class SavedFacts(msgspec.Struct, frozen=True, kw_only=True):
@@ -66,4 +76,5 @@ class SavedFacts(msgspec.Struct, frozen=True, kw_only=True):
     unstored_expiries: tuple[entries.UnstoredExpiry, ...] = ()  # as in `Replica`
     excused_until: dict[str, int] = {}  # as `RestartPatience.deadlines`
     own_status: bytes = b""  # see `own_status`
+    ticket_withdrawals: dict[str, TicketWithdrawal] = {}  # by ticket id
     format: int = 1

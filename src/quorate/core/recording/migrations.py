@@ -347,7 +347,7 @@ RENAMED_ATTRIBUTES: dict[str, dict[str, str]] = {
     "takeovers": {
         "_downs": "_link_down_at", "_left_at": "_sync_lost_at", "_online": "_online_nodes", "stories": "timelines",
     },
-    "ticket-orders": {"_said_in": "_repeated_epoch", "_taken": "_withdrawals"},
+    "ticket-orders": {"_said_in": "_repeated_epoch", "_taken": "withdrawals", "_withdrawals": "withdrawals"},
     "transition": {
         "_adopted": "_adopted_action_ids", "_by_key": "_action_id_by_key", "_changed_role": "_role_changes",
         "_missing": "_missing_inputs", "_occupied": "_external_by_resource", "_open_on": "_unconfirmed_by_executor",

@@ -630,7 +630,7 @@ CLASSES: dict[str, type] = {
     "synapse": graph.Synapse,
     "sync-plan": establish.SyncPlan,
     "synced": entries.Synced,
-    "taken-ticket-order": ticket_commands._TicketWithdrawal,
+    "taken-ticket-order": saved_facts.TicketWithdrawal,
     "takeover-asked": protocol.FailoverDecisionRequest,
     "takeover-question": alerts.TakeoverQuestion,
     "takeover-story": failover_report.FailoverTimeline,

@@ -72,6 +72,7 @@ from .named_nodes import reply_for_unavailable_node
 from .open_requests import REQUEST_TIMEOUT_NS, TIMER, OpenRequests
 from .queries import ClientQueries
 from .status_page import StatusReplyBuilder
+from .ticket_commands import TicketCommands
 from .unversioned_changes import UnversionedChangeDetector
 from .waits import IdleWait, IdleWaits
 from .writes import ClientWrites, is_reported_failure
@@ -110,6 +111,7 @@ class ClientRequestHandler(ManagerPart):
         waiting_for: WaitsView,
         updating: RollingUpdateForClients,
         link_facts: LinkReportsView,
+        tickets: TicketCommands,
     ) -> None:
         self._cluster = cluster
         self._alerts = alerts
@@ -122,7 +124,9 @@ class ClientRequestHandler(ManagerPart):
         self._open_requests = OpenRequests(cluster)
         self._queries = ClientQueries(cluster, attributes, page)
         self._logged_requests = LoggedRequests(cluster, self._open_requests)
-        self._writes = ClientWrites(cluster, attributes, self._queries, self._logged_requests, self._open_requests)
+        self._writes = ClientWrites(
+            cluster, attributes, self._queries, self._logged_requests, self._open_requests, tickets
+        )
         self._fence_requests = ClientFenceRequests(cluster, fencer, self._open_requests)
         self._dlm_requests = DlmFenceRequests(cluster, fencer)
         self._idle_waits = IdleWaits(cluster, controller)

@@ -10,12 +10,10 @@ there is quorum, unless the ticket has been granted again meanwhile. Booth numbe
 number decides which is later. Manual commands have no number, so their timestamps are compared instead.
 
 A partition that has quorum without a majority, such as half of a pair, can lose a merge too. Its withdrawals succeed, and
-are repeated in the same way.
+are repeated in the same way. They outlast a restart of the manager, but not a reboot.
 """
 
 from __future__ import annotations
-
-from typing import NamedTuple
 
 import msgspec
 
@@ -29,6 +27,7 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.values import is_true, parse_digits
 
 from ..cluster import ClusterView
+from ..saved_facts import TicketWithdrawal
 
 
 def _ticket_commands(xml: bytes | None) -> dict[str, Element]:
@@ -48,15 +47,16 @@ def _ticket_commands(xml: bytes | None) -> dict[str, Element]:
 
 def _is_withdrawn(state: Element) -> bool:
     """Return whether a `ticket_state` element revokes the ticket or puts it on standby."""
-    return not is_true(state.get("granted"), True) or is_true(state.get("standby"))
+    return _is_revoked(state) or is_true(state.get("standby"))
 
 
-class _TicketWithdrawal(NamedTuple):
-    """A command that withdrew a ticket in a partition without quorum."""
+def _is_revoked(state: Element) -> bool:
+    return not is_true(state.get("granted"), True)
 
-    entry: entries.Change
-    last_granted: str  # the ticket's `last-granted` time, as this partition knew it then
-    term: str  # booth's number for the command; "" for a manual command
+
+def _is_revocation(withdrawal: TicketWithdrawal, ticket: str) -> bool:
+    """Return whether the withdrawal is more than a standby. A standby cannot replace it, since an activation ends that."""
+    return _is_revoked(_ticket_commands(withdrawal.entry.xml)[ticket])
 
 
 class TicketCommands:
@@ -66,7 +66,7 @@ class TicketCommands:
 
     def __init__(self, cluster: ClusterView) -> None:
         self._cluster = cluster
-        self._withdrawals: dict[str, _TicketWithdrawal] = {}  # the unconfirmed withdrawals, by ticket id
+        self.withdrawals: dict[str, TicketWithdrawal] = {}  # the unconfirmed withdrawals, by ticket id
         # the epoch (the number of the agreed membership) in which they were last repeated
         self._repeated_epoch = 0
 
@@ -87,10 +87,10 @@ class TicketCommands:
         """Forget the withdrawals that a change supersedes, and remember its own unless this view wins every merge."""
         commands = _ticket_commands(entry.xml)
         grants = {ticket: command for ticket, command in commands.items() if not _is_withdrawn(command)}
-        for ticket in grants.keys() & self._withdrawals.keys():
-            withdrawal = _ticket_commands(self._withdrawals[ticket].entry.xml)[ticket]
+        for ticket in grants.keys() & self.withdrawals.keys():
+            withdrawal = _ticket_commands(self.withdrawals[ticket].entry.xml)[ticket]
             if any(name in grants[ticket].attrib and name in withdrawal.attrib for name in ("granted", "standby")):
-                del self._withdrawals[ticket]
+                del self.withdrawals[ticket]
         if commands and not grants and entry.kind == "modify" and not self._has_own_lineage:
             self._remember_withdrawals(entry)
 
@@ -100,31 +100,31 @@ class TicketCommands:
 
     def _remember_withdrawals(self, entry: entries.Change) -> None:
         states = self._ticket_states()
-        self._withdrawals |= {
-            ticket: _TicketWithdrawal(entry, _last_granted(states.get(ticket)), command.get("term", ""))
-            for ticket, command in _ticket_commands(entry.xml).items()
-        }
+        for ticket, command in _ticket_commands(entry.xml).items():
+            earlier = self.withdrawals.get(ticket)
+            if _is_revoked(command) or earlier is None or not _is_revocation(earlier, ticket):
+                self.withdrawals[ticket] = TicketWithdrawal(
+                    entry, _last_granted(states.get(ticket)), command.get("term", "")
+                )
 
     def repeat_withdrawals(self, situation: ev.ClusterSituation, epoch: int) -> list[ManagerOutput]:
         """Once there is quorum, resubmit the withdrawals that the merge has undone.
 
         This is done once per membership.
         """
-        if (
-            not self._withdrawals
-            or not (situation.synced and situation.rights.quorate)
-            or epoch == self._repeated_epoch
-        ):
+        if not self.withdrawals or not (situation.synced and situation.rights.quorate):
             return []
-        self._repeated_epoch = epoch
         states = self._ticket_states()
         outstanding_entries = [
             withdrawal.entry
-            for ticket, withdrawal in self._withdrawals.items()
+            for ticket, withdrawal in self.withdrawals.items()
             if _must_repeat(states.get(ticket), withdrawal)
         ]
-        if not outstanding_entries and self._has_own_lineage:
-            self._withdrawals.clear()
+        if not outstanding_entries and self._has_own_lineage and self._cluster.log.is_stable():
+            self.withdrawals.clear()
+        if epoch == self._repeated_epoch:
+            return []
+        self._repeated_epoch = epoch
         unique_entries = {entry.request_id: entry for entry in outstanding_entries}.values()
         return [
             fx.SubmitEntry(entry=msgspec.structs.replace(entry, request_id=f"{entry.request_id}-{epoch}"))
@@ -142,14 +142,16 @@ def _last_granted(state: Element | None) -> str:
     return "" if state is None else state.get("last-granted", "")
 
 
-def _must_repeat(state: Element | None, withdrawal: _TicketWithdrawal) -> bool:
+def _must_repeat(state: Element | None, withdrawal: TicketWithdrawal) -> bool:
     """Return whether the withdrawal must be repeated, because the ticket is still held and no later grant has
     superseded the command.
 
     Timestamps come from different nodes' clocks, so they are a last resort. They are compared only if the ticket was
     granted again since the split and the `term` numbers do not settle the order.
     """
-    if state is None or _is_withdrawn(state):
+    if state is None or _is_revoked(state):
+        return False
+    if _is_withdrawn(state) and not _is_revocation(withdrawal, state.get("id", "")):
         return False
     term = state.get("term", "")
     if term.isdecimal() and withdrawal.term.isdecimal() and parse_digits(term) != parse_digits(withdrawal.term):

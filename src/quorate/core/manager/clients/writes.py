@@ -149,13 +149,14 @@ class ClientWrites:
         queries: ClientQueries,
         logged_requests: LoggedRequests,
         open_requests: OpenRequests,
+        tickets: TicketCommands,
     ) -> None:
         self._cluster = cluster
         self._attributes = attributes
         self._queries = queries
         self._logged_requests = logged_requests
         self._open_requests = open_requests
-        self.tickets = TicketCommands(cluster)
+        self.tickets = tickets
 
     def change_cib(self, event: ev.Asked, request: protocol.CibChange, now: int) -> list[ManagerOutput]:
         """Check a CIB change and submit it to the log, or refuse it."""
