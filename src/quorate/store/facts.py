@@ -40,6 +40,7 @@ from quorate.model.store.won import INDEX_ATTRIBUTE, PUBLISHED_VALUE
 from quorate.model.words import in_words
 from quorate.store.core.events import LeaveRequested, ManagerReport
 from quorate.store.core.machine import Store
+from quorate.store.core.table import may_delete
 
 # The keys that this node has won are published as node attributes, such as `service-main-leader` for Patroni's
 # `/service/main/leader`. Rules can refer to them, so a virtual IP can follow a primary that no cluster agent manages. A
@@ -69,7 +70,7 @@ def local_holdings(store: Store, reported_keys: Iterable[bytes] = ()) -> tuple[w
     holdings, keys = (
         (table.contested_key_counts(store.node), table.contested_keys_without_claims(store.node))
         if store.is_readable
-        else (won.WonKeysReport(), _unexpired_keys(store, reported_keys) if reason in _DISK_REASONS else [])
+        else (won.WonKeysReport(), _keys_still_held(store, reported_keys) if reason in _DISK_REASONS else [])
     )
     return (
         msgspec.structs.replace(holdings, closed_reason=reason, other_node=store.peer_name)
@@ -78,10 +79,15 @@ def local_holdings(store: Store, reported_keys: Iterable[bytes] = ()) -> tuple[w
     ), keys
 
 
-def _unexpired_keys(store: Store, keys: Iterable[bytes]) -> list[bytes]:
-    """Return the keys whose local lease still lasts. The other node cannot win them yet, so their virtual IPs stay."""
-    lease_ids = store.leases.tracked_by_id.keys() - store.leases.expired_leases()
-    return [key for key in keys if (row := store.log.table.rows.get(key)) is not None and row.lease in lease_ids]
+def _keys_still_held(store: Store, keys: Iterable[bytes]) -> list[bytes]:
+    """Return the keys that the other node cannot win yet, so that their virtual IPs stay.
+
+    That node commits the entries that this disk could not save, so a key that they give up is gone already.
+    """
+    lease_ids = {number for number, lease in store.leases.tracked_by_id.items() if not lease.is_ending}
+    lease_ids.difference_update(store.leases.expired_leases())
+    leased_keys = (key for key in keys if (row := store.log.table.rows.get(key)) is not None and row.lease in lease_ids)
+    return [key for key in leased_keys if not any(may_delete(entry, key) for entry in store.log.uncommitted_entries())]
 
 
 def attribute_names(keys: Iterable[bytes]) -> frozenset[str]:

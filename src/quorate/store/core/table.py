@@ -307,15 +307,25 @@ def _is_contested(key: bytes, absent_keys: Container[bytes]) -> bool:
     return key in absent_keys or key.endswith(b"/leader")
 
 
-def _puts(root: Transaction) -> Iterator[Put]:
+def _operations(root: Transaction) -> Iterator[Put | Delete]:
     stack = [root]
     while stack:
         transaction = stack.pop()
         for step in (*transaction.then, *transaction.otherwise):
-            if isinstance(step, Put):
-                yield step
-            elif isinstance(step, Transaction):
+            if isinstance(step, Transaction):
                 stack.append(step)
+            else:
+                yield step
+
+
+def _puts(transaction: Transaction) -> Iterator[Put]:
+    return (step for step in _operations(transaction) if isinstance(step, Put))
+
+
+def may_delete(entry: StoreEntry, key: bytes) -> bool:
+    """Return whether the entry is a transaction that deletes the key in any of its branches."""
+    steps = _operations(entry.transaction) if isinstance(entry, TransactionEntry) else ()
+    return any(isinstance(step, Delete) and is_key_in_range(key, step.key, step.end) for step in steps)
 
 
 def leases_of(transaction: Transaction) -> set[int]:

@@ -3,10 +3,23 @@
 from __future__ import annotations
 
 import msgspec
+import pytest
 
 from quorate.model.ids import SECOND
 from quorate.model.store import requests as rq
-from quorate.model.store.entries import ContinuityMarker, KeyValue, Lease, ReplicaSet, StoreSnapshot
+from quorate.model.store.entries import (
+    Compare,
+    ContinuityMarker,
+    Delete,
+    KeyValue,
+    Lease,
+    LeasesEnded,
+    ReplicaSet,
+    StoreEntry,
+    StoreSnapshot,
+    Transaction,
+    TransactionEntry,
+)
 from quorate.model.store.entries import encode as encode_image
 from quorate.model.store.peer_messages import (
     AdoptReplicaSet,
@@ -329,3 +342,26 @@ def test_a_leader_keeps_its_virtual_ip_during_a_disk_stall_until_its_lease_expir
     for second in range(1, 32):
         machine.handle(ev.Tick(), second * SECOND)
         assert published_keys([key]) == ([key] if second < 30 else [])
+
+
+@pytest.mark.parametrize(
+    ("entry", "is_kept"),
+    [
+        (LeasesEnded((7,)), False),
+        (TransactionEntry(Transaction((Compare(b"/a/leader", "value", b"n1"),), (Delete(b"/a/leader"),))), False),
+        (TransactionEntry(Transaction(otherwise=(Transaction(then=(Delete(b"/a/", b"/a0"),)),))), False),
+        (TransactionEntry(Transaction(then=(Delete(b"/a/failover"),))), True),
+    ],
+    ids=["lease ended", "switchover", "range", "other key"],
+)
+def test_the_virtual_ip_leaves_if_the_stalled_write_gives_up_the_key(entry: StoreEntry, is_kept: bool) -> None:
+    """The other node commits that entry alone, and its Patroni becomes the leader at once."""
+    key = b"/a/leader"
+    machine = store(StoreSnapshot(store_id=5, replica_set=CREW, rows={key: KeyValue(b"n1", 1, 1, 1, 7, True)}))
+    machine.leases.add(Lease(7, 30_000, "n1", "b1"))
+    machine.mode = StoreMode.REPLICATING
+    proposal = EntryProposal(view=(), number=1, entry=encode_image(entry))
+    machine.handle(ev.MessageDelivered(message=proposal, is_own=True), 0)
+    machine.handle(ev.Tick(), 5 * SECOND)
+    report = WonKeysReport(closed_reason="disk-slow", other_node="n2")
+    assert local_holdings(machine, [key]) == (report, [key] if is_kept else [])
