@@ -23,6 +23,7 @@ from quorate.base.requirements import find_unmet_requirement
 from quorate.host.arbiters import tls
 from quorate.host.process import confinement
 from quorate.model.encoding.untrusted import decode_json
+from quorate.model.fencing.agents import FABRIC_AGENTS
 from quorate.model.files.toml import FILE_BYTES_MAX
 from quorate.model.reports import ExitCode
 from quorate.model.settings import Mistake, SettingsError
@@ -122,6 +123,12 @@ def _config_warnings(configuration: WitnessConfig) -> Iterator[str]:
         nodes_without_device = [node.name for node in cluster.nodes if not node.power]
         if nodes_without_device:
             yield f"cluster {cluster.name}: no fence device for {', '.join(nodes_without_device)}: the witness cannot fence them"
+        for node in cluster.nodes:
+            if node.power and all(device.agent in FABRIC_AGENTS for device in node.power):
+                yield (
+                    f"cluster {cluster.name}: fencing leaves {node.name} running, but the cluster takes it for powered "
+                    "off, so a virtual IP, a claim or a Patroni leader can exist twice; add a power device"
+                )
 
 
 @witness.command()

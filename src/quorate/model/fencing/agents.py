@@ -57,7 +57,7 @@ _LIMITATIONS = {
 }
 _HEURISTICS_PREFIX = "fence_heuristics_"
 # This list is used while the log is applied, so a change needs a new rule version.
-_FABRIC_AGENTS = frozenset(
+FABRIC_AGENTS = frozenset(
     f"fence_{name}" for name in ("aws_vpc_net", "brocade", "cisco_mds", "ifmib", "mpath", "sanbox2", "scsi")
 )
 
@@ -77,14 +77,14 @@ def allows_many_sessions(device: FenceDevice) -> bool:
 
 def is_fabric_device(device: FenceDevice) -> bool:
     """Return whether the device cuts a node off from its storage or network, and leaves it running."""
-    return device.provides_unfencing or device.agent in _FABRIC_AGENTS
+    return device.provides_unfencing or device.agent in FABRIC_AGENTS
 
 
 def may_leave_node_running(device: FenceDevice) -> bool:
     """Return whether this is a fabric device, and not a known power device that has `provides=unfencing`."""
     is_power_agent = (
         device.agent in KNOWN_AGENTS
-        and device.agent not in (*_FABRIC_AGENTS, "fence_quorate_witness")  # A witness can run any agent.
+        and device.agent not in (*FABRIC_AGENTS, "fence_quorate_witness")  # A witness can run any agent.
         and agent_limitation(device.agent) is None
         and device.parameters.keys().isdisjoint(("network-fencing", "network_fencing"))  # of fence_azure_arm
     )

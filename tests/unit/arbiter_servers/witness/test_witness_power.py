@@ -4,8 +4,9 @@ import asyncio
 
 import pytest
 
-from quorate.arbiter_servers.witness.config import FenceDeviceConfig, ServedNode
+from quorate.arbiter_servers.witness.config import FenceDeviceConfig, ServedCluster, ServedNode, WitnessConfig
 from quorate.arbiter_servers.witness.power import run_fence_action
+from quorate.cli.quorate_witness import _config_warnings
 from quorate.host.agents.settings import AgentSettings
 from tests.unit.core.controller.rig import agent_metadata
 
@@ -31,3 +32,11 @@ def test_a_reboot_by_several_devices_restores_only_power(tmp_path, metadata, is_
     assert asyncio.run(run_fence_action(node, "reboot", settings)).is_confirmed
     calls = (tmp_path / "calls").read_text().splitlines()
     assert calls == ["other off", "pdu off", *(["other on"] if is_turned_on else []), "pdu on"]
+
+
+def test_the_check_warns_of_a_node_without_a_power_device():
+    storage, power = FenceDeviceConfig(agent="fence_brocade"), FenceDeviceConfig(agent="fence_apc")
+    devices = {"n1": (storage, power), "n2": (storage,)}
+    nodes = tuple(ServedNode(name=name, token_sha256="", power=devices[name]) for name in devices)
+    (warning,) = _config_warnings(WitnessConfig(clusters=(ServedCluster(name="db", nodes=nodes),)))
+    assert "leaves n2 running" in warning
