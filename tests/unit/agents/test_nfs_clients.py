@@ -52,6 +52,7 @@ class Server:
             self.database.execute('create table "rec-0000000000000003" (id blob primary key, princhash blob)')
         patch.setattr(agent, "SERVER", str(root / "nfsd"))
         patch.setattr(agent, "DATABASE", str(root / "main.sqlite"))
+        patch.setattr(agent, "UNIT_DIRECTORY", str(root / "units"))
         patch.setattr(agent, "run", self._run)
         self.background: list[Callable[[], None]] = []
         patch.setattr(agent, "in_background", self.background.append)
@@ -425,3 +426,20 @@ def test_a_directory_in_place_of_a_record_is_moved_aside(server: Server, name: s
     assert server("start") == server("stop") == 0
     assert (server.files / ".nfs-clients").read_text() == f"{b'desk'.hex()}\n"
     assert [file.read_text() for file in server.files.glob(f"{name}.aside-*/letter")] == ["mine"]
+
+
+def test_a_restart_by_systemd_keeps_the_common_name(server: Server) -> None:
+    """Clients reclaim no locks from a server with another name."""
+    (server.root / "units").mkdir()
+    assert server("start") == 0
+    server.calls = []
+    assert server("monitor") == server("monitor") == server("monitor", server="other") == 0
+    assert server.calls == ["systemctl daemon-reload"]
+    (drop_in,) = (server.root / "units/nfs-server.service.d").iterdir()
+    assert "hostname c1-c2 && exec rpc.nfsd" in drop_in.read_text()
+
+
+def test_an_unwritable_unit_directory_fails_no_monitor(server: Server, capsys: pytest.CaptureFixture[str]) -> None:
+    (server.root / "units").mkdir()
+    (server.root / "units/nfs-server.service.d").touch()
+    assert server("start") == server("monitor") == 0 and "may lose their locks" in capsys.readouterr().err
