@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gc
 import os
+import shutil
 import signal
 from collections.abc import Generator, Iterator
 from pathlib import Path
@@ -13,6 +14,7 @@ import hypothesis
 import pytest
 from hypothesis.internal.conjecture import providers
 
+from quorate.base.own_programs import shipped_agents_directory
 from quorate.host.event_loop import disk_threads
 from quorate.lab import missing_prerequisite
 from quorate.tools.monitor import output_schema
@@ -81,6 +83,19 @@ def examples_ignore_earlier_tests() -> Iterator[None]:
         if hypothesis.settings().derandomize:
             patch.setattr(providers, "_get_local_constants", providers.Constants)
         yield
+
+
+def pytest_sessionstart() -> None:
+    """Copy edited agents into `.venv`, where live clusters find them. Otherwise only `make` would install them."""
+    for kind in ("resource", "fence", "alert"):
+        sources, installed = REPO_ROOT / "agents" / kind, shipped_agents_directory(kind)
+        if not installed.is_relative_to(REPO_ROOT / ".venv"):
+            continue
+        for source in (path for path in sources.rglob("*") if path.is_file() and path.suffix != ".pyc"):
+            copy = installed / source.relative_to(sources)
+            if not copy.exists() or copy.read_bytes() != source.read_bytes():
+                copy.parent.mkdir(parents=True, exist_ok=True)
+                shutil.copy(source, copy)
 
 
 def pytest_configure() -> None:
