@@ -415,3 +415,25 @@ def test_a_lock_that_cannot_be_recorded_is_not_kept(
     (first.directory / "quorate-lock-serve-once.new").mkdir()
     assert first("start")[0] == GENERIC
     assert looked_at(running, tmp_path.name[:40])["outcome"] == "free"
+
+
+def test_a_plain_lease_lasts_as_long_as_the_agent_counts_on(tmp_path: Path):
+    plain = PLAIN.replace("lease_ms = 6000", "lease_ms = 1000")
+    with LockServiceProcess(tmp_path, ("n1", "n2"), plain=plain) as service:
+        service.start()
+        fields = {"url": service.plain_url, "interface": "plain", "client": "n1:n1;n2:n2"}
+        holder = Agent(tmp_path, "n1", service, lease_ms=30_000, interval_ms=20_000, **fields)
+        rival = Agent(tmp_path, "n2", service, **fields)
+        try:
+            assert holder("start") == (SUCCESS, "")
+            assert rival("start", timeout_ms=REFUSED_MS) == (GENERIC, "ocf-exit-reason:lock is hold by other")
+        finally:
+            holder("stop")
+            rival("stop")
+
+
+def test_a_plain_lease_above_the_limit_is_refused(tmp_path: Path, running: LockServiceProcess):
+    agent = Agent(tmp_path, "n1", running, url=running.plain_url, interface="plain", client="n1:n1", lease_ms=3_600_000)
+    code, reason = agent("start")
+    agent("stop")
+    assert code == CONFIGURED and "ttl_max_ms" in reason

@@ -1,8 +1,7 @@
 """Decision logic of the lock service's plain HTTP interface: `/lock`, `/unlock` and `/updatelock`, with the fixed
 replies that small scripts expect.
 
-It does no I/O. It has a separate lock table, in which the owner is a client's address or configured name and all leases
-have the same length.
+It does no I/O. It has a separate lock table, in which the owner is a client's address or configured name.
 
 It differs from the lock service's main interface in these ways:
 - There is no fencing token. So an owner may also update an expired lease, as long as no other client has taken it.
@@ -73,5 +72,5 @@ def handle_plain(
     table: LockTable, name: str, operation: PlainOperation, client: str, lease_ms: int, now: int
 ) -> PlainAnswer:
     """Apply one request of the plain interface to `table`, and return the answer."""
-    answer, lock = _decide_plain(table.lock(name), operation, client, lease_ms, table.context_at(now))
+    answer, lock = _decide_plain(table.lock(name), operation, client, lease_ms, table.context_at(now, lease_ms))
     return answer if table.put(lock) else NO_ROOM

@@ -17,6 +17,7 @@ older version than the lock has recorded is refused.
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
@@ -284,7 +285,10 @@ EXCEPTION_HANDLERS = {HTTPException: _on_http_error}
 DEFAULT_LOCK_NAME = "default"
 
 
-def plain_application(plain_config: PlainConfig, service: LockService, metrics: LockServiceMetrics) -> Starlette:
+def plain_application(
+    plain_config: PlainConfig, ttl_max_ms: int, service: LockService, metrics: LockServiceMetrics
+) -> Starlette:
+    lease_ms_max = max(ttl_max_ms, plain_config.lease_ms)
     rate_limiter = RateLimiter()
 
     def make_endpoint(operation: PlainOperation) -> Callable[[Request], Awaitable[PlainTextResponse]]:
@@ -308,8 +312,12 @@ def plain_application(plain_config: PlainConfig, service: LockService, metrics: 
             if not NAME_PATTERN.fullmatch(name):
                 metrics.refused_requests.labels("plain", "bad-name").inc()
                 return PlainTextResponse("a lock's name has up to 64 letters, digits, and . _ -", 400)
+            lease_text = request.headers.get("lease-ms", "0")
+            if not re.fullmatch("[0-9]{1,9}", lease_text) or int(lease_text) > lease_ms_max:
+                metrics.refused_requests.labels("plain", "bad-ttl").inc()
+                return PlainTextResponse(f"a lease lasts up to {lease_ms_max} ms here; see ttl_max_ms", 400)
             try:
-                reply = await service.decide_plain_request(name, operation, client.name)
+                reply = await service.decide_plain_request(name, operation, client.name, int(lease_text))
             except ServiceUnavailable as error:
                 metrics.refused_requests.labels("plain", "unavailable").inc()
                 return PlainTextResponse(str(error), 503, {"Retry-After": "1"})

@@ -137,7 +137,7 @@ async def _serve(
     servers = {"json": http_server(api.JsonApi(configuration, service, metrics).application(), configuration, context)}
     if configuration.plain is not None:
         servers["plain"] = http_server(
-            api.plain_application(configuration.plain, service, metrics), configuration, None
+            api.plain_application(configuration.plain, configuration.ttl_max_ms, service, metrics), configuration, None
         )
     stop_requested = asyncio.Event()
     loop = asyncio.get_running_loop()

@@ -143,11 +143,16 @@ class LockService:
         """Decide a request, and return when the result is durable. Raises `ServiceUnavailable`."""
         return await self._enqueue(lambda: self.table.handle(request, self._now()))
 
-    async def decide_plain_request(self, name: str, operation: PlainOperation, client: str) -> PlainAnswer:
-        """Decide a request of the plain interface, and return when the result is durable. Raises `ServiceUnavailable`."""
+    async def decide_plain_request(
+        self, name: str, operation: PlainOperation, client: str, lease_ms: int = 0
+    ) -> PlainAnswer:
+        """Decide a request of the plain interface, and return when the result is durable. Raises `ServiceUnavailable`.
+
+        `lease_ms` can only lengthen the configured lease.
+        """
         return await self._enqueue(
             lambda: core_plain_locks.handle_plain(
-                self.plain_table, name, operation, client, self._plain_lease_ms, self._now()
+                self.plain_table, name, operation, client, max(lease_ms, self._plain_lease_ms), self._now()
             )
         )
 

@@ -82,3 +82,10 @@ def test_for_another_name_a_free_lock_is_forgotten_and_a_held_one_is_not():
     assert [says("first", "lock"), says("second", "lock")] == ["ok", "no room for another lock"]
     assert [says("second", "updatelock"), says("second", "unlock")] == ["lock is not held", "ok,unlock"]
     assert [says("first", "unlock"), says("second", "lock")] == ["ok,unlock", "ok"]
+
+
+def test_a_restored_service_waits_for_the_lease_that_is_asked_for() -> None:
+    """A rival may hold such a lease, which the restored table does not show."""
+    table = LockTable(locks=(), last_token=0, now=0, settle_ms=LEASE_MS_DEFAULT)
+    answers = [handle_plain(table, "a", PlainOperation.LOCK, "n1", 30_000, at_ms * MS) for at_ms in (29_999, 30_000)]
+    assert [answer.status for answer in answers] == [403, 200]
