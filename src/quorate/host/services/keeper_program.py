@@ -23,7 +23,6 @@ It runs separately from the rest of quorate, so it uses only the standard librar
 
 from __future__ import annotations
 
-import ctypes
 import errno
 import os
 import select
@@ -37,7 +36,6 @@ if TYPE_CHECKING:
 else:
     import _signal as signal
 
-LIBC = ctypes.CDLL(None)
 PR_SET_DUMPABLE, PR_SET_CHILD_SUBREAPER = 4, 36
 AGENT_VARIABLE = "QUORATE_KEEPER_AGENT"
 ARGUMENT_VARIABLES = ("QUORATE_KEEPER_GROUP", "QUORATE_KEEPER_RECORD", AGENT_VARIABLE, "QUORATE_KEEPER_ACTION")
@@ -51,6 +49,15 @@ MOVE_ROUNDS_MAX = 10  # rounds of searching for processes that were forked while
 SHORTAGE_ERRNOS = (errno.EAGAIN, errno.ENOMEM, errno.EMFILE, errno.ENFILE)
 RETRY_MS = 100
 SIGNALS_IGNORED_BY_PYTHON = (signal.SIGPIPE, signal.SIGXFSZ)
+
+
+def set_process_option(option: int, value: int) -> None:
+    """Call prctl(2), if `ctypes` can be loaded. The manager otherwise finds the service's processes in its cgroup."""
+    try:
+        import ctypes
+    except ImportError:  # An upgrade of Python or of libffi is in progress.
+        return
+    ctypes.CDLL(None).prctl(option, value, 0, 0, 0)
 
 
 def spawn_when_possible(command: list[str], environment: Mapping[bytes, bytes]) -> int:
@@ -310,7 +317,7 @@ def exit_like_agent(exit_code: int) -> None:
     """Exit as the agent did: with its exit code, or by its signal but without a second core dump."""
     if exit_code >= 0:
         os._exit(exit_code)
-    LIBC.prctl(PR_SET_DUMPABLE, 0, 0, 0, 0)
+    set_process_option(PR_SET_DUMPABLE, 0)
     if -exit_code not in (signal.SIGKILL, signal.SIGSTOP):
         signal.signal(-exit_code, signal.SIG_DFL)
     os.kill(os.getpid(), -exit_code)
@@ -320,7 +327,7 @@ def keep(service_cgroup: str, record_path: str, command: list[str]) -> None:
     """Run the agent, write the record, and exit."""
     # The agent also works outside the cgroup.
     is_in_service_cgroup = bool(service_cgroup) and move_to_cgroup(0, service_cgroup)
-    LIBC.prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+    set_process_option(PR_SET_CHILD_SUBREAPER, 1)
     try:
         agent_pid = spawn_when_possible(command, os.environb)
     except OSError as error:

@@ -66,7 +66,7 @@ class KnownProcesses:
                 record.sessions,
                 record.definition_checksum,
             )
-            self.start_periods.inherit(service)
+            self.start_periods.inherit(service, record.start_periods)
             if record.format < RECORD_FORMAT:
                 self.set_main_processes(
                     service, record.main_processes
@@ -131,6 +131,7 @@ class KnownProcesses:
                 sessions=sessions,
                 definition_checksum=self._definition_checksums.get(service, 0),
                 format=RECORD_FORMAT,
+                start_periods=self.start_periods.of(service),
             ),
         )
 

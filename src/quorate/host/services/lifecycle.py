@@ -315,9 +315,8 @@ class ServiceTracker:
     def _watch(self, service: str) -> None:
         self._exits.watch_service(service, self._known_processes.main_processes(service))
         self._known_processes.record_ancestors(service)
-        if (
-            self._kernel_watch.is_watched(service) or self._exits.guard.is_disabled
-        ):  # Or each monitor would search /run.
+        # A service beyond the limit of watches gets here after each monitor, which is too often to search /run.
+        if self._kernel_watch.is_watched(service) or self._exits.guard.is_disabled:
             self._known_processes.record_pid_files(service, self._kernel_watch.is_address_or_mount)
 
     def _describe(self, service: str, definition: ServiceDefinition, live_processes: Survey) -> list[ServiceProcess]:

@@ -36,6 +36,7 @@ class KeeperRecord(msgspec.Struct, frozen=True):
         default=0, name="definition"
     )  # `ServiceDefinition.checksum`; 0 if it is not known
     format: int = 1  # Format 1 has only `main_processes` and `error`. The keeper always writes format 1.
+    start_periods: list[tuple[int, int]] | None = None  # None if the keeper or an older release wrote the record
 
 
 _DECODER = msgspec.json.Decoder(KeeperRecord)

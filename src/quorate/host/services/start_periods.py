@@ -22,9 +22,13 @@ class StartPeriods:
     def __init__(self) -> None:
         self._periods: dict[str, list[tuple[int, int]]] = {}
 
-    def inherit(self, service: str) -> None:
-        """Record a service that an earlier manager has started, at some time before now."""
-        self._periods[service] = [(0, boot_ticks_before_now(0))]
+    def inherit(self, service: str, periods: list[tuple[int, int]] | None) -> None:
+        """Record a service that an earlier manager has started: in these periods, or else at some time before now."""
+        self._periods[service] = [(0, _OPEN_END)] if periods is None else periods
+        self.end(service)
+
+    def of(self, service: str) -> list[tuple[int, int]]:
+        return self._periods.get(service, [])
 
     def begin(self, service: str, agent: str) -> None:
         if agent not in (*AGENTS_WITHOUT_PROCESSES, "Filesystem"):  # A mount has at most a FUSE daemon of its own.

@@ -15,7 +15,7 @@ import pytest
 from quorate.base import atomic_file
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.host.services import lifecycle, survey
+from quorate.host.services import keeper_copy, lifecycle, survey
 from quorate.host.services.clearing import ProcessCleanup
 from quorate.host.services.groups import CgroupsUnavailable, Groups
 from quorate.host.services.processes import Process, program_of
@@ -270,3 +270,13 @@ def test_an_agent_that_searches_command_lines_does_not_find_its_keeper(rig: Agen
 def test_an_address_does_not_wait_for_a_keeper(rig: AgentRig) -> None:
     rig.ocf("echo $PPID", name="IPaddr2")
     assert int(rig.exited(agent("start", name="IPaddr2")).output) == os.getpid()
+
+
+def test_agents_run_while_the_standard_library_is_being_replaced(
+    rig: AgentRig, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    source = keeper_copy._KEEPER_SOURCE.replace(b"import ctypes", b"import missing_module")
+    monkeypatch.setattr(keeper_copy, "_KEEPER_SOURCE", source)
+    rig.ocf("echo $1; exit 6")
+    exited = rig.exited(agent("start"))
+    assert (exited.rc, exited.output.strip()) == (6, "start")

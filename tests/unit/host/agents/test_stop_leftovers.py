@@ -261,3 +261,15 @@ def test_pid_files_are_not_read_from_other_file_systems_or_pipes(tmp_path: Path)
         (tmp_path / name).write_text(text)
     os.mkfifo(tmp_path / "e.pid")
     assert survey.pids_in_pid_files(lambda path: path.endswith("/mounted")) - {0} == {11}
+
+
+def test_the_next_manager_also_spares_an_administrators_tmux_session(rig: AgentRig) -> None:
+    shutil.copy("/bin/sh", rig.root / "tmux")
+    server = "setsid sleep 600 & echo $! >job; read line <requests; sleep 0.05; setsid sleep 600 & echo $! >work; wait"
+    start(
+        rig,
+        f"start) mkfifo requests; run server ./tmux -c '{server}'; rm server.pid; sleeps job;;"
+        "notify) echo >requests; sleeps work; sleep 0.05;;",
+    )
+    assert [rig.exited(agent(operation)).rc for operation in ("notify", "stop")] == [0, 0]
+    assert is_gone(pid(rig, "job")) and not is_gone(pid(rig, "work"))
