@@ -5,9 +5,10 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from quorate.campaigns.watching import disturbances
 from quorate.campaigns.watching.campaign import run_seed
 from quorate.campaigns.watching.mutants import BUGS
-from quorate.campaigns.watching.plan import SCENARIOS, draw_plan
+from quorate.campaigns.watching.plan import SCENARIOS, SERVER, draw_plan
 from quorate.campaigns.watching.run import Damage, ServiceRun
 from quorate.model.ids import SECOND
 from tests.simulation.regressions import without_shipped_settings
@@ -57,3 +58,29 @@ def test_only_a_monitor_that_uses_events_finds_a_copy_started_by_hand(on_fail, h
     run = ServiceRun(1, replace(plan, migration_threshold=1, event_delays=(SECOND // 20,)), has_events=has_events)
     run.run()
     assert (run.damage is not Damage.TWICE) == is_found
+
+
+def fail_restart_on_n1(scenario):
+    """Return a cluster in which the server crashed 80 s ago, and could not start for 5 s."""
+    plan = replace(draw_plan(1, (scenario,)), on_fail="", migration_threshold=0, node_count=2, interval_s=30)
+    plan = replace(plan, gap_ns=5 * SECOND, knows_exits=True, event_delays=(SECOND // 20,))
+    run = ServiceRun(1, plan, has_events=True)
+    assert run._prepare() == "n1"
+    disturbances.crash_and_fail_start(run.cluster, "n1")
+    run.world.run_until(run.world.now + 30 * SECOND)
+    assert run.cluster.owners(SERVER) == ["n2"]
+    run.world.run_until(run.world.now + 50 * SECOND)
+    return run.cluster
+
+
+def test_a_replica_whose_restart_came_too_early_returns_while_the_primary_runs():
+    """Otherwise it would return only at the loss of the primary, and be promoted with old data."""
+    assert fail_restart_on_n1("primary-restart").owners(SERVER) == ["n1", "n2"]
+
+
+def test_the_ban_of_an_early_restart_yields_when_the_other_node_is_lost():
+    cluster = fail_restart_on_n1("crash")
+    assert cluster.owners(SERVER) == ["n2"]
+    cluster.nodes["n2"].power_off()
+    cluster.world.run_until(cluster.world.now + 60 * SECOND)
+    assert cluster.owners(SERVER) == ["n1"]

@@ -8,7 +8,7 @@ polling would. So from an event until the next regular monitor, the node:
   restarted in place;
 - probes the service before the recovery stops it, because it may have come back since it failed;
 - retries a stop or a start of the recovery if it fails;
-- limits the ban that a failed start causes to this node, and lifts it once if no other node runs the service;
+- limits the ban that a failed start causes to this node, and lifts it once, unless the service has moved;
 - probes the service for a while after it was stopped here, because the person or script that stopped it may yet start
   it again.
 
@@ -64,7 +64,7 @@ BAN_TIMER = "executor-ban:"
 # The exit codes of a soft failure. Any other code may ban the resource from one node or from all.
 _SOFT_CODES = frozenset({OCF_ERROR, OCF_NOT_RUNNING})
 # With these codes, an agent gives up before it touches its service.
-_PRECONDITION_CODES = frozenset({OCF_PERMISSION, OCF_NOT_INSTALLED, OCF_NOT_CONFIGURED})
+PRECONDITION_CODES = frozenset({OCF_PERMISSION, OCF_NOT_INSTALLED, OCF_NOT_CONFIGURED})
 
 
 class ServiceGap(msgspec.Struct, kw_only=True):
@@ -266,16 +266,22 @@ class ServiceGapTracker:
         """Return whether to run a failed action again before reporting it to the cluster.
 
         A start is not retried after a crash, because failing over at once is better then. A stop is retried for longer
-        than a start, because a failed stop gets the node fenced. But it is final if it has failed on a living service:
-        the agent may have removed the PID file, and its next stop would then report a false success.
+        than a start, because a failed stop gets the node fenced. But the agent may have removed the PID file, and its
+        next stop would then report a false success. So it must not have begun, or the service must have been down. In
+        that case the executor repeats the stop only when a probe finds that the service has come back.
         """
         gap = self._gaps.get(request.resource)
         if gap is None or outcome[1] == OP_STATUS_TIMEOUT or now >= gap.monitor_due_at + RECOVERY_NS:
             return False
         is_short = now < gap.began_at + INTENTIONAL_GAP_NS
         if request.operation == "stop":
-            return (gap.was_found_stopped or outcome[0] in _PRECONDITION_CODES) and (is_short or gap.cause != "crash")
+            return (gap.was_found_stopped or outcome[0] in PRECONDITION_CODES) and (is_short or gap.cause != "crash")
         return request.operation == "start" and is_short and gap.cause != "crash"
+
+    def record_comeback(self, resource: str) -> None:
+        """Record that a service runs again after its stop has failed, which makes a further failure final."""
+        if (gap := self._gaps.get(resource)) is not None:
+            gap.was_found_stopped = False
 
     def record_action_result(
         self, request: ActionRequest, outcome: results.ActionOutcome, has_failed: bool, now: int

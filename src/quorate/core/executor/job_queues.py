@@ -167,7 +167,7 @@ class JobQueues:
                     agent_class=request.agent_class,
                     provider=request.provider,
                     agent=request.agent,
-                    operation=request.operation,
+                    operation=request.operation if job.failed_stop is None else "monitor",
                     interval_ms=request.interval_ms,
                     timeout_ms=request.timeout_ms,
                     parameters=request.parameters,

@@ -20,6 +20,8 @@ from __future__ import annotations
 from collections import OrderedDict, deque
 from collections.abc import Callable, Collection, Mapping, Sequence
 
+import msgspec
+
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.parts import ClusterEventContext, EventContext, ManagerPart
@@ -447,7 +449,9 @@ class Executor(ManagerPart):
         if event.started_at:
             self._result_log.wall_clock_sample = (event.started_at + event.execution_ms // 1000, now)
         agent_reports.report_leftovers(job, event, self._effects)
-        if not job.is_abandoned:
+        if not job.is_abandoned and job.failed_stop is not None:
+            self._on_failed_stop_probed(resource_queue, job, job.failed_stop, event, now)
+        elif not job.is_abandoned:
             outcome = results.exit_outcome(event, job.request)
             agent_reports.report_stderr(job, event, outcome, self._effects)
             if job.request.agent_class == "stonith" and job.request.operation == "start" and outcome[:2] == (0, 0):
@@ -458,6 +462,18 @@ class Executor(ManagerPart):
             self._job_queues.block(resource_queue, job)
         self._job_queues.advance(resource_queue, now)
         self._job_queues.advance_waiting(now)
+
+    def _on_failed_stop_probed(
+        self, resource_queue: ResourceQueue, job: AgentJob, stop: ev.AgentExited, probe: ev.AgentExited, now: int
+    ) -> None:
+        """Repeat a failed stop if its service has come back. Otherwise its failure stands."""
+        job.failed_stop = None
+        if probe.rc in results.ACTIVE_CODES and not (probe.timed_out or probe.killed):
+            self._gaps.record_comeback(job.request.resource)
+            resource_queue.jobs.appendleft(job)
+        else:
+            stop = msgspec.structs.replace(stop, is_still_alive=probe.is_still_alive)
+            self._on_job_finished(resource_queue, job, results.exit_outcome(stop, job.request), now, stop)
 
     def _fail_start_late(self, start: AgentJob, verdict: ev.AgentExited, now: int) -> None:
         outcome = results.exit_outcome(verdict, start.request)
@@ -510,6 +526,8 @@ class Executor(ManagerPart):
             )
             # A start that has left processes would add a second copy, unless a stop comes first.
             if may_retry and not event.is_recovering and self._gaps.should_retry(job.request, outcome, now):
+                if job.request.operation == "stop" and outcome[0] not in gaps.PRECONDITION_CODES:
+                    job.failed_stop = event
                 self._retry(resource_queue, job, outcome, now)
                 return
             outcome = self._gaps.record_action_result(job.request, outcome, is_failure, now)

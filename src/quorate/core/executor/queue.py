@@ -12,6 +12,7 @@ from collections import deque
 import msgspec
 
 from quorate.core import effects as fx
+from quorate.core import events as ev
 from quorate.core.slowness import diagnose_wait, is_merely_slow
 from quorate.model.agents.waits import WaitSample
 from quorate.model.entries import ActionRequest
@@ -79,6 +80,8 @@ class AgentJob(msgspec.Struct, kw_only=True):
         default=False, name="survives"
     )  # the agent could not be killed and may still do its work
     failed_tries: int = msgspec.field(default=0, name="tries")  # failed runs that were retried (see `gaps`)
+    # The result of a stop that waits for its service to come back. Until then, the job runs probes.
+    failed_stop: ev.AgentExited | None = None
     diagnosis: SlowDiagnosis | None = msgspec.field(
         default=None, name="slow"
     )  # set once its processes have been sampled to find out why it is slow

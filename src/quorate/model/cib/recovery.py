@@ -16,6 +16,7 @@ from .clearing import find_failcounts
 from .document import Cib
 from .holdings import may_be_running
 from .meta import find_meta, find_possible_meta
+from .resolved import resolved
 from .status import INFINITY, find_history
 
 MONITOR_ON_EVENT_META = "monitor-on-event"
@@ -78,7 +79,13 @@ def read_recovery(monitor: ActionRequest) -> RecoveryKind:
 
 
 def may_run_elsewhere(cib: Cib, node: str, resource: str) -> bool:
-    """Return whether the resource may be running on any other node than this one."""
+    """Return whether the resource may be running on another node instead of this one.
+
+    The other instances of a clone do not count, because they do not replace this node's.
+    """
+    definition = resolved(cib).find(resource)
+    if definition is not None and any(parent.tag in ("clone", "master") for parent in definition.xml.iterancestors()):
+        return False
     names = (state.get("uname", "") for state in cib.status.iterchildren("node_state"))
     histories = (find_history(cib, name, resource) for name in names if name != node)
     return any(history is not None and may_be_running(history) for history in histories)

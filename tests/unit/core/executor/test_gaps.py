@@ -217,6 +217,32 @@ def test_a_failed_stop_is_retried_but_not_forever(event, fails_at):
     assert node.results("stop") == [(fails_at, 1)]
 
 
+@pytest.mark.parametrize("probe_rc", [1, 7])
+def test_a_failed_stop_stands_if_the_agent_does_not_find_its_service_again(probe_rc):
+    """A second stop would succeed only because the first has removed the PID file."""
+    node = recovering(CRASHED, stop=1)
+    node.codes = {"stop": 0, "monitor": probe_rc}
+    node.wait(100)
+    assert node.results("stop") == [(20, 1)] and node.executor.active_resources()
+
+
+@pytest.mark.parametrize("rc", [0, 1])
+def test_a_failed_stop_is_repeated_once_when_the_service_is_back(rc):
+    node = recovering(stop=1)
+    node.wait(4.5)
+    node.codes = {"stop": rc}
+    node.wait(1)
+    assert node.results("stop") == [(5, rc)]
+    assert [at for at, operation in node.runs if operation == "stop"] == [0, 5]
+
+
+def test_an_unkillable_probe_does_not_hide_a_failed_stop():
+    node = recovering(stop=1)
+    node.flags = {"timed_out": True, "is_still_alive": True}
+    node.wait(5)
+    assert node.results("stop") == [(1, 1)]
+
+
 def test_a_stop_that_has_timed_out_is_not_retried():
     node = Node()
     node.lose_service(UNKNOWN)
