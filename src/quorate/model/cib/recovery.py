@@ -81,10 +81,10 @@ def read_recovery(monitor: ActionRequest) -> RecoveryKind:
 def may_run_elsewhere(cib: Cib, node: str, resource: str) -> bool:
     """Return whether the resource may be running on another node instead of this one.
 
-    The other instances of a clone do not count, because they do not replace this node's.
+    The other instances of a promotable clone do not count, because this node's must keep up with their data.
     """
     definition = resolved(cib).find(resource)
-    if definition is not None and any(parent.tag in ("clone", "master") for parent in definition.xml.iterancestors()):
+    if definition is not None and any(ancestor.is_promotable for ancestor in definition.lineage):
         return False
     names = (state.get("uname", "") for state in cib.status.iterchildren("node_state"))
     histories = (find_history(cib, name, resource) for name in names if name != node)
