@@ -117,7 +117,8 @@ class ServiceGapTracker:
         """Record an event. Further events do not prolong a gap, and the first known cause is kept."""
         resource = monitor.request.resource
         gap = self._gaps.get(resource)
-        if gap is None or gap.monitor is None or (now >= gap.monitor_due_at and not gap.is_held):
+        is_still_down = monitor.early_check is not None and monitor.early_check.ignored_failures > 0
+        if gap is None or gap.monitor is None or (now >= gap.monitor_due_at and not (gap.is_held or is_still_down)):
             intended_until = now + (
                 INTENTIONAL_RESTART_NS
                 if event.subject_kind == "service" and not event.has_crashed

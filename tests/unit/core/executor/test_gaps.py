@@ -134,6 +134,16 @@ def test_a_supervisor_with_a_new_child_has_until_the_regular_monitor():
     assert node.results("monitor") == [(50, 7)]
 
 
+def test_an_event_right_after_the_regular_monitor_does_not_extend_a_supervisors_time():
+    node = Node("move")
+    node.flags = {"is_recovering": True}
+    node.wait(49)
+    for _ in range(2):
+        node.lose_service(ev.ServiceStopHint(subject_kind="service", name="r", has_crashed=True, is_supervised=True))
+        node.wait(2)
+    assert node.results("monitor") == [(52, 7)]
+
+
 def test_on_a_remote_node_a_move_waits_for_the_regular_monitor():
     node = Node("move", is_remote=True)
     node.lose_service(UNKNOWN)
