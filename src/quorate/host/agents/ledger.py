@@ -87,12 +87,6 @@ class ActionLedger:
             with contextlib.suppress(OSError):
                 path.unlink()
 
-    def read_command_lines(self) -> Iterator[str]:
-        """Yield the agent's path and the operation of each action in flight."""
-        for path in self.directory.glob("*"):
-            with contextlib.suppress(OSError):  # The action has just ended.
-                yield path.read_text(errors="replace").partition("\n")[0].rpartition("\t")[2]
-
     def kill_orphans(self) -> list[OrphanedAction]:
         """Kill every action of a previous manager that is still running, and wait up to `EXIT_GRACE_S` for them to
         exit.
