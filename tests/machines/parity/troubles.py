@@ -133,6 +133,15 @@ def _drop_frames(network: str, cluster: Cluster, node: str, ends: Iterable[str] 
 
 
 @contextmanager
+def _break_path(cluster: Cluster, node: str) -> Iterator[None]:
+    """Drop all frames between the node and the next one. The first node follows the last."""
+    nodes = cluster.scenario.setup.nodes
+    ends = [nodes[(nodes.index(node) + 1) % len(nodes)]]
+    with _drop_frames("net0", cluster, node, ends), _drop_frames("net1", cluster, node, ends):
+        yield
+
+
+@contextmanager
 def _pause(cluster: Cluster, node: str) -> Iterator[None]:
     """Stop the whole node and its watchdog, and its clocks too if the set-up says so."""
     if cluster.scenario.setup.guest_clock:
@@ -342,6 +351,7 @@ TROUBLES = {
         for kind in (Kind.CABLES_PULLED, Kind.NIC_LOSS, Kind.ISOLATION, Kind.HEARTBEAT_CUT)
     },
     "one-way-cut": TroubleKind(partial(_inject, Kind.ONE_WAY_CUT, "out")),
+    "broken-path": TroubleKind(_break_path, lambda setup: len(setup.nodes) > 2 and _is_beside_pacemaker(setup)),
     "cut-until-query": TroubleKind(_cut_until_query, lambda setup: setup.logins > 0),
     "dead-network": TroubleKind(partial(_drop_frames, "net0")),
     "dead-link": TroubleKind(partial(_drop_frames, "net1")),
