@@ -23,6 +23,7 @@ from quorate.core.addresses.probing import Purpose
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.manager.engine_restarts import EngineRestarts
 from quorate.core.membership.neighbourhood import Neighbourhood
+from quorate.core.messaging import forwarding
 from quorate.core.messaging.rounds import ViewChangeProtocol
 from quorate.core.replication import notices
 from quorate.core.scheduler.revisions import futility
@@ -37,6 +38,11 @@ Mutant = AbstractContextManager[object]
 def without_shipped_settings(test: Callable[..., None]) -> Callable[..., None]:
     """Decorate a test whose seeds expose their mutants with the short token timeouts."""
     return mock.patch.object(shipped, "SHIPPED_REMAINDERS", ())(test)
+
+
+def without_forwarding(test: Callable[..., None]) -> Callable[..., None]:
+    """Decorate a test in which a broken path must separate its ends, as it does beside an older release."""
+    return mock.patch.object(forwarding.Forwarder, "list_unreachable_peers", lambda *_: None)(test)
 
 
 def assert_catches(mutant: Mutant, scenario: Callable[[], str | None], failure: str) -> None:

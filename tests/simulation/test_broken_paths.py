@@ -4,6 +4,9 @@ from pathlib import Path
 
 import pytest
 
+from quorate.campaigns.group.paths import run_broken_path
+from quorate.model.engine import group
+from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.engines.heartbeat import HeartbeatEngines
@@ -11,6 +14,7 @@ from quorate.simulation.world import World
 from tests.build import cib_xml, device
 from tests.simulation.fence_races import LONG_TOKEN_MS
 from tests.simulation.patient_cluster import SERVICE, PatientCluster
+from tests.simulation.watchdog_cluster import WatchdogCluster
 from tests.unit.tools.served_cluster import format_settings
 
 
@@ -74,17 +78,93 @@ def test_a_path_that_keeps_breaking_for_less_than_the_token_costs_nothing():
     assert site.harm == []
 
 
-@pytest.mark.parametrize(("size", "paths"), [(3, [(1, 3), (3, 1)]), (3, [(3, 1)]), (4, [(1, 3)])], ids=str)
-def test_a_broken_path_costs_one_of_its_ends_once_even_the_active_one(size, paths):
+@pytest.mark.parametrize(
+    ("size", "paths"), [(3, [(1, 3), (3, 1)]), (3, [(3, 1)]), (3, [(2, 3)]), (4, [(1, 3), (2, 4)])], ids=str
+)
+def test_a_broken_path_and_its_repair_cost_nothing(size, paths):
     site = TwoLinkCluster(size, active="n3")
     for path in paths:
         site.cut_one_way(*path)
-    site.wait(25)
-    assert site.nodes["n3"].manager.situation.online == ("n3",), "it has booted, and waits outside"
-    assert (site.fenced, site.cluster.owners("web")) == (["n3"], ["n1"])
+    site.wait(15)
     site.network.heal()
-    site.wait(5)
+    site.wait(8)
+    assert (site.harm, site.cluster.owners("web")) == ([], ["n3"])
+    assert not any(node.engine.forwarder.neighbours for node in site.nodes.values())
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_messages_and_restarts_pass_a_broken_path(seed):
+    assert run_broken_path(seed).violation is None
+
+
+def test_the_wait_for_a_watchdog_counts_from_the_last_forwarded_heartbeat():
+    site = WatchdogCluster(token_ms=LONG_TOKEN_MS)
+    site.cluster.network.cut(site.nodes["n1"].id, site.nodes["n2"].id)
+    site.wait(30)
+    assert (site.reset, site.stopped) == ([], [])
+    events, on_event, cut_at = [], site.nodes["n2"].on_engine_event, site.nodes["n2"].now
+    site.nodes["n2"].on_engine_event = lambda event: (events.append(event), on_event(event))
+    site.set_result("n1", "stop", seconds=100)
+    site.cut("n1")
+    site.wait(30)
+    ((_, heard_at, _),) = next(event.last_contacts for event in events if isinstance(event, group.ViewChanged))
+    assert heard_at > cut_at - SECOND // 2
+    assert site.reset == ["n1"] and site.owners("db") in (["n2"], ["n3"])
+
+
+def break_path(size=3):
+    """Return a cluster whose active node n3 has had no link to n1 for longer than the token."""
+    site = TwoLinkCluster(size, active="n3")
+    site.cut(1, (3,))
+    site.wait(8)
+    return site
+
+
+def test_a_dead_end_of_a_broken_path_is_fenced_and_joins_again():
+    site = break_path()
+    site.nodes["n3"].power_off()
+    site.wait(10)
+    assert site.fenced == ["n3"] and site.cluster.owners("web")
+    if not site.nodes["n3"].machine.is_on:
+        site.nodes["n3"].boot()
+    site.wait(15)
     assert (site.fenced, site.cluster.owners("web")) == (["n3"], ["n3"])
+
+
+def test_another_neighbour_forwards_when_the_first_dies():
+    site = break_path(4)
+    site.nodes["n2"].power_off()
+    site.wait(15)
+    assert (site.fenced, site.cluster.owners("web")) == (["n2"], ["n3"])
+
+
+def test_without_their_only_neighbour_both_ends_lose_quorum_until_it_returns():
+    site = break_path()
+    site.cut(2, (1, 3))
+    site.wait(15)
+    assert (site.fenced, site.cluster.owners("web")) == ([], [])
+    site.network.heal()
+    site.cut(1, (3,))
+    site.wait(15)
+    assert (site.fenced, site.cluster.owners("web")) == ([], ["n3"])
+
+
+@pytest.mark.parametrize("name", ["n1", "n2", "n3"])
+def test_an_engine_may_restart_while_a_path_is_broken(name):
+    site = break_path()
+    site.nodes[name].kill_engine()
+    site.wait(15)
+    assert (site.harm, site.cluster.owners("web")) == ([], ["n3"])
+
+
+@pytest.mark.parametrize("name", ["n1", "n2", "n3"])
+def test_with_a_node_that_knows_no_envelopes_a_broken_path_costs_one_end_once(name):
+    site = TwoLinkCluster(3, active="n3")
+    site.nodes[name].engine.forwarder._is_enabled = False
+    site.wait(1)
+    site.cut(1, (3,))
+    site.wait(20)
+    assert site.fenced == ["n3"] and site.cluster.owners("web")
 
 
 def test_a_link_that_is_up_but_loses_most_packets_holds_up_no_failover():

@@ -7,7 +7,7 @@ import pytest
 from quorate.core.manager.silences import SilenceTracker
 from quorate.core.messaging.rounds import ViewChangeProtocol
 from quorate.model.ids import SECOND
-from tests.simulation.regressions import assert_catches
+from tests.simulation.regressions import assert_catches, without_forwarding
 from tests.simulation.watchdog_cluster import WatchdogCluster
 
 TOKEN_MS = 6_500
@@ -32,6 +32,7 @@ def test_a_view_change_that_waits_for_one_node_after_another_resets_nobody():
     assert_catches(mock.patch.object(ViewChangeProtocol, "renews_while_frozen", False), scenario, "outage")
 
 
+@without_forwarding
 def test_a_view_change_does_not_renew_the_node_that_it_drops():
     def scenario():
         cluster = WatchdogCluster(5, token_ms=TOKEN_MS)

@@ -8,7 +8,7 @@ from quorate.core.manager.silences import SilenceTracker
 from quorate.core.replication.replica import Replica
 from quorate.model.entries import PATIENCE
 from quorate.model.ids import SECOND
-from tests.simulation.regressions import assert_catches
+from tests.simulation.regressions import assert_catches, without_forwarding
 from tests.simulation.watchdog_cluster import LOCK, WatchdogCluster
 
 TOKEN_MS = 6_500
@@ -79,6 +79,7 @@ def test_a_script_that_asks_for_ten_seconds_works_and_the_status_names_the_token
     assert "lower token_ms" in cluster.crm("status")
 
 
+@without_forwarding
 def test_the_wait_counts_from_the_member_that_heard_the_node_last():
     def cut_one_after_the_other():
         cluster = make_cluster(options={"failover-time": "25s"})

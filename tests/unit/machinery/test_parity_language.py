@@ -77,7 +77,7 @@ def test_a_command_can_be_for_one_stack():
 
 
 def test_seeds_combine_each_setup_with_each_trouble_that_fits_it():
-    scenarios = parse_scenarios("".join(map(draw_scenario, range(1500))), "drawn")
+    scenarios = parse_scenarios("".join(map(draw_scenario, range(3000))), "drawn")
     drawn_pairs = {
         (scenario.setup.kind, step.name)
         for scenario in scenarios
@@ -85,7 +85,7 @@ def test_seeds_combine_each_setup_with_each_trouble_that_fits_it():
         if isinstance(step, Trouble)
     }
     assert drawn_pairs == {
-        (kind, name) for kind in get_args(Protection) for name in TROUBLES if TROUBLES[name].fits(Setup(kind))
+        (kind, name) for kind in get_args(Protection) for name in TROUBLES if TROUBLES[name].fits(Setup(kind, 3))
     }
     assert sum(scenario.setup.corosync for scenario in scenarios) == len(scenarios) / 4
     assert any(scenario.workload.kind == "unit" for scenario in scenarios)

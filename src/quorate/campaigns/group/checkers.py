@@ -326,16 +326,27 @@ class GroupChecker:
             run.position += 1
 
     def _check_reachability(self, node: int, view: group.View) -> None:
-        """Check that all nodes of a view could recently reach each other in both directions."""
+        """Check that all nodes of a view could recently reach each other in both directions, with one hop at most."""
         cutoff = self._world.now - 2 * self._token_timeout_ns
         for sender in view.nodes:
             for receiver in view.nodes:
                 since = self._network.unreachable_since(sender, receiver) if sender != receiver else None
-                if since is not None and since < cutoff:
+                if since is not None and since < cutoff and not self._had_neighbour(sender, receiver, cutoff):
                     self._fail(
                         node,
                         f"view {view.id} has {sender} and {receiver}, but {sender} has not reached {receiver} since {since / SECOND:.3f}",
                     )
+
+    def _had_neighbour(self, sender: int, receiver: int, cutoff: int) -> bool:
+        """Return whether a third node could forward between the two after `cutoff`. A short token allows none."""
+        return self._token_timeout_ns >= 2 * SECOND and any(
+            all(
+                (since := self._network.unreachable_since(*path)) is None or since >= cutoff
+                for path in ((sender, node), (node, receiver))
+            )
+            for node in self._all_nodes
+            if node not in (sender, receiver)
+        )
 
     def _check_no_node_excluded(self, node: int, view: group.View) -> None:
         """Check that a majority view includes every node that has been running steadily.

@@ -24,6 +24,7 @@ from quorate.core.membership.configuration import (
     LinkKind,
     NodeConfiguration,
 )
+from quorate.core.messaging import forwarding
 from quorate.core.messaging.engine import HeartbeatEngine
 from quorate.core.messaging.interface import (
     CancelTimer,
@@ -247,6 +248,10 @@ class EngineNode:
         oldest, newest = self.configuration.protocol_versions
         if not oldest <= version <= newest:
             raise Violation(f"node {self.id} speaks {oldest} to {newest} and writes version {version}")
+        body = _scramble(wire.encode(packet), version) + FAKE_AEAD_TAG
+        if link == forwarding.LINK.name:
+            self._send_through_neighbours(peers, self._header(forwarding.LINK.number, version).pack() + body)
+            return
         if link not in self._links:
             return  # the link has been closed in the meantime
         link_config = self._links[link]
@@ -254,7 +259,6 @@ class EngineNode:
         for peer in link_config.recipients(peers, packet):
             for network_name in self._routes.get((link_config.number, int(peer)), ()):
                 receivers_by_network.setdefault(network_name, []).append(int(peer))
-        body = _scramble(wire.encode(packet), version) + FAKE_AEAD_TAG
         for network_name, receivers in receivers_by_network.items():
             datagram = self._header(link_config.number, version).pack() + body
             if len(datagram) > wire.PACKET_BYTES_MAX:
@@ -275,6 +279,12 @@ class EngineNode:
                     self.network.send_with_separate_rng(network_name, self.id, node, datagram)
                 else:
                     self.network.send(network_name, self.id, node, datagram, frames, frame_bytes)
+
+    def _send_through_neighbours(self, peers: tuple[NodeId, ...], datagram: bytes) -> None:
+        assert self.engine is not None
+        for peer in peers:
+            for effect in self.engine.forwarder.wrap(peer, datagram):
+                self._execute(effect)
 
     def _header(self, link_number: int, version: int) -> wire.Header:
         self._sequences[link_number] = self._sequences.get(link_number, 0) + 1
@@ -303,7 +313,15 @@ class EngineNode:
             peer = source if is_known else None
             self.handle(PacketRefused(code="garbage" if is_known else "unknown-node", peer=peer, link=network_name))
             return
-        link = self._link_names[header.link]
+        self._check_and_deliver(self._link_names[header.link], header, datagram)
+
+    def _open_envelope(self, envelope: wire.Envelope) -> None:
+        header = wire.unpack_header(envelope.datagram)
+        if self.engine is not None and header.source in self.engine.detector.peers:
+            self._check_and_deliver(forwarding.LINK.name, header, envelope.datagram)
+
+    def _check_and_deliver(self, link: str, header: wire.Header, datagram: bytes) -> None:
+        source = NodeId(header.source)
         if self._replay_guard.is_replay(source, header.link, header.incarnation, header.sequence):
             self.handle(PacketRefused(code="replay", peer=source, link=link))
             return
@@ -326,7 +344,9 @@ class EngineNode:
             self._send(link, (source,), answer, header.version)
         if outcome.code is not None:
             self.handle(PacketRefused(code=outcome.code, peer=source, link=link))
-        if outcome.should_deliver:
+        if outcome.should_deliver and isinstance(packet, wire.Envelope) and packet.receiver == self.id:
+            self._open_envelope(packet)
+        elif outcome.should_deliver:
             self._check_not_from_earlier_start(header)
             self.handle(
                 PacketReceived(

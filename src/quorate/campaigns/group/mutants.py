@@ -40,6 +40,7 @@ from .calm import run_calm
 from .changes import run_settings_changes
 from .crossed import run_crossed_links
 from .mtu import run_mtu
+from .paths import run_broken_path
 from .run import GroupSeedResult, run_group_seed
 from .token import run_adaptive_token_seed
 
@@ -57,6 +58,7 @@ class GroupMutant(msgspec.Struct, frozen=True):
     needs_settings_change: bool = False  # the bug only shows when the settings change
     needs_adaptive_token: bool = False  # the bug only shows when the token timeout adapts
     needs_small_mtu: bool = False  # the bug only shows when a path has a small MTU
+    needs_broken_path: bool = False  # the bug only shows when two nodes have no link to each other
     needs_calm: bool = False  # the bug only shows when the nodes send fewer heartbeats
     needs_crossed_links: bool = False  # the bug only shows when each link works in one direction only
 
@@ -68,6 +70,8 @@ class GroupMutant(msgspec.Struct, frozen=True):
             return run_mtu(seed)
         if self.needs_crossed_links:
             return run_crossed_links(seed)
+        if self.needs_broken_path:
+            return run_broken_path(seed)
         if self.needs_calm:
             return run_calm(seed)
         if self.needs_adaptive_token:
@@ -465,6 +469,14 @@ MUTANTS: tuple[GroupMutant, ...] = (
         "_unheard_members",
         _no_unreachable_members,
         ((neighbourhood, "choose_clique_members", _members_heard_one_way),),
+    ),
+    GroupMutant(
+        "not-forwarded",
+        "a neighbour offers to forward packets, and drops them",
+        Outbox,
+        "send_addressed",
+        lambda self, effects: None,
+        needs_broken_path=True,
     ),
     GroupMutant(
         "admit-replayed",

@@ -64,6 +64,8 @@ class EngineLinkReports(ManagerPart):
     def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         name_of, report = moment.name_of, self._outputs.report
         match event:
+            case group.LinkChanged(link=group.FORWARDED_LINK):
+                pass  # Its end is no fault. The diagnosis "forwarded" reports its use.
             case group.LinkChanged(peer=peer, link=link, up=is_up, cause=cause):
                 self.links[(peer, link)] = event
                 self.link_change_count += 1

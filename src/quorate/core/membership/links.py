@@ -26,7 +26,7 @@ from __future__ import annotations
 import msgspec
 
 from quorate.core.membership.configuration import EngineConfiguration, LinkConfiguration
-from quorate.model.engine import wire
+from quorate.model.engine import group, wire
 from quorate.model.ids import MILLISECOND, NodeId
 
 from .path_mtu import PathMtu
@@ -146,6 +146,7 @@ class FailureDetector:
     @staticmethod
     def _replace_links(peer: Peer, links: list[tuple[LinkConfiguration, str]]) -> list[LinkChange]:
         changes: list[LinkChange] = []
+        forwarded_link = peer.links.pop(group.FORWARDED_LINK, None) if links else None
         previous_links = {peer_link.link.number: peer_link for peer_link in peer.links.values()}
         peer.links = {}
         for link, address in links:
@@ -157,12 +158,19 @@ class FailureDetector:
                 changes.append(LinkChange(peer.node, link.name, True, CAUSE_RENAMED))
             peer_link.link, peer_link.address = link, address
             peer.links[link.name] = peer_link
+        if forwarded_link is not None:
+            peer.links[group.FORWARDED_LINK] = forwarded_link
         changes += [
             LinkChange(peer.node, peer_link.link.name, False, CAUSE_REMOVED)
             for peer_link in previous_links.values()
             if peer_link.up
         ]
         return changes
+
+    def remove_link(self, node: NodeId, link_name: str, cause: str) -> list[LinkChange]:
+        link = self.peers[node].links.pop(link_name)
+        self._update_heard_peers(self.peers[node])
+        return [LinkChange(node, link_name, False, cause)] if link.up else []
 
     def on_packet(self, node: NodeId, link_name: str, run: int, is_beat: bool, now: int) -> list[LinkChange] | None:
         """Record an authenticated packet, and return the resulting link changes.

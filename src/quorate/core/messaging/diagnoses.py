@@ -60,6 +60,10 @@ class NetworkDiagnoses:
         limit = 2 * self._detector.slowest_pace_ns
         for node, peer in self._detector.peers.items():
             for name, link in peer.links.items():
+                if name == group.FORWARDED_LINK:
+                    if link.up and sum(other.up for other in peer.links.values()) == 1:
+                        self.report_throttled("forwarded", node, None, {}, now)
+                    continue
                 if link.up and link.large_beats_lost >= LARGE_BEATS_LOST_LIMIT:
                     self.report_throttled("large-lost", node, name, {"bytes": str(link.link.mtu_bytes)}, now)
                 if link.up and link.mtu.is_confirmed:

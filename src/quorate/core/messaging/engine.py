@@ -38,7 +38,7 @@ from quorate.core.membership.configuration import (
 from quorate.core.membership.links import CAUSE_UNRESPONSIVE, FailureDetector, LinkChange, Peer, PeerLink
 from quorate.core.membership.neighbourhood import Neighbourhood
 from quorate.core.membership.pacing import HeartbeatPacing
-from quorate.core.messaging import mtu_probes
+from quorate.core.messaging import forwarding, mtu_probes
 from quorate.core.messaging.changeover import Changeover
 from quorate.core.messaging.diagnoses import FIELD_CHARACTERS_MAX, NetworkDiagnoses
 from quorate.core.messaging.interface import (
@@ -85,6 +85,7 @@ class HeartbeatEngine:
         self._own_id = configuration.node
         self.detector = FailureDetector(configuration)
         self.pacing = HeartbeatPacing(configuration, self.detector)
+        self.forwarder = forwarding.Forwarder(configuration, self.detector)
         self._outbox = Outbox(configuration, self.detector)
         self._neighbourhood = Neighbourhood(configuration.node, self.detector, configuration.token_ns)
         self._delivery = OrderedDelivery(configuration, self.detector, self._neighbourhood, self._outbox)
@@ -319,6 +320,8 @@ class HeartbeatEngine:
         self._send_beats(now)
         self._outbox.set_timer("beat", now + self._beat_interval)
         self._check_timeouts(now)
+        if not self.pacing.is_calm and (changes := self.forwarder.update_links(now)):
+            self._on_link_changes(changes, now)
         self._prepare_for_timeout(now)
         self._diagnoses.diagnose_links(now)
         for peer in self._delivery.check_unresponsive(now):
@@ -372,6 +375,7 @@ class HeartbeatEngine:
         self._last_beats_at = now
         for link in self.configuration.links:
             self._send_beat(link, tuple(peer for peer, _ in link.peers), now)
+        self._send_beat(forwarding.LINK, tuple(self.forwarder.neighbours), now)
 
     def _send_beat(self, link: LinkConfiguration, peers: tuple[NodeId, ...], now: int) -> None:
         if not peers:
@@ -427,6 +431,7 @@ class HeartbeatEngine:
             version_range=self.configuration.protocol_versions,
             settings_epoch=self._changeover.target.epoch,
             token_ms=-(-self.detector.own_silence_timeout_ns // MILLISECOND),
+            unreachable_peers=self.forwarder.list_unreachable_peers(self.pacing.is_calm and not self._has_silent_peer),
         )
 
     def _link_flags(self, link: LinkConfiguration, heard_peers: tuple[NodeId, ...]) -> int:
@@ -530,6 +535,8 @@ class HeartbeatEngine:
                 self._on_settings(packet)
             case wire.ChallengeAnswer():
                 self._diagnoses.on_probe_answer(peer, peer_state.links[event.link], packet)
+            case wire.Envelope():
+                self._outbox.send_addressed(self.forwarder.address_envelope(NodeId(packet.receiver), packet))
             case wire.Heartbeat() | wire.Challenge():
                 pass
             case _:
@@ -589,6 +596,7 @@ class HeartbeatEngine:
         if beat.flags & wire.FLAG_FROZEN and beat.view < self._delivery.view_key:
             self._view_changes.relay_install(peer, now)
         self._delivery.on_beat(peer, beat, now)
+        self.forwarder.on_beat(peer, beat)
         has_report_changed = self._neighbourhood.on_beat(peer, beat, now)
         if (
             beat.flags & wire.FLAG_STARTING
@@ -739,6 +747,7 @@ class HeartbeatEngine:
         if peer.epoch < target.epoch:
             return True
         numbers = [link.number for link in target.links if any(node == peer.node for node, _ in link.peers)]
+        numbers.append(forwarding.LINK.number)
         peer_links = [peer_link for peer_link in peer.links.values() if peer_link.link.number in numbers]
         return bool(peer_links) and not any(peer_link.up and peer_link.is_heard_by_peer for peer_link in peer_links)
 
@@ -748,6 +757,7 @@ class HeartbeatEngine:
         self.configuration = current
         changes = self.detector.apply_configuration(current)
         self.pacing.apply_configuration(current)
+        self.forwarder.apply_configuration(current)
         self._neighbourhood.apply_token_timeout(current.token_ns)
         self._delivery.apply_configuration(current)
         self._view_changes.apply_configuration(current)

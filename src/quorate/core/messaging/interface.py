@@ -22,7 +22,7 @@ from quorate.core.engine import ToManager as ToManager
 from quorate.model.engine import wire
 from quorate.model.ids import NodeId
 
-# The driver creates the events below, and passes the current time `now` with each. It has four duties:
+# The driver creates the events below, and passes the current time `now` with each. It has five duties:
 # 1. It passes a packet on only after the header check, the source check, the seal (authenticated encryption) and
 #    `replay.ReplayGuard` have accepted it. Challenge and ChallengeAnswer packets do not reach the engine, except for
 #    the answers to the engine's MTU probes.
@@ -30,6 +30,8 @@ from quorate.model.ids import NodeId
 #    the header's `version` and `oldest`. It answers a challenge in the version of that challenge.
 # 3. It drains the sockets before it fires timers, so that timeouts are checked only after all received packets.
 # 4. It fires each timer once, at or after its time. Setting a timer again moves it.
+# 5. It seals the packets of the forwarded link for `Forwarder.wrap`. It opens an envelope for this node itself, and
+#    checks the datagram in it like any other, except for the source address.
 
 
 class Started(msgspec.Struct, frozen=True, kw_only=True):

@@ -134,6 +134,10 @@ class Outbox:
         for peer_version, recipients in by_version.items():
             self._send(SendPacket(link, tuple(recipients), packet, priority, peer_version))
 
+    def send_addressed(self, effects: list[SendPacket]) -> None:
+        """Send packets whose fast link and size of parts are chosen already."""
+        self._effects += effects
+
     def _send(self, effect: SendPacket) -> None:
         paced = self._paced_links.get(effect.link)
         if paced is None:

@@ -40,7 +40,7 @@ from quorate.base.shortages import TryAgain
 from quorate.core.groups.machine import GroupLayer
 from quorate.core.membership import configuration
 from quorate.core.membership.configuration import engine_configuration_for
-from quorate.core.messaging import interface, replay
+from quorate.core.messaging import forwarding, interface, replay
 from quorate.core.messaging.engine import HeartbeatEngine
 from quorate.core.messaging.removal_notices import RemovalNotices
 from quorate.host import clock, keys, places
@@ -87,6 +87,8 @@ _NONCE_BITS = 63
 _PROBLEM_KINDS_MAX = 256
 # The manager logs the reports with these codes itself. While it is connected, they are logged here at debug level.
 _LOGGED_BY_MANAGER = frozenset({"link-up", "link-down", "view", "proposing", "diagnosis", "paused"})
+
+_AnyLink = Link | configuration.LinkConfiguration  # The forwarded link has no adapter.
 
 
 class EngineProcess:
@@ -285,7 +287,18 @@ class EngineProcess:
             return
         self._on_body(link, header, body, source, now)
 
-    def _on_body(self, link: Link, header: wire.Header, body: bytes, source: str, now: int) -> None:
+    def _open_envelope(self, envelope: wire.Envelope, now: int) -> None:
+        """Check a datagram that a neighbour has forwarded, and pass it on."""
+        try:
+            header = wire.unpack_header(envelope.datagram)
+            if header.source not in self._peers or header.link != forwarding.LINK.number:
+                return
+            body = self._cipher.unseal(header, envelope.datagram, now)
+        except (wire.HeaderError, DecryptionError):
+            return  # During a change of the key, the sender probes with one that this node may still lack.
+        self._on_body(forwarding.LINK, header, body, self._node_names[header.source], now)
+
+    def _on_body(self, link: _AnyLink, header: wire.Header, body: bytes, source: str, now: int) -> None:
         """Decode the authenticated body of a peer's datagram, and pass it on."""
         sender = NodeId(header.source)
         if not wire.VERSION_OLDEST <= header.version <= wire.VERSION_NEWEST:
@@ -342,7 +355,7 @@ class EngineProcess:
         else:
             self._report_problem(code, None, link, source=source)
 
-    def _on_packet(self, link: Link, header: wire.Header, packet: wire.Packet, size: int, now: int) -> None:
+    def _on_packet(self, link: _AnyLink, header: wire.Header, packet: wire.Packet, size: int, now: int) -> None:
         """Apply replay protection to an authenticated packet, send any challenge or response, and pass the packet to
         the state machine.
         """
@@ -368,7 +381,10 @@ class EngineProcess:
             self._send(
                 interface.SendPacket(link.name, (sender,), answer, control, header.version), now, header.key_epoch
             )
-        if outcome.should_deliver:
+        if outcome.should_deliver and isinstance(packet, wire.Envelope) and packet.receiver == self._config.node:
+            if link is not forwarding.LINK:
+                self._open_envelope(packet, now)
+        elif outcome.should_deliver:
             self._enqueue(
                 interface.PacketReceived(
                     link=self._link_names.get(link.number, link.name),
@@ -379,7 +395,7 @@ class EngineProcess:
                 )
             )
 
-    def _report_problem(self, code: str, peer: NodeId | None, link: Link, **fields: str) -> None:
+    def _report_problem(self, code: str, peer: NodeId | None, link: _AnyLink, **fields: str) -> None:
         """Report a link problem to the state machine, at most once a second per kind. A flood of garbage must cost
         little more than reading it.
         """
@@ -398,6 +414,9 @@ class EngineProcess:
         """Send a packet through the link's adapter. While the link is being reconfigured, also send through
         the previous adapter.
         """
+        if effect.link == forwarding.LINK.name:
+            self._send_through_neighbours(effect, now, key_epoch)
+            return
         link_config = self._link_configs.get(effect.link)
         if link_config is None:
             return  # the link was removed in the meantime
@@ -419,6 +438,12 @@ class EngineProcess:
                 causes.append(cause)
         if causes and len(causes) == len(adapters):
             self._enqueue(interface.LinkSendFailed(link=effect.link, cause=causes[0]))
+
+    def _send_through_neighbours(self, effect: interface.SendPacket, now: int, key_epoch: int) -> None:
+        sealed = self._cipher.seal(forwarding.LINK.number, wire.encode(effect.packet), effect.version, key_epoch)
+        for peer in effect.peers:
+            for envelope in self._state_machine.forwarder.wrap(peer, sealed):
+                self._send(envelope, now)
 
     def _report_not_open(self, link_config: configuration.LinkConfiguration, fault: str) -> None:
         """Report a link that cannot be opened. The fencing logic must also learn that this node cannot send on it."""
@@ -582,8 +607,9 @@ class EngineProcess:
         self._send_key_state()
         if self._key_rotation.wants_probe:
             probe = wire.Challenge(int.from_bytes(self._random_bytes(8), "big") >> (64 - _NONCE_BITS))
-            for name, link in self._link_configs.items():
-                peers = tuple(peer for peer, _ in link.peers)
+            peers_by_link = {name: tuple(peer for peer, _ in link.peers) for name, link in self._link_configs.items()}
+            peers_by_link[forwarding.LINK.name] = tuple(self._state_machine.forwarder.neighbours)
+            for name, peers in peers_by_link.items():
                 send_effect = interface.SendPacket(name, peers, probe, interface.Priority.CONTROL, wire.VERSION_OLDEST)
                 self._send(send_effect, now, self._key_rotation.newest_epoch)
 

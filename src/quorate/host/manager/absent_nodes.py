@@ -41,6 +41,7 @@ _IGNORED_DIAGNOSIS_CODES = (  # diagnoses that are not a sign of life from a pee
     "send-error",
     "not-open",
     "one-way",
+    "forwarded",
     "large-lost",
     "small-mtu",
     group.MTU_RESTORED,

@@ -33,6 +33,7 @@ from quorate.model.settings.agreed import AgreedSettings
 
 MESSAGE_BYTES_MAX = 16 * 1024 * 1024
 DIAGNOSIS_INTERVAL_NS = 10 * SECOND  # The minimum time between two diagnoses of the same kind.
+FORWARDED_LINK = "(forwarded)"  # The name of the link that leads to a peer through another node.
 MTU_RESTORED = "mtu-restored"  # The code of the only Diagnosis that reports a recovery.
 OUTSIDER_NOTIFIED = "outsider-notified"  # The code of the Diagnosis that a removal notice was sent.
 
@@ -94,7 +95,7 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True, tag="diagnosis"):
     """An observation about the network that explains a problem, as a code with fields. The engine rate-limits these.
 
     Codes: "wrong-key", "key-epoch", "other-engine", "large-lost" (fields: bytes), "foreign-cluster", "replay",
-    "one-way", "version" (fields: theirs, ours, behind), "undecodable", "duplicate-id", "garbage", "address-mismatch",
+    "forwarded", "one-way", "version" (fields: theirs, ours, behind), "undecodable", "duplicate-id", "garbage", "address-mismatch",
     "paused" (fields: gap_ms), "send-error", "not-open" (fields: cause), "small-mtu" (fields: limit, or bytes if the
     packets cannot be made small enough). MTU_RESTORED (fields: ended) says that "large-lost" or "small-mtu" no longer
     holds.

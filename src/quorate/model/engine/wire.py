@@ -161,6 +161,8 @@ class Heartbeat(_Packet, frozen=True, array_like=True, gc=False, tag=1):
     # The token timeout that the sender's own links require: the silence after which it considers a peer lost. It is 0
     # from a release that does not report it.
     token_ms: int = 0
+    # The `heard_peers` to which the sender cannot pass an `Envelope`. It is None if the sender takes no envelopes.
+    unreachable_peers: tuple[int, ...] | None = None
 
     def hears_on_this_link(self, node: int) -> bool:
         """Return whether the sender hears the node on this link."""
@@ -402,6 +404,13 @@ class RemovalNotice(_Packet, frozen=True, array_like=True, gc=False, tag=16):
     endpoints: tuple[str, ...]  # The addresses and serial devices of the node that has the receiver's ID now, if any.
 
 
+class Envelope(_Packet, frozen=True, array_like=True, gc=False, tag=17):
+    """A sealed datagram on its way through a neighbour (core/messaging/forwarding.py)."""
+
+    receiver: int
+    datagram: bytes
+
+
 Packet = Union[
     Heartbeat,
     GoodBye,
@@ -418,6 +427,7 @@ Packet = Union[
     Challenge,
     ChallengeAnswer,
     SettingsPacket,
+    Envelope,
 ]
 
 _encoder = msgspec.msgpack.Encoder()

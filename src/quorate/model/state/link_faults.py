@@ -13,8 +13,9 @@ ATTRIBUTE = "#link-faults"
 SMALL_MTU = "small-mtu"  # the path to the peer has a smaller MTU than expected
 LARGE_PACKETS_LOST = "large-lost"  # the peer's large heartbeats do not reach the node
 LINK_NOT_OPEN = "not-open"  # the node cannot open its end of the link
+FORWARDED = "forwarded"  # the node hears the peer only through another node
 # The heartbeat layer (the engine) uses the same codes when it diagnoses a link.
-FAULT_CODES = (SMALL_MTU, LARGE_PACKETS_LOST, LINK_NOT_OPEN)
+FAULT_CODES = (SMALL_MTU, LARGE_PACKETS_LOST, LINK_NOT_OPEN, FORWARDED)
 PATHS_SHOWN_MAX = 6
 FAULTS_MAX = 1_000  # a sanity limit per node, far above any real count
 _PACKET_BYTES_MAX = 1 << 20
@@ -79,6 +80,8 @@ def format_faults(faults: Mapping[str, tuple[KnownLinkFault, ...]]) -> Iterator[
         for fault in node_faults:
             if fault.code == LINK_NOT_OPEN:
                 yield say("manager.link-not-open", node=node, link=fault.link, cause=fault.cause)
+    if paths := [(fault.peer, node) for node in faults for fault in faults[node] if fault.code == FORWARDED]:
+        yield say("manager.forwarded", paths=_format_paths(paths))
     yield from format_mtu_faults(faults)
 
 

@@ -101,7 +101,12 @@ class HeartbeatEngines:
         self._sequence += 1
         datagram = Datagram(sender.engine_incarnation, self._sequence, wire.encode(effect.packet))
         for peer in effect.peers:
-            self._network.send(effect.link, sender.machine.id, peer, datagram)
+            if effect.link != group.FORWARDED_LINK:
+                self._network.send(effect.link, sender.machine.id, peer, datagram)
+            elif sender.engine is not None:
+                fields = (sender.machine.id, str(datagram.incarnation), datagram.sequence, datagram.data)
+                for envelope in sender.engine.forwarder.wrap(peer, msgspec.msgpack.encode(fields)):
+                    self.send(sender, envelope)
 
     def _make_receiver(self, node: HeartbeatNode) -> Callable[[str, int, Datagram], None]:
         replay_windows: dict[tuple[int, str], tuple[int, ReplayWindow]] = {}
@@ -119,12 +124,16 @@ class HeartbeatEngines:
             if window.is_replay(sequence):
                 return
             window.accept(sequence)
+            if isinstance(packet := datagram.packet(), wire.Envelope) and packet.receiver == node.machine.id:
+                origin, incarnation_text, sequence, data = msgspec.msgpack.decode(packet.datagram)
+                receive(group.FORWARDED_LINK, origin, Datagram(int(incarnation_text), sequence, data))
+                return
             node.receive(
                 engine_ev.PacketReceived(
                     link=link,
                     peer=NodeId(source),
                     incarnation=incarnation,
-                    packet=datagram.packet(),
+                    packet=packet,
                     size=len(datagram),
                 )
             )

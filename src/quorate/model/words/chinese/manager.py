@@ -82,6 +82,7 @@ SENTENCES: Mapping[str, str] = {
     "no-takeover-write": "如果 {node} 失联，{nodes:listed} 无法接管 {resources:listed}：提升时要保存永久属性，而可用的磁盘不足。\n"
     "请修复每个已降级节点的磁盘",
     "disk-full": "{node} 的磁盘已满或即将写满：很快将无法在那里保存配置更改。\n请释放一些空间（docs/troubleshoot/README.md）",
+    "forwarded": "部分节点之间没有可用的链路（{paths}），其心跳由另一个节点转发。\n请先修复该路径，再停止任何节点（`quorate links`）",
     "small-mtu": (
         "链路 {link} 的 MTU 过小（{paths}）：{limit} 字节的数据包能到达，完整大小的数据包不能。quorate 在该链路上改发较小的数据包。\n"
         "请比较路径上各网卡、交换机和隧道的 MTU（`ip link`、`tracepath`）"

@@ -135,6 +135,10 @@ SENTENCES: Mapping[str, str] = {
         "THE DISK OF {node} IS FULL, or nearly so: soon no configuration change can be stored there. \nFree some "
         "space (docs/troubleshoot/README.md)"
     ),
+    "forwarded": (
+        "No link works between some nodes ({paths}), so another node forwards their heartbeats. \n"
+        "Repair the path before you stop any node (`quorate links`)"
+    ),
     "small-mtu": (
         "Link {link} has a small MTU ({paths}): packets of {limit} bytes arrive, full ones do not. quorate sends smaller packets there. \n"
         "Compare the MTU of the interfaces, switches and tunnels on the path (`ip link`, `tracepath`)"

@@ -279,6 +279,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "wire-address-mismatch": (
         "{peer} sends from {source} on link {link}, but {configured} is configured; correct `addresses` where it is wrong",
     ),
+    "wire-forwarded": ("{peer} is heard only through another node; repair the path before you stop any node",),
     "wire-one-way": (
         "Link {link} to {peer} works one way only: {direction}; check firewall and cables, and whether {peer} says that it waits for "
         "the link to be steady",

@@ -1,0 +1,124 @@
+"""Keeps two nodes in contact through a common neighbour while no link works between them in both directions.
+
+Each of the two then has one more link to the other, the *forwarded link*. The failure detector treats it like any link.
+The driver seals its packets as usual, and sends each datagram to the neighbour inside a `wire.Envelope`. The neighbour
+passes that on over a direct link, and keeps nothing. So it can lose or delay a packet, but cannot speak for a node.
+
+Source: docs/decisions/0990-forward-around-a-broken-path.md.
+"""
+
+from __future__ import annotations
+
+from quorate.core.membership.configuration import EngineConfiguration, LinkConfiguration, LinkKind
+from quorate.core.membership.links import SUSPECT_BEATS, FailureDetector, LinkChange, Peer, PeerLink
+from quorate.core.messaging.interface import Priority, SendPacket
+from quorate.model.engine import group, wire
+from quorate.model.ids import NodeId
+
+LINK = LinkConfiguration(name=group.FORWARDED_LINK, number=255, kind=LinkKind.UDP, peers=())
+TOKEN_PACES_MIN = 2  # A broken path is noticed after one pace, and the forwarded link needs up to another to come up.
+CAUSE_NOT_NEEDED = "no longer needed"
+
+
+class Forwarder:
+    """Adds and removes the forwarded links of this node, and addresses envelopes."""
+
+    def __init__(self, configuration: EngineConfiguration, detector: FailureDetector) -> None:
+        self._detector = detector
+        self.neighbours: dict[NodeId, NodeId] = {}  # the next hop, for each peer that has a forwarded link
+        self._last_beats: dict[NodeId, wire.Heartbeat] = {}
+        self._wanted_since: dict[NodeId, int] = {}
+        self.apply_configuration(configuration)
+
+    def apply_configuration(self, configuration: EngineConfiguration) -> None:
+        self._start_delay_ns = SUSPECT_BEATS * configuration.pace_ns // 10
+        self._is_enabled = (
+            len(configuration.nodes) > 2
+            and configuration.token_ns >= TOKEN_PACES_MIN * configuration.pace_ns
+            and not configuration.token_min_ms
+            and configuration.protocol_versions[1] >= wire.LARGE_BLOCKS_MIN_VERSION  # An envelope may need parts.
+            and all(link.number != LINK.number for link in configuration.links)
+        )
+        peers = self._detector.peers
+        self._last_beats = {node: beat for node, beat in self._last_beats.items() if node in peers}
+        self.neighbours = {
+            node: neighbour
+            for node, neighbour in self.neighbours.items()
+            if node in peers and LINK.name in peers[node].links
+        }
+
+    def on_beat(self, peer: NodeId, beat: wire.Heartbeat) -> None:
+        self._last_beats[peer] = beat
+
+    def list_unreachable_peers(self, do_all_links_work: bool) -> tuple[NodeId, ...] | None:
+        """Return the heard peers to which this node cannot forward, or None if it forwards nothing."""
+        if not self._is_enabled:
+            return None
+        if do_all_links_work:  # An idle cluster need not examine them for each beat.
+            return tuple(node for node, beat in self._last_beats.items() if beat.unreachable_peers is None)
+        return tuple(node for node in self._detector.heard_peers if not self._takes_envelopes(node))
+
+    def update_links(self, now: int) -> list[LinkChange]:
+        """Give a forwarded link to each peer that needs one and can have one, and take it from the others."""
+        changes = []
+        for node, peer in self._detector.peers.items():
+            is_needed = self._is_enabled and now >= peer.barred_until and _lacks_two_way_link(peer)
+            if is_needed and (neighbour := self._choose_neighbour(node)) is not None:
+                # A node that starts or returns is heard by one peer a moment before the other.
+                if peer.is_heard or now >= self._wanted_since.setdefault(node, now) + self._start_delay_ns:
+                    self.neighbours[node] = neighbour
+                    peer.links.setdefault(LINK.name, PeerLink(LINK, "", probation_since=-1))
+                continue
+            self._wanted_since.pop(node, None)
+            # A link that is up keeps its neighbour, which may only be pausing or restarting.
+            if node in self.neighbours and not (is_needed and peer.links[LINK.name].up):
+                del self.neighbours[node]
+                changes += self._detector.remove_link(node, LINK.name, CAUSE_NOT_NEEDED)
+        return changes
+
+    def wrap(self, peer: NodeId, datagram: bytes) -> list[SendPacket]:
+        """Return the effects that send a sealed datagram of the forwarded link to a peer."""
+        neighbour = self.neighbours.get(peer)
+        return [] if neighbour is None else self.address_envelope(neighbour, wire.Envelope(peer, datagram))
+
+    def address_envelope(self, node: NodeId, envelope: wire.Envelope) -> list[SendPacket]:
+        """Return the effect that sends an envelope over a direct link, or nothing if the node cannot take it."""
+        link = self._find_link(node)
+        if link is None:
+            return []
+        version = max(wire.LARGE_BLOCKS_MIN_VERSION, self._detector.protocol_version_for(node))
+        name = link.link.name
+        return [
+            SendPacket(name, (node,), envelope, Priority.NORMAL, version, self._detector.datagram_bytes(node, name))
+        ]
+
+    def _choose_neighbour(self, target: NodeId) -> NodeId | None:
+        for node in self._detector.heard_peers:
+            if self._takes_envelopes(node):
+                beat = self._last_beats[node]
+                if target in beat.heard_peers and target not in (beat.unreachable_peers or ()):
+                    return node
+        return None
+
+    def _takes_envelopes(self, node: NodeId) -> bool:
+        link = self._find_link(node)
+        return link is not None and not link.is_suspect
+
+    def _find_link(self, node: NodeId) -> PeerLink | None:
+        """Return the best fast, direct link to a node, if that node and this one both know envelopes."""
+        peer, beat = self._detector.peers.get(node), self._last_beats.get(node)
+        if not self._is_enabled or peer is None or beat is None or beat.unreachable_peers is None:
+            return None
+        links = (link for link in peer.links.values() if _is_direct_and_two_way(link) and not link.link.is_slow)
+        return min(links, key=lambda link: link.is_suspect, default=None)
+
+
+def _is_direct_and_two_way(link: PeerLink) -> bool:
+    return link.link is not LINK and link.up and link.is_heard_by_peer
+
+
+def _lacks_two_way_link(peer: Peer) -> bool:
+    """Return whether the peer has links, and none of them works. A peer that is being removed has none."""
+    return bool(peer.links) and not any(
+        _is_direct_and_two_way(link) and not link.is_quiet for link in peer.links.values()
+    )
