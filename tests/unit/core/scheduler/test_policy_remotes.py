@@ -129,3 +129,23 @@ def test_an_expired_shutdown_lock_is_removed_without_a_connection():
     root = build(far + WEB, shutdown_lock="true", shutdown_lock_limit="60s")
     add_remote(root, "far", ran("web", STOPPED, shutdown_lock=NOW - 99))
     assert Calls(root).changes == {"web lrm_delete far", "web start n1"}
+
+
+@pytest.mark.parametrize("quorum", [True, False])
+@pytest.mark.parametrize("preferred", ["far", "n1"])
+def test_a_service_behind_an_awaited_host_still_serves_its_dependents(quorum, preferred):
+    root = build(
+        POWER + FAR + primitive("db") + primitive("web") + primitive("new"),
+        '<rsc_order id="o" first="db" then="web"/>'
+        + location("db", preferred, 50)
+        + location("web", "n1", 50)
+        + location("new", "n1", "-INFINITY"),
+        n1=ran("web", STARTED),
+        n2=connected("far", STARTED),
+        states={2: f'{LOST} return-awaited="true"'},
+        quorum=quorum,
+        no_quorum_policy="freeze",
+        **FENCING,
+    )
+    add_remote(root, "far", ran("db", STARTED) + ran("new", ABSENT), in_ccm="true")
+    assert Calls(root).changes <= {"reboot n2"}

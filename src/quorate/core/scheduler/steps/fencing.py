@@ -38,7 +38,12 @@ class Outlook(msgspec.Struct, frozen=True, eq=False, kw_only=True):
         if node is None or self.is_implied(task, node):
             return None
         is_unclean = node in self.unclean and (task == "stop" or not node.is_guest)
-        return "an unclean node" if is_unclean else self.unavailable.get(node)
+        if is_unclean:
+            return "an unclean node"
+        # What runs there still serves its dependents. A new start needs the connection's, which is impossible.
+        if task not in ("start", "promote") and _is_held_by_absent_host(node):
+            return "a lost host"
+        return self.unavailable.get(node)
 
 
 def assess_nodes(cluster: Cluster, constraints: Constraints, placement: Placement) -> Outlook:
@@ -86,7 +91,7 @@ def _find_unavailable(cluster: Cluster, reachable: Set[Node]) -> dict[Node, str]
     for node in cluster.nodes:
         if node.pending:
             reasons[node] = "a joining node"
-        elif (node.is_guest and not can_fence(cluster, node)) or _is_held_by_absent_host(node):
+        elif node.is_guest and not can_fence(cluster, node):
             reasons[node] = "a lost host"
         elif node not in reachable and (node.remote_requires_reset or not node.is_guest):
             reasons[node] = "an offline node"
