@@ -9,7 +9,7 @@ from quorate.analysis.shell import run_crm
 from quorate.campaigns.daily import configuration
 from quorate.campaigns.daily.run import SimulatedDay
 from quorate.core import effects as fx
-from quorate.core.controller import firing, transition
+from quorate.core.controller import firing, requests, transition
 from quorate.model.ids import SECOND
 from quorate.simulation.faults.nodes import ActionsFail
 
@@ -131,3 +131,29 @@ def test_no_pre_notification_overtakes_the_post_demote_of_a_slow_replica() -> No
 
     mutant = mock.patch.object(firing, "awaits_post_notifications", lambda *_: False)
     assert_catches(mutant, scenario, "notified too early")
+
+
+def test_an_action_that_queues_behind_a_slow_notification_is_not_taken_for_lost() -> None:
+    """The notification is within its timeout, and a new plan sends a probe after it."""
+
+    def scenario() -> None:
+        day = start_database()
+        (primary,) = day.cluster.owners("app")
+        replica, leaver = sorted(day.cluster.nodes.keys() - {primary})
+        assert day.crm("configure op_defaults timeout=300s") == 0 and day.wait_idle()
+        durations, stops = [120 * SECOND], list[str]()
+
+        def choose_duration(node: str, effect: fx.RunAgent) -> int | None:
+            stops.extend(effect.meta.get("notify_stop_uname", "").split())
+            is_slow = node == replica and effect.meta.get("notify_type") == "post" and durations
+            return durations.pop() if is_slow else None
+
+        day.cluster.agents.duration_override = choose_duration
+        assert day.crm(f"node standby {leaver}") == 0
+        day.wait(5_000, 5_000)
+        assert not durations
+        day.crm(f"resource refresh db {replica}")
+        day.wait(125_000, 125_000)
+        assert replica not in stops, "a restart was begun"
+
+    assert_catches(mock.patch.object(requests, "_queue_time_ms", lambda *_: 0), scenario, "restart")

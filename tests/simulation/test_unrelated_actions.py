@@ -9,6 +9,7 @@ from quorate.campaigns.daily.configuration import ConfigurationPiece, format_cib
 from quorate.campaigns.daily.run import SimulatedDay
 from quorate.campaigns.scheduler_mutants import without_rule
 from quorate.core.controller import current_transition
+from quorate.core.executor.activity import HeldResources
 from quorate.model.ids import SECOND
 
 from .regressions import assert_catches
@@ -38,7 +39,8 @@ def slow_down_start(day, resource):
     return calls
 
 
-def test_a_primary_serves_until_the_start_that_its_successor_waits_for_has_ended():
+@pytest.mark.parametrize("is_start_wanted", [True, False])
+def test_a_primary_serves_until_the_start_that_its_successor_waits_for_has_ended(is_start_wanted):
     def scenario():
         day = start_database()
         (primary,) = day.cluster.owners("app")
@@ -47,9 +49,12 @@ def test_a_primary_serves_until_the_start_that_its_successor_waits_for_has_ended
         calls = slow_down_start(day, "db")
         assert day.crm(f"node online {replica}") == 0
         day.wait(3_000, 3_000)
+        if not is_start_wanted:
+            assert day.crm(f"node standby {replica}") == 0
         assert day.crm(f"node standby {primary}") == 0
         day.wait(8_000, 8_000)
-        assert calls[-1] == "db start", "interrupted"
+        assert "app stop" not in calls, "interrupted"
+        assert calls[-1] == "db start" or not is_start_wanted
         assert day.wait_idle() and set(day.cluster.owners("app")) - {primary}
 
     assert_catches(EARLY_STOPS, scenario, "interrupted")
@@ -85,3 +90,33 @@ def test_a_frozen_partition_does_not_stop_a_service_for_a_better_node():
         assert day.cluster.owners("web") == ["n1"], "not-frozen"
 
     assert_catches(without_rule("frozen_partition"), scenario, "not-frozen")
+
+
+def test_a_frozen_partition_hands_no_service_to_a_node_that_the_majority_has_fenced_already():
+    """n2 has booted and rejoined n1. The majority starts the service as soon as n1 is fenced too."""
+
+    def scenario():
+        day = start_web(("n1", "n2", "n3", "n4", "n5"), **{"no-quorum-policy": "freeze"})
+        cluster, held_calls = day.cluster, []
+        cluster.observers.clear()
+        switch_power = cluster.fence
+
+        def fence(requester, effect, on_exit):
+            if "n1" in effect.parameters.values():
+                held_calls.append((requester, effect, on_exit))
+            else:
+                switch_power(requester, effect, on_exit)
+
+        with mock.patch.object(cluster, "fence", fence):
+            cluster.network.partition({1, 2}, {3, 4, 5})
+            cluster.on_network_changed()
+            day.wait(55_000, 55_000)
+            assert (cluster.boot_count_of("n1"), cluster.boot_count_of("n2")) == (1, 2)
+            assert run_crm(cluster, "n1", "node standby n1 reboot")[0] == 0
+            day.wait(3_000, 3_000)
+        switch_power(*held_calls[-1])
+        day.wait(15_000, 15_000)
+        assert len(cluster.owners("web")) == 1, "two owners"
+
+    with without_rule("frozen_partition"):
+        assert_catches(mock.patch.object(HeldResources, "refusal_reason", lambda *_: ""), scenario, "two owners")

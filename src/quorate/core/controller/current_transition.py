@@ -12,7 +12,7 @@ import hashlib
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.model.cib import Cib
+from quorate.core.replication.state import ReplicatedState
 from quorate.model.graph import Graph
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.options import ClusterOptions
@@ -44,14 +44,17 @@ class CurrentTransition:
         self._waves: dict[str, Wave] = {}  # by resource; between two transitions, only the unfinished ones
         self._quiet_epoch: int | None = None  # the configuration's epoch at the last plan; None after a failure
 
-    def begin(self, graph: Graph, options: ClusterOptions, situation: ev.ClusterSituation, cib: Cib) -> Transition:
+    def begin(
+        self, graph: Graph, options: ClusterOptions, situation: ev.ClusterSituation, state: ReplicatedState
+    ) -> Transition:
+        cib = state.cib
         self.count += 1
         is_planned, self._quiet_epoch = self._quiet_epoch not in (None, cib.version.epoch), cib.version.epoch
         waves = assign_waves(graph, self.count, self._waves, cib, is_planned=is_planned)
         self._waves = dict(waves)
         slots = ActionSlots(configured_limit=options.node_action_limit, cores=dict(situation.cores), waves=waves)
         urgent_ids = find_urgent_actions(graph, situation.rights, cib, waves)
-        graph = defer_interruptions(graph, urgent_ids, situation.online, cib)
+        graph = defer_interruptions(graph, urgent_ids, situation.online, state)
         self.transition = Transition(graph, self.count, self.uuid(), slots, urgent_ids)
         return self.transition
 

@@ -72,7 +72,7 @@ class EntryReactions:
             case entries.ActionRequest():
                 self._dispatcher.unapplied_request_keys.discard(entry.key)
                 self._append_report(overlaps.overlap_report(entry))
-                self._timeouts.watch(entry, now, options_at(state.cib, self._wall.local_time).cluster_delay_ms)
+                self._timeouts.watch(entry, now, options_at(state.cib, self._wall.local_time).cluster_delay_ms, state)
             case entries.ActionResult():
                 self._on_action_result(entry, now)
                 if (entry.node, entry.resource) in self._runs.unreported_arrivals:

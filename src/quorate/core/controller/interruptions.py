@@ -11,8 +11,8 @@ from collections.abc import Collection, Iterable, Mapping
 from msgspec.structs import replace
 
 from quorate.core.replication.notices import base_resource_id
+from quorate.core.replication.state import ReplicatedState
 from quorate.core.scheduler.cycles import list_reachable
-from quorate.model.cib import Cib
 from quorate.model.cib.failures import is_failing
 from quorate.model.graph import Action, ActionKind, Graph
 
@@ -23,35 +23,47 @@ _UNDONE_OPERATIONS = {"start": "stop", "promote": "demote"}
 _INTERRUPTING_OPERATIONS = ("stop", "demote", "notify", "cancel")
 
 
-def defer_interruptions(graph: Graph, urgent_ids: Collection[int], online: Collection[str], cib: Cib) -> Graph:
-    """Return the graph in which a stop or demotion waits for the adopted actions that its reversal waits for.
+def defer_interruptions(
+    graph: Graph, urgent_ids: Collection[int], online: Collection[str], state: ReplicatedState
+) -> Graph:
+    """Return the graph in which a stop or demotion waits for the actions in flight that its reversal waits for.
 
     The new inputs may form cycles. Those do no harm, because an adopted action does not wait for its own inputs.
+    An unwanted start or promotion is not in the graph, and its end causes a new plan. An action is left to that plan by
+    making it its own input.
     """
     actions = [action for synapse in graph.synapses for action in synapse.actions if action.kind is ActionKind.RESOURCE]
     adopted_ids = [action.id for action in actions if action.in_flight_key and executor_of(action) in online]
     planned = {action.id: action for action in actions if not action.in_flight_key}
     stops = [action for action in planned.values() if action.operation in _UNDONE_OPERATIONS.values()]
-    if not adopted_ids or not stops:
+    queued_ids = _list_queued_stops(stops, online, state)
+    if not (adopted_ids or queued_ids) or not stops:
         return graph
     inputs = {action.id: synapse.inputs for synapse in graph.synapses for action in synapse.actions}
     dependents = _invert(inputs)
-    failed = {stop.resource for stop in stops if is_failing(cib, stop.node or "", stop.resource or "")}
+    failed = {stop.resource for stop in stops if is_failing(state.cib, stop.node or "", stop.resource or "")}
     recovery_ids = list_reachable(inputs, (action.id for action in planned.values() if action.resource in failed))
-    deferred_ids: dict[int, list[int]] = {}
-    for adopted_id in adopted_ids:
-        followers = (planned[action_id] for action_id in list_reachable(dependents, [adopted_id]) & planned.keys())
+    waits: dict[int, list[int]] = {}
+    for slow_id in (*adopted_ids, *queued_ids):
+        followers = (planned[action_id] for action_id in list_reachable(dependents, [slow_id]) & planned.keys())
         earlier_ids = list_reachable(inputs, _list_reversed_stops(stops, followers)) & planned.keys()
-        deferred_ids[adopted_id] = [
-            action_id
-            for action_id in earlier_ids.difference(recovery_ids, urgent_ids)
-            if planned[action_id].operation in _INTERRUPTING_OPERATIONS
-        ]
-    waits = _invert(deferred_ids)
+        for action_id in earlier_ids.difference(recovery_ids, urgent_ids):
+            if planned[action_id].operation in _INTERRUPTING_OPERATIONS:
+                waits.setdefault(action_id, []).append(action_id if slow_id in planned else slow_id)
     synapses = (
         replace(synapse, inputs=(*synapse.inputs, *waits.get(synapse.actions[0].id, ()))) for synapse in graph.synapses
     )
     return replace(graph, synapses=tuple(synapses))
+
+
+def _list_queued_stops(stops: Iterable[Action], online: Collection[str], state: ReplicatedState) -> list[int]:
+    """Return the IDs of the stops and demotions that must wait for the start or promotion that they undo."""
+    busy = {
+        (request.node, request.resource, _UNDONE_OPERATIONS.get(request.operation))
+        for request in state.pending_actions.values()
+        if request.executor in online and not request.start_delay_ms
+    }
+    return [stop.id for stop in stops if (stop.node, stop.resource, stop.operation) in busy]
 
 
 def _list_reversed_stops(stops: Collection[Action], followers: Iterable[Action]) -> list[int]:

@@ -224,7 +224,7 @@ class Controller(ManagerPart):
         self._last_warnings, self._last_problems = (), ()
         self._backoff.forget_refusals()
         for key in sorted(state.pending_actions):
-            self._timeouts.watch(state.pending_actions[key], now, self.options(state).cluster_delay_ms)
+            self._timeouts.watch(state.pending_actions[key], now, self.options(state).cluster_delay_ms, state)
         self._runs.request(plan_reports.format_members(situation), ABORT_AT_ONCE)
         severity, self._has_reported_role = "debug" if self._has_reported_role else "notice", True
         self._effects.report(
@@ -461,7 +461,7 @@ class Controller(ManagerPart):
     def _begin_transition(self, graph: Graph, input_name: str, now: int, state: ReplicatedState) -> None:
         situation = self.situation
         assert situation is not None
-        transition = self._current.begin(graph, self.options(state), situation, state.cib)
+        transition = self._current.begin(graph, self.options(state), situation, state)
         is_graph_current = self._dispatcher.begin_transition(
             transition, situation, state, frozenset(self._runs.completed_keys)
         )

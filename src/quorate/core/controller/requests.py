@@ -233,10 +233,12 @@ class ActionTimeouts:
         self._deadlines: dict[str, int] = {}  # key of a pending action -> deadline for its result, in ns
         self._timer_at = 0  # when the timer fires, in ns; 0 if it is not set
 
-    def watch(self, request: entries.ActionRequest, now: int, cluster_delay_ms: int) -> None:
+    def watch(self, request: entries.ActionRequest, now: int, cluster_delay_ms: int, state: ReplicatedState) -> None:
         """Set the deadline for an action's result. The executor enforces the action's own timeout."""
         deadline = self._deadlines[request.key] = (
-            now + (request.timeout_ms + request.start_delay_ms + cluster_delay_ms) * MILLISECOND
+            now
+            + (_queue_time_ms(request, state) + request.timeout_ms + request.start_delay_ms + cluster_delay_ms)
+            * MILLISECOND
         )
         if not self._timer_at or deadline < self._timer_at:
             self._timer_at = deadline
@@ -273,3 +275,13 @@ class ActionTimeouts:
         self._timer_at = min(self._deadlines.values(), default=0)
         if self._timer_at:
             self._effects.set_timer(ACTION_TIMEOUT_TIMER, self._timer_at)
+
+
+def _queue_time_ms(request: entries.ActionRequest, state: ReplicatedState) -> int:
+    """Return how long the request may queue on its node behind those of an earlier plan, such as a notification."""
+    return sum(
+        other.timeout_ms
+        for other in state.pending_actions.values()
+        if other.resource == request.resource and other.node == request.node
+        if other.key != request.key and not other.interval_ms
+    )
