@@ -18,7 +18,7 @@ from quorate.core.scheduler.cluster import Role
 from quorate.core.scheduler.order import collectives, fencing, in_flight, migrations, probe_waits
 from quorate.core.scheduler.order.phases import work_of
 from quorate.core.scheduler.output.scores import list_score_lines
-from quorate.core.scheduler.placement import base, choice
+from quorate.core.scheduler.placement import base, choice, promotion
 from quorate.core.scheduler.revisions import retries
 from quorate.core.scheduler.steps import routes
 from quorate.core.scheduler.steps.terms import confirmation_task
@@ -371,6 +371,11 @@ CORRECTIONS = (
         "frozen-move",
         "A frozen partition stops no service for a start that would be refused.",
         partial(_explain_by_function, base, "_must_stay", False),
+    ),
+    Correction(
+        "refused-switchover",
+        "No primary is demoted for a promotion that is refused for lack of protection.",
+        partial(_explain_by_function, promotion, "_is_refused", False),
     ),
     Correction(
         "stalled-restart",

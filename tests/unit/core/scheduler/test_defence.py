@@ -90,6 +90,15 @@ def test_a_promotion_is_exclusive() -> None:
     assert "s_promote_0" not in promoted["refused"] and "s_promote_0" in promoted["accepted"]
 
 
+@pytest.mark.parametrize("value", ["refused", "accepted"])
+def test_a_primary_is_not_demoted_for_a_promotion_that_is_refused(value: str) -> None:
+    scores = "".join(f'<rsc_location id="l{n}" rsc="c" role="Promoted" node="n{n}" score="{n}00"/>' for n in (1, 2))
+    status = {1: history("s", ("start", 0, 0), ("promote", 0, 0)), 2: history("s", ("start", 0, 0))}
+    resources = clone("c", primitive("s"), promotable="true")
+    root = live_cib(resources, scores, nodes=2, options={TWO_NODE_DEFENCE_OPTION: value}, status=status)
+    assert (("s_demote_0", "n1") in actions(root)) == (value == "accepted")
+
+
 ORDER = '<rsc_order id="o-{1}" first="{0}" then="{1}"/>'
 TOGETHER = '<rsc_colocation id="c-{1}" rsc="{1}" with-rsc="{0}" score="INFINITY"/>'
 

@@ -58,3 +58,10 @@ def test_nothing_takes_the_room_of_a_refreshed_service_before_its_probe():
     root = build(resources, n1=ran("web", sought="true"), placement_strategy="utilization")
     root.find("configuration/nodes/node").append(etree.fromstring(cpu("n1")))
     assert Calls(root).in_order("web probe n1", "db start n1")
+
+
+def test_no_guest_migrates_into_the_room_of_a_refreshed_service_before_its_probe():
+    resources = primitive("vm", cpu("vm") + meta("vm", allow_migrate="true")) + primitive("web", cpu("web"))
+    root = build(resources, n1=ran("web", sought="true"), n2=ran("vm", STARTED), placement_strategy="utilization")
+    root.find("configuration/nodes/node").append(etree.fromstring(cpu("n1")))
+    assert Calls(root).in_order("web probe n1", "vm migrate_to n2")

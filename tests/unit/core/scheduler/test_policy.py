@@ -7,7 +7,7 @@ import pytest
 
 from quorate.core.scheduler import unpack
 from quorate.core.scheduler.policy import Policy
-from tests.build import LOST, NOW, OFFLINE, ONLINE, clone, meta, monitored, op, operations, primitive
+from tests.build import LOST, NOW, OFFLINE, ONLINE, clone, meta, monitored, op, operations, parameters, primitive
 
 from .colocated_clones_helpers import colocated, ordered
 from .policy_helpers import (
@@ -246,6 +246,19 @@ def test_a_restart_on_shared_storage_waits_for_the_fencing_that_unblocks_it(orde
     assert Calls(root).in_order("reboot n2", "web start n1") == order
 
 
+@pytest.mark.parametrize("order", ['first-action="promote" then-action="start"', 'symmetrical="false"'])
+def test_a_restart_on_drbd_waits_for_the_fencing_of_the_secondary(order):
+    root = build(
+        POWER + clone("disks", primitive("disk"), promotable="true") + monitored("web"),
+        ordered("disks", "web", order),
+        n1=ran("disk", STARTED, PROMOTED) + ran("web", STARTED, MONITORED | FAILED),
+        n2=ran("disk", STARTED) + ran("web", ABSENT),
+        states={2: LOST},
+        **FENCING,
+    )
+    assert Calls(add_attributes(root, "n1", {"master-disk": 10})).in_order("reboot n2", "web start n1")
+
+
 @pytest.mark.parametrize("score, last_call", [(5, "db start n2"), ("-INFINITY", "db stop n2")])
 def test_a_serialized_start_waits_for_a_later_one_that_has_begun(score, last_call):
     constraints = ordered("web", "db", 'kind="Serialize"') + location("db", "n2", score) + location("web", "n1", 5)
@@ -282,6 +295,21 @@ def test_a_retry_takes_no_service_from_a_working_node(score, is_retried, is_clon
     )
     assert ("lock clear_failcount n1" in calls) == is_retried
     assert ("web start n1" in calls) == ("web stop n2" in calls) == (score == "-INFINITY")
+
+
+@pytest.mark.parametrize("parameter", ["controller", "set"])
+def test_a_retry_brings_a_controllers_claim_home_but_no_raid_set(parameter):
+    agent = "ocf:heartbeat:makeRAID"
+    root = build(
+        primitive("raid", parameters("raid", **{parameter: "n1"}), agent),
+        location("raid", "n1", 100),
+        n1=ran("raid", STARTED | FAILED, STOPPED, agent=agent),
+        n2=ran("raid", STARTED, agent=agent),
+    )
+    for entry in root.iter("lrm_rsc_op"):
+        entry.attrib.pop("op-digest", None)
+    add_attributes(root, "n1", {"fail-count-raid#start_0": "INFINITY", "last-failure-raid#start_0": NOW - 30})
+    assert ("raid start n1" in Calls(root)) == (parameter == "controller")
 
 
 def test_a_migration_waits_for_fencing():

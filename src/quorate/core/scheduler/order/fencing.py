@@ -15,7 +15,7 @@ from quorate.model.sentences import say
 
 from ..cluster import CLONE, PRIMITIVE, Cluster, Message, Node, Requires, Resource, Role
 from ..cluster.queries import fail_count_name, strip_instance_number
-from ..constraints.orders import OPPOSITE_TASKS
+from ..constraints.orders import OPPOSITE_TASKS, Order
 from ..cycles import list_reachable
 from ..placement import Placement
 from ..placement.doubts import has_unstoppable_resource_in_doubt
@@ -25,14 +25,14 @@ from ..steps.fencing import Outlook
 from ..steps.terms import Step, StepIndex
 from ..steps.unfencing import create_unfencing, needs_unfencing
 from .edges import ENABLES, FORCES, PRECEDES, Addition, Edge, link
+from .phases import ASCENTS
 from .plan import Plan
-from .providers import Reliance
 
 _ANSWERED = (OP_STATUS_COMPLETE, OP_STATUS_ERROR)  # Old releases of Pacemaker record "not running" as an error.
 
 
 def add_fencings(
-    cluster: Cluster, placement: Placement, outlook: Outlook, reliances: Sequence[Reliance], steps: StepIndex
+    cluster: Cluster, placement: Placement, outlook: Outlook, orders: Sequence[Order], steps: StepIndex
 ) -> Addition:
     """Return the fencings, with what they wait for and what waits for them."""
     if not outlook.fenced:
@@ -45,7 +45,7 @@ def add_fencings(
     for guest in (node for node in outlook.fenced if node.is_guest):
         edges += _await_container(outlook, steps, guest)
     edges += _confirm_lost_copies(outlook, steps)
-    edges += _delay_recovery(cluster, placement, outlook, _find_stalled(outlook, reliances), steps)
+    edges += _delay_recovery(cluster, placement, outlook, _find_stalled(outlook, orders), steps)
     edges += _order_aborted_migrations(cluster, outlook, steps)
     return Addition(list(outlook.fenced.values()), edges)
 
@@ -164,11 +164,12 @@ def _find_overall_stop(steps: StepIndex, rsc: Resource, fenced_node: Node) -> St
     return steps.find(rsc, "stop", nodes[-1])
 
 
-def _find_stalled(outlook: Outlook, reliances: Sequence[Reliance]) -> set[Resource]:
+def _find_stalled(outlook: Outlook, orders: Sequence[Order]) -> set[Resource]:
     """Return what relies on a clone that has an instance on an unclean node. GFS2 and DRBD block I/O until the fencing."""
     dependents: dict[Resource, list[Resource]] = {}
-    for dependent, provider, _ in reliances:
-        dependents.setdefault(provider.top, []).append(dependent.top)
+    for order in orders:
+        for provider in order.firsts if order.first_task in ASCENTS and order.then_task in ASCENTS else ():
+            dependents.setdefault(provider.top, []).append(order.then.top)
     clones = (rsc.top for node in outlook.unclean for rsc in node.running_resources if rsc.top.kind is CLONE)
     return set(list_reachable(dependents, (rsc for clone in clones for rsc in dependents.get(clone, ()))))
 

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from ..cluster import Cluster
 from ..constraints import Constraints
+from ..constraints.orders import Order
 from ..cycles import list_reachable
 from ..placement import Placement
 from ..steps.definitions import Changes
@@ -19,7 +20,6 @@ from .in_flight import list_serial_waits
 from .plan import Plan
 from .probe_waits import list_probe_waits
 from .probes import add_probes
-from .providers import Reliance
 from .remotes import RemoteRules, list_early_departures
 
 
@@ -28,13 +28,13 @@ def add_node_steps(
     placement: Placement,
     outlook: Outlook,
     changes: Changes,
-    reliances: Sequence[Reliance],
+    orders: Sequence[Order],
     steps: StepIndex,
 ) -> Addition:
     """Return what the solver has to know. `steps` are those that change the roles of resources."""
     probes = add_probes(cluster, placement, outlook, steps)
     additions = (
-        add_fencings(cluster, placement, outlook, reliances, steps),
+        add_fencings(cluster, placement, outlook, orders, steps),
         add_unfencings(cluster, placement, outlook, changes, (*steps, *probes.steps)),
         add_clearings(cluster, placement, outlook, changes, steps),
         add_deletions(cluster, placement, outlook, changes, steps),

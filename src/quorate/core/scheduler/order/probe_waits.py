@@ -56,11 +56,15 @@ def _pair_capacity_users(cluster: Cluster, plan: Plan, probes: Sequence[Step]) -
     """Let nothing take the capacity that a refreshed resource may be using, unless the plan has reserved it."""
     if cluster.options.placement_strategy == "default":
         return
-    starts = [step for step in plan.inputs if step.task == "start" and step.resource and step.resource.utilization]
+    arrivals = [
+        (step, step.meta.get("migrate_target", step.node.name))
+        for step in plan.inputs
+        if step.task in ("start", "migrate_to") and step.node and step.resource and step.resource.utilization
+    ]
     for probe in probes:
         rsc, node = probe.resource, probe.node
         if rsc and node and rsc.utilization and is_refreshed(rsc, node) and not plan.steps.find(rsc, "start", node):
-            yield from ((probe, start) for start in starts if start.node is node)
+            yield from ((probe, step) for step, target in arrivals if target == node.name)
 
 
 def _list_stop_followers(

@@ -169,7 +169,14 @@ def _drop_held(problem: Problem, clone: Resource, candidates: Sequence[Resource]
         if part in problem.unmanaged and part.running_on
         for failure in part.failures
     )
-    return incumbents if has_unknown_role or is_frozen(problem.cluster) else candidates
+    if has_unknown_role or is_frozen(problem.cluster):
+        return incumbents
+    return list(dict.fromkeys([*incumbents, *candidates])) if _is_refused(problem, parts) else candidates
+
+
+def _is_refused(problem: Problem, parts: Sequence[Resource]) -> bool:
+    """Return whether a new promotion is refused for lack of split-brain protection. No primary then gives way to it."""
+    return not problem.constraints.refused.isdisjoint(parts)
 
 
 def _shared_id(part: Resource) -> str:

@@ -9,6 +9,8 @@ from collections.abc import Callable
 
 from msgspec.structs import replace
 
+from ..cluster import Resource
+from ..cluster.queries import parameters
 from ..placement import Restrictions
 from ..state.fail_counts import RETRY_REASON
 from . import Draft
@@ -18,9 +20,7 @@ def withhold_retries(plan: Callable[[Restrictions], Draft], restrictions: Restri
     """Return a draft with only those retries that stop nothing, or that give a node to a service without one."""
     draft = plan(restrictions)
     retried = (cleanup.rsc for cleanup in draft.cluster.cleanups if cleanup.reason == RETRY_REASON)
-    names = frozenset(
-        rsc.definition.id for rsc in retried if not rsc.is_harmless
-    )  # The healer lifts other bans anyway.
+    names = {rsc.definition.id for rsc in retried if not _is_always_retried(rsc)}
     if not names or not _find_interrupted(draft):
         return draft
     # First withhold all that no service needs. Several may be needed together, as by the members of a group.
@@ -33,6 +33,14 @@ def withhold_retries(plan: Callable[[Restrictions], Draft], restrictions: Restri
         if _find_interrupted(candidate) <= _find_interrupted(draft):
             draft = candidate
     return draft
+
+
+def _is_always_retried(rsc: Resource) -> bool:
+    """Return whether the resource is harmless, or the claim to a storage controller's disks.
+
+    No client uses a claim, and it must be back on its controller before that fails again.
+    """
+    return rsc.is_harmless or (rsc.agent == "ocf:heartbeat:makeRAID" and "controller" in parameters(rsc, None))
 
 
 def _find_interrupted(draft: Draft) -> set[str]:
