@@ -157,3 +157,20 @@ def test_an_action_that_queues_behind_a_slow_notification_is_not_taken_for_lost(
         assert replica not in stops, "a restart was begun"
 
     assert_catches(mock.patch.object(requests, "_queue_time_ms", lambda *_: 0), scenario, "restart")
+
+
+def test_after_a_failed_promotion_the_replicas_hear_only_of_the_next_one() -> None:
+    day, announced, promoted = start_database(), set[str](), list[str]()
+
+    def record_call(node: str, effect: fx.RunAgent) -> None:
+        if effect.operation == "promote":
+            promoted.append(node)
+        elif (effect.meta.get("notify_type"), effect.meta.get("notify_operation")) == ("post", "promote"):
+            announced.update(effect.meta["notify_promote_uname"].split())
+
+    assert day.crm("resource meta db set migration-threshold 1") == 0
+    day.cluster.agents.duration_override = record_call
+    ActionsFail(node="n2", resource="db", operations=("promote",)).inject(day.cluster)
+    assert day.crm("node standby n1") == 0
+    day.wait(25_000, 25_000)
+    assert (promoted, announced) == (["n2", "n3"], {"n3"})

@@ -57,8 +57,14 @@ def test_after_a_pause_the_failure_is_cleared_and_the_start_retried(agent: str) 
         ('class="ocf" provider="heartbeat" type="Dummy"', {}),
         (DEVICE, {"options": {"dc-version": "2.1.5", "fencing-enabled": "true"}}),
         (LOCK, {"meta": "failure-timeout"}),
+        (DEVICE, {"meta": "failure-timeout"}),
     ],
-    ids=["a service of the cluster's own", "Pacemaker's configuration", "the operator's own failure-timeout"],
+    ids=[
+        "a service of the cluster's own",
+        "Pacemaker's configuration",
+        "the operator's own failure-timeout",
+        "that of a device",
+    ],
 )
 def test_other_failures_wait_for_an_operator(agent: str, more: dict[str, object]) -> None:
     graph = schedule(refused(agent, 10_000, **more), NOW).graph  # type: ignore[arg-type]
