@@ -133,15 +133,18 @@ def test_the_expired_failure_of_a_cancelled_monitor_restarts_nothing(
 
 @pytest.mark.parametrize(("threshold", "node"), [(1, "n2"), (2, "n1")])
 def test_a_new_plan_keeps_a_failure_that_awaits_its_recovery(threshold: int, node: str) -> None:
-    day = start_group("app")
-    assert day.crm(f"resource meta fs set migration-threshold {threshold}") == 0
-    day.cluster.crash_service("n1", "fs")
-    day.wait(15_000, 15_000)
-    assert day.crm("node attribute n1 set changed yes") == 0
-    day.wait(1_000, 1_000)
-    assert "FAILED n1" in run_crm(day.cluster, "n1", "status")[1]
-    day.wait(20_000, 20_000)
-    assert_runs_on(day, node)
+    def scenario() -> None:
+        day = start_group("app")
+        assert day.crm(f"resource meta fs set migration-threshold {threshold}") == 0
+        day.cluster.crash_service("n1", "fs")
+        day.wait(15_000, 15_000)
+        assert day.crm("node attribute n1 set changed yes") == 0
+        day.wait(1_000, 1_000)
+        assert "FAILED n1" in run_crm(day.cluster, "n1", "status")[1], "forgotten"
+        day.wait(20_000, 20_000)
+        assert_runs_on(day, node)
+
+    assert_catches(EARLY_EXPIRY, scenario, "forgotten")
 
 
 def test_an_old_failure_is_recovered_when_it_is_no_longer_ignored() -> None:
@@ -153,7 +156,8 @@ def test_an_old_failure_is_recovered_when_it_is_no_longer_ignored() -> None:
         day.wait(10_000, 10_000)
         assert_runs_on(day, "n1")
 
-    assert_catches(EARLY_EXPIRY, scenario, "not on n1")
+    # The count expires meanwhile, so the executor must report the failure again.
+    assert_catches(mock.patch.object(Executor, "_on_history_cleared", lambda *_: None), scenario, "not on n1")
 
 
 def test_a_service_that_died_while_it_was_unmanaged_is_recovered_afterwards() -> None:
