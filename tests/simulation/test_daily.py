@@ -139,7 +139,7 @@ def test_replicas_follow_the_instance_that_stays_promoted() -> None:
         options = {**UNSAFE_OPTIONS, ACCEPT_RISK_OPTION: "accepted"}
         day = start_day(configuration.database((), random.Random(2)), options)
         day.owner_checker.is_split_brain_accepted = True
-        isolate_node(day, "n2")
+        isolate_node(day, "n1")
         day.wait(20_000, 20_000)
         heal_network(day)
         day.wait(20_000, 20_000)
