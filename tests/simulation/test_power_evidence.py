@@ -291,3 +291,45 @@ def test_a_power_cut_during_the_fencing_delay_ends_it():
         cluster.assert_failover_within(3)
 
     assert_catches(mock.patch.object(power_evidence, "POLL_NS", 60 * SECOND), scenario, "no failover")
+
+
+@pytest.fixture
+def frequent_checks():
+    with mock.patch.multiple(power_evidence, CHECKS_INTERVAL_NS=6 * SECOND, RECHECK_NS=10 * SECOND, STAGGER_NS=SECOND):
+        yield
+
+
+@pytest.mark.usefixtures("frequent_checks")
+@pytest.mark.parametrize(("nodes", "retired_after_s", "noticed_after_s"), [(3, 0, 5), (2, 5, 12)])
+def test_the_device_of_a_retired_machine_makes_no_second_owner_in_a_hiccup(nodes, retired_after_s, noticed_after_s):
+    """Its reboot starts the retired machine, and succeeds."""
+
+    def scenario():
+        cluster = Cluster(nodes, BMCS)
+        cluster.wait(retired_after_s)
+        cluster.answers["power"], cluster.simulated.devices["power"].always_lies = OFF, True
+        cluster.wait(noticed_after_s)
+        cluster.isolate(3)
+        assert not cluster.commands
+
+    assert_catches(mock.patch.object(power_evidence, "_is_check_due", lambda *_: False), scenario, "two owners")
+
+
+@pytest.mark.usefixtures("frequent_checks")
+@pytest.mark.parametrize(("answer", "seconds"), [(ERROR, 0), (HANGS, 0), (OFF, 12)])
+def test_a_bad_check_does_not_slow_down_a_later_failover(answer, seconds):
+    cluster = Cluster(2, BMCS)
+    cluster.answers["power"] = answer
+    cluster.wait(5)
+    assert cluster.queries.count(("n2", "power")) == 1
+    cluster.answers.clear()
+    cluster.wait(seconds)
+    cluster.nodes["n1"].power_off()
+    cluster.assert_failover_within(1.5)
+
+
+@pytest.mark.usefixtures("frequent_checks")
+def test_a_shared_device_is_checked_once_for_each_node():
+    cluster = Cluster(2)
+    cluster.wait(20)
+    assert sorted(cluster.queries) == [("n1", "power"), ("n2", "power")]

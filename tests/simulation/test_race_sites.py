@@ -7,7 +7,7 @@ from unittest import mock
 
 import pytest
 
-from quorate.core.fencing import reboots
+from quorate.core.fencing.execution import FenceExecution
 
 from .pair_race import NODES
 from .race_sites import release, stories
@@ -61,12 +61,9 @@ def test_the_bmc_of_a_replaced_machine_makes_no_second_owner():
         layout = draw_layout(random.Random(1), "bmc")
         layout.uses_library, layout.devices["bmc-n1"].query_s = True, 0.05
         site = Site(layout, seed=1, token_ms=6_500, active="n1")
-        site.boot(gap_s=0)
-        stories.dead_board(site, None)
-        site.wait(70)
-        layout.devices["bmc-n1"].nodes, site.nodes["n1"].is_unplugged = (), False
+        layout.devices["bmc-n1"].nodes = ()
         site.boot(gap_s=0)
         site.split()
         site.settle()
 
-    assert_catches(mock.patch.object(reboots, "_may_be_replaced", lambda *_: False), scenario, "two-owners")
+    assert_catches(mock.patch.object(FenceExecution, "_has_target", lambda *_: True), scenario, "two-owners")

@@ -178,6 +178,7 @@ def power_cut_in_wait(site, rng):
 
 def dead_board(site, rng):
     """The active node is off and cannot start, so an agent that reboots it by off and on waits for ever."""
+    site.wait(80)  # The BMC has been checked by then.
     site.nodes[site.active].is_unplugged = True
     site.nodes[site.active].power_off()
     require(site.wait_for(lambda: site.owners, 55), "no-service")

@@ -15,7 +15,7 @@ from collections.abc import Callable
 import msgspec
 
 from quorate.core import effects as fx
-from quorate.core.fencing.power_evidence import QUERY_KEY_PREFIX
+from quorate.core.fencing.power_evidence import CHECK_KEY_PREFIX, QUERY_KEY_PREFIX
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.model.cib import Cib, Operation, apply
 from quorate.model.cib.patchset import create_patchset
@@ -162,6 +162,9 @@ class PlannedCluster(SimulatedCluster):
         """Run a fence agent. In half of the cases, a device that hangs still acts after its timeout."""
         action, device = effect.action, self.fence_device
         target = effect.parameters.get("port") or effect.parameters.get("nodename") or ""
+        if effect.key.startswith(CHECK_KEY_PREFIX):  # A wrong answer here would keep the later ones from being tested.
+            super().fence(requester, effect, on_exit)
+            return
         hangs = self.draw_with_probability(device.hang_probability)
         timeout = effect.timeout_ms * MILLISECOND
         delay = (

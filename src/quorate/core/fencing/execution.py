@@ -48,6 +48,7 @@ from quorate.model.settings.patience import pace_ms
 from quorate.model.state.fencings import NEW_BOOT_DEVICE
 from quorate.model.words import in_words
 
+from .device_answers import AnswerRegistry
 from .device_times import is_passive
 from .host_lists import HostLists
 from .jobs import CONTROLLER_CLIENT, FenceJob
@@ -102,6 +103,7 @@ class FenceExecution:
         # By target: its boot id, the devices that have reported it as off, and when (`power_evidence`).
         self.off_reports: dict[str, tuple[str, tuple[FenceDevice, ...], int]] = {}
         self.token_ends_at: dict[str, int] = {}  # For the nodes that were given up before their token ran out.
+        self.device_answers = AnswerRegistry()
         self.unmet_peer = ""  # The peer of a last survivor that has booted. It is fenced only if it is off.
         self._agent_capabilities = agent_capabilities  # What each fence agent supports, by agent name.
         self._wall = wall
@@ -373,11 +375,16 @@ class FenceExecution:
             request.id,
             default_ms,
             self._agent_capabilities,
-            choose_reboot_split(request.target, state),
+            choose_reboot_split(request.target, state, has_node=self._has_target(job)),
         )
         job.step_index, job.step_tries, job.virtual_wait_until, job.step_began_at = 0, 0, 0, 0
         job.begins_try, job.power_off_watch = True, PowerOffWatch()
         self._run_step(job, now, state)
+
+    def _has_target(self, job: FenceJob) -> bool:
+        """Return whether the level has reported the target's boot as on. A last survivor cannot ask that any more."""
+        device, request = job.levels[job.level_index].devices[0], job.request
+        return self._requires_off(job) or self.device_answers.get(device, request.target, request.boot_id).was_on
 
     def _no_level_reason(self, request: entries.FenceRequest, state: ReplicatedState) -> LocalizedText:
         """Return why there was nothing to try for the request."""

@@ -39,7 +39,7 @@ from .failover_report import FailoverReporter
 from .last_owners import SharedLoadTracker
 from .metadata import MetadataLoads
 from .observations import times_to_store
-from .power_evidence import EvidenceContext, PowerEvidence
+from .power_evidence import CHECKS_TIMER, EvidenceContext, PowerEvidence
 from .race import LateFenceCommands, LinkFaultTracker
 from .race_times import RaceTimes
 from .request_delays import RequestDelays
@@ -269,8 +269,10 @@ class Fencer(ManagerPart):
             case _:
                 pass
         execution, capabilities = self._execution, self._metadata_loads.capabilities
-        is_engine_report = isinstance(event, (group.EngineStatus, group.LinkChanged))
-        if self._power_evidence.is_active or execution.jobs or execution.unmet_peer or is_engine_report:
+        is_for_evidence = isinstance(event, (group.EngineStatus, group.LinkChanged, group.ViewChanged)) or (
+            isinstance(event, ev.TimerFired) and event.name == CHECKS_TIMER
+        )
+        if self._power_evidence.is_active or execution.jobs or execution.unmet_peer or is_for_evidence:
             situation = self._requester.situation
             context = EvidenceContext(moment, situation, execution, capabilities, self._wall, self.token_ms)
             self._power_evidence.handle(event, context)

@@ -5,6 +5,7 @@ last survivor. "Off" from all of them ends the wait for the token, and lets that
 
 - One query runs at a time. After an error, the next level is asked.
 - A query is left to finish and log out, unless a fencing needs its device: many devices allow only one session.
+- A *check* asks about a member that is heard. A device that says "off" then is not believed (`device_answers`).
 - A device that has just fenced a member has reported it as off too.
 
 Source: docs/decisions/0770-patient-with-silence-quick-with-evidence.md.
@@ -37,6 +38,7 @@ from .wall import WallTime
 
 TIMER = "fencing-evidence"
 QUERY_KEY_PREFIX = "fence:evidence-"
+CHECK_KEY_PREFIX = f"{QUERY_KEY_PREFIX}check-"
 STATUS_OFF = 2  # The exit code of a fence agent's `status` action if the target is off.
 CHECK_NS = SECOND  # The shortest pause before a device is asked again. During a silence, the pause grows with it.
 # The pause while a job waits, and the longer one for a device that the target may need or for a wait without an end.
@@ -46,6 +48,10 @@ BURST_QUERIES, QUERY_INTERVAL_NS = 12, 5 * SECOND
 DEVICE_RELEASE_NS = 500 * MILLISECOND  # A device must be free this long before the target may need it.
 # A fenced member must be silent for this long. If it still runs, its heartbeats expose the device meanwhile.
 FENCED_SILENCE_NS = SECOND
+CHECKS_TIMER = "fencing-checks"
+# Due checks are looked for at the first interval, and a device is checked again after the second.
+CHECKS_INTERVAL_NS, RECHECK_NS = 60 * SECOND, 600 * SECOND
+STAGGER_NS = 5 * SECOND  # Nodes that start together check a shared device at different times.
 
 
 class EvidenceContext(msgspec.Struct, frozen=True):
@@ -72,6 +78,7 @@ class Inquiry(msgspec.Struct):
     off_count: int = 0  # How many of them have said "off".
     took_ns: int = 0  # The time of the last answer.
     is_reported: bool = False  # The engine has been told.
+    is_check: bool = False
 
 
 class Query(msgspec.Struct):
@@ -93,6 +100,7 @@ class PowerEvidence:
         self._query: Query | None = None
         self._query_count = 0
         self._burst_restored_at = 0  # When a whole burst of queries is allowed again.
+        self._checks_at = 0  # When to look for due checks, or 0 before the first view.
         self._outputs = outputs
 
     def handle(self, event: ev.RoutedEvent, context: EvidenceContext) -> None:
@@ -101,7 +109,7 @@ class PowerEvidence:
         self._update_inquiries(context)
         if (query := self._query) and isinstance(event, ev.AgentExited) and event.key == query.key:
             self._on_answer(query, event, context)
-        elif query and _is_needed(query.device, query.inquiry, context):
+        elif query and self._is_in_the_way(query, context):
             self._outputs.insert(0, fx.KillAgent(key=query.key))  # It precedes the start of the fence agent.
             self._query, query.inquiry.off_count = None, 0
         times: list[int] = []
@@ -113,11 +121,35 @@ class PowerEvidence:
             if self._query is None and now >= max(inquiry.due_at, self._query_allowed_at):
                 self._start_query(inquiry, now, context)
             times.append(max(inquiry.due_at, self._query_allowed_at))
+        self._run_checks(now, context)
         if query := self._query:
             times.append(_release_at(query.device, query.inquiry, context) or 0)
         if next_at := min((at for at in times if at > now), default=0):
             self._outputs.append(fx.SetTimer(name=TIMER, at=next_at))
         self.is_active = bool(self._inquiry_by_target or self._query)
+
+    def _is_in_the_way(self, query: Query, context: EvidenceContext) -> bool:
+        if query.inquiry.is_check and self._inquiry_by_target:
+            return True
+        return _is_needed(query.device, query.inquiry, context)
+
+    def _run_checks(self, now: int, context: EvidenceContext) -> None:
+        """Start the next check that is due, or else set the timer."""
+        situation, state = context.situation, context.moment.state
+        if not 0 < self._checks_at <= now or self._query:
+            return
+        if situation and not self._inquiry_by_target and not state.nodes_being_fenced:
+            for target in sorted({*situation.online} - {situation.node}):
+                inquiry = Inquiry(target, state.boot_ids.get(target, ""), is_check=True)
+                devices = (device for level in self._own_levels(inquiry, context) for device in level.trusted_devices)
+                if device := next((device for device in devices if _is_check_due(device, inquiry, context)), None):
+                    self._ask(device, inquiry, now, context)
+                    return
+        self._schedule_checks(now + CHECKS_INTERVAL_NS)
+
+    def _schedule_checks(self, at: int) -> None:
+        self._checks_at = at
+        self._outputs.set_timer(CHECKS_TIMER, at)
 
     def _on_event(self, event: ev.RoutedEvent, context: EvidenceContext) -> None:
         moment = context.moment
@@ -128,6 +160,9 @@ class PowerEvidence:
                     if is_heard and silence not in event.silent_peers:
                         self._forget(moment.name_of(silence.peer), context)
                 self._silent_peers = event.silent_peers
+            case group.ViewChanged() if not self._checks_at:
+                own_id = next((node for node in event.view.nodes if moment.name_of(node) == context.execution.node), 0)
+                self._schedule_checks(moment.now + CHECKS_INTERVAL_NS + own_id % 3 * STAGGER_NS)
             case group.EngineDied():
                 self._silent_peers = ()
             case group.LinkChanged(up=True):
@@ -167,7 +202,7 @@ class PowerEvidence:
         job, silence = inquiry.job, inquiry.silence
         inquiry.due_at = now + CHECK_NS
         if not inquiry.off_count:
-            levels = [level for level in self._own_levels(inquiry, context) if level.trusted_devices]
+            levels = [level for level in self._own_levels(inquiry, context) if _is_believed(level, inquiry, context)]
             inquiry.devices = levels[inquiry.failure_count % len(levels)].trusted_devices if levels else ()
         # A query that a fencing would cut short is not begun.
         ends_at = now + inquiry.took_ns + DEVICE_RELEASE_NS
@@ -176,8 +211,11 @@ class PowerEvidence:
             inquiry.off_count = 0
             return
         self._burst_restored_at = max(self._burst_restored_at, now) + QUERY_INTERVAL_NS
+        self._ask(inquiry.devices[inquiry.off_count], inquiry, now, context)
+
+    def _ask(self, device: FenceDevice, inquiry: Inquiry, now: int, context: EvidenceContext) -> None:
         self._query_count += 1
-        key, device = f"{QUERY_KEY_PREFIX}{self._query_count}", inquiry.devices[inquiry.off_count]
+        key = f"{CHECK_KEY_PREFIX if inquiry.is_check else QUERY_KEY_PREFIX}{self._query_count}"
         self._query = Query(key, inquiry, device, now)
         timeout_ms = device.action_timeout_ms("status", CHECK_TIMEOUT_MS)
         self._outputs.append(
@@ -193,7 +231,8 @@ class PowerEvidence:
             return inquiry.job.remaining_levels
         if situation is None or not situation.synced:
             return ()
-        if target != context.execution.unmet_peer and not (inquiry.silence and situation.rights.may_fence):
+        is_member = inquiry.silence or inquiry.is_check
+        if target != context.execution.unmet_peer and not (is_member and situation.rights.may_fence):
             return ()
         silent_nodes = {context.moment.name_of(silence.peer) for silence in self._silent_peers}
         heard_nodes = [name for name in situation.online if name not in silent_nodes]
@@ -217,6 +256,7 @@ class PowerEvidence:
     def _on_answer(self, query: Query, event: ev.AgentExited, context: EvidenceContext) -> None:
         self._query = None
         now, inquiry = context.moment.now, query.inquiry
+        self._record_answer(query, event, context)
         if self._inquiry_by_target.get(inquiry.target) is not inquiry:
             return
         is_off = event.rc == STATUS_OFF and not event.timed_out
@@ -240,11 +280,37 @@ class PowerEvidence:
                 inquiry.target, inquiry.boot_id, inquiry.devices, now, context.moment.state
             )
 
+    def _record_answer(self, query: Query, event: ev.AgentExited, context: EvidenceContext) -> None:
+        inquiry = query.inquiry
+        answers = context.execution.device_answers.get(query.device, inquiry.target, inquiry.boot_id)
+        if inquiry.is_check:
+            answers.checked_at = context.moment.now
+        if event.rc == 0 and not event.timed_out:
+            answers.was_on, answers.is_wrong = True, False
+        elif event.rc == STATUS_OFF and not event.timed_out and inquiry.is_check:
+            answers.was_on, answers.is_wrong = False, True
+            self._outputs.report("warning", "fencing-member-off", device=query.device.id, target=inquiry.target)
+
     def _report_off(self, inquiry: Inquiry) -> None:
         if inquiry.silence and not inquiry.is_reported:
             inquiry.is_reported = True
             request = group.PeerOffRequest(peer=inquiry.silence.peer, heard_at=inquiry.silence.heard_at)
             self._outputs.append(fx.ToEngine(request=request))
+
+
+def _is_believed(level: FenceLevel, inquiry: Inquiry, context: EvidenceContext) -> bool:
+    """Return whether the level has a trusted device that has not reported the running node as off."""
+    registry = context.execution.device_answers
+    return any(not registry.get(device, inquiry.target, inquiry.boot_id).is_wrong for device in level.trusted_devices)
+
+
+def _is_check_due(device: FenceDevice, inquiry: Inquiry, context: EvidenceContext) -> bool:
+    """Return whether to check the device. One whose only session another node may need passes once for each boot."""
+    answers = context.execution.device_answers.get(device, inquiry.target, inquiry.boot_id)
+    if answers.checked_at and context.moment.now < answers.checked_at + RECHECK_NS:
+        return False
+    is_spared = answers.was_on and not allows_many_sessions(device) and _is_shared(device, inquiry, context)
+    return not is_spared and not _is_needed(device, inquiry, context)
 
 
 def _is_needed(device: FenceDevice, inquiry: Inquiry, context: EvidenceContext) -> bool:

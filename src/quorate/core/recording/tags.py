@@ -67,6 +67,7 @@ from quorate.core.executor import onset as executor_onset
 from quorate.core.executor import queue as executor_queue
 from quorate.core.fencing import confirmations as fencing_confirmations
 from quorate.core.fencing import (
+    device_answers,
     device_times,
     due_requests,
     execution,
@@ -490,6 +491,8 @@ CLASSES: dict[str, type] = {
     "planned": alerts_content.PlannedOutages,
     "poke": remote.Poke,
     "position": entries.Position,
+    "power-answer-registry": device_answers.AnswerRegistry,
+    "power-answers": device_answers.DeviceAnswers,
     "power-evidence": power_evidence.PowerEvidence,
     "power-queries": power_evidence.Inquiry,
     "power-query": power_evidence.Query,

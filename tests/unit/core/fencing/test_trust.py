@@ -2,14 +2,14 @@
 
 import pytest
 
-from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.fencing.plan import levels_for, steps_of
+from quorate.model.fencing.configuration import read_devices
 from quorate.model.fencing.devices import parse_agent_capabilities
 from quorate.simulation.services import FENCE_AGENT_METADATA
 from tests.build import device
 
-from .fencer_helpers import commands, lost, request_for, results, rig_with, want
+from .fencer_helpers import commands, lost, results, rig_with, want
 
 LIBRARY_METADATA = FENCE_AGENT_METADATA.replace(b"</parameters>", b'<parameter name="retry_on"/></parameters>')
 CYCLE_METADATA = LIBRARY_METADATA.replace(
@@ -97,34 +97,17 @@ def rig_with_library_agent():
     return rig
 
 
-def test_a_machine_that_cannot_start_is_fenced():
+@pytest.mark.parametrize(("is_same_boot", "actions"), [(True, ["off", "on"]), (False, ["reboot"])])
+def test_a_lost_node_gets_off_and_on_only_if_the_device_has_reported_its_boot_as_on(is_same_boot, actions):
     rig = rig_with_library_agent()
+    (power,) = read_devices(rig.state.cib)
+    rig.fencer._execution.device_answers.get(power, "n3", rig.state.boot_ids["n3"]).was_on = True
+    if not is_same_boot:
+        rig.state.nodes["n3"].boot_id = "replaced"
     lost(rig)
     want(rig)
     rig.agent_exits(rc=0)
-    assert commands(rig) == ["off", "on"] and [result.confirmed for result in results(rig)] == [True]
-
-
-@pytest.mark.parametrize(("is_tested", "action"), [(False, "reboot"), (True, "off")])
-def test_a_node_that_may_have_new_hardware_gets_a_reboot_until_its_device_is_tested(is_tested, action):
-    rig = rig_with_library_agent()
-
-    def finish_fencing(next_boot_id):
-        rig.agent_exits(rc=0)
-        rig.agent_exits(rc=0)
-        rig.state.nodes["n3"].boot_id = next_boot_id
-        rig.all_online()
-
-    lost(rig)
-    want(rig)
-    finish_fencing("replaced")
-    if is_tested:
-        rig.carry([fx.SubmitEntry(entry=request_for("n1", boot_id="replaced"))])
-        lost(rig)
-        finish_fencing("tested")
-    lost(rig)
-    want(rig)
-    assert commands(rig)[-1] == action
+    assert commands(rig) == actions and [result.confirmed for result in results(rig)] == [True]
 
 
 def test_the_power_returns_even_if_the_request_has_ended_meanwhile():

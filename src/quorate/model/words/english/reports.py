@@ -527,6 +527,9 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "[5] started: {started}; [6] virtual IPs announced (ARP): {announced}",
     ),
     "fencing-step": ("Device {device} has completed {step} of {target}",),
+    "fencing-member-off": (
+        "Device {device} reports {target} as off, although it is online. Check that the device controls the right machine",
+    ),
     "fencing-list-failed": (
         "Device {device} gave no list of the nodes that it can fence ({reason}); used instead: {instead}",
     ),
