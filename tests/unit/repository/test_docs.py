@@ -21,7 +21,7 @@ from quorate.campaigns.random_faults.mutants import MUTANTS
 from quorate.campaigns.watching.mutants import BUGS as SERVICES_BUGS
 from tests import REPO_ROOT
 
-PAGES = [f"docs/dev/{name}.md" for name in ("safety", "rules", "scenarios", "security", "extending")]
+PAGES = [f"docs/dev/{name}.md" for name in ("safety", "departures", "rules", "scenarios", "security", "extending")]
 PATH = re.compile(r"`((?:src|tests|docs|agents|demo|bench)/[\w./-]+)(?:::(\w+))?`")
 BUG = re.compile(r"`([a-z]+(?:-[a-z]+)+)`")
 
@@ -64,3 +64,14 @@ def test_every_scenario_has_a_row():
     for letter, count in groups.items():
         for number in range(1, count + 1):
             assert re.search(rf"^\| {letter}{number} ", text, re.MULTILINE), f"{letter}{number}"
+
+
+def test_every_departure_names_a_test_or_a_parity_scenario():
+    files = (REPO_ROOT / "tests/machines/parity/scenarios").iterdir()
+    known = {name for file in files for name in re.findall(r"^\[(.+)\]", file.read_text(), re.MULTILINE)}
+    lines = (REPO_ROOT / "docs/dev/departures.md").read_text().splitlines()
+    rows = [line for line in lines if line.startswith("| ") and not line.startswith("| What differs")]
+    assert rows
+    for row in rows:
+        scenarios = set(re.findall(r"parity `(.+?)`", row))
+        assert scenarios <= known and (scenarios or PATH.search(row)), row
