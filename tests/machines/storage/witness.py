@@ -60,6 +60,8 @@ class Witness:
         return [0] * BLOCKS, [0] * BLOCKS
 
     def _write(self, writer: int) -> None:
+        # The first writer is durable like a file system's journal, so the target sees FUA writes or flushes.
+        flags = os.RWF_DSYNC if writer == 0 else 0
         buffer = mmap.mmap(-1, SIZE)
         while True:
             with self._locks[writer]:
@@ -67,7 +69,7 @@ class Witness:
                 self._tried[block] += 1
                 buffer[:] = stamp(block, self._tried[block])
                 try:
-                    os.pwritev(self._file, [buffer], block * SIZE)
+                    os.pwritev(self._file, [buffer], block * SIZE, flags)
                     self._acknowledged[block] = self._tried[block]
                     self._writes[writer] += 1
                 except OSError as error:
