@@ -7,12 +7,18 @@ storage controller provides, QUEUE queues it, and FAIL fails it. The devices are
 It uses the `multipath` target in `bio` mode, which works on top of any block device. Without a path, it queues I/O
 (`queue_if_no_path`) or fails it. Tables are changed with --noflush, so that unfinished I/O is sent to the next table.
 
+The device must keep announcing its write cache meanwhile. Otherwise the kernel acknowledges flushes without sending
+them, and LIO rejects FUA writes, such as a file system's journal commits. Linux 6.1 drops the cache with the last path.
+So QUEUE and FAIL get a placeholder path: an empty md array, which announces a cache and fails every request. In Linux
+6.12 an empty array announces none, but there a device without a path keeps its own.
+
 udev must not read such a device. While the device queues I/O, the udev worker would block for ever, and so would
 everything that waits for udev. So nothing here waits for udev, and a udev rule keeps it away from the device.
 """
 
 from __future__ import annotations
 
+import contextlib
 import re
 from collections.abc import Callable
 
@@ -22,6 +28,7 @@ from .system import ExportStepFailed, SystemAccess
 
 INITIAL_SECTORS = 2_048  # The placeholder size of a new device. Clients are admitted only once it has its real size.
 SECTOR_BYTES = 512
+PLACEHOLDER_ARRAY = "md_quorate_hold"  # All exports share it, and it lasts until the next boot.
 _NO_SCAN_RULE = (
     'SUBSYSTEM=="block", KERNEL=="dm-*", ENV{DM_NAME}=="front-*", ENV{DM_UDEV_DISABLE_DISK_RULES_FLAG}="1", '
     'ENV{DM_UDEV_DISABLE_OTHER_RULES_FLAG}="1", OPTIONS+="nowatch"\n'
@@ -49,6 +56,20 @@ def kernel_name(system: SystemAccess, name: str) -> str:
         if block.startswith("dm-") and system.read(f"/sys/block/{block}/dm/name") == name:
             return block
     return ""
+
+
+def _placeholder_number(system: SystemAccess) -> str:
+    """Return the device number (MAJOR:MINOR) of the placeholder array, or "" if it does not exist."""
+    return system.read(f"/sys/block/{PLACEHOLDER_ARRAY}/dev")
+
+
+def _prepare_placeholder(system: SystemAccess) -> str | None:
+    """Create the placeholder array if necessary. Return its device number, or None unless it announces a cache."""
+    if not _placeholder_number(system):
+        with contextlib.suppress(ExportStepFailed):  # Another export may have been faster.
+            system.write("/sys/module/md_mod/parameters/new_array", PLACEHOLDER_ARRAY)
+    has_cache = system.read(f"/sys/block/{PLACEHOLDER_ARRAY}/queue/write_cache") == "write back"
+    return _placeholder_number(system) if has_cache else None
 
 
 def format_table(target: str | None, sectors: int, *, queues_io: bool) -> str:
@@ -140,7 +161,9 @@ class ExportDevice:
             self.rescan(remote_disk)
             return format_table(f"/dev/{remote_disk}", self._sector_count(remote_disk), queues_io=True)
         return format_table(
-            None, self._sector_count(kernel_name(self._system, self._name)), queues_io=table is DeviceMapperTable.QUEUE
+            _prepare_placeholder(self._system),
+            self._sector_count(kernel_name(self._system, self._name)),
+            queues_io=table is DeviceMapperTable.QUEUE,
         )
 
     def _check_sector_size(self, block: str) -> None:
@@ -180,11 +203,11 @@ class ExportDevice:
         """Return the current table, and whether its path works."""
         text = self._system.call_device_mapper("table", self._name)
         match = re.search(r" 1 (\d+:\d+) 1\s*$", text)
-        if match is None:
+        if match is None or match[1] == _placeholder_number(self._system):
             return (DeviceMapperTable.QUEUE if "queue_if_no_path" in text else DeviceMapperTable.FAIL), True
         is_real = self._system.read(f"/sys/dev/block/{match[1]}/dm/name") == self._volume
         return (DeviceMapperTable.LOCAL if is_real else DeviceMapperTable.REMOTE), _is_path_active(
-            self._system.call_device_mapper("status", self._name)
+            self._system, self._name
         ) is not False
 
 
@@ -192,11 +215,12 @@ def path_states(system: SystemAccess) -> dict[str, bool]:
     """Return, by device name, whether the path of each export works. Exports without a path are omitted."""
     blocks = [entry for entry in system.list("/sys/block") if entry.startswith("dm-")]
     names = [name for block in blocks if (name := system.read(f"/sys/block/{block}/dm/name")).startswith("front-")]
-    states = {name: _is_path_active(system.call_device_mapper("status", name)) for name in names}
+    states = {name: _is_path_active(system, name) for name in names}
     return {name: is_active for name, is_active in states.items() if is_active is not None}
 
 
-def _is_path_active(status: str) -> bool | None:
-    """Return whether a path is active according to a device's status line, or None if there is no path."""
-    states = [state for _, state in _PATH_STATUS.findall(f"{status} ")]
+def _is_path_active(system: SystemAccess, name: str) -> bool | None:
+    """Return whether the device's path is active, or None if it has none but the placeholder."""
+    paths = _PATH_STATUS.findall(f"{system.call_device_mapper('status', name)} ")
+    states = [state for number, state in paths if number != _placeholder_number(system)]
     return "A" in states if states else None

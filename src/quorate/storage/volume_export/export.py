@@ -22,7 +22,7 @@ from .requests import InitiatorAccess, Volume
 from .system import ExportStepFailed, SystemAccess
 
 CONFIGFS_ROOT = "/sys/kernel/config/target"
-MODULES = ("dm-multipath", "dm-round-robin", "target_core_mod", "target_core_iblock", "iscsi_target_mod")
+MODULES = ("dm-multipath", "dm-round-robin", "md-mod", "target_core_mod", "target_core_iblock", "iscsi_target_mod")
 HBA = f"{CONFIGFS_ROOT}/core/iblock_0"
 OPTIMIZED, NON_OPTIMIZED = "0", "1"  # ALUA access states.
 ALUA_IMPLICIT = "1"

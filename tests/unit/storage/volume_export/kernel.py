@@ -26,6 +26,7 @@ class FakeSystem(SystemAccess):
         self.broken: tuple[str, ...] = ()
         self.tables: dict[str, str] = {}
         self.loaded: dict[str, str] = {}
+        self.empty_array_cache = "write back"  # as in Linux 6.1
 
     def add_block(self, name: str, size: str = SECTORS, mapped: str = "") -> None:
         for directory in ("sys/class/block", "sys/block"):
@@ -67,6 +68,8 @@ class FakeSystem(SystemAccess):
                 self.tables[name] = self.loaded.pop(name, self.tables[name])
                 for directory in ("sys/block", "sys/class/block"):
                     (self.root / directory / "dm-7/size").write_text(self.tables[name].split()[1])
+            case "status" if " 9:512 " in self.tables[name]:
+                return "0 1048576 multipath 2 0 0 0 1 1 E 0 1 0 9:512 F 1"
             case "table":
                 return self.tables[name].replace("/dev/mapper/vmd11-lun", "253:5").replace("/dev/sdz", "8:16").strip()
         return ""
@@ -113,6 +116,9 @@ class FakeSystem(SystemAccess):
         """Write an attribute, first creating the directories that the kernel would have created."""
         self.make_directory(name.rpartition("/")[0])
         super().write(name, value)
+        if name == "/sys/module/md_mod/parameters/new_array":
+            self.write(f"/sys/block/{value}/dev", "9:512")
+            self.write(f"/sys/block/{value}/queue/write_cache", self.empty_array_cache)
         if name == "/sys/class/scsi_host/host3/scan":
             self._scan()
 

@@ -331,3 +331,18 @@ def test_connections_of_this_machine() -> None:
 def test_strict_names_are_those_of_the_standard_and_others_stay() -> None:
     assert Volume(raid_set="md11", volume="Data_1", strict_names=True).target_name("C1").endswith(":md11-data-1.c1")
     assert Volume(raid_set="md11", volume="Data_1").target_name("C1").endswith(":md11-Data_1.C1")
+
+
+@pytest.mark.parametrize("table", [DeviceMapperTable.QUEUE, DeviceMapperTable.FAIL])
+@pytest.mark.parametrize(("cache", "paths"), [("write back", " 9:512 1\n"), ("write through", " 0 0 0\n")])
+def test_an_export_without_its_volume_keeps_its_write_cache(
+    pair: tuple[FakeSystem, FakeSystem], table: DeviceMapperTable, cache: str, paths: str
+) -> None:
+    """The placeholder is used only where it announces a cache, and its failure is no failed path."""
+    system, _ = pair
+    system.empty_array_cache = cache
+    operations = LinuxKernelOperations(system, VOLUME, "c1")
+    take(operations, interface.CreateExport(), interface.LoadTable(table=table))
+    state = operations.read_state()
+    assert system.tables["front-md11-lun"].endswith(paths)
+    assert (state.table, state.is_flowing, path_states(system)) == (table, True, {})
