@@ -15,7 +15,7 @@ from typing import NamedTuple
 from bench import outages, patience
 from bench.nodes import TWO
 from bench.results import Row
-from bench.turns import STEADY_S, Side, find_dc, wait_until_idle
+from bench.turns import Side, find_dc, wait_until_idle
 from bench.workloads.namespaces import UNTHROTTLED, UndelayedPacemaker
 from quorate.lab.stacks import VIRTUAL_IP, StackError
 from tests.machines import ROOT
@@ -24,6 +24,7 @@ from tests.machines.parity.scenario import Scenario, Setup, Workload
 from tests.machines.parity.stacks import FENCING_DELAY_S, STATUS, Pacemaker, Quorate, Stack
 
 POWER_OFF_S = 4
+CHECKED_S = 100  # A fenced node is back by then, and quorate has checked its BMC.
 REPEAT_MAX = 3  # One sample of each figure takes more than two minutes.
 PACKAGES = {
     "/usr/sbin/fence_ipmilan": "fence-agents",
@@ -87,6 +88,11 @@ class Pair(Cluster):
         wait_until_idle(self.lab)
 
 
+def _run_round(pairs: Sequence[Pair], measure: Callable[[Side], float]) -> list[Trial]:
+    time.sleep(CHECKED_S)
+    return [pair.run_trial(measure) for pair in pairs]
+
+
 def compare_bmc_pairs(names: Sequence[str], repeat: int) -> Iterator[list[Row]]:
     if missing := [package for path, package in PACKAGES.items() if not Path(path).exists()]:
         raise StackError(f"as root, apt-get install --no-install-recommends {' '.join(missing)}")
@@ -94,9 +100,8 @@ def compare_bmc_pairs(names: Sequence[str], repeat: int) -> Iterator[list[Row]]:
         pairs = [Pair(stack.scenario, stack, cleanup) for stack in _make_stacks()]
         with ThreadPoolExecutor(len(pairs)) as pool:
             list(pool.map(Pair.start, pairs))
-        time.sleep(STEADY_S)
         for title, measure, target in (_FAULTS[name] for name in names):
-            rounds = [[pair.run_trial(measure) for pair in pairs] for _ in range(min(repeat, REPEAT_MAX))]
+            rounds = [_run_round(pairs, measure) for _ in range(min(repeat, REPEAT_MAX))]
             ours, theirs, ours_with_vote, theirs_with_vote = zip(*rounds, strict=True)
             yield [
                 _make_row(f"{title}; equal fencing delays", ours, theirs, target),

@@ -333,3 +333,23 @@ def test_a_shared_device_is_checked_once_for_each_node():
     cluster = Cluster(2)
     cluster.wait(20)
     assert sorted(cluster.queries) == [("n1", "power"), ("n2", "power")]
+
+
+@pytest.mark.usefixtures("frequent_checks")
+def test_a_power_cut_during_a_check_does_not_discredit_the_device():
+    cluster = Cluster(2, BMCS)
+    cluster.answers["power"] = OFF
+    while ("n2", "power") not in cluster.queries:
+        cluster.wait(0.05)
+    cluster.wait(0.3)
+    cluster.nodes["n1"].power_off()
+    cluster.assert_failover_within(1.5)
+
+
+@pytest.mark.usefixtures("frequent_checks")
+def test_a_failed_check_is_repeated_once(monkeypatch):
+    monkeypatch.setattr(power_evidence, "RECHECK_NS", 600 * SECOND)
+    cluster = Cluster(2, BMCS)
+    cluster.answers["power"] = ERROR
+    cluster.wait(25)
+    assert cluster.queries.count(("n2", "power")) == 2

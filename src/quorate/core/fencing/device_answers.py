@@ -13,13 +13,14 @@ from quorate.model.fencing.devices import FenceDevice
 
 
 class DeviceAnswers(msgspec.Struct):
-    """The answers of one device about one node. A failed query changes only `checked_at`."""
+    """The answers of one device about one node."""
 
     device: FenceDevice
     boot_id: str
-    checked_at: int = 0  # When it was last asked while this boot was heard, or 0.
+    checked_at: int = 0  # When its last check of this boot ended, or 0.
     was_on: bool = False  # It has reported this boot as on.
     is_wrong: bool = False  # It has reported the running node as off, and not as on since.
+    is_in_doubt: bool = False  # A check has not got the answer "on", and asks once more.
 
 
 class AnswerRegistry:

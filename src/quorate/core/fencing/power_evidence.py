@@ -5,7 +5,7 @@ last survivor. "Off" from all of them ends the wait for the token, and lets that
 
 - One query runs at a time. After an error, the next level is asked.
 - A query is left to finish and log out, unless a fencing needs its device: many devices allow only one session.
-- A *check* asks about a member that is heard. A device that says "off" then is not believed (`device_answers`).
+- A *check* asks about a member that is heard. A device that says "off" twice is not believed (`device_answers`).
 - A device that has just fenced a member has reported it as off too.
 
 Source: docs/decisions/0770-patient-with-silence-quick-with-evidence.md.
@@ -283,11 +283,16 @@ class PowerEvidence:
     def _record_answer(self, query: Query, event: ev.AgentExited, context: EvidenceContext) -> None:
         inquiry = query.inquiry
         answers = context.execution.device_answers.get(query.device, inquiry.target, inquiry.boot_id)
+        now, rc = context.moment.now, None if event.timed_out else event.rc
         if inquiry.is_check:
-            answers.checked_at = context.moment.now
-        if event.rc == 0 and not event.timed_out:
+            answers.is_in_doubt = rc != 0 and not answers.is_in_doubt
+            if answers.is_in_doubt:  # A node that has just lost its power is still heard for a moment.
+                self._schedule_checks(now + (POLL_NS if rc == STATUS_OFF else CHECKS_INTERVAL_NS))
+                return
+            answers.checked_at = now
+        if rc == 0:
             answers.was_on, answers.is_wrong = True, False
-        elif event.rc == STATUS_OFF and not event.timed_out and inquiry.is_check:
+        elif rc == STATUS_OFF and inquiry.is_check:
             answers.was_on, answers.is_wrong = False, True
             self._outputs.report("warning", "fencing-member-off", device=query.device.id, target=inquiry.target)
 
