@@ -22,6 +22,7 @@ from quorate.core.incidents.entries import STATE_CHANGING_OPERATIONS as STATE_CH
 from quorate.core.incidents.entries import facts_of_entry, summarize_configuration
 from quorate.core.incidents.losses import LossReader
 from quorate.core.manager import Manager
+from quorate.core.messaging.forwarding import CAUSE_NOT_NEEDED
 from quorate.core.recording import moments
 from quorate.core.recording.reading import CheckpointError
 from quorate.core.recording.restoring import restore_manager
@@ -177,7 +178,7 @@ class FactReader:
 
     def _on_engine_event(self, at: int, now: int, event: group.EngineEvent) -> Iterator[Fact]:
         match event:
-            case group.LinkChanged(up=False):
+            case group.LinkChanged(up=False) if event.cause != CAUSE_NOT_NEEDED:
                 self._losses.on_link_changed(at, event)
                 yield Fact(
                     at=at,

@@ -255,7 +255,7 @@ class Fencer(ManagerPart):
                     if self.load_tracker.has_plain_turns:
                         self._execution.end_race(node)
                         self._requester.forget_failures(node)
-            case group.LinkChanged():
+            case group.LinkChanged() if event.link != group.FORWARDED_LINK:
                 self.failover_reporter.on_link_changed(moment.name_of(event.peer), event.link, event.up, now)
                 if event.up:
                     self._link_faults.on_link_up(event.link)
