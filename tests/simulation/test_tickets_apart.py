@@ -176,3 +176,19 @@ def test_a_node_that_missed_the_activation_does_not_repeat_an_old_standby() -> N
     outage.nodes["n2"].start_software()
     outage.wait(20)
     assert outage.owners
+
+
+def test_a_stopped_node_does_not_bring_back_an_old_standby() -> None:
+    outage = Outage(3, "-F site ticket grant site", "configure rsc_ticket needs site: web loss-policy=stop")
+    outage.cluster.fence_device.fail_probability = 1.0
+    outage.cut("n3")
+    outage.wait(10)
+    run_crm(outage.cluster, "n3", "-t site --force --standby", "crm_ticket")
+    outage.nodes["n3"].ask_to_stop()
+    outage.wait(30)
+    outage.heal()
+    for option in ("--standby", "--activate"):
+        command_ticket(outage, "n1", option)
+    outage.nodes["n3"].start_software()
+    outage.wait(30)
+    assert outage.owners

@@ -63,6 +63,9 @@ class TicketsForRestart(Protocol):
 
     withdrawals: dict[str, TicketWithdrawal]
 
+    @property
+    def revocations(self) -> dict[str, TicketWithdrawal]: ...
+
 
 class RestartFacts(ManagerPart):
     """The part of the manager that saves the facts which the next manager of this boot needs.
@@ -263,7 +266,7 @@ class RestartFacts(ManagerPart):
                 unsaved=None if is_exiting and not activities else replica.unsaved_state(),
                 lineage_ceiling=replica.lineage_ceiling if replica.own_disk_problem else None,
                 own_status=b"" if is_exiting else encode_own_status(cluster.state, cluster.node),
-                ticket_withdrawals=self._tickets.withdrawals,
+                ticket_withdrawals=self._tickets.revocations if is_exiting else self._tickets.withdrawals,
                 unstored_expiries=replica.unstored_expiries,
                 excused_until={} if is_exiting else dict(arbitration_inputs.patience.deadlines),
             )

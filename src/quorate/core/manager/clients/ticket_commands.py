@@ -70,6 +70,11 @@ class TicketCommands:
         # the epoch (the number of the agreed membership) in which they were last repeated
         self._repeated_epoch = 0
 
+    @property
+    def revocations(self) -> dict[str, TicketWithdrawal]:
+        """The withdrawals that outlast a stop. A standby does not, because no time shows a later activation."""
+        return {ticket: command for ticket, command in self.withdrawals.items() if _is_revocation(command, ticket)}
+
     def handle_without_quorum(self, entry: entries.Change) -> tuple[list[ManagerOutput], Sentence] | None:
         """Handle a change in a partition without quorum, and return the outputs and the message for the client.
 
