@@ -288,19 +288,14 @@ def boot_n1_last(outage):
         outage.wait(5)
 
 
-def test_an_agent_writes_in_a_frozen_half():
-    outage = lose_all_but(2, 4, "freeze")
-    assert write(outage.cluster, "DISCONNECT") == 0
-    assert call(outage.cluster, "-n no-quorum-policy -v ignore")[0]
-    assert outage.crm("-F configure primitive other stonith:fence_dummy")[0]
-    boot_n1_last(outage)
-    assert read(outage.cluster, "n4") == "DISCONNECT"
+def test_a_frozen_half_acknowledges_no_attribute():
+    """The other half could write too, and win the merge."""
+    assert write(lose_all_but(2, 4, "freeze").cluster, "DISCONNECT") == 106
 
 
-@pytest.mark.parametrize("policy", ["ignore", "freeze"])
-def test_no_attribute_is_acknowledged_that_the_unfenced_majority_would_discard(policy):
+def test_no_attribute_is_acknowledged_that_the_unfenced_majority_would_discard():
     def play():
-        outage = lose_all_but(1, 3, policy)
+        outage = lose_all_but(1, 3, "ignore")
         code = write(outage.cluster, "DISCONNECT")
         boot_n1_last(outage)
         assert code or read(outage.cluster) == "DISCONNECT", "the attribute is lost"

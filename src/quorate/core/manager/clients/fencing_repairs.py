@@ -2,7 +2,7 @@
 
 Such a partition is a *survivor*. The usual one is a node of a pair whose peer is lost.
 - A *repair* changes only the fencing, and shortens no wait for a lost node. It is written at once, as a fork.
-- An agent's attribute counts as a repair, because a monitor that cannot store it fails. So it does in a frozen half.
+- An agent's attribute counts as a repair, because a monitor that cannot store it fails.
 - A *provisional* change of a cluster without data is written at once too, even without quorum (`provisional_changes`).
 - Any other change is held while the lost nodes may soon be back or off, and is refused as soon as that is unlikely.
 
@@ -72,7 +72,7 @@ def judge_repair(cluster: ClusterView, change: entries.Change) -> bool | ChangeR
         return outcome
     if outcome.config_changed and etree.tostring(before.configuration) == etree.tostring(after.configuration):
         return False  # It only raises the version.
-    is_attribute = is_accepted_attribute(cluster, change)
+    is_attribute = is_agent_attribute(before, change) and accepts_agent_attributes(cluster)
     if _header_and_status(before) != _header_and_status(after) or not (
         is_attribute or changes_only_fencing(before, after)
     ):
@@ -83,19 +83,14 @@ def judge_repair(cluster: ClusterView, change: entries.Change) -> bool | ChangeR
     return True
 
 
-def is_accepted_attribute(cluster: ClusterView, entry: entries.Entry) -> bool:
-    return accepts_agent_attributes(cluster) and is_agent_attribute(cluster.state.cib, entry)
-
-
 def accepts_agent_attributes(cluster: ClusterView) -> bool:
     """Return whether this partition stores the attributes of agents although it may not write.
 
     It does not if the absent nodes are a majority, which would discard the attributes merely by meeting first.
     """
-    rights, electorate = cluster.situation.rights, cluster.electorate
-    is_frozen = rights.policy == "freeze" and rights.may_keep_services and not rights.quorate
+    electorate = cluster.electorate
     return (
-        (is_survivor(cluster) or (is_frozen and Presence.LOST in map(cluster.state.presence, unfenced_nodes(cluster))))
+        is_survivor(cluster)
         and not electorate.has_majority(tuple(name for name in electorate.names if name not in cluster.log.hellos))
         and not cluster.log.members_older_than(entries.SURVIVOR_ATTRIBUTES)
         and not _has_synchronous_replicas(cluster.state.cib)

@@ -118,7 +118,7 @@ class LoggedRequests:
             return []  # `advance` submits or refuses it when the disks have turned out to be slow or unusable.
         may_be_provisional = _needs_disks(entry) and may_write_provisionally(self._cluster)
         if not self._may_submit(entry) and (
-            open_request.is_held or not (may_be_provisional or self._may_be_repair(entry))
+            open_request.is_held or not (may_be_provisional or fencing_repairs.is_survivor(self._cluster))
         ):
             return []
         if isinstance(entry, entries.Change):
@@ -142,9 +142,6 @@ class LoggedRequests:
         open_request.is_submitted = open_request.was_submitted = True
         return [fx.SubmitEntry(entry=entry)]
 
-    def _may_be_repair(self, entry: entries.Entry) -> bool:
-        return fencing_repairs.is_survivor(self._cluster) or fencing_repairs.is_accepted_attribute(self._cluster, entry)
-
     def _classify(
         self, open_request: OpenRequest, change: entries.Change, *, may_be_provisional: bool
     ) -> changes.ChangeRefusal | None:
@@ -155,10 +152,10 @@ class LoggedRequests:
             return verdict
         open_request.is_provisional = verdict
         must_be_repair = not verdict and not self._may_submit(change)
-        may_be_repair = must_be_repair and self._may_be_repair(change)
-        if must_be_repair and not may_be_repair and not cluster.situation.rights.quorate:
+        is_survivor = must_be_repair and fencing_repairs.is_survivor(cluster)
+        if must_be_repair and not is_survivor and not cluster.situation.rights.quorate:
             return changes.ChangeRefusal(RC_QUORUM, with_quorum_remedy(cluster, say("provisional.out-of-scope")))
-        verdict = may_be_repair and fencing_repairs.judge_repair(cluster, change)
+        verdict = is_survivor and fencing_repairs.judge_repair(cluster, change)
         if isinstance(verdict, changes.ChangeRefusal):
             return verdict
         open_request.is_repair, open_request.is_held = verdict, must_be_repair and not verdict

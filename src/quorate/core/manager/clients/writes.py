@@ -49,7 +49,7 @@ from ..node_elements import node_element, removal_refusal
 from ..provisional_changes import may_write_provisionally, with_quorum_remedy
 from . import restricted
 from .answers import reply_to_request
-from .fencing_repairs import is_accepted_attribute, is_survivor
+from .fencing_repairs import is_survivor
 from .logged_requests import LoggedRequests
 from .open_requests import OpenRequest, OpenRequests
 from .promise_status import failover_time_refusal
@@ -167,30 +167,14 @@ class ClientWrites:
                 state.cib, request, event.user, event.groups, cluster.wall_time
             ):
                 return [reply_to_request(event, rc=change_refusal.rc, message=change_refusal.message)]
-        entry = entries.Change(
-            request_id=request.request,
-            origin=cluster.node,
-            client=client_name(request.client),
-            user=event.user,
-            kind=request.kind,
-            section=request.section,
-            xpath=request.xpath,
-            xml=request.xml,
-            allow_create=request.allow_create,
-            forced=request.forced,
-            at=cluster.wall_time,
-            command=request.command[:COMMAND_CHARACTERS_MAX],
-            groups=event.groups,
-        )
         may_force = not restricted.is_restricted(cluster, event)
         if (
             situation.synced
             and not situation.rights.quorate
             and not situation.rights.may_write
             and not is_survivor(cluster)
-            and not is_accepted_attribute(cluster, entry)
             and not may_write_provisionally(cluster)
-            and not entry.changes_only_status
+            and not entries.changes_only_status(request.kind, request.section, request.xpath)
             and not (request.forced and may_force)
             and request.request not in state.request_outcomes
         ):
@@ -213,6 +197,21 @@ class ClientWrites:
                     "refusals.rests-by-force" if would_be_inactive else "refusals.stored-by-force", problem=problem
                 )
                 return [reply_to_request(event, rc=RC_CONFIGURATION, message=message)]
+        entry = entries.Change(
+            request_id=request.request,
+            origin=cluster.node,
+            client=client_name(request.client),
+            user=event.user,
+            kind=request.kind,
+            section=request.section,
+            xpath=request.xpath,
+            xml=request.xml,
+            allow_create=request.allow_create,
+            forced=request.forced,
+            at=cluster.wall_time,
+            command=request.command[:COMMAND_CHARACTERS_MAX],
+            groups=event.groups,
+        )
         if (outcome := self._handle_ticket_without_quorum(entry)) is not None:
             return [*outcome[0], reply_to_request(event, rc=RC_QUORUM, message=outcome[1])]
         return self._logged_requests.submit(event, request.request, without_saved_status(entry), now)
