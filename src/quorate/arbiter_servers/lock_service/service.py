@@ -116,20 +116,20 @@ class LockService:
         self._now = now
         self._plain_lease_ms = plain_lease_ms
         self._metrics = metrics
-        locks_max = configuration.locks_max
+        locks_max, settle_ms = configuration.locks_max, _settling_ms(contents, configuration.ttl_max_ms)
         self.table = LockTable(
             locks=contents.locks,
             last_token=contents.last_token,
             now=started_at,
             locks_max=locks_max,
-            settle_ms=_settling_ms(contents, configuration.ttl_max_ms),
+            settle_ms=settle_ms,
         )
         self.plain_table = LockTable(
             locks=contents.plain_locks,
             last_token=contents.last_token,
             now=started_at,
             locks_max=locks_max,
-            settle_ms=plain_lease_ms if contents.is_unsettled and configuration.plain else 0,
+            settle_ms=max(plain_lease_ms, settle_ms) if contents.is_unsettled and configuration.plain else 0,
         )
         self._is_unsettled = contents.is_unsettled  # the store does not record yet that the settling time is over
         self._doubt_ends_at = started_at + configuration.ttl_max_ms * NS_PER_MS

@@ -17,7 +17,7 @@ import pytest
 
 from quorate.arbiter_servers.core.locks import Lock, LockOutcome, LockRequest
 from quorate.arbiter_servers.core.plain_locks import PlainOperation
-from quorate.arbiter_servers.lock_service.config import ArbiterConfig, TokenClient
+from quorate.arbiter_servers.lock_service.config import ArbiterConfig, PlainConfig, TokenClient
 from quorate.arbiter_servers.lock_service.service import LockService, LockServiceMetrics, ServiceUnavailable
 from quorate.arbiter_servers.lock_service.sqlite_store import SqliteStore
 from quorate.arbiter_servers.lock_service.store import Doubt, StoreContents, StoreError, WriteBatch
@@ -149,6 +149,18 @@ def test_a_new_store_grants_nothing_until_the_longest_lease_may_have_run_out():
 
     with_service(store, work, now=lambda: clock[0])
     assert [batch.is_settled for batch in store.batches] == [True, False]
+
+
+def test_a_new_store_also_awaits_the_longest_lease_that_a_plain_client_can_request():
+    clock = [0]
+
+    async def work(service: LockService) -> None:
+        for seconds, is_granted in ((30, False), (60, True)):
+            clock[0] = seconds * 1_000_000_000
+            answer = await service.decide_plain_request("default", PlainOperation.LOCK, "a")
+            assert (answer.text == "ok") == is_granted
+
+    with_service(FakeStore(is_new=True), work, configuration=ArbiterConfig(plain=PlainConfig()), now=lambda: clock[0])
 
 
 def test_written_locks_are_loaded_again(tmp_path: Path):
