@@ -66,8 +66,17 @@ class StopGate:
         if 0 < self._poll_count <= POLLS_MAX:
             self._loop.call_later(_POLL_SECONDS, self._release_stops)
             return
+        if self._poll_count == POLLS_MAX + 1:
+            self._await_hung_check()
         for key in list(self._held_stops):
             self._runner.perform(self._held_stops.pop(key))
+
+    def _await_hung_check(self) -> None:
+        """Let stops wait again once the check that has used up their time is gone."""
+        if self._is_check_running():
+            self._loop.call_later(_POLL_SECONDS, self._await_hung_check)
+        else:
+            self._poll_count = 0
 
     def _is_check_running(self) -> bool:
         if self._lock is not None:

@@ -127,7 +127,7 @@ def set_realtime_priority(priority: int) -> list[str]:
             cause = error.strerror
         else:
             return []
-    remedy = f"allow CAP_SYS_NICE or RLIMIT_RTPRIO {priority}"
+    remedy = f"allow CAP_SYS_NICE or RLIMIT_RTPRIO {_PRIORITY_MAX}"
     return [f"real-time scheduling was refused ({cause}): {remedy}", *_set_nice(_NICE_FALLBACK)]
 
 

@@ -62,8 +62,14 @@ def test_a_check_that_hangs_delays_only_the_first_stop(tmp_path):
         for _ in range(stop_gate.POLLS_MAX):
             timers.pop()()
         gate.perform(action("d"))
-        assert (performed[3:], timers) == (["a", "d"], [])
+        assert performed[3:] == ["a", "d"]
         for key in "acd":
             assert os.fstat(lock.fileno()).st_size
             gate.on_event(ev.AgentExited(key=key, rc=0))
         assert not os.fstat(lock.fileno()).st_size
+        fcntl.flock(lock, fcntl.LOCK_UN)
+        timers.pop()()
+        assert not timers
+        fcntl.flock(lock, fcntl.LOCK_SH)
+        gate.perform(action("e"))
+        assert "e" not in performed
