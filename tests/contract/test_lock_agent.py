@@ -14,19 +14,17 @@ import time
 import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
-from types import ModuleType
 from typing import Any
 from xml.etree import ElementTree
 
 import pytest
 
 from quorate.host import clock
+from tests.contract.lock_agent import AGENT, CONFIGURED, GENERIC, INSTALLED, NOT_RUNNING, PERM, SUCCESS, load_agent
 from tests.waiting import PATIENCE_SECONDS, until, wait_ns
 
 from .lock_service import LockServiceProcess, write_certificate
 
-AGENT = Path(__file__).resolve().parents[2] / "agents/resource/quorate/lock"
-SUCCESS, GENERIC, PERM, INSTALLED, CONFIGURED, NOT_RUNNING = 0, 1, 4, 5, 6, 7
 # With a lease of 6 s, the agent gives up 4.94 s after it sent the last granted request.
 TIMES = {
     "lease_ms": 6000,
@@ -96,14 +94,6 @@ class Agent:
 
 
 REFUSED_MS = 6_000  # the timeout of a start that is refused; the agent retries for two seconds less
-
-
-def load_agent() -> ModuleType:
-    """Load the agent as a module in this process."""
-    module = ModuleType("lock_agent")
-    module.__file__ = str(AGENT)
-    exec(compile(AGENT.read_text(), str(AGENT), "exec"), module.__dict__)
-    return module
 
 
 def looked_at(service: LockServiceProcess, lock: str) -> dict[str, Any]:

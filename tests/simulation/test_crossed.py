@@ -17,7 +17,7 @@ from quorate.simulation.faults.surroundings import RemoteNodeCut
 from quorate.simulation.world import Violation
 from tests.simulation import hash_seeds
 from tests.simulation.crossed_cluster import form_cluster
-from tests.simulation.regressions import assert_catches
+from tests.simulation.regressions import assert_catches, without_forwarding
 
 USUAL = ("watchdog", "token-1s", "time-auto", "views", "at-rest")
 # `make planted-crossed` finds the mutants without this help.
@@ -129,6 +129,7 @@ def test_a_seed_gives_the_same_run_under_any_hash_seed():
     assert len(hash_seeds.outputs(program)) == 1
 
 
+@without_forwarding
 def test_a_guest_may_restart_after_its_source_has_lost_quorum_and_given_up_the_migration():
     mutant = patch("quorate.campaigns.service_rules.causes._CauseSearch._is_abandoned_arrival", return_value=False)
     assert_catches(mutant, lambda: run_seed(6018, run_crm).violation, "stopped-in-vain")

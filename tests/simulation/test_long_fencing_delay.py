@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
 from quorate.analysis.shell import SimulatedConnection, run_crm
 from quorate.core.fencing.race import FAULTY_LINKS_ATTRIBUTE
 from quorate.diagnosis.doctor import DoctorFacts, RunningClusterFacts, examine_cluster
+from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.private import set_private_attribute
 from quorate.model.messages import protocol
@@ -102,8 +104,9 @@ def test_a_link_fault_that_an_earlier_release_has_reported_counts_until_the_upgr
     set_private_attribute(manager.state.cib, "n2", FAULTY_LINKS_ATTRIBUTE, "net0")
     assert diagnose(pair, is_running=True) == []
     manager.fencer.load_tracker.has_plain_turns = False
-    (finding,) = diagnose(pair, is_running=True)
-    assert finding.problem.fields["wait_ms"] == announced_ms(pair)
+    with mock.patch.object(entries, "PLAIN_TURNS", entries.RULES + 1):
+        (finding,) = diagnose(pair, is_running=True)
+        assert finding.problem.fields["wait_ms"] == announced_ms(pair)
     assert causes_of(finding) == {"levels", "release"}
 
 

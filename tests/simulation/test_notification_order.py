@@ -2,28 +2,17 @@
 
 from __future__ import annotations
 
-import random
 from unittest import mock
 
-from quorate.analysis.shell import run_crm
-from quorate.campaigns.daily import configuration
-from quorate.campaigns.daily.run import SimulatedDay
 from quorate.core import effects as fx
 from quorate.core.controller import firing, requests, transition
 from quorate.model.ids import SECOND
 from quorate.simulation.faults.nodes import ActionsFail
 
 from .regressions import assert_catches
+from .started_days import start_database
 
 NOTIFY_NS = 5 * SECOND
-
-
-def start_database() -> SimulatedDay:
-    """Start three nodes with the promotable `db`, and `app` ordered after its promotion."""
-    cib = configuration.format_cib(["n1", "n2", "n3"], [configuration.database((), random.Random(2))], {}, 100)
-    day = SimulatedDay(1, run_crm, fixed_cib=cib)
-    day._start_cluster()
-    return day
 
 
 def test_the_application_starts_only_when_the_replicas_know_the_new_primary() -> None:

@@ -2,6 +2,7 @@
 
 from unittest import mock
 
+from quorate.core.controller import current_transition
 from quorate.core.controller.transition import Transition
 from quorate.model.ids import SECOND
 from quorate.simulation.faults.nodes import PowerCut
@@ -10,7 +11,10 @@ from tests.simulation.crossed_cluster import form_cluster
 from tests.simulation.regressions import assert_catches
 
 
+@mock.patch.object(current_transition, "defer_interruptions", lambda graph, *_: graph)
 def test_a_stop_does_not_time_out_behind_a_slow_connection():
+    """The deferral would hold this stop too, but not an urgent one or that of a failed service."""
+
     def scenario():
         cluster = form_cluster("remote", "device", "three")
         boot_id = cluster.remotes["edge"].machine.boot_id

@@ -27,8 +27,8 @@ def test_a_grant_that_is_renewed_at_the_usual_interval_would_expire(monkeypatch)
     assert PatientCluster(**PROTECTIONS["lock-and-one-of-two"]).suffer(PatientCluster.black_out)
 
 
-@pytest.mark.parametrize(("attributes", "patience_s"), [({"overlap": "harmless"}, 1), ({}, 6.5)])
-def test_only_a_harmless_address_leaves_a_nic_without_carrier_at_the_pace(attributes, patience_s):
+@pytest.mark.parametrize(("attributes", "patience_s"), [({"overlap": "harmless"}, 2.4), ({}, 6.5)])
+def test_only_a_harmless_address_leaves_a_nic_without_carrier_before_the_token(attributes, patience_s):
     patient = PatientCluster(service=format_address(**attributes))
     patient.set_carrier(False)
     patient.wait(patience_s - 0.1)

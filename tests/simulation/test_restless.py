@@ -11,7 +11,7 @@ from quorate.core.controller import backoff
 from quorate.model.ids import SECOND
 
 from .regressions import assert_catches
-from .test_unrelated_actions import start_web
+from .started_days import start_web
 
 
 def failing_clone(meta: str, stickiness: int) -> SimulatedDay:

@@ -5,25 +5,15 @@ from unittest import mock
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
-from quorate.campaigns.daily.run import SimulatedDay
 from quorate.campaigns.scheduler_mutants import without_rule
 from quorate.core.controller import current_transition
 from quorate.core.executor.activity import HeldResources
 from quorate.model.ids import SECOND
 
 from .regressions import assert_catches
-from .test_notification_order import start_database
+from .started_days import start_database, start_web
 
 EARLY_STOPS = mock.patch.object(current_transition, "defer_interruptions", lambda graph, *_: graph)
-
-
-def start_web(nodes=("n1", "n2"), **options):
-    home = '<rsc_location id="home" rsc="web" node="n1" score="10"/>'
-    web = ConfigurationPiece(id="web", xml=format_primitive("web", "Service", monitor_interval_s=2), constraints=home)
-    day = SimulatedDay(1, run_crm, fixed_cib=format_cib(list(nodes), [web], options, 0))
-    day._start_cluster()
-    return day
 
 
 def slow_down_start(day, resource):

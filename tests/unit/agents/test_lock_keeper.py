@@ -6,7 +6,7 @@ from unittest.mock import MagicMock
 
 import pytest
 
-from tests.contract.test_lock_agent import GENERIC, load_agent
+from tests.contract.lock_agent import GENERIC, load_agent
 
 LEASE_MS, END_MS = 8_000, 30_000
 

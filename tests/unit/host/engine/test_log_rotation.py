@@ -5,7 +5,7 @@ from unittest import mock
 
 from quorate.host import clock, keys
 from quorate.model.files.authkey import AuthKeyError
-from tests.unit.host.engine.test_idle_work import process as process
+from tests.unit.host.engine.process_helpers import process as process
 from tests.waiting import until
 
 
