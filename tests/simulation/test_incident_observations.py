@@ -10,6 +10,8 @@ import pytest
 
 from quorate.analysis.incidents.summary import format_cause
 from quorate.analysis.incidents.text import format_incident
+from quorate.core import events as ev
+from quorate.core.executor.onset import FailureOnsetTracker
 from quorate.core.incidents import hindsight
 from quorate.core.incidents.configuration import LiveConfiguration
 from quorate.core.incidents.record import IncidentRecord
@@ -38,6 +40,21 @@ def crash_again_and_again() -> None:
     story.run(140)
     assert story.list_log("n1")[-1] == "incident-closed" and not story.agree()[0].is_ongoing
     story.check_downtimes()
+
+
+def restart_by_hand() -> None:
+    story = Story()
+    node = story.nodes[story.served_by("mail")]
+    service = node.machine.services.pop("mail")
+    node.deliver(ev.ServiceStopHint(subject_kind="service", name="mail", is_supervised=True))
+    story.run(2)
+    node.machine.services["mail"] = service
+    story.run(5)
+    incidents = story.agree()
+    assert [(item.cause, item.is_ongoing) for item in incidents] == [(IncidentCause.SERVICE_FAILED, False)], "no outage"
+    shortest_ns, longest_ns = incidents[0].downtime_ns(0)
+    assert SECOND <= shortest_ns <= 2 * SECOND <= longest_ns <= 4 * SECOND
+    assert node.machine.services["mail"] is service and "restarted outside the cluster" in explain(story, "n1")
 
 
 def crash_in_maintenance() -> None:
@@ -78,6 +95,7 @@ def be_fenced_by_an_earlier_release() -> None:
     ("target", "mutation", "scenario", "failure"),
     [
         ((IncidentRecord, "_is_repeat"), lambda *_: False, crash_again_and_again, "one open incident"),
+        ((FailureOnsetTracker, "has_come_back"), lambda *_: False, restart_by_hand, "no outage"),
         ((LiveFactReader, "_note_check"), lambda *_: None, crash_in_maintenance, "the downtime"),
         ((LiveConfiguration, "may_affect"), lambda *_: True, fail_in_a_restart, "a change is blamed"),
         ((hindsight, "correct_own_loss"), lambda stored, *_: stored, be_fenced_by_an_earlier_release, "the wrong node"),

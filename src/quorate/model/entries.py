@@ -388,6 +388,8 @@ class ServiceEvent(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     is_confirmed: bool  # A monitor ran at once and failed. Otherwise the service may have failed later.
     is_early: bool = False  # The failure counts ahead of the regular monitor (`core/executor/bursts`).
     is_repeat: bool = False  # It closely follows such a failure. From `PATIENCE` on, it adds nothing to the fail count.
+    # If set, the service is back and its failure was never logged. It was last seen down this long after the event.
+    down_ms: int | None = None
 
 
 class ActionResult(msgspec.Struct, frozen=True, kw_only=True, tag="result"):

@@ -204,11 +204,12 @@ class RecurringMonitors:
         """Log the result of a recurring monitor if it has changed, and schedule the next run."""
         monitor.has_job = False
         started_at = event.started_at if event else 0
-        if monitor.last_result != outcome[:2]:
+        has_come_back = self._failure_onsets.has_come_back(resource_queue.resource_key)
+        if has_come_back or monitor.last_result != outcome[:2]:
             if monitor.last_result is not None and not is_failed_result(outcome[0], outcome[1], job.request.key):
                 self._effects.report("notice", "monitor-recovered", resource=job.request.resource, node=self.node)
             monitor.last_result, monitor.changed_at = outcome[:2], started_at or self._result_log.wall_seconds(now)
-        if monitor.reported_outcome != outcome:
+        if has_come_back or monitor.reported_outcome != outcome:
             monitor.reported_outcome = outcome
             self._result_log.submit_result(job, outcome, now, event, changed_at=monitor.changed_at)
         self.schedule_next_run(resource_queue, monitor, now)

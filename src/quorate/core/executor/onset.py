@@ -3,7 +3,8 @@
 A failed monitor only says that the service is down. Often the kernel or systemd has reported an *event* before, such as
 the exit of a process or the removal of an address or a mount. This module picks the event that belongs to the failure,
 and the monitor's result carries it to all nodes. Events can be false alarms, so an event is discarded if a monitor that
-began after it finds the service healthy.
+began after it finds the service healthy. If a failure was held back and the service returns, the successful result
+carries the event instead, so that the outage is in the incident record.
 
 This module only observes. `early_monitors` decides when a monitor runs and which of its results are logged.
 """
@@ -42,6 +43,8 @@ class FailureOnset(msgspec.Struct, frozen=True):
 
     event: PendingEvent
     is_confirmed: bool
+    seen_down_at: int = 0  # when the latest failed run of a recurring monitor began
+    is_over: bool = False  # a recurring monitor has found the service running again
 
 
 class FailureOnsetTracker:
@@ -65,11 +68,20 @@ class FailureOnsetTracker:
             self._pending.pop(resource_key, None)
             self._onsets.pop(resource_key, None)
         elif not has_failed:
-            self._onsets.pop(resource_key, None)
+            onset = self._onsets.pop(resource_key, None)
+            if onset is not None and onset.seen_down_at and job.recurring_monitor is not None:
+                self._onsets[resource_key] = msgspec.structs.replace(onset, is_over=True)
             if later_events := [event for event in self._pending.pop(resource_key, ()) if event.at > job.begun_at]:
                 self._pending[resource_key] = later_events
-        elif (onset := _choose_onset(self._pending.pop(resource_key, []), job, timed_out=timed_out)) is not None:
-            self._onsets.setdefault(resource_key, onset)
+        else:
+            new_onset = _choose_onset(self._pending.pop(resource_key, []), job, timed_out=timed_out)
+            if (onset := self._onsets.get(resource_key, new_onset)) is not None:
+                seen_down_at = 0 if job.recurring_monitor is None else job.begun_at
+                self._onsets[resource_key] = msgspec.structs.replace(onset, seen_down_at=seen_down_at, is_over=False)
+
+    def has_come_back(self, resource_key: ResourceKey) -> bool:
+        """Return whether a service runs again after a failure that is not in the log."""
+        return resource_key in self._onsets and self._onsets[resource_key].is_over
 
     def take_onset_event(self, request: ActionRequest, now: int) -> ServiceEvent | None:
         """Return the event for the result of this request, and forget it."""
@@ -83,7 +95,11 @@ class FailureOnsetTracker:
             else (service_event.subject_kind, service_event.name)
         )
         return ServiceEvent(
-            kind=kind, name=name, age_ms=(now - onset.event.at) // MILLISECOND, is_confirmed=onset.is_confirmed
+            kind=kind,
+            name=name,
+            age_ms=(now - onset.event.at) // MILLISECOND,
+            is_confirmed=onset.is_confirmed,
+            down_ms=max(0, onset.seen_down_at - onset.event.at) // MILLISECOND if onset.is_over else None,
         )
 
 

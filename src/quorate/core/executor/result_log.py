@@ -99,6 +99,7 @@ class ResultLog:
         event, monitor = self._failure_onsets.take_onset_event(job.request, now), job.recurring_monitor
         if (
             event is None
+            or event.down_ms is not None
             or monitor is None
             or not self._supports_bursts()
             or self._predict_recovery(monitor.request) == "polled"

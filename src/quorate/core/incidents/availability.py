@@ -17,7 +17,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from quorate.model.ids import SECOND
+from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.incidents import ConfigurationSummary, Fact, FactKind, Interruption, Placement, primitive_name
 from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_OK, OCF_PROMOTED
 
@@ -187,8 +187,6 @@ class AvailabilityTracker:
             case FactKind.CLUSTER_RESTARTED:
                 for node in sorted({placement.node for placement in self.list_placements()}):
                     self._mark_all_stopped(self._instances_on(node), fact.last_healthy_at, fact.at)
-            case FactKind.ATTRIBUTE if fact.is_expiry:
-                self._on_expiry(fact)
             case FactKind.ATTRIBUTE if fact.last_healthy_at:
                 self._fault_reports[fact.node] = fact
             case FactKind.NODE_REJOINED:
@@ -209,12 +207,6 @@ class AvailabilityTracker:
                 gap.update(unconfirmed_node=fact.node)
         else:
             self._instances_on_lost_nodes[fact.node] = instances
-
-    def _on_expiry(self, fact: Fact) -> None:
-        if self.is_running(fact.resource, fact.node):
-            service, placement = (fact.resource, False), Placement(fact.resource, fact.node)
-            self._mark_stopped(service, placement, fact.last_healthy_at, fact.at - fact.duration_ns)
-            self._mark_running(service, placement, fact.at)
 
     def _on_node_stopped(self, fact: Fact) -> None:
         last_ok_at = fact.last_healthy_at or fact.at
@@ -274,8 +266,18 @@ class AvailabilityTracker:
         if fact.rc == OCF_NOT_RUNNING:
             self._mark_instance_stopped(fact, last_ok_at=fact.last_healthy_at)
         elif fact.rc in (OCF_OK, OCF_PROMOTED):
+            if fact.onset is not None and fact.onset.event is not None:
+                self._open_past_gaps(fact, fact.onset.at + (fact.onset.event.down_ms or 0) * MILLISECOND)
             for service in services:
                 self._mark_running(service, placement, fact.at)
+
+    def _open_past_gaps(self, comeback: Fact, seen_down_at: int) -> None:
+        """Record the outage before a comeback. The service may have returned at any time after `seen_down_at`."""
+        placement, noticed_at = Placement(comeback.resource, comeback.node), min(comeback.failed_at, seen_down_at)
+        for service in _service_keys(comeback.resource, is_promoted=comeback.rc == OCF_PROMOTED):
+            self._mark_stopped(service, placement, comeback.last_healthy_at, noticed_at)
+        for gap in self._new_gaps:
+            gap.update(uncertain_ns=max(0, comeback.at - seen_down_at))
 
     def _on_action(self, fact: Fact) -> None:
         placement, name = Placement(fact.resource, fact.node), primitive_name(fact.resource)

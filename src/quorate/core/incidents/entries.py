@@ -260,9 +260,9 @@ def _result_facts(at: int, message: entries.ActionResult) -> Iterator[Fact]:
         and not (is_failure and (message.interval_ms or rc == OCF_NOT_RUNNING))
     ):
         # a probe that finds the resource running has not failed
-        yield msgspec.structs.replace(
-            _action_fact(at, message, FactKind.MONITOR_RESULT), rc=rc, duration_ns=duration_ns
-        )
+        fact = replace(_action_fact(at, message, FactKind.MONITOR_RESULT), rc=rc, duration_ns=duration_ns)
+        onset = _onset_fact(at, message) if message.event and message.event.down_ms is not None else None
+        yield fact if onset is None else replace(fact, onset=onset, last_healthy_at=onset.at)
     elif is_failure:
         queued_at = at - duration_ns - message.queue_ms * MILLISECOND
         onset = _onset_fact(at, message)

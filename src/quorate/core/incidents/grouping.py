@@ -48,6 +48,7 @@ def _is_spontaneous(fact: Fact) -> bool:
     """Return whether a node went silent, or a recurring monitor found that its service had stopped."""
     return (
         fact.kind is FactKind.LINK_SILENT
+        or fact.is_comeback
         or (fact.kind is FactKind.NODE_LOST and not fact.is_alive)
         or (fact.kind is FactKind.ACTION_FAILED and bool(fact.interval_ns))
     )
@@ -133,6 +134,8 @@ def _inherent_cause(fact: Fact) -> IncidentCause | None:
             return IncidentCause.RECORDING_GAP
         case FactKind.ACTION_FAILED if fact.interval_ns or fact.operation == "monitor":
             return IncidentCause.SERVICE_FAILED
+        case FactKind.MONITOR_RESULT:
+            return IncidentCause.SERVICE_FAILED
         case FactKind.FENCING_REQUESTED if is_fencing_requested(fact.reason):
             return IncidentCause.USER_REQUEST
         case FactKind.FENCING_REQUESTED if is_startup_fencing(fact):
@@ -169,9 +172,7 @@ _EXTERNAL_KINDS = frozenset(
     }
 )
 # these do not count as activity, because they can occur at any time
-_BACKGROUND_KINDS = frozenset(
-    {FactKind.ATTRIBUTE, FactKind.CONFIGURATION, FactKind.MONITOR_RESULT, FactKind.LINK_SILENT}
-)
+_BACKGROUND_KINDS = frozenset({FactKind.ATTRIBUTE, FactKind.CONFIGURATION, FactKind.LINK_SILENT})
 # these began some time before they were reported
 _LATE_REPORTED_KINDS = frozenset({FactKind.NODE_LOST, FactKind.RECORDING_GAP})
 _FENCING_OPERATION = "fencing"
@@ -309,9 +310,9 @@ class IncidentBuilder:
                 fact, kind=FactKind.MULTIPLE_ACTIVE, reason_text=_format_nodes(nodes), nodes=nodes
             )
         gaps = self._availability.apply_fact(fact)
-        if fact.kind is FactKind.MONITOR_RESULT and gaps:  # a probe found the service unexpectedly stopped
+        if fact.kind is FactKind.MONITOR_RESULT and gaps and not fact.is_comeback:  # A probe found the service stopped.
             fact = msgspec.structs.replace(fact, kind=FactKind.ACTION_FAILED, reason_text=RC_TEXT[OCF_NOT_RUNNING])
-        if fact.kind not in (FactKind.CONFIGURATION, FactKind.MONITOR_RESULT):
+        if gaps or fact.kind not in (FactKind.CONFIGURATION, FactKind.MONITOR_RESULT):
             self._add_to_draft(fact, gaps)
 
     def _is_complete(self, draft: IncidentDraft, now: int) -> bool:
@@ -390,7 +391,7 @@ def _format_nodes(nodes: Sequence[str]) -> str:
 
 def is_external(fact: Fact) -> bool:
     """Return whether a fact originates outside the cluster's own actions."""
-    return fact.kind in _EXTERNAL_KINDS or (fact.kind is FactKind.ACTION_FAILED and bool(fact.interval_ns))
+    return fact.kind in _EXTERNAL_KINDS or _is_spontaneous(fact)
 
 
 def _build_incident(draft: IncidentDraft, now: int) -> Incident | None:

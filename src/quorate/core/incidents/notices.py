@@ -9,6 +9,7 @@ from quorate.model.incidents import Fact, FactKind, Incident
 NAMES_MAX = 5
 _CAUSES = {
     FactKind.ACTION_FAILED: "{fact.operation} of {fact.resource} failed on {fact.node}: {fact.reason_text}",
+    FactKind.MONITOR_RESULT: "{fact.resource} was down on {fact.node}, and was restarted outside the cluster",
     FactKind.MULTIPLE_ACTIVE: "{fact.resource} was found running on {fact.reason_text}",
     FactKind.NODE_LOST: "{fact.node} was lost",
     FactKind.WAIT_EXPIRED: "{fact.node} was lost",

@@ -343,7 +343,10 @@ class IncidentRecord(IncidentBuilder):
 def _is_sequel(draft: IncidentDraft, fact: Fact) -> bool:
     """Return whether a resource of the incident fails again, or a node that it has fenced falls silent."""
     if fact.resource:
-        return any(step.kind is FactKind.ACTION_FAILED and step.resource == fact.resource for step in draft.facts)
+        return any(
+            (step.kind is FactKind.ACTION_FAILED or step.is_comeback) and step.resource == fact.resource
+            for step in draft.facts
+        )
     return any(
         step.kind is FactKind.FENCED and (step.node, step.boot_id) == (fact.node, fact.boot_id) for step in draft.facts
     )

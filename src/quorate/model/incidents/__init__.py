@@ -13,6 +13,7 @@ import msgspec
 
 from quorate.model import entries
 from quorate.model.ids import SECOND, SELF_FENCING_DEVICE
+from quorate.model.return_codes import OCF_NOT_RUNNING
 from quorate.model.sentences import LocalizedText
 
 ARRIVING_OPERATIONS = frozenset({"start", "promote", "migrate_from"})
@@ -124,7 +125,7 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     nodes: tuple[str, ...] = ()
     # Set in a fact of the kind `CONFIGURATION`.
     configuration: ConfigurationSummary | None = msgspec.field(default=None, name="configured")
-    onset: Fact | None = None  # For a failed monitor: the earlier report by the kernel or systemd, if any.
+    onset: Fact | None = None  # For a failure or a comeback: the earlier report by the kernel or systemd, if any.
     event: entries.ServiceEvent | None = None  # Set in a fact of the kind `SERVICE_EVENT`.
     signal: entries.StopSignal | None = None  # The signal that made a node leave.
     boot_id: str = ""  # The boot of the node that was lost or fenced.
@@ -139,6 +140,11 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         """Return the time from which the service of a failed monitor is known to have been down."""
         onset = self.onset
         return onset.at if onset is not None and onset.event is not None and onset.event.is_confirmed else self.at
+
+    @property
+    def is_comeback(self) -> bool:
+        """Return whether a monitor has found its service running again, after a failure that was held back."""
+        return self.kind is FactKind.MONITOR_RESULT and self.rc != OCF_NOT_RUNNING and self.last_healthy_at > 0
 
     @property
     def is_expiry(self) -> bool:
@@ -173,7 +179,11 @@ PROBLEM_KINDS = frozenset(
 def is_problem(fact: Fact) -> bool:
     """Return whether a fact is a problem. A node whose daemons restart at once, as with `quorate reload`, is not one."""
     # `is_alive`: only the node's cluster daemons have exited.
-    return fact.is_expiry or (fact.kind in PROBLEM_KINDS and not (fact.kind is FactKind.NODE_LOST and fact.is_alive))
+    return (
+        fact.is_expiry
+        or fact.is_comeback
+        or (fact.kind in PROBLEM_KINDS and not (fact.kind is FactKind.NODE_LOST and fact.is_alive))
+    )
 
 
 def is_failure(fact: Fact) -> bool:

@@ -64,6 +64,8 @@ def format_step(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str:
                 f"{fact.operation} of {fact.resource} on {fact.node} FAILED after {format_seconds(fact.duration_ns)}: "
                 f"{format_reason(fact)}"
             )
+        case FactKind.MONITOR_RESULT if fact.is_comeback:
+            return f"{fact.resource} was down on {fact.node}, and was restarted outside the cluster"
         case FactKind.SERVICE_EVENT if fact.event is not None:
             return format_event(fact, fact.event) + (
                 "" if fact.event.is_confirmed else "; no monitor ran at once to confirm a failure"

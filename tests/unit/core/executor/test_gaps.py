@@ -115,7 +115,9 @@ def test_a_service_that_comes_back_has_not_failed_and_is_shown_meanwhile():
     ]
     node.codes.clear()
     node.wait(100)
-    assert node.logged == [] and node.executor.describe_delays() == ()
+    ((_, result),) = node.logged
+    assert (result.rc, result.event.down_ms, result.event.age_ms, result.event.is_early) == (0, 9_000, 11_000, False)
+    assert node.executor.describe_delays() == ()
 
 
 def test_further_events_do_not_extend_the_wait():
@@ -390,7 +392,7 @@ def test_a_regular_monitor_that_checked_before_the_event_does_not_end_the_wait()
     node.wait(10)
     node.codes.clear()
     node.wait(100)
-    assert node.logged == []
+    assert [entry.rc for _, entry in node.logged] == [0]
 
 
 def test_the_manuals_command_turns_events_off():

@@ -63,7 +63,7 @@ def test_a_service_that_its_supervisor_restarts_has_not_failed(answers: tuple[in
     for rc in answers:
         run = rig.next_run(effects)
         effects = rig.exit(run, rc)
-        assert not all_of(effects, fx.SubmitEntry)
+        assert not any(effect.entry.rc for effect in all_of(effects, fx.SubmitEntry))
     assert 40 * SECOND < only(effects, fx.SetTimer).at - rig.now < 50 * SECOND
 
 

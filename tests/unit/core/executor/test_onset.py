@@ -81,7 +81,8 @@ def test_an_event_that_a_good_answer_refuted_is_not_named() -> None:
 def test_a_gap_from_which_the_service_recovered_is_not_the_beginning_of_a_later_failure() -> None:
     rig = Monitored()
     rig.report(ev.ServiceStopHint(subject_kind="service", name="r", is_supervised=True))
-    assert rig.answer(7) == rig.answer(0) == []
+    assert rig.answer(7) == []
+    assert [effect.entry.rc for effect in rig.answer(0)] == [0]
     rig.now += 5 * SECOND
     at = rig.report()
     assert rig.fail().age_ms == rig.age_ms(at)
