@@ -23,6 +23,7 @@ from quorate.arbiter_servers.lock_service.sqlite_store import SqliteStore
 from quorate.host import clock
 from quorate.host.arbiters.witness import Driver, NodeFacts
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Operation, Question, Verdict
+from quorate.store.witness import cuts_power
 from tests.ports import free_port
 from tests.unit.host.arbiters.surroundings import surroundings
 from tests.waiting import PATIENCE_SECONDS, async_until, make_punctual, until
@@ -496,3 +497,14 @@ def test_a_full_audit_log_prevents_no_fencing(service: Service) -> None:
 
     asyncio.run(scenario())
     assert service.switched() == ["off n2"] and "cutting node=n2" in service.log()
+
+
+def test_the_store_learns_which_node_only_loses_its_storage(service: Service) -> None:
+    text = service.file.read_text().replace("fence_fake", "fence_brocade", 1)
+    service.file.write_text(text + '[[clusters.nodes.power]]\nagent = "fence_brocade"\n')
+    (service.directory / "fence_brocade").symlink_to("fence_fake")
+    service.start()
+    parameters = {"url": service.url, "cluster": "pair", "token_file": str(service.tokens["n1"])}
+    assert asyncio.run(cuts_power(parameters, "n2")) is None
+    parameters["insecure"] = "true"
+    assert [asyncio.run(cuts_power(parameters, node)) for node in ("n1", "n2")] == [False, True]

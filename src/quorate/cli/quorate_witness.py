@@ -23,7 +23,6 @@ from quorate.base.requirements import find_unmet_requirement
 from quorate.host.arbiters import tls
 from quorate.host.process import confinement
 from quorate.model.encoding.untrusted import decode_json
-from quorate.model.fencing.agents import FABRIC_AGENTS
 from quorate.model.files.toml import FILE_BYTES_MAX
 from quorate.model.reports import ExitCode
 from quorate.model.settings import Mistake, SettingsError
@@ -124,10 +123,10 @@ def _config_warnings(configuration: WitnessConfig) -> Iterator[str]:
         if nodes_without_device:
             yield f"cluster {cluster.name}: no fence device for {', '.join(nodes_without_device)}: the witness cannot fence them"
         for node in cluster.nodes:
-            if node.power and all(device.agent in FABRIC_AGENTS for device in node.power):
+            if node.outlives_fencing:
                 yield (
-                    f"cluster {cluster.name}: fencing leaves {node.name} running, but the cluster takes it for powered "
-                    "off, so a virtual IP, a claim or a Patroni leader can exist twice; add a power device"
+                    f"cluster {cluster.name}: fencing leaves {node.name} running, so a virtual IP can exist twice, "
+                    "and claims and Patroni leaders cannot fail over safely; add a power device"
                 )
 
 

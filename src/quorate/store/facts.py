@@ -30,7 +30,7 @@ from quorate.model.agents import AgentError
 from quorate.model.cib import Cib, CibError, options_at
 from quorate.model.fencing.agents import is_fabric_device
 from quorate.model.fencing.configuration import fencing_levels, node_attributes, read_devices
-from quorate.model.fencing.devices import parse_agent_capabilities
+from quorate.model.fencing.devices import FenceDevice, parse_agent_capabilities
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say
@@ -38,6 +38,7 @@ from quorate.model.state.fencings import MANUAL_DEVICE
 from quorate.model.store import won
 from quorate.model.store.won import INDEX_ATTRIBUTE, PUBLISHED_VALUE
 from quorate.model.words import in_words
+from quorate.store import witness
 from quorate.store.core.events import LeaveRequested, ManagerReport
 from quorate.store.core.machine import Store
 from quorate.store.core.table import may_delete
@@ -201,19 +202,19 @@ def successful_fencings(status: protocol.StatusReply, peer: str) -> list[protoco
     return [fence for fence in successful_records if fence.action != "on" and fence.device]
 
 
-def agents_by_fencing_level(cib: Cib, fence: protocol.FenceRecord) -> list[set[str]]:
-    """Return the agents of each fencing level that may have performed this fencing.
+def devices_by_fencing_level(cib: Cib, fence: protocol.FenceRecord, own_node: str) -> list[list[FenceDevice]]:
+    """Return the devices of each fencing level that may have performed this fencing.
 
     The record names only one device, and several levels may contain it. A device that is no longer configured, or
     that leaves the node running, is left out.
     """
-    agents = {device.id: device.agent for device in read_devices(cib) if not is_fabric_device(device)}
+    devices = [device for device in read_devices(cib, own_node or None) if not is_fabric_device(device)]
     levels = [
         level
         for level in fencing_levels(cib, fence.target, node_attributes(cib, fence.target))
         if fence.device in level
     ]
-    return [{agents[device] for device in level if device in agents} for level in levels or [(fence.device,)]]
+    return [[device for device in devices if device.id in level] for level in levels or [(fence.device,)]]
 
 
 class ManagerStatusFollower:
@@ -406,27 +407,31 @@ class ManagerStatusFollower:
         unclassified = [fence for fence in records if fence.id not in self._cuts_power_by_fencing_id]
         if not unclassified or (cib := await self._query_cib(writer)) is None:
             return
-        cuts_power_by_agent: dict[str, bool | None] = {}
+        answers: dict[str, bool | None] = {}
         for fence in unclassified:
             verdicts = [
-                await self._any_cuts_power(writer, level, cuts_power_by_agent)
-                for level in agents_by_fencing_level(cib, fence)
+                await self._any_cuts_power(writer, level, answers)
+                for level in devices_by_fencing_level(cib, fence, status.node)
             ]
             if False in verdicts or None not in verdicts:  # otherwise it is queried again later
                 self._cuts_power_by_fencing_id[fence.id] = all(verdicts)
 
     async def _any_cuts_power(
-        self, writer: asyncio.StreamWriter, agents: set[str], cuts_power_by_agent: dict[str, bool | None]
+        self, writer: asyncio.StreamWriter, devices: list[FenceDevice], answers: dict[str, bool | None]
     ) -> bool | None:
-        """Return whether any of these agents cuts the power, or None if that is not known now. The answers are cached
-        in `cuts_power_by_agent`.
+        """Return whether any of these devices cuts the power, or None if that is not known now. The answers are cached
+        in `answers`, by device.
         """
-        for agent in sorted(agents):
-            if agent not in cuts_power_by_agent:
-                cuts_power_by_agent[agent] = await self._cuts_power(writer, agent)
-            if cuts_power_by_agent[agent]:
+        for device in devices:
+            if device.id not in answers:
+                answers[device.id] = await (
+                    witness.cuts_power(device.parameters, self._peer)
+                    if device.agent == witness.AGENT
+                    else self._cuts_power(writer, device.agent)
+                )
+            if answers[device.id]:
                 return True
-        return None if any(cuts_power_by_agent[agent] is None for agent in agents) else False
+        return None if any(answers[device.id] is None for device in devices) else False
 
     async def _cuts_power(self, writer: asyncio.StreamWriter, agent: str) -> bool | None:
         """Return whether a fence agent cuts the power, or None if its metadata cannot be read now."""

@@ -5,11 +5,13 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import msgspec
 import pytest
 
 from quorate.base import frames
+from quorate.host.arbiters.http import HttpAnswer, HttpClient
 from quorate.model.messages import protocol
 from quorate.model.messages.protocol import FenceRecord, NodeInfo, StatusReply
 from quorate.model.sentences import say
@@ -107,6 +109,7 @@ class Asked(ManagerStatusFollower):
     def __init__(self, **agents: str) -> None:
         super().__init__(Path("none"), "n2", lambda known: None)
         self.agents, self.levels = agents, ""
+        self.parameters: dict[str, object] = {}
         self.answers, self.times = True, 0
         self.silent, self.hangs = "", False
 
@@ -121,8 +124,13 @@ class Asked(ManagerStatusFollower):
             text = f'<resource-agent name="x"><parameters/>{actions}</resource-agent>'
             return protocol.Reply(serial=1, data=text.encode() if self.answers else None, rc=0 if self.answers else 5)
         self.times += 1
+        pairs = "".join(
+            f'<nvpair id="{name}" name="{name}" value="{value}"/>' for name, value in self.parameters.items()
+        )
+        attributes = pairs and f'<instance_attributes id="parameters">{pairs}</instance_attributes>'
         devices = "".join(
-            f'<primitive id="{name}" class="stonith" type="{agent}"/>' for name, agent in self.agents.items()
+            f'<primitive id="{name}" class="stonith" type="{agent}">{attributes}</primitive>'
+            for name, agent in self.agents.items()
         )
         data = (
             '<cib epoch="1" num_updates="0" admin_epoch="0"><configuration><crm_config/><nodes/>'
@@ -188,6 +196,24 @@ def test_an_agent_without_metadata_hides_no_power_cut(
     assert follower.learns(fenced("1", "other")) is is_power
     follower.silent = ""
     assert follower.learns(fenced("1", "other"))  # what was unknown is queried again
+
+
+@pytest.mark.parametrize(
+    ("fields", "is_power"),
+    [({"outlives_fencing": True}, False), ({"outlives_fencing": False}, True), ({}, True)],
+    ids=["storage", "power", "0.3.0"],
+)
+def test_a_witness_is_asked_whether_it_cuts_the_power(tmp_path, monkeypatch, fields, is_power) -> None:
+    nodes = [{"node": "n1"}, {"node": "n2", **fields}]
+    refusal = HttpAnswer(status=429, body=b'{"error": "too-many"}')
+    answer = HttpAnswer(status=200, body=msgspec.json.encode({"nodes": nodes}))
+    monkeypatch.setattr(HttpClient, "ask", AsyncMock(side_effect=[TimeoutError, refusal, answer]))
+    token = tmp_path / "token"
+    token.touch(0o600)
+    token.write_text("secret")
+    follower = Asked(third="fence_quorate_witness")
+    follower.parameters = {"url": "http://127.0.0.1", "insecure": "true", "cluster": "pair", "token_file": token}
+    assert [follower.learns(fenced("1", "third")) for _ in range(3)] == [False, False, is_power]
 
 
 def test_unknowable_facts_are_queried_once_and_others_again() -> None:

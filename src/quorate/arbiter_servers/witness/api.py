@@ -295,6 +295,7 @@ class WitnessApi(JsonApi):
                         "serves": fresh_states[name].resource_count if name in fresh_states else 0,
                         # the witness has powered it off
                         "cut": cluster_state.witness.is_powered_off(name, now),
+                        "outlives_fencing": cluster_state.nodes[name].outlives_fencing,
                     }
                     for name in cluster_state.nodes
                 ],

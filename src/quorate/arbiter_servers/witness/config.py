@@ -23,6 +23,7 @@ from quorate.arbiter_servers.lock_service.config import (
     TokenClient,
 )
 from quorate.model.agents.programs import is_valid_name
+from quorate.model.fencing.agents import FABRIC_AGENTS, agent_limitation
 from quorate.model.files import problems
 from quorate.model.files import toml as toml_file
 
@@ -50,6 +51,12 @@ class ServedNode(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_field
     name: str
     token_sha256: str
     power: tuple[FenceDeviceConfig, ...] = ()  # the devices that supply its power; all must confirm
+
+    @property
+    def outlives_fencing(self) -> bool:
+        """Whether its devices are known to cut it off from its storage or network, and to leave it running."""
+        agents = {device.agent for device in self.power}
+        return bool(agents & FABRIC_AGENTS) and all(map(agent_limitation, agents - FABRIC_AGENTS))
 
 
 class ServedCluster(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
