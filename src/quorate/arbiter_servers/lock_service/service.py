@@ -230,6 +230,7 @@ class LockService:
             plain_locks=[self.plain_table.lock(lock.name) for lock in old_plain_locks],
             last_token=max(self.table.last_token, self.plain_table.last_token),
             is_settled=is_settled,
+            configured_plain_lease_ms=self._plain_lease_ms,
         )
         try:
             await asyncio.get_running_loop().run_in_executor(self._store_executor, self._store.write, batch)

@@ -56,7 +56,7 @@ class StoreContents(msgspec.Struct, frozen=True, kw_only=True):
     plain_locks: tuple[Lock, ...]
     last_token: int
     doubt: Doubt
-    longest_lease_ms: int = 0  # the longest lease that the JSON interface is known to have ever granted
+    longest_lease_ms: int = 0  # the longest lease that is known to have been granted at a client's request
 
     @property
     def is_unsettled(self) -> bool:
@@ -70,10 +70,12 @@ class WriteBatch(msgspec.Struct, frozen=True, kw_only=True):
     plain_locks: Sequence[Lock]
     last_token: int
     is_settled: bool  # all leases from before the start have expired
+    configured_plain_lease_ms: int = 0  # only the plain locks wait for this one, so it delays no vote
 
     @property
     def longest_lease_ms(self) -> int:
-        return max((lock.lease_ms for lock in self.locks), default=0)
+        lengthened_locks = (lock for lock in self.plain_locks if lock.lease_ms > self.configured_plain_lease_ms)
+        return max((lock.lease_ms for lock in (*self.locks, *lengthened_locks)), default=0)
 
 
 class LockStore(Protocol):

@@ -8,7 +8,8 @@ from contextlib import closing
 import pytest
 
 from quorate.arbiter_servers.core.locks import LockOutcome, LockRequest
-from quorate.arbiter_servers.lock_service.config import ArbiterConfig
+from quorate.arbiter_servers.core.plain_locks import PlainOperation
+from quorate.arbiter_servers.lock_service.config import ArbiterConfig, PlainConfig
 from quorate.arbiter_servers.lock_service.service import LockService, LockServiceMetrics
 from quorate.arbiter_servers.lock_service.sqlite_store import FILE_NAME, SqliteStore
 from quorate.model.arbiters import Operation
@@ -27,10 +28,14 @@ class Machine:
         async def serve():
             now = 0
             store = SqliteStore(self.state, run_directory=self.run)
-            service = LockService(store, ArbiterConfig(clients=()), LockServiceMetrics(), now=lambda: now)
+            configuration = ArbiterConfig(clients=(), plain=PlainConfig(lease_ms=20_000))
+            service = LockService(store, configuration, LockServiceMetrics(), now=lambda: now)
             running, now = asyncio.create_task(service.run()), at_s * SECOND
             request = LockRequest(lock="web", operation=operation, owner=owner, ttl_ms=lease_s * 1000, token=token)
-            reply = await service.decide_request(request)
+            if isinstance(operation, PlainOperation):
+                reply = await service.decide_plain_request("web", operation, owner, request.ttl_ms)
+            else:
+                reply = await service.decide_request(request)
             running.cancel()
             await service.close()
             return reply
@@ -93,6 +98,24 @@ def test_a_restored_machine_waits_for_a_lease_that_was_raised_after_its_backup(m
     machine.grant_and_restore(lease_s=30)
     machine.boot()
     machine.check_wait(30, lease_s=30)
+
+
+@pytest.mark.parametrize("is_restored", [False, True])
+def test_a_rival_waits_for_a_long_plain_lease(machine, is_restored):
+    machine.ask(PlainOperation.LOCK, lease_s=40)
+    machine.ask(PlainOperation.UNLOCK)
+    shutil.copytree(machine.state, machine.backup)
+    assert machine.ask(PlainOperation.LOCK, lease_s=40).status == 200
+    if is_restored:
+        machine.state = machine.backup
+    machine.boot()
+    assert [machine.ask(PlainOperation.LOCK, owner="n2", at_s=at_s).status for at_s in (39, 40)] == [403, 200]
+
+
+def test_the_configured_plain_lease_delays_no_vote(machine):
+    machine.ask(PlainOperation.LOCK)
+    machine.boot()
+    machine.check_wait(8)
 
 
 def test_a_boot_does_not_shorten_the_wait_for_a_restore_that_was_noticed(machine):
