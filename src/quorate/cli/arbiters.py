@@ -19,6 +19,7 @@ from __future__ import annotations
 import itertools
 import json
 from collections.abc import Sequence
+from pathlib import Path
 from typing import Any
 
 import click
@@ -159,11 +160,21 @@ def arbiters(config: str | None, table: bool, policy: str, as_json: bool, is_tri
 def find_arbiter_problems(node_settings: settings.Settings) -> dict[str, str]:
     """Test all arbiters, and return the problem, by name, for each that this node cannot use."""
     paths = places.places(node_settings)
-    problems = arbiter_client.probe_arbiters(node_settings.arbiters, lambda: node_context(node_settings, paths))
+    epoch = _query_epoch(paths.manager_socket) if node_settings.arbiters else 0
+    problems = arbiter_client.probe_arbiters(node_settings.arbiters, lambda: node_context(node_settings, paths), epoch)
     for arbiter in node_settings.arbiters:
         if arbiter.kind == "disk" and (disk_problems := disk_command.find_disk_problems(node_settings, arbiter)):
             problems[arbiter.name] = "; ".join(disk_problems)
     return problems
+
+
+def _query_epoch(socket: Path) -> int:
+    """Return the epoch of this node's view, or 0 if it has none or its manager does not answer."""
+    try:
+        status = ask(socket, protocol.StatusQuery(serial=1, cib=False), timeout_s=2)
+    except (NotRunning, OSError):
+        return 0
+    return status.epoch if isinstance(status, protocol.StatusReply) and status.configuration_synced else 0
 
 
 def _test_and_print_arbiters(node_settings: settings.Settings, as_json: bool) -> int:

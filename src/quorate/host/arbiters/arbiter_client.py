@@ -188,7 +188,9 @@ def _silent_event(question: Question, detail: str) -> events.ArbiterAnswered:
 UNTESTED_KINDS = ("disk",)
 
 
-def probe_arbiters(arbiters: tuple[Arbiter, ...], get_node_context: Callable[[], Surroundings]) -> dict[str, str]:
+def probe_arbiters(
+    arbiters: tuple[Arbiter, ...], get_node_context: Callable[[], Surroundings], epoch: int = 0
+) -> dict[str, str]:
     """Test the arbiters. Return a one-sentence problem, by name, for each that cannot be used or does not answer."""
     problems: dict[str, str] = {}
     drivers: list[tuple[Arbiter, Driver]] = []
@@ -200,17 +202,17 @@ def probe_arbiters(arbiters: tuple[Arbiter, ...], get_node_context: Callable[[],
             drivers.append((arbiter, open_driver(arbiter, get_node_context())))
         except (ValueError, OSError) as error:
             problems[arbiter.name] = str(error).removeprefix(f"arbiter {arbiter.name}: ")
-    return problems | asyncio.run(_probe_all(drivers, get_node_context)) if drivers else problems
+    return problems | asyncio.run(_probe_all(drivers, get_node_context, epoch)) if drivers else problems
 
 
 async def _probe_all(
-    drivers: list[tuple[Arbiter, Driver]], get_node_context: Callable[[], Surroundings]
+    drivers: list[tuple[Arbiter, Driver]], get_node_context: Callable[[], Surroundings], epoch: int
 ) -> dict[str, str]:
-    answers = await asyncio.gather(*(_probe(arbiter, driver, get_node_context()) for arbiter, driver in drivers))
+    answers = await asyncio.gather(*(_probe(*pair, get_node_context(), epoch) for pair in drivers))
     return {arbiter.name: problem for (arbiter, _), problem in zip(drivers, answers, strict=True) if problem}
 
 
-async def _probe(arbiter: Arbiter, driver: Driver, local_node: Surroundings) -> str:
+async def _probe(arbiter: Arbiter, driver: Driver, local_node: Surroundings, epoch: int) -> str:
     """Send one read-only question and close the driver. Return the problem, or "" if there is none."""
     question = Question(
         arbiter=arbiter.name,
@@ -219,7 +221,7 @@ async def _probe(arbiter: Arbiter, driver: Driver, local_node: Surroundings) -> 
         cluster=local_node.cluster,
         holder=local_node.node,
         epoch=0,
-        lineage=0,
+        lineage=epoch,  # The running node has no lineage above its epoch.
         lease_ms=arbiter.lease_ms,
         members=(local_node.node,),
     )
@@ -233,4 +235,8 @@ async def _probe(arbiter: Arbiter, driver: Driver, local_node: Surroundings) -> 
         await driver.close()
     if answer.verdict is Verdict.SILENT:
         return answer.detail or "no answer"
+    if answer.verdict is Verdict.STALE:
+        return (
+            "it knows a newer configuration and refuses its vote; if another cluster has used this lock, take a new one"
+        )
     return f"it objects: {answer.detail}" if answer.verdict is Verdict.OBJECTS else ""
