@@ -64,7 +64,8 @@ def test_the_exit_of_a_process_is_the_first_line_on_every_node(lab: LiveLab) -> 
         assert account.split("\n\n")[1].splitlines()[0].endswith(f"+0.0 s  a process of service ended on {active}"), (
             account
         )
-        assert re.search(r"Unavailable: service for [\d.]+ s\n", account), account
+        # A slow stop gives a range. An unknown time of the failure would add a note.
+        assert re.search(r"Unavailable: service for ([\d.]+ to )?[\d.]+ s\n", account), account
 
 
 def test_a_stop_action_that_signals_quorate_is_named(lab: LiveLab) -> None:

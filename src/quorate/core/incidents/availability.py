@@ -47,6 +47,7 @@ class TrackedInterruption(msgspec.Struct, eq=False):
     stop_action_key: str = ""  # the key of the action that stopped the last instance
     is_retracted: bool = False  # it turned out that there was no interruption
     is_presumed: bool = False  # the monitor could not be run, so the service may have worked until its stop
+    failed_node: str = ""  # the node on which its monitor has failed, until the stop there has ended
 
     @property
     def is_open(self) -> bool:
@@ -330,6 +331,7 @@ class AvailabilityTracker:
                     self._open_gap(address, max(fact.last_healthy_at, started_at), max(fact.failed_at, started_at))
                 for gap in self._new_gaps if self._is_live else ():
                     gap.is_presumed = fact.is_timed_out and not fact.duration_ns and fact.onset is None
+                    gap.failed_node = fact.node if gap.service[0] == name and not gap.is_presumed else ""
             case _:
                 return
 
@@ -420,6 +422,13 @@ class AvailabilityTracker:
             gap.is_presumed = False
             gap.confirm_stop(fact.at)
             gap.update(unconfirmed_node=fact.node if fact.kind is FactKind.ACTION_FAILED else "")
+        elif gap is not None and gap.failed_node == fact.node and fact.operation == "stop":
+            # The monitor may have missed a process that still serves, or somebody may have started the service again.
+            gap.failed_node = ""
+            if fact.kind is FactKind.ACTION_FAILED:
+                gap.update(unconfirmed_node=fact.node)
+            else:
+                gap.update(uncertain_ns=gap.interruption.uncertain_ns + fact.duration_ns)
         elif gap is not None and fact.key and gap.stop_action_key == fact.key:
             started_at = max(gap.interruption.since, fact.at - fact.duration_ns)
             if gap.interruption.since == gap.interruption.detected_at:  # Otherwise a fault came before the stop.

@@ -119,6 +119,25 @@ def test_a_guest_may_have_died_at_any_time_during_its_failed_migration() -> None
     assert [incident.downtime_ns(0) for incident in record.list_incidents(114 * SECOND)] == [(SECOND, 14 * SECOND)]
 
 
+def test_a_failed_service_may_have_served_during_its_stop() -> None:
+    record = make_record()
+    for step in (dies(100, "n1", "r0"), *done(102, "stop", "n1", "r0", took_s=5), *done(107, "start", "n1", "r0")):
+        record.add(step, "")
+    assert [incident.downtime_ns(0) for incident in record.list_incidents(108 * SECOND)] == [(3 * SECOND, 18 * SECOND)]
+
+
+def test_a_failed_service_whose_stop_fails_may_have_served_until_the_fencing() -> None:
+    record = make_record(1)
+    for step in (
+        dies(100, "n1", "r0"),
+        fact(120, FactKind.ACTION_FAILED, node="n1", resource="r0", operation="stop"),
+        fact(122, FactKind.FENCED, node="n1", duration_ns=SECOND),
+        *done(122, "start", "n2", "r0"),
+    ):
+        record.add(step, "")
+    assert [incident.downtime_ns(0) for incident in record.list_incidents(123 * SECOND)] == [(SECOND, 33 * SECOND)]
+
+
 def test_a_start_that_fails_afterwards_has_not_ended_the_outage() -> None:
     record = make_record()
     interrupt(record, "r0", 100, 2)
