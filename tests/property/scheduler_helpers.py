@@ -8,8 +8,8 @@ from copy import deepcopy
 from lxml import etree
 
 from quorate.core.scheduler import schedule
-from quorate.core.scheduler.execution import simulate_transition
 from quorate.model.cib import Cib
+from tests.transitions import simulate_transition
 
 NOW = 1_700_000_000
 AGENT = 'class="ocf" provider="pacemaker" type="{}"'

@@ -7,7 +7,7 @@ import re
 from tests import REPO_ROOT
 
 SOURCE = REPO_ROOT / "src" / "quorate"
-CALL = re.compile(r"(?<![\w`])(schedule|walk_graph|list_outcomes|write_outcome|simulate_transition)\(")
+CALL = re.compile(r"(?<![\w`])(schedule|walk_graph|list_outcomes|write_outcome)\(")
 # The modules and packages that may run the scheduler or execute its transitions. All others call `predict`.
 ALLOWED = (
     "diagnosis/prediction/",

@@ -206,11 +206,9 @@ def adopt_in_flight(
         request = pending.get(key)
         if request is not None:
             has_outdated_parameters = request.parameters != action_request(action, key).parameters
-            transition.adopt(
-                InFlightAction(action=action, key=key, is_adopted=True, has_outdated_parameters=has_outdated_parameters)
-            )
+            transition.adopt(InFlightAction(action=action, key=key, has_outdated_parameters=has_outdated_parameters))
             continue
-        transition.adopt(InFlightAction(action=action, key=key, is_adopted=True))
+        transition.adopt(InFlightAction(action=action, key=key))
         if key in completed_keys:
             transition.confirm(action)
         else:
@@ -263,7 +261,7 @@ class ActionDispatcher:
         for request in overdue_notifications(state, situation.online, in_flight_keys, key_suffix):
             self.unapplied_request_keys.add(request.key)
             self._effects.log(request)
-        self._effects += self._fencer.retain_cluster_requests(transition.fencing_targets())
+        self._fencer.retain_cluster_requests(transition.fencing_targets())
         return is_graph_current
 
     def start_ready_actions(
@@ -409,7 +407,6 @@ class ActionDispatcher:
                 InFlightAction(
                     action=action,
                     key=pending_request.key,
-                    is_adopted=True,
                     has_outdated_parameters=has_outdated_parameters,
                 )
             )

@@ -239,7 +239,7 @@ class Controller(ManagerPart):
         self._absent_node_waits.on_dc_role_lost()
         self._timeouts.forget()
         self._rejoin_wait.forget()
-        self.fencer.drop_cluster_requests()
+        self.fencer.retain_cluster_requests(())
         for name in (
             RECHECK_TIMER,
             RETRY_TIMER,

@@ -41,8 +41,6 @@ class InFlightAction(msgspec.Struct, frozen=True, kw_only=True):
     # Whether an abort waits for it. Fencing does not block, because the new graph requests it again and joins the same
     # request.
     blocks_abort: bool = msgspec.field(default=True, name="blocking")
-    # It was already in flight when the graph was computed.
-    is_adopted: bool = msgspec.field(default=False, name="adopted")
     # It was adopted, and runs with parameters that differ from the graph's.
     has_outdated_parameters: bool = msgspec.field(default=False, name="outdated")
 

@@ -329,13 +329,10 @@ class Executor(ManagerPart):
                 self._accept_request(self._mark_start(entry), now)
             case ActionCancel() if entry.executor == entry.node == self.node:
                 self._on_cancel(entry)
-            case HistoryCleared() if entry.node in (None, self.node) or self._has_queue_for_node(entry.node):
+            case HistoryCleared() if entry.node in (None, self.node):
                 self._on_history_cleared(entry)
             case _:
                 pass
-
-    def _has_queue_for_node(self, node: str | None) -> bool:
-        return any(name[0] == node for name in self._job_queues.by_resource)
 
     def _on_applied(self, entry: Entry, now: int, *, is_own: bool) -> None:
         if isinstance(entry, ActionResult):

@@ -51,7 +51,7 @@ from .wall import WallTime
 class Fencer(ManagerPart):
     """Requests and executes fencing. Every node has one.
 
-    The DC's controller calls `request_fencing`, `retain_cluster_requests` and `drop_cluster_requests`.
+    The DC's controller calls `request_fencing` and `retain_cluster_requests`.
     `on_operator_request` is called on any node. `FenceRequester` describes the methods that are passed on to it.
 
     The keys of its agent runs begin with "fence:"; it ignores the exits of other agents.
@@ -176,7 +176,6 @@ class Fencer(ManagerPart):
         timeout_ms: int,
         now: int,
         state: ReplicatedState,
-        is_for_dlm: bool = False,
     ) -> list[fx.Effect]:
         self._requester.request_fencing(
             target,
@@ -186,7 +185,6 @@ class Fencer(ManagerPart):
             timeout_ms=timeout_ms,
             now=now,
             state=state,
-            is_for_dlm=is_for_dlm,
         )
         return self._outputs.take()
 
@@ -196,12 +194,8 @@ class Fencer(ManagerPart):
         self._requester.request_fencing_for_dlm(target, cause, now, state)
         return self._outputs.take()
 
-    def retain_cluster_requests(self, targets_and_actions: Sequence[tuple[str, str]]) -> list[fx.Effect]:
+    def retain_cluster_requests(self, targets_and_actions: Sequence[tuple[str, str]]) -> None:
         self._requester.retain_cluster_requests(targets_and_actions)
-        return self._outputs.take()
-
-    def drop_cluster_requests(self) -> None:
-        self._requester.drop_cluster_requests()
 
     def on_operator_request(
         self,

@@ -219,10 +219,6 @@ class FenceRequester:
             need: due for need, due in self._due_requests.items() if due.by_operator or need in retained_states
         }
 
-    def drop_cluster_requests(self) -> None:
-        """Drop the due requests that do not come from an operator, because this node is no longer the DC."""
-        self._due_requests = {need: due for need, due in self._due_requests.items() if due.by_operator}
-
     def on_operator_request(
         self, request: protocol.FenceNodeRequest, client: str, now: int, state: ReplicatedState
     ) -> None:

@@ -51,6 +51,7 @@ REMOVED_ATTRIBUTES: dict[str, tuple[str, ...]] = {
     "fence-execution": ("_effects",),
     "fence-job": ("looks", "probes_again_at"),
     "fencer": ("_effects", "_measurements", "_metadata_asked", "_metadata_requested", "_races"),
+    "flight": ("adopted",),
     "own-links": ("_faulty_until", "_reported_at", "_submitted_at", "_update_count", "_withdrawal_hold_ns"),
     "habit": ("first",),
     "power-evidence": ("_effects", "_inquiries"),

@@ -113,16 +113,6 @@ def is_complete(graph: Graph, outcomes: Sequence[Outcome]) -> bool:
     return sum(outcome.forced_rc is None for outcome in outcomes) == action_count
 
 
-def simulate_transition(
-    cib: Cib, cluster: Cluster, graph: Graph, failures: Sequence[InjectedFailure] = ()
-) -> list[Outcome]:
-    """Record the outcomes of a whole transition, and return them."""
-    outcomes = list_outcomes(graph, failures)
-    for outcome in outcomes:
-        write_outcome(cib, cluster, outcome)
-    return outcomes
-
-
 def build_unplanned_action(rsc: Resource, name: str, node: Node, task: str, interval_ms: int) -> Action:
     """Return an action that is in no graph. `name` is the resource's name in the history."""
     expected_rc = OCF_NOT_RUNNING if task == "monitor" and not interval_ms else OCF_OK

@@ -40,7 +40,7 @@ from quorate.model.values import INFINITY
 from .resource_state import direct_children_of, enabled_members
 
 PinReason = Literal["failed", "banned", "unhealthy", "unready", "alone", "apart", "configured"]
-_FAILURE_CAUSES = (Cause.FAIL_COUNT, Cause.FAILURE, Cause.START_FAILURE)
+_FAILURE_CAUSES = (Cause.FAIL_COUNT, Cause.FAILURE)
 _CLI_PREFIX = "cli-"  # id prefix of the constraints that `crm resource move` and `ban` create
 _STARTED_ROLES = (Role.UNKNOWN, Role.STARTED)
 

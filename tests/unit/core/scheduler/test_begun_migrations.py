@@ -3,10 +3,10 @@
 import pytest
 
 from quorate.core.scheduler import schedule
-from quorate.core.scheduler.execution import simulate_transition
 from quorate.model.cib import Cib
 from quorate.tools.simulate.summary import resource_changes
 from tests.build import NOW, attribute_set, clone, device, meta, parameters, primitive
+from tests.transitions import simulate_transition
 from tests.unit.core.scheduler.policy_helpers import Calls
 from tests.unit.core.scheduler.stepping_helpers import SteppedCluster, location, on_top_of
 

@@ -1,9 +1,10 @@
 """Tests the rules of docs/dev/scheduler/simulation.md."""
 
 from quorate.core.scheduler import schedule
-from quorate.core.scheduler.execution import InjectedFailure, is_complete, list_outcomes, simulate_transition
+from quorate.core.scheduler.execution import InjectedFailure, is_complete, list_outcomes
 from quorate.model.cib import Cib
 from tests.build import NOW, history, live_cib, monitored, primitive
+from tests.transitions import simulate_transition
 
 OPTIONS = {"fencing-enabled": "false"}
 

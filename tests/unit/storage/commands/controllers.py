@@ -10,12 +10,13 @@ from lxml import etree
 
 from quorate.cli.storage import storage
 from quorate.core.scheduler import schedule, unpack
-from quorate.core.scheduler.execution import is_complete, simulate_transition
+from quorate.core.scheduler.execution import is_complete
 from quorate.model.cib import Cib
 from quorate.model.cib.status import set_attribute
 from quorate.tools.monitor.storage_sets import StorageSetState, storage_set_states
 from quorate.tools.simulate.events import describe_action
 from quorate.tools.simulate.injection import inject_events
+from tests.transitions import simulate_transition
 
 NOW = 1_800_000_000
 A, B = "controller-1", "controller-2"

@@ -7,10 +7,11 @@ import time
 from lxml import etree
 
 from quorate.core.scheduler import schedule
-from quorate.core.scheduler.execution import InjectedFailure, simulate_transition
+from quorate.core.scheduler.execution import InjectedFailure
 from quorate.model.cib import Cib
 from quorate.model.graph import ActionKind
 from quorate.model.messages import protocol
+from tests.transitions import simulate_transition
 from tests.unit.tools.fake_manager import FakeManager
 
 ROUNDS_MAX = 12

@@ -20,7 +20,6 @@ class Cause(enum.IntEnum):
     TICKET = 4
     STICKINESS = 5
     FAIL_COUNT = 6  # migration-threshold reached
-    START_FAILURE = 7
     FAILURE = 8
     OPTION = 9  # cluster option or resource option
     TARGET_ROLE = 10
@@ -38,7 +37,6 @@ class Cause(enum.IntEnum):
     DISCOVERY = 22
     SHUTDOWN_LOCK = 23
     REMOVED = 24
-    PARAMETERS = 25
     MULTIPLE_ACTIVE = 26
     PROMOTION = 27
     FENCING = 28

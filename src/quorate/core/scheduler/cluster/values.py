@@ -28,7 +28,6 @@ from .terms import BUNDLE, CLONE, Discovery, Role
 if TYPE_CHECKING:
     from lxml import etree
 
-OperationKey = tuple[str, str, str]  # resource ID, node name, task
 LOCK_AGENT = "ocf:quorate:lock"
 UNSUPPORTED_REASON = "services inside this bundle cannot run"
 UNDOING_TASKS = {"start": ("stop", "migrate_to"), "promote": ("demote", "stop")}
@@ -263,10 +262,6 @@ class PendingOperation(msgspec.Struct, frozen=True, eq=False):
     node: Node
     op: Operation
     migration_target: Node | None  # Set for a `migrate_to`.
-
-    @property
-    def key(self) -> OperationKey:
-        return self.rsc.id, self.node.name, self.op.task
 
 
 class BegunMigration(msgspec.Struct, frozen=True, eq=False):

@@ -33,8 +33,3 @@ def discovery_modes(constraints: Constraints, rsc: Resource) -> Mapping[int, Dis
             for node in location.scores:
                 modes[node.index] = max(location.discovery, modes.get(node.index, Discovery.ALWAYS))
     return modes
-
-
-def has_exclusive_discovery(constraints: Constraints, rsc: Resource) -> bool:
-    """Return whether the resource is probed, and may run, only on the nodes whose mode is EXCLUSIVE."""
-    return any(location.discovery is Discovery.EXCLUSIVE for location in list_locations(constraints, rsc))
