@@ -30,16 +30,6 @@ ServiceKey = tuple[str, bool]
 """
 
 
-class RunPeriod(msgspec.Struct, eq=False):
-    """A period in which an instance ran on a node."""
-
-    resource: str
-    node: str
-    is_promoted: bool
-    since: int | None  # None if it already ran before the first fact.
-    until: int | None = None  # None if it still runs.
-
-
 class TrackedInterruption(msgspec.Struct, eq=False):
     """A mutable holder of an interruption, which later facts update. Variables of this type are named `gap`."""
 
@@ -102,8 +92,6 @@ class AvailabilityTracker:
         self._doubted_since: dict[Placement, int] = {}  # when the failed migration of a running instance began
         self._fault_reports: dict[str, Fact] = {}  # each node's latest attribute that reported a fault
         self._new_gaps: list[TrackedInterruption] = []  # the gaps that the current fact has opened
-        self.run_periods: list[RunPeriod] = []
-        self._open_periods: dict[tuple[ServiceKey, Placement], RunPeriod] = {}
 
     def should_run(self, service: ServiceKey) -> bool:
         """Return whether the configuration says that the service should run."""
@@ -232,7 +220,6 @@ class AvailabilityTracker:
             for placement in configuration.placements:
                 for service in _service_keys(placement.resource, is_promoted=placement.is_promoted):
                     self._running_instances.setdefault(service, {})[_without_role(placement)] = at
-                    self._open_run_period(service, _without_role(placement), None)
 
     def _on_node_rejoined(self, fact: Fact) -> None:
         """Handle a node that rejoined, with or without a reboot."""
@@ -370,7 +357,6 @@ class AvailabilityTracker:
         self._doubted_since.pop(placement, None)
         if placement not in self._running_instances.setdefault(service, {}):
             self._running_instances[service][placement] = at
-            self._open_run_period(service, placement, at)
             for address in self._find_fronting_addresses(service[0], placement.node) if self._open_gaps else ():
                 self._mark_running(address, Placement(address[0], placement.node), at)
         gap = self._open_gaps.pop(service, None)
@@ -378,12 +364,6 @@ class AvailabilityTracker:
             if gap.interruption.unconfirmed_node:
                 gap.confirm_stop(at)
             gap.update(until=at, node=placement.node)
-
-    def _open_run_period(self, service: ServiceKey, placement: Placement, since: int | None) -> None:
-        if self._is_live:
-            return
-        period = self._open_periods[service, placement] = RunPeriod(service[0], placement.node, service[1], since)
-        self.run_periods.append(period)
 
     def _mark_stopped(
         self, service: ServiceKey, placement: Placement, last_ok_at: int, noticed_at: int, action_key: str = ""
@@ -394,8 +374,6 @@ class AvailabilityTracker:
             return
         started_at = placements.pop(placement)
         last_ok_at = min(last_ok_at, self._doubted_since.pop(placement, last_ok_at))
-        if (period := self._open_periods.pop((service, placement), None)) is not None:
-            period.until = noticed_at
         self._last_ok_at[service] = max(self._last_ok_at.get(service, last_ok_at), last_ok_at, started_at)
         if not placements:
             del self._running_instances[service]

@@ -404,7 +404,6 @@ CLASSES: dict[str, type] = {
     "incident-mtu-history": incidents_link_faults.MtuHistory,
     "incident-placement": model_incidents.Placement,
     "incident-record": incidents_record.IncidentRecord,
-    "incident-run-period": incidents_availability.RunPeriod,
     "incident-share": incidents_merging.Share,
     "incident-stored-record": state_incidents.StoredRecord,
     "incident-tracked-interruption": incidents_availability.TrackedInterruption,
