@@ -163,7 +163,11 @@ def test_a_standby_does_not_replace_a_revocation(node: str) -> None:
         outage.wait(5)
         assert not outage.owners, "the ticket is back"
 
-    assert_catches(mock.patch.object(ticket_commands, "_is_revocation", return_value=False), play, "is back")
+    mutants = {
+        "n1": mock.patch.object(ticket_commands, "_is_revocation", return_value=False),
+        "n2": mock.patch.object(ticket_commands, "_STANDBY_SUFFIX", ""),
+    }
+    assert_catches(mutants[node], play, "is back")
 
 
 def test_a_node_that_missed_the_activation_does_not_repeat_an_old_standby() -> None:
@@ -191,4 +195,17 @@ def test_a_stopped_node_does_not_bring_back_an_old_standby() -> None:
         command_ticket(outage, "n1", option)
     outage.nodes["n3"].start_software()
     outage.wait(30)
+    assert outage.owners
+
+
+@pytest.mark.parametrize(("first", "second"), [("--revoke", "--standby"), ("--standby", "--revoke")])
+def test_a_grant_ends_the_revocation_but_not_the_standby(first: str, second: str) -> None:
+    outage = withdraw_in_losing_half(first)
+    for option in (second, "--grant"):
+        command_ticket(outage, "n2", option)
+    outage.heal()
+    outage.wait(20)
+    assert not outage.owners
+    command_ticket(outage, "n1", "--activate")
+    outage.wait(5)
     assert outage.owners

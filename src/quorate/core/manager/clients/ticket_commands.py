@@ -29,6 +29,8 @@ from quorate.model.values import is_true, parse_digits
 from ..cluster import ClusterView
 from ..saved_facts import TicketWithdrawal
 
+_STANDBY_SUFFIX = " standby"  # A standby has its own key, because a grant does not end it.
+
 
 def _ticket_commands(xml: bytes | None) -> dict[str, Element]:
     """Return the `ticket_state` elements of a change that set `granted` or `standby`, by ticket id."""
@@ -55,7 +57,7 @@ def _is_revoked(state: Element) -> bool:
 
 
 def _is_revocation(withdrawal: TicketWithdrawal, ticket: str) -> bool:
-    """Return whether the withdrawal is more than a standby. A standby cannot replace it, since an activation ends that."""
+    """Return whether the withdrawal is more than a standby."""
     return _is_revoked(_ticket_commands(withdrawal.entry.xml)[ticket])
 
 
@@ -73,7 +75,7 @@ class TicketCommands:
     @property
     def revocations(self) -> dict[str, TicketWithdrawal]:
         """The withdrawals that outlast a stop. A standby does not, because no time shows a later activation."""
-        return {ticket: command for ticket, command in self.withdrawals.items() if _is_revocation(command, ticket)}
+        return {key: command for key, command in self.withdrawals.items() if not key.endswith(_STANDBY_SUFFIX)}
 
     def handle_without_quorum(self, entry: entries.Change) -> tuple[list[ManagerOutput], Sentence] | None:
         """Handle a change in a partition without quorum, and return the outputs and the message for the client.
@@ -92,10 +94,11 @@ class TicketCommands:
         """Forget the withdrawals that a change supersedes, and remember its own unless this view wins every merge."""
         commands = _ticket_commands(entry.xml)
         grants = {ticket: command for ticket, command in commands.items() if not _is_withdrawn(command)}
-        for ticket in grants.keys() & self.withdrawals.keys():
-            withdrawal = _ticket_commands(self.withdrawals[ticket].entry.xml)[ticket]
-            if any(name in grants[ticket].attrib and name in withdrawal.attrib for name in ("granted", "standby")):
-                del self.withdrawals[ticket]
+        for ticket, command in grants.items():
+            if "granted" in command.attrib:
+                self.withdrawals.pop(ticket, None)
+            if "standby" in command.attrib:
+                self.withdrawals.pop(ticket + _STANDBY_SUFFIX, None)
         if commands and not grants and entry.kind == "modify" and not self._has_own_lineage:
             self._remember_withdrawals(entry)
 
@@ -106,11 +109,8 @@ class TicketCommands:
     def _remember_withdrawals(self, entry: entries.Change) -> None:
         states = self._ticket_states()
         for ticket, command in _ticket_commands(entry.xml).items():
-            earlier = self.withdrawals.get(ticket)
-            if _is_revoked(command) or earlier is None or not _is_revocation(earlier, ticket):
-                self.withdrawals[ticket] = TicketWithdrawal(
-                    entry, _last_granted(states.get(ticket)), command.get("term", "")
-                )
+            key = ticket if _is_revoked(command) else ticket + _STANDBY_SUFFIX
+            self.withdrawals[key] = TicketWithdrawal(entry, _last_granted(states.get(ticket)), command.get("term", ""))
 
     def repeat_withdrawals(self, situation: ev.ClusterSituation, epoch: int) -> list[ManagerOutput]:
         """Once there is quorum, resubmit the withdrawals that the merge has undone.
@@ -122,8 +122,8 @@ class TicketCommands:
         states = self._ticket_states()
         outstanding_entries = [
             withdrawal.entry
-            for ticket, withdrawal in self.withdrawals.items()
-            if _must_repeat(states.get(ticket), withdrawal)
+            for key, withdrawal in self.withdrawals.items()
+            if _must_repeat(states.get(key.removesuffix(_STANDBY_SUFFIX)), withdrawal)
         ]
         if not outstanding_entries and self._has_own_lineage and self._cluster.log.is_stable():
             self.withdrawals.clear()
