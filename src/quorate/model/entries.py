@@ -116,6 +116,7 @@ NODE_CORES = 21  # The status section records the CPU cores of each node.
 LATE_REMOTE_RESULTS = 21  # An action that fails because its remote node has been fenced is not recorded.
 RESOLVED_ON_FAIL = 21  # Rules, scores and references decide whether `on-fail=ignore` keeps a failure from counting.
 CRASH_LOOPS = 21  # The status section counts crashes, and a start may fail after its success.
+MINORITY_OFFERS = 21  # A majority that has changed nothing takes the changes that a minority has committed.
 WHOLE_DENIALS = 21  # An ACL denial covers whole elements, even if it or a grant names an attribute.
 # The newest rule version that this release supports. Each shared setting has a rule version too.
 RULES = max(STACK_NAME, *(key.rules for key in SHARED_KEYS.values()))
@@ -193,6 +194,8 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     # Its configuration and lineages (zlib), if the last changes are provisional (`core/replication/provisional`).
     provisional_cib: bytes | msgspec.UnsetType = msgspec.UNSET
     cores: int | msgspec.UnsetType = msgspec.UNSET  # The CPU cores that its agents may use.
+    # Like `provisional_cib`, if a minority has committed changes that no majority has stored yet.
+    minority_cib: bytes | msgspec.UnsetType = msgspec.UNSET
 
 
 class Snapshot(msgspec.Struct, frozen=True, kw_only=True, tag="snapshot"):

@@ -50,7 +50,7 @@ _TEXT_FIELDS = frozenset(
 # localized messages, whose arguments may quote an agent
 _MESSAGE_FIELDS = frozenset({"said", "said_cause", "said_reason", "told"})
 _NESTED_FIELDS = frozenset({"payload", "facts", "journal", "records"})  # fields that contain another encoded value
-_COMPRESSED_FIELDS = frozenset({"state", "status", "provisional_cib"})
+_COMPRESSED_FIELDS = frozenset({"state", "status", "provisional_cib", "minority_cib"})
 _DECOMPRESSED_BYTES_MAX = 256 * 1024 * 1024
 _LINEAGES_TRAILER = b"<!-- quorate-lineages"  # starts the comment that may follow a stored CIB document
 _DIGEST_LENGTHS = (32, 64)

@@ -277,6 +277,7 @@ class ReplicationMachine(EntryLog):
             lineage_ceiling=self.presentable_lineage if self.own_disk_problem else msgspec.UNSET,
             unstored_expiries=self.unstored_expiries or msgspec.UNSET,
             provisional_cib=provisional.build_offer(self.state),
+            minority_cib=provisional.build_minority_offer(self.state),
             cores=self.identity.cores or msgspec.UNSET,
             **self._hello_settings_fields(),
         )
@@ -450,7 +451,7 @@ class ReplicationMachine(EntryLog):
 
     def _accept_provisional_changes(self, source_state: ReplicatedState, plan: SyncPlan) -> None:
         if plan.needs_snapshot and plan.rules_version >= entries.HEALING:
-            self._outputs += provisional.accept_offers(source_state, self._hellos.values())
+            self._outputs += provisional.accept_offers(source_state, self._hellos.values(), plan)
 
     def _normalize_status_marks(self, plan: SyncPlan) -> None:
         """Rewrite the "never seen running" marks in the status section so that members with different releases read
