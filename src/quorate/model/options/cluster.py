@@ -253,8 +253,9 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         values=("refused", "accepted"),
         summary="Whether a cluster without protection against split brain starts resources that must not run twice",
         description="If fencing is the cluster's only protection against split brain, the cluster sets this option to "
-        "refused. It then starts no such resource while fencing is disabled. Set it to accepted if both partitions may "
-        "safely run everything. Despite its name, the option applies to clusters of any size.",
+        "refused. While fencing is disabled, it then starts no new resource of this kind, fails none over, and promotes "
+        "only while all nodes are online. Set it to accepted if both partitions may safely run everything. Despite "
+        "its name, the option applies to clusters of any size.",
     ),
     Option(
         name="stonith-action",

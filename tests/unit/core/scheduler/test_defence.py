@@ -13,7 +13,7 @@ from quorate.tools.explain import causes, trials
 from quorate.tools.explain.text import format_cause
 from quorate.tools.shell.agents import AgentRegistry
 from quorate.tools.shell.checks import check_configuration
-from tests.build import NOW, clone, history, live_cib, primitive
+from tests.build import NOW, OFFLINE, clone, history, live_cib, primitive
 from tests.messages import has_message
 from tests.unit.core.scheduler.schedule_helpers import actions
 from tests.unit.diagnosis.doctor.clusters import WEB
@@ -72,7 +72,7 @@ def test_an_exclusive_clone_that_an_earlier_release_started_keeps_running_with_i
     assert [key for key, node in actions(root) if node is not None] == []
 
 
-def test_a_promotion_is_exclusive() -> None:
+def test_a_promotion_is_refused_while_a_node_is_offline() -> None:
     meta = '<meta_attributes id="m"><nvpair id="p" name="promotable" value="true"/></meta_attributes>'
     promoting = '<rsc_location id="best" rsc="c" role="Promoted" node="n1" score="10"/>'
     text = f'<clone id="c">{meta}{primitive("s")}</clone>'
@@ -81,7 +81,7 @@ def test_a_promotion_is_exclusive() -> None:
         value: {
             key
             for key, _ in actions(
-                live_cib(text, promoting, nodes=2, options={TWO_NODE_DEFENCE_OPTION: value}, status=status)
+                live_cib(text, promoting, states={3: OFFLINE}, options={TWO_NODE_DEFENCE_OPTION: value}, status=status)
             )
             if "_promote_" in key
         }
@@ -95,7 +95,7 @@ def test_a_primary_is_not_demoted_for_a_promotion_that_is_refused(value: str) ->
     scores = "".join(f'<rsc_location id="l{n}" rsc="c" role="Promoted" node="n{n}" score="{n}00"/>' for n in (1, 2))
     status = {1: history("s", ("start", 0, 0), ("promote", 0, 0)), 2: history("s", ("start", 0, 0))}
     resources = clone("c", primitive("s"), promotable="true")
-    root = live_cib(resources, scores, nodes=2, options={TWO_NODE_DEFENCE_OPTION: value}, status=status)
+    root = live_cib(resources, scores, states={3: OFFLINE}, options={TWO_NODE_DEFENCE_OPTION: value}, status=status)
     assert (("s_demote_0", "n1") in actions(root)) == (value == "accepted")
 
 

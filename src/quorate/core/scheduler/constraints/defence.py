@@ -4,6 +4,9 @@
 tie-breaker). Until the operator accepts the risk of running a resource twice, exclusive resources
 are "refused": their starts and promotions are impossible.
 
+While all nodes are online, there is no other partition. Only a first start is refused then, so that the operator learns
+of the risk before the service is in use.
+
 Harmless services are exempt, and so are resources behind a lock. `ocf:quorate:lock` runs on one node at a time, whether
 or not the nodes can see each other. The same is then true of:
 - a resource that is mandatorily ordered after the lock and colocated with it;
@@ -19,7 +22,7 @@ from itertools import pairwise
 from quorate.model.values import INFINITY
 
 from ..cluster import GROUP, PRIMITIVE, Cluster, Resource
-from ..cluster.queries import is_colocated, is_exclusive, is_ordered
+from ..cluster.queries import has_instance_limit, is_colocated, is_exclusive, is_ordered
 from ..cluster.values import LOCK_AGENT
 from ..cycles import list_reachable
 from .orders import Order, OrderKind
@@ -34,7 +37,21 @@ def find_refused(cluster: Cluster, orders: Sequence[Order], colocations: Sequenc
     followers = _find_followers(cluster, orders, colocations)
     locks = [rsc for rsc in primitives if rsc.agent == LOCK_AGENT and _has_one_instance(rsc)]
     protected = list_reachable(lambda rsc: [*rsc.children, *followers[rsc]], locks)
+    if _are_all_online(cluster):
+        used_definitions = {rsc.definition.id for rsc in primitives if _is_in_use(cluster, rsc)}
+        primitives = [rsc for rsc in primitives if rsc.definition.id not in used_definitions]
     return frozenset(rsc for rsc in primitives if not rsc.is_harmless and is_exclusive(cluster, rsc)) - set(protected)
+
+
+def _are_all_online(cluster: Cluster) -> bool:
+    nodes = [node for node in cluster.nodes if not node.is_guest]
+    return bool(nodes) and all(node.online and not (node.unclean or node.pending or node.is_holding) for node in nodes)
+
+
+def _is_in_use(cluster: Cluster, rsc: Resource) -> bool:
+    """Return whether the cluster has stopped the primitive, as in a move, or it is a replica that runs or may start."""
+    is_replica = rsc.top.promotable and (bool(rsc.running_on) or not has_instance_limit(cluster, rsc))
+    return is_replica or any(operation.task == "stop" for operation in rsc.operations)
 
 
 def _has_one_instance(rsc: Resource) -> bool:
