@@ -5,7 +5,6 @@ from __future__ import annotations
 import copy
 from unittest import mock
 
-import msgspec
 import pytest
 
 from quorate.analysis.shell import run_crm
@@ -13,6 +12,7 @@ from quorate.core.replication import provisional
 from quorate.core.replication.entry_log import EntryLog
 from quorate.model import entries
 from quorate.model.settings.agreed import agreed_settings
+from quorate.model.settings.changes import remove_node
 
 from .outages import WATCHDOG, Outage
 from .regressions import assert_catches
@@ -131,10 +131,11 @@ def test_a_service_stays_harmless_while_a_node_that_is_cut_off_runs_it():
 
 def test_the_settings_of_the_majority_stay():
     def play():
-        outage = leave_n1_alone(3)
-        outage.confirm("n2", "n3")
-        assert not outage.change(lambda agreed, _: msgspec.structs.replace(agreed, token_ms=2000), "")
-        boot(change_and_swap(outage), "n1")
-        assert agreed_settings(outage.nodes["n2"].manager.state.cib).token_ms == 1000, "were replaced"
+        outage = leave_n1_alone(4)
+        outage.confirm("n2", "n3", "n4")
+        assert not outage.change(remove_node, "n4")
+        stop(change_and_swap(outage), "n4")
+        boot(outage, "n1")
+        assert len(agreed_settings(outage.nodes["n2"].manager.state.cib).nodes) == 4, "were replaced"
 
     assert_catches(mock.patch.object(provisional, "_serialize_internal_sets", lambda _: []), play, "were replaced")

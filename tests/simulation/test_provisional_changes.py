@@ -136,7 +136,9 @@ def test_only_a_cluster_without_data_needs_no_confirmation(data):
 
 
 @pytest.mark.parametrize("size", [2, 3])
-def test_the_change_outlasts_nodes_that_ran_and_changed_nothing(size):
+def test_the_change_outlasts_nodes_that_ran_and_changed_nothing(size, monkeypatch):
+    monkeypatch.setattr(provisional, "_takes_minority_offers", lambda _: False)  # This must hold beside 0.3.0 too.
+
     def scenario():
         front = Front(size)
         others = list(front.nodes)[1:]
