@@ -171,8 +171,7 @@ class ViewChangeProtocol:
             self._desired_members = members
             self._desired_since = self._waiting_since = now
         if not self._is_change_due(now):
-            self._waiting_since = now
-            self._should_skip_hold_down = False
+            self._restart_waits(now)
             return
         if members[0] == self._own_id:
             self._lead_round(now)
@@ -188,6 +187,11 @@ class ViewChangeProtocol:
                     )
             self._should_skip_hold_down = True
             self._waiting_since = now
+
+    def _restart_waits(self, now: int) -> None:
+        """Count all waits from now. A joining node's round can overtake the report that another member hears it."""
+        self._desired_since = self._waiting_since = now
+        self._should_skip_hold_down = False
 
     def _has_survived_pause(self) -> bool:
         """Return whether all members still counted this node as one of them a whole pace after its last pause."""
