@@ -21,7 +21,7 @@ from ipaddress import ip_address
 
 from quorate.core.manager.engine_restarts import HEARTBEAT_REFUSED_CODE
 from quorate.host import clock
-from quorate.host.probes import icmp6_filter
+from quorate.host.probes.asking import open_raw_icmp_socket
 from quorate.model.engine import group
 from quorate.model.ids import SECOND, NodeId
 from quorate.model.settings import SerialLink, Settings
@@ -29,7 +29,6 @@ from quorate.model.settings import SerialLink, Settings
 REPORT_INTERVAL_NS = SECOND // 2  # minimum time between reports for one peer
 _ICMP_UNREACHABLE, _PORT_UNREACHABLE = 3, 3  # RFC 792
 _UNREACHABLE6, _PORT_UNREACHABLE6 = 1, 4  # RFC 4443
-_ICMP_FILTER, _ICMP6_FILTER, _SOL_RAW = 1, 1, 255  # linux/icmp.h, linux/icmpv6.h
 _UDP_PROTOCOL = 17
 _PACKETS_PER_READ = 64
 _PACKET_BYTES_MAX = 2048
@@ -66,7 +65,7 @@ class IcmpRefusalListener:
         """Open the raw sockets. Return why that failed, or "" on success."""
         for version in sorted({ip_address(local_address).version for local_address, _, _ in self._peers_by_flow}):
             try:
-                sock = _open_icmp_socket(version)
+                sock = open_raw_icmp_socket(version, _ICMP_UNREACHABLE if version == 4 else _UNREACHABLE6)
             except OSError as error:
                 return str(error.strerror)
             self._sockets.append(sock)
@@ -135,15 +134,3 @@ def parse_ipv6_refusal(packet: bytes) -> Flow | None:
 
 def _normalize_address(address: str) -> str:
     return str(ip_address(address.partition("%")[0]))
-
-
-def _open_icmp_socket(ip_version: int) -> socket.socket:
-    family, protocol = (
-        (socket.AF_INET, socket.IPPROTO_ICMP) if ip_version == 4 else (socket.AF_INET6, socket.IPPROTO_ICMPV6)
-    )
-    sock = socket.socket(family, socket.SOCK_RAW | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC, protocol)
-    if ip_version == 4:
-        sock.setsockopt(_SOL_RAW, _ICMP_FILTER, struct.pack("=I", 0xFFFFFFFF & ~(1 << _ICMP_UNREACHABLE)))
-    else:
-        sock.setsockopt(socket.IPPROTO_ICMPV6, _ICMP6_FILTER, icmp6_filter(_UNREACHABLE6))
-    return sock

@@ -8,21 +8,19 @@ request is a probe without a source address (RFC 5227). Otherwise it has the rou
 from __future__ import annotations
 
 import abc
-import asyncio
 import socket
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from ipaddress import ip_address
 
-from quorate.host.probes import ProbeError, icmp6_filter, interface
+from quorate.host.probes import ProbeError, interface
+from quorate.host.probes.asking import ask_until, open_raw_icmp_socket
 from quorate.model.addresses import network
 
-PROBE_ATTEMPTS = 3
 _HOLDERS_MAX = 16
-_PACKETS_PER_READ = 64
 _IPV6_RECVHOPLIMIT, _IPV6_HOPLIMIT = 51, 52
-_ICMP6_FILTER = 1
+_ADVERTISEMENT = 136
 
 
 async def holders(
@@ -49,13 +47,8 @@ async def holders(
         raise ProbeError(f"interface {interface_name} has no carrier: check the cable and the switch port")
     probe_class = _ArpProbe if ip_address(address).version == 4 else _NeighbourDiscoveryProbe
     probe = probe_class(address, state, source_address)
-    try:
-        for _ in range(PROBE_ATTEMPTS):
-            probe.send()
-            if await probe.wait(timeout_s / PROBE_ATTEMPTS, until_first):
-                break
-    finally:
-        probe.close()
+    with probe.sock:
+        await ask_until(lambda: until_first and bool(probe.macs), [probe], timeout_s)
     with _as_probe_error(interface_name):
         return frozenset(probe.macs if include_local else probe.macs - interface.local_macs())
 
@@ -65,27 +58,11 @@ class _NeighbourProbe(abc.ABC):
 
     def __init__(self, address: str, interface_state: interface.InterfaceState, source_address: str) -> None:
         self.macs: set[str] = set()
-        self.replied = asyncio.Event()
         self._address = address
         self._interface = interface_state
         self._source_address = source_address or "0.0.0.0"
         with _as_probe_error(interface_state.name):
-            self._socket = self._open()
-        asyncio.get_running_loop().add_reader(self._socket.fileno(), self._on_readable)
-
-    async def wait(self, seconds: float, stop_at_first: bool) -> bool:
-        """Wait for replies, and return whether the probe can stop. Without `stop_at_first`, always wait the full time,
-        since other hosts may hold the address too.
-        """
-        if not stop_at_first:
-            await asyncio.sleep(seconds)
-            return False
-        try:
-            async with asyncio.timeout(seconds):
-                await self.replied.wait()
-        except TimeoutError:
-            return False
-        return True
+            self.sock = self._open()
 
     @abc.abstractmethod
     def _open(self) -> socket.socket: ...
@@ -96,26 +73,11 @@ class _NeighbourProbe(abc.ABC):
     @abc.abstractmethod
     def _receive(self) -> network.AddressHolder | None: ...
 
-    def close(self) -> None:
-        asyncio.get_running_loop().remove_reader(self._socket.fileno())
-        self._socket.close()
-
-    def _on_readable(self) -> None:
-        for _ in range(_PACKETS_PER_READ):
-            try:
-                holder = self._receive()
-            except BlockingIOError:
-                return
-            except OSError:
-                continue
-            if (
-                holder is not None
-                and holder.address == str(ip_address(self._address))
-                and len(self.macs) < _HOLDERS_MAX
-            ):
-                if holder.mac != network.format_mac(self._interface.mac):
-                    self.macs.add(holder.mac)
-                    self.replied.set()
+    def receive(self) -> None:
+        holder = self._receive()
+        if holder is not None and holder.address == str(ip_address(self._address)) and len(self.macs) < _HOLDERS_MAX:
+            if holder.mac != network.format_mac(self._interface.mac):
+                self.macs.add(holder.mac)
 
 
 class _ArpProbe(_NeighbourProbe):
@@ -127,10 +89,10 @@ class _ArpProbe(_NeighbourProbe):
 
     def send(self) -> None:
         with _as_probe_error(self._interface.name):
-            self._socket.send(network.arp_request(self._interface.mac, self._source_address, self._address))
+            self.sock.send(network.arp_request(self._interface.mac, self._source_address, self._address))
 
     def _receive(self) -> network.AddressHolder | None:
-        frame, source = self._socket.recvfrom(network.FRAME_MAX)
+        frame, source = self.sock.recvfrom(network.FRAME_MAX)
         if source[2] == socket.PACKET_OUTGOING:
             return None
         return network.parse_arp(frame)
@@ -138,24 +100,22 @@ class _ArpProbe(_NeighbourProbe):
 
 class _NeighbourDiscoveryProbe(_NeighbourProbe):
     def _open(self) -> socket.socket:
-        kind = socket.SOCK_RAW | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC
-        sock = socket.socket(socket.AF_INET6, kind, socket.IPPROTO_ICMPV6)
+        sock = open_raw_icmp_socket(6, _ADVERTISEMENT)
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, self._interface.name.encode())
         sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, network.HOP_LIMIT)
         sock.setsockopt(socket.IPPROTO_IPV6, _IPV6_RECVHOPLIMIT, 1)
-        sock.setsockopt(socket.IPPROTO_ICMPV6, _ICMP6_FILTER, icmp6_filter(136))
         return sock
 
     def send(self) -> None:
         group = network.solicited_node_address(self._address)
         with _as_probe_error(self._interface.name):
             interface_index = socket.if_nametoindex(self._interface.name)
-            self._socket.sendto(
+            self.sock.sendto(
                 network.neighbour_solicitation(self._interface.mac, self._address), (group, 0, 0, interface_index)
             )
 
     def _receive(self) -> network.AddressHolder | None:
-        message, ancillary, _, _ = self._socket.recvmsg(network.FRAME_MAX, 256)
+        message, ancillary, _, _ = self.sock.recvmsg(network.FRAME_MAX, 256)
         hops = 0
         for level, kind, data in ancillary:
             if level == socket.IPPROTO_IPV6 and kind == _IPV6_HOPLIMIT and len(data) >= 4:

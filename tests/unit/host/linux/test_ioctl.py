@@ -91,6 +91,6 @@ def test_the_hop_limit_is_read_in_native_byte_order(order: Order, monkeypatch: p
     monkeypatch.setattr(neighbour, "sys", SimpleNamespace(byteorder=order))
     monkeypatch.setattr(neighbour.network, "parse_advertisement", lambda message, hops: limits.append(hops))
     neighbour._NeighbourDiscoveryProbe._receive(
-        SimpleNamespace(_socket=SimpleNamespace(recvmsg=lambda *_: (b"", ancillary, 0, None)))
+        SimpleNamespace(sock=SimpleNamespace(recvmsg=lambda *_: (b"", ancillary, 0, None)))
     )  # type: ignore[arg-type]
     assert limits == [255]
