@@ -354,7 +354,7 @@ def test_concurrent_requests_for_one_device_share_an_agent_run(service: Service)
     async def scenario() -> None:
         async with service.drivers() as (one, _):
             body = b'{"action": "status", "target": "n2"}'
-            answers = await asyncio.gather(*(one._post("power", body) for _ in range(30)))
+            answers = await asyncio.gather(*(one._client.post(f"{one._path}/power", body) for _ in range(30)))
             assert {answer.status for answer in answers} == {200}
 
     asyncio.run(scenario())
@@ -367,7 +367,9 @@ def test_repeated_refusals_are_recorded_once(service: Service) -> None:
     async def scenario() -> None:
         async with service.drivers() as (one, two):
             assert (await one.ask(question("n1", Operation.ACQUIRE))).verdict is Verdict.GRANTED
-            answers = [await two._post("power", b'{"action": "off", "target": "n1"}') for _ in range(20)]
+            answers = [
+                await two._client.post(f"{two._path}/power", b'{"action": "off", "target": "n1"}') for _ in range(20)
+            ]
             assert {answer.status for answer in answers} == {409}
 
     asyncio.run(scenario())
@@ -388,10 +390,10 @@ def test_unknown_clients_malformed_states_and_a_dead_witness(service: Service, t
                 b"\xff" * 100,
             ]
             for body in bad:
-                assert (await one._post("state", body)).status in (400, 413)
+                assert (await one._client.post(f"{one._path}/state", body)).status in (400, 413)
             for body in bad[:4]:
-                assert (await one._post("grant", body)).status in (400, 413)
-            assert (await one._client.ask("POST", "/v1/clusters/other/state", {}, b"{}")).status == 401
+                assert (await one._client.post(f"{one._path}/grant", body)).status in (400, 413)
+            assert (await one._client.http.ask("POST", "/v1/clusters/other/state", {}, b"{}")).status == 401
             service.tokens["n2"].write_text("qa_wrong\n")
             other = service.driver("n2")
             unauthorized = await other.ask(question("n2", Operation.ACQUIRE))
@@ -480,7 +482,7 @@ def test_a_running_reboot_does_not_answer_a_request_to_power_off(service: Servic
         async with service.drivers() as (one, two):
             await two._send_state(NodeFacts(members=("n2",), active_resources=4))
             await one.ask(question("n1", Operation.ACQUIRE))
-            assert (await one._post("power", b'{"action": "off", "target": "n2"}')).status == 200
+            assert (await one._client.post(f"{one._path}/power", b'{"action": "off", "target": "n2"}')).status == 200
             assert service.switched() == ["reboot n2", "off n2"]
 
     asyncio.run(scenario())

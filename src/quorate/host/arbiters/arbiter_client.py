@@ -25,6 +25,7 @@ from quorate.base.shortages import (
 from quorate.core import events
 from quorate.host import clock
 from quorate.host.arbiters import Driver, Surroundings, open_driver
+from quorate.host.arbiters.silence import silent_answer
 from quorate.host.event_loop.disk_threads import read_in_thread
 from quorate.host.event_loop.retries import wait_until_possible
 from quorate.host.keys import load_keys
@@ -101,7 +102,7 @@ class ArbiterClient:
 
     def ask(self, question: Question) -> None:
         if len(self._tasks) >= TASKS_MAX:
-            self._post(_silent_event(question, "too many questions are pending"))
+            self._post(events.ArbiterAnswered(answer=silent_answer(question, "too many questions are pending")))
             return
         self._start_task(self._ask_and_post(question))
 
@@ -129,15 +130,15 @@ class ArbiterClient:
         # While the settings are being changed, a question carries the arbiter settings to use in `question.party`.
         arbiter = question.party or self._arbiters.get(question.arbiter)
         if arbiter is None:
-            return _silent_event(question, "no such arbiter is configured").answer
+            return silent_answer(question, "no such arbiter is configured")
         try:
             async with asyncio.timeout(arbiter.timeout_ms / 1000 + TIMEOUT_MARGIN_SECONDS):
                 driver = await wait_until_possible(partial(self._driver, arbiter), arbiter.timeout_ms / 1000)
                 return await driver.ask(question)
         except TimeoutError:
-            return _silent_event(question, f"no answer within {arbiter.timeout_ms} ms").answer
+            return silent_answer(question, f"no answer within {arbiter.timeout_ms} ms")
         except (ValueError, OSError, ImportError, TryAgain) as error:
-            return _silent_event(question, str(error)).answer
+            return silent_answer(question, str(error))
 
 
 def _cache_files(*paths: str) -> None:
@@ -168,12 +169,6 @@ def node_context(settings: Settings, paths: Places) -> Surroundings:
         state_dir=paths.state_dir,
         secret=secret,
         addresses=tuple(link.addresses[settings.node] for link in settings.links if not isinstance(link, SerialLink)),
-    )
-
-
-def _silent_event(question: Question, detail: str) -> events.ArbiterAnswered:
-    return events.ArbiterAnswered(
-        answer=ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=Verdict.SILENT, detail=detail)
     )
 
 

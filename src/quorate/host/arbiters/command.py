@@ -25,6 +25,7 @@ import msgspec
 from quorate.base.shortages import TryAgain
 from quorate.host.agents.process import Exit, RunningProcess, SpawnError
 from quorate.host.arbiters import Surroundings
+from quorate.host.arbiters.silence import silent_answer
 from quorate.host.event_loop.retries import wait_until_possible
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Question, Verdict
 from quorate.model.sentences import say
@@ -79,30 +80,25 @@ class Driver:
     async def ask(self, question: Question) -> ArbiterAnswer:
         """Run the program and return its verdict. Questions that arrive while it runs share the result of that run."""
         if self._unkillable_pid and Path(f"/proc/{self._unkillable_pid}").exists():
-            return self._answer(
-                question,
-                Verdict.SILENT,
-                f"{self._check_command.argv[0]} (process {self._unkillable_pid}) cannot be killed",
+            return silent_answer(
+                question, f"{self._check_command.argv[0]} (process {self._unkillable_pid}) cannot be killed"
             )
         self._unkillable_pid = 0
         try:
             result = await self._run_program(question)
         except SpawnError as error:
-            return self._answer(question, Verdict.SILENT, f"{error}; install it or correct `command`")
+            return silent_answer(question, f"{error}; install it or correct `command`")
         except TimeoutError:
-            return self._answer(
-                question, Verdict.SILENT, f"{self._check_command.argv[0]} does not exit; check what it is waiting for"
-            )
+            return silent_answer(question, f"{self._check_command.argv[0]} does not exit; check what it is waiting for")
         if result.timed_out or result.survives:
             cause = "could not be killed" if result.survives else f"did not exit within {self._timeout_s:.1f} s"
-            return self._answer(question, Verdict.SILENT, f"{self._check_command.argv[0]} {cause}")
+            return silent_answer(question, f"{self._check_command.argv[0]} {cause}")
         reason = _format_reason(result)
         if result.code < 0:
-            return self._answer(
-                question, Verdict.SILENT, f"{self._check_command.argv[0]} was killed by signal {-result.code}{reason}"
-            )
+            return silent_answer(question, f"{self._check_command.argv[0]} was killed by signal {-result.code}{reason}")
         verdict = Verdict.CLEAR if result.code in self._check_command.passing_exit_codes else Verdict.OBJECTS
-        return self._answer(question, verdict, f"{self._check_command.argv[0]} exit {result.code}{reason}")
+        detail = f"{self._check_command.argv[0]} exit {result.code}{reason}"
+        return ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=verdict, detail=detail)
 
     async def close(self) -> None:
         if self._running_process is not None:
@@ -155,10 +151,6 @@ class Driver:
             "QUORATE_NODE_ID": str(self._local_node.node_id),
             "QUORATE_MEMBERS": " ".join(question.members),
         }
-
-    @staticmethod
-    def _answer(question: Question, verdict: Verdict, detail: str) -> ArbiterAnswer:
-        return ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=verdict, detail=detail)
 
 
 def _format_reason(result: Exit) -> str:

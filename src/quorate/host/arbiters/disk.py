@@ -17,6 +17,7 @@ import msgspec
 
 from quorate.base import frames
 from quorate.host.arbiters import Surroundings
+from quorate.host.arbiters.silence import silent_answer
 from quorate.host.disk import coming
 from quorate.host.disk.endpoint import FRAME_BYTES_MAX, socket_of
 from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Question, Verdict
@@ -47,7 +48,7 @@ class Driver:
         future: asyncio.Future[ArbiterAnswer] = asyncio.get_running_loop().create_future()
         previous_future = self._pending_answers.get(question.key)
         if previous_future is not None and not previous_future.done():
-            previous_future.set_result(self._silent_answer(question, "it was asked again"))
+            previous_future.set_result(silent_answer(question, "it was asked again"))
         self._pending_answers[question.key] = future
         try:
             async with asyncio.timeout(self._arbiter.timeout_ms / 1000):
@@ -57,11 +58,9 @@ class Driver:
                 )
                 return await future
         except TimeoutError:
-            return self._silent_answer(
-                question, f"the disk process has not answered within {self._arbiter.timeout_ms} ms"
-            )
+            return silent_answer(question, f"the disk process has not answered within {self._arbiter.timeout_ms} ms")
         except OSError as error:
-            return self._silent_answer(question, f"the disk process is not running ({error.strerror or error})")
+            return silent_answer(question, f"the disk process is not running ({error.strerror or error})")
         finally:
             if self._pending_answers.get(question.key) is future:
                 del self._pending_answers[question.key]
@@ -123,6 +122,3 @@ class Driver:
                 future.set_result(
                     ArbiterAnswer(arbiter=self._arbiter.name, key=key, verdict=Verdict.SILENT, detail=cause)
                 )
-
-    def _silent_answer(self, question: Question, cause: str) -> ArbiterAnswer:
-        return ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=Verdict.SILENT, detail=cause)

@@ -12,13 +12,17 @@ answer) with the cause.
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 import os
 import stat
+from collections.abc import Sequence
 from typing import Annotated
 
 import msgspec
 
 from quorate.base.shortages import TryAgain
+from quorate.host.arbiters.silence import silent_answer
 from quorate.host.event_loop.disk_threads import read_in_thread
 from quorate.model.arbiters import KIND_OPTIONS, Arbiter, ArbiterAnswer, Operation, Question, Verdict
 from quorate.model.encoding.decoding import decoded
@@ -26,8 +30,7 @@ from quorate.model.files.saved_text import NotText, secret_in
 from quorate.model.values import INTEGER_MAX
 
 from . import Surroundings, tls
-from .http import HttpAnswer, HttpClient
-from .http_questions import ask_within_timeout, check_option_names, silent_answer
+from .http import HttpAnswer, HttpClient, HttpError
 
 OPTIONS = tuple(option.name for option in KIND_OPTIONS["lock"])
 TOKEN_BYTES_MAX = 256
@@ -91,48 +94,68 @@ def read_token(path: str) -> str:
     return token
 
 
-class Driver:
-    def __init__(self, arbiter: Arbiter, local_node: Surroundings) -> None:
+def check_option_names(arbiter: Arbiter, known_options: Sequence[str]) -> None:
+    """Raise ValueError if the arbiter has an unknown option, or lacks a required one."""
+    unknown_options = sorted(set(arbiter.options) - set(known_options))
+    if unknown_options:
+        raise ValueError(
+            f"arbiter {arbiter.name}: there is no option {unknown_options[0]}; there are {', '.join(known_options)}"
+        )
+    for required_option in ("url", "token_file"):
+        if not arbiter.options.get(required_option):
+            raise ValueError(f"arbiter {arbiter.name}: option {required_option} is missing")
+
+
+class LeaseClient:
+    """The HTTP client for one lease of a lock service or a witness. Raises ValueError for unusable options."""
+
+    def __init__(self, arbiter: Arbiter, lease_name: str, server_kind: str) -> None:
         options = arbiter.options
-        check_option_names(arbiter, OPTIONS)
-        url, insecure = options["url"], options.get("insecure", "false")
-        if insecure not in ("true", "false"):
-            raise ValueError(f"arbiter {arbiter.name}: insecure is {insecure!r}: true or false")
-        if not url.startswith("https://") and insecure != "true":
+        if not options["url"].startswith("https://") and options.get("insecure") != "true":
             raise ValueError(
-                f"arbiter {arbiter.name}: {url} is not https: the token could be read in transit; set insecure = true to accept that"
+                f"arbiter {arbiter.name}: {options['url']} is not https: the token could be read in transit; "
+                'set insecure = "true" to accept that'
             )
         try:
             self._context = tls.client_context(options.get("server_ca", ""))
-            self._client = HttpClient(url, self._context)
+            self.http = HttpClient(options["url"], self._context)
             self._token = read_token(options["token_file"])
         except (ValueError, tls.TlsError) as error:
             raise ValueError(f"arbiter {arbiter.name}: {error}") from None
-        self._arbiter = arbiter
-        self._path = f"/v1/locks/{options.get('name') or local_node.cluster}"
+        self._arbiter, self._lease_name, self._server_kind = arbiter, lease_name, server_kind
 
-    async def ask(self, question: Question) -> ArbiterAnswer:
-        return await ask_within_timeout(self._exchange, question, self._arbiter, self._client.origin, self._context)
+    async def ask(self, question: Question, path: str, requester: dict[str, object]) -> ArbiterAnswer:
+        """Return the answer, or `SILENT` with the cause. `requester` holds the request's fields that say who asks."""
+        origin, arbiter = self.http.origin, self._arbiter
+        try:
+            async with asyncio.timeout(arbiter.timeout_ms / 1000):
+                return self._interpret_response(question, await self.post(path, _request_body(question, requester)))
+        except TimeoutError:
+            return silent_answer(question, f"{origin}: no answer in {arbiter.timeout_ms} ms")
+        except (OSError, UnicodeError) as error:  # an invalid host name raises UnicodeError
+            tls.reload_authority(self._context, arbiter.options.get("server_ca", ""), error)
+            return silent_answer(question, tls.format_connection_error(error, origin))
+        except HttpError as error:
+            return silent_answer(question, str(error))
 
-    async def _exchange(self, question: Question) -> ArbiterAnswer:
-        response = await self._client.ask("POST", self._path, self._headers(), _request_body(question))
-        return self._interpret_response(question, response)
-
-    def _headers(self) -> dict[str, str]:
-        return {"Authorization": f"Bearer {self._token}", "Content-Type": "application/json"}
+    async def post(self, path: str, body: bytes) -> HttpAnswer:
+        headers = {"Authorization": f"Bearer {self._token}", "Content-Type": "application/json"}
+        response = await self.http.ask("POST", path, headers, body)
+        if response.status == 401:  # The token file may have changed since it was read.
+            with contextlib.suppress(ValueError, TryAgain):  # The server's error message explains the problem.
+                self._token = read_in_thread(read_token, self._arbiter.options["token_file"])
+        return response
 
     def _interpret_response(self, question: Question, response: HttpAnswer) -> ArbiterAnswer:
-        origin = self._client.origin
-        if response.status == 401:
-            self._reload_token()
+        origin = self.http.origin
         if response.status not in (200, 409):
             return silent_answer(question, f"{origin}: {response.status}: {error_message(response.body)}")
         try:
             lock_answer = decode_lock_answer(response.body)
         except msgspec.DecodeError:
-            return silent_answer(question, f"{origin}: the response is not from a lock service")
+            return silent_answer(question, f"{origin}: the response is not from a {self._server_kind}")
         verdict = verdict_of(lock_answer, question)
-        if verdict is None or f"/v1/locks/{lock_answer.lock}" != self._path:
+        if verdict is None or lock_answer.lock != self._lease_name:
             return silent_answer(
                 question,
                 f"{origin}: its answer ({lock_answer.outcome!r} for {lock_answer.owner!r}) does not match the request",
@@ -148,15 +171,20 @@ class Driver:
             detail=lock_answer.message[:200],
         )
 
-    def _reload_token(self) -> None:
-        """Reload the token file, which may have changed since startup."""
-        try:
-            self._token = read_in_thread(read_token, self._arbiter.options["token_file"])
-        except (ValueError, TryAgain):
-            return  # the service's error message will explain the problem
+
+class Driver:
+    def __init__(self, arbiter: Arbiter, local_node: Surroundings) -> None:
+        check_option_names(arbiter, OPTIONS)
+        if (insecure := arbiter.options.get("insecure", "false")) not in ("true", "false"):
+            raise ValueError(f"arbiter {arbiter.name}: insecure is {insecure!r}: true or false")
+        self._lock_name = arbiter.options.get("name") or local_node.cluster
+        self._client = LeaseClient(arbiter, self._lock_name, "lock service")
+
+    async def ask(self, question: Question) -> ArbiterAnswer:
+        return await self._client.ask(question, f"/v1/locks/{self._lock_name}", {"owner": question.holder})
 
     async def close(self) -> None:
-        self._client.close()
+        self._client.http.close()
 
 
 def verdict_of(lock_answer: LockAnswer, question: Question) -> Verdict | None:
@@ -178,11 +206,11 @@ def verdict_of(lock_answer: LockAnswer, question: Question) -> Verdict | None:
     return Verdict.STALE if lock_answer.outcome == "stale" else None
 
 
-def _request_body(question: Question) -> bytes:
+def _request_body(question: Question, requester: dict[str, object]) -> bytes:
     return msgspec.json.encode(
         {
             "operation": question.operation.value,
-            "owner": question.holder,
+            **requester,
             "ttl_ms": question.lease_ms if question.operation in (Operation.ACQUIRE, Operation.RENEW) else 0,
             "token": question.token,
             "epoch": question.epoch,

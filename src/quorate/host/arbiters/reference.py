@@ -20,6 +20,7 @@ from ipaddress import ip_address
 import msgspec
 
 from quorate.host.arbiters import Surroundings
+from quorate.host.arbiters.silence import silent_answer
 from quorate.host.probes import ProbeError, echo, neighbour
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Question, Verdict
 
@@ -79,7 +80,7 @@ class Driver:
         try:
             responders = await self._probe(targets)
         except ProbeError as error:
-            return ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=Verdict.SILENT, detail=str(error))
+            return silent_answer(question, str(error))
         verdict = Verdict.CLEAR if len(responders) >= options.required_responses else Verdict.OBJECTS
         return ArbiterAnswer(
             arbiter=question.arbiter,

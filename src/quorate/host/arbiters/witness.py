@@ -21,15 +21,13 @@ import contextlib
 import msgspec
 from lxml import etree
 
-from quorate.base.shortages import TryAgain
-from quorate.host.arbiters import Surroundings, tls
-from quorate.host.arbiters.http import HttpAnswer, HttpClient, HttpError
-from quorate.host.arbiters.http_questions import ask_within_timeout, check_option_names, silent_answer
-from quorate.host.arbiters.lock import decode_lock_answer, error_message, read_token, verdict_of
+from quorate.host.arbiters import Surroundings
+from quorate.host.arbiters.http import HttpError
+from quorate.host.arbiters.lock import LeaseClient, check_option_names
+from quorate.host.arbiters.silence import silent_answer
 from quorate.host.engine.carrier import fault_of
-from quorate.host.event_loop.disk_threads import read_in_thread
 from quorate.host.sockets.manager_client import ask_async
-from quorate.model.arbiters import Arbiter, ArbiterAnswer, Operation, Question, Verdict
+from quorate.model.arbiters import Arbiter, ArbiterAnswer, Question, Verdict
 from quorate.model.messages import protocol
 
 REPORT_MS_DEFAULT = 1_000
@@ -51,17 +49,7 @@ class Driver:
     def __init__(self, arbiter: Arbiter, local_node: Surroundings) -> None:
         options = arbiter.options
         check_option_names(arbiter, _OPTIONS)
-        if not options["url"].startswith("https://") and options.get("insecure") != "true":
-            raise ValueError(
-                f"arbiter {arbiter.name}: {options['url']} is not https: the token could be read in transit; "
-                'set insecure = "true" to accept that'
-            )
-        try:
-            self._context = tls.client_context(options.get("server_ca", ""))
-            self._client = HttpClient(options["url"], self._context)
-            self._token = read_token(options["token_file"])
-        except (ValueError, tls.TlsError) as error:
-            raise ValueError(f"arbiter {arbiter.name}: {error}") from None
+        self._client = LeaseClient(arbiter, local_node.cluster, "witness")
         self._arbiter = arbiter
         self._local_node = local_node
         self._report_interval_s = int(options.get("report_ms", str(REPORT_MS_DEFAULT))) / 1000
@@ -77,11 +65,15 @@ class Driver:
             self._report_task = asyncio.get_running_loop().create_task(self._report_periodically())
 
     async def ask(self, question: Question) -> ArbiterAnswer:
-        return await ask_within_timeout(self._exchange, question, self._arbiter, self._client.origin, self._context)
-
-    async def _exchange(self, question: Question) -> ArbiterAnswer:
-        response = await self._post("grant", _request_body(question))
-        return self._interpret_response(question, response)
+        answer = await self._client.ask(question, f"{self._path}/grant", {"members": question.members})
+        if answer.verdict is Verdict.GRANTED and answer.token < self._highest_grant_number:
+            return silent_answer(
+                question,
+                f"{self._client.http.origin}: its token has gone back from {self._highest_grant_number} to {answer.token}: "
+                "it has lost its store, or two witnesses answer there; it is not trusted",
+            )
+        self._highest_grant_number = max(self._highest_grant_number, answer.token)
+        return answer
 
     async def close(self) -> None:
         """Stop reporting, and notify the witness that this node is leaving, so that it is not considered lost."""
@@ -93,7 +85,7 @@ class Driver:
             with contextlib.suppress(TimeoutError, OSError, UnicodeError, HttpError):
                 async with asyncio.timeout(_LEAVING_SECONDS):
                     await self._send_state(NodeFacts(members=(self._local_node.node,)), leaving=True)
-        self._client.close()
+        self._client.http.close()
 
     async def _report_periodically(self) -> None:
         while True:
@@ -112,45 +104,7 @@ class Driver:
             "faulty_links": facts.faulty_links,
             "leaving": leaving,
         }
-        await self._post("state", msgspec.json.encode(state))
-
-    async def _post(self, endpoint: str, body: bytes) -> HttpAnswer:
-        headers = {"Authorization": f"Bearer {self._token}", "Content-Type": "application/json"}
-        response = await self._client.ask("POST", f"{self._path}/{endpoint}", headers, body)
-        if response.status == 401:
-            with contextlib.suppress(ValueError, TryAgain):
-                # the file may have changed since it was read
-                self._token = read_in_thread(read_token, self._arbiter.options["token_file"])
-        return response
-
-    def _interpret_response(self, question: Question, response: HttpAnswer) -> ArbiterAnswer:
-        origin = self._client.origin
-        if response.status not in (200, 409):
-            return silent_answer(question, f"{origin}: {response.status}: {error_message(response.body)}")
-        try:
-            lock_answer = decode_lock_answer(response.body)
-        except msgspec.DecodeError:
-            return silent_answer(question, f"{origin}: the response is not from a witness")
-        verdict = verdict_of(lock_answer, question)
-        if verdict is None or lock_answer.lock != self._local_node.cluster:
-            return silent_answer(question, f"{origin}: its answer ({lock_answer.outcome!r}) does not match the request")
-        if verdict is Verdict.GRANTED and lock_answer.token < self._highest_grant_number:
-            return silent_answer(
-                question,
-                f"{origin}: its token has gone back from {self._highest_grant_number} to {lock_answer.token}: it has lost its store, "
-                "or two witnesses answer there; it is not trusted",
-            )
-        self._highest_grant_number = max(self._highest_grant_number, lock_answer.token)
-        return ArbiterAnswer(
-            arbiter=question.arbiter,
-            key=question.key,
-            verdict=verdict,
-            token=lock_answer.token,
-            holder=lock_answer.owner,
-            epoch=lock_answer.epoch,
-            lineage=lock_answer.lineage,
-            detail=lock_answer.message[:200],
-        )
+        await self._client.post(f"{self._path}/state", msgspec.json.encode(state))
 
 
 class ManagerFactsSource:
@@ -206,17 +160,3 @@ def count_active_resources(node_state: bytes) -> int:
 def _call_id(record: etree._Element) -> int:
     text = record.get("call-id", "-1")
     return int(text) if text.isdecimal() and len(text) < 20 else -1
-
-
-def _request_body(question: Question) -> bytes:
-    wants_lease = question.operation in (Operation.ACQUIRE, Operation.RENEW)
-    return msgspec.json.encode(
-        {
-            "operation": question.operation.value,
-            "members": question.members,
-            "ttl_ms": question.lease_ms if wants_lease else 0,
-            "token": question.token,
-            "epoch": question.epoch,
-            "lineage": question.lineage,
-        }
-    )
