@@ -1,4 +1,4 @@
-"""Wakes the manager's event loop when one of the core's named timers is due."""
+"""Wakes the event loop of a manager or a remote node when one of the core's named timers is due."""
 
 from __future__ import annotations
 

@@ -14,7 +14,7 @@ import asyncio
 import os
 import signal
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 
@@ -40,6 +40,7 @@ from quorate.host.event_loop.retries import PatientExecutor, wait_until_possible
 from quorate.host.event_loop.timers import Timers
 from quorate.host.keys import read_private_file
 from quorate.host.log import Log
+from quorate.host.manager.timer_alarm import TimerAlarm
 from quorate.host.process import builds, realtime
 from quorate.host.secrets import SecretError, SecretStore
 from quorate.host.sockets import connect
@@ -59,52 +60,12 @@ from quorate.model.words import in_words
 from . import container
 from .link import GREETING_BYTES_MAX, GREETING_S, LinkBroken, RemoteLink, answer
 
-# Timers are checked at least this often, because asyncio's clock stops while the machine is suspended.
-_TIMER_POLL_S = 1.0
-
-
-class LoopTimers:
-    """Named timers on the event loop. `on_due` is called with the name of each due timer. It is called only from the
-    loop, never from inside a method such as `set`.
-    """
-
-    def __init__(self, on_due: Callable[[str], None]) -> None:
-        self._on_due = on_due
-        self._timers = Timers()
-        self._loop = asyncio.get_running_loop()
-        self._timer_handle: asyncio.TimerHandle | None = None
-
-    def set(self, name: str, at: int) -> None:
-        self._timers.set(name, at)
-        self._arm()
-
-    def cancel(self, name: str) -> None:
-        self._timers.cancel(name)
-
-    def close(self) -> None:
-        if self._timer_handle is not None:
-            self._timer_handle.cancel()
-
-    def _arm(self) -> None:
-        deadline = self._timers.next_at()
-        self.close()
-        if deadline is not None:
-            self._timer_handle = self._loop.call_later(
-                min(_TIMER_POLL_S, max(0, deadline - clock.now()) / SECOND), self._fire_due
-            )
-
-    def _fire_due(self) -> None:
-        while (name := self._timers.pop_due(clock.now())) is not None:
-            self._on_due(name)
-        self._arm()
-
-
 KEY_FILE = "/etc/quorate/remotekey"
 RUN_DIR = "/run/quorate"
 SOCKET_NAME = "manager.sock"  # where commands expect the cluster's socket
 UNAUTHENTICATED_CONNECTIONS_MAX = 16
 _KEEPALIVE = remote.encode(remote.Poke())  # `Poke` is the message that only shows that the sender is alive
-_CHECK_INTERVAL_S = 5.0  # time between checks for stuck clients
+_CHECK_INTERVAL_S = 1.0  # time between checks for overdue timers and stuck clients
 _NO_CLIENT = 0  # a client number that is never assigned
 
 
@@ -117,7 +78,8 @@ class RemoteNodeDaemon:
         self._key_file = key_file
         self._log = log
         self._state_machine = RemoteNode(name, boot_id or clock.boot_id(), os.urandom(8).hex(), FULL_VERSION)
-        self._timers = LoopTimers(lambda name: self._handle(events.TimerFired(name=name)))
+        self._timers = Timers()
+        self._timer_alarm = TimerAlarm(asyncio.get_running_loop(), self._timers, self._handle)
         # what a restarted daemon must know about its previous run
         self._facts_file = run_dir / "remote.facts"
         self._secrets = SecretStore(run_dir / "secrets")
@@ -187,7 +149,7 @@ class RemoteNodeDaemon:
         await asyncio.gather(*tasks, return_exceptions=True)
         self._ipc.close()
         self._agent_runner.close()
-        self._timers.close()
+        self._timer_alarm.close()
 
     def _on_stop_signal(self) -> None:
         if self._state_machine.is_leaving:
@@ -203,6 +165,8 @@ class RemoteNodeDaemon:
     async def _check_periodically(self) -> None:
         while True:
             await asyncio.sleep(_CHECK_INTERVAL_S)
+            # asyncio's clock stops while the machine is suspended. An error in a timer must not end this task.
+            asyncio.get_running_loop().call_soon(self._timer_alarm.fire_due_timers)
             self._ipc.drop_stuck_clients(clock.now())
             self._publish_attribute(left_running.ATTRIBUTE, self._agent_runner.services.left_running.attribute_value())
             self._publish_attribute(optional_parts.ATTRIBUTE, optional_parts.encode_parts(self._guards.list_disabled()))
@@ -242,6 +206,7 @@ class RemoteNodeDaemon:
                     self._finish()
                 case effects.SetTimer():
                     self._timers.set(output.name, output.at)
+                    self._timer_alarm.arm()
                 case effects.CancelTimer():
                     self._timers.cancel(output.name)
                 case effects.Report():

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import socket
 from collections.abc import Awaitable, Callable, Sequence
 
 from quorate.base import frames, handshake
@@ -142,7 +141,6 @@ async def call(address: str, port: int, key: AuthKey) -> RemoteLink:
             async with asyncio.timeout(CONNECT_TIMEOUT_S):
                 reader, writer = await asyncio.open_connection(address, port)
             try:
-                _set_nodelay(writer)
                 initiator = ClusterHandshake(key)
                 writer.write(initiator.hello)
                 return RemoteLink(reader, writer, initiator.finish(await reader.readexactly(HELLO_BYTES)))
@@ -167,7 +165,6 @@ async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, key
     """
     try:
         async with asyncio.timeout(GREETING_S):
-            _set_nodelay(writer)
             reply, cipher = respond_to_hello(await reader.readexactly(HELLO_BYTES), keys)
             writer.write(reply)
             return RemoteLink(reader, writer, cipher)
@@ -177,13 +174,6 @@ async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, key
     except (OSError, AuthenticationError) as error:
         writer.close()
         raise LinkBroken(_format_error(error)) from None
-
-
-def _set_nodelay(writer: asyncio.StreamWriter) -> None:
-    """Disable Nagle's algorithm, so that small messages are sent at once."""
-    connection = writer.get_extra_info("socket")
-    if connection is not None:
-        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
 
 def _format_error(error: Exception) -> str:
