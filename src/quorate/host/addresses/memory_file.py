@@ -6,16 +6,15 @@ failure is only a warning.
 
 from __future__ import annotations
 
-import threading
+from collections import deque
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from quorate.base import atomic_file
-from quorate.base.shortages import try_start_thread
+from quorate.host.event_loop.disk_threads import WriteQueue
 from quorate.model.state.addresses import FILE_NAME, AddressMemory, encode_memories, parse_memories
 
 _FILE_BYTES_MAX = 4 * 1024 * 1024
-_FINAL_WRITE_TIMEOUT_S = 1.0
 
 
 class MemoryFile:
@@ -23,9 +22,8 @@ class MemoryFile:
 
     def __init__(self, state_dir: Path, warn: Callable[[Path, str], None]) -> None:
         self._path, self._warn = state_dir / FILE_NAME, warn
-        self._lock = threading.Lock()
-        self._unwritten: bytes | None = None
-        self._writer: threading.Thread | None = None
+        self._writes = WriteQueue()
+        self._unwritten: deque[bytes] = deque(maxlen=1)
 
     def load(self) -> dict[str, AddressMemory]:
         try:
@@ -42,23 +40,15 @@ class MemoryFile:
 
     def store(self, memories: Mapping[str, AddressMemory]) -> None:
         """Write the memories soon. They replace those that still wait for the disk."""
-        with self._lock:
-            self._unwritten = encode_memories(memories)
-            if self._writer is None:
-                self._writer = try_start_thread("addresses", self._write_all)  # The next change tries again.
+        self._unwritten.append(encode_memories(memories))
+        self._writes.put(self._write, waits=False)
 
     def close(self) -> None:
-        if (writer := self._writer) is not None:
-            writer.join(_FINAL_WRITE_TIMEOUT_S)
+        self._writes.finish()
 
-    def _write_all(self) -> None:
-        while True:
-            with self._lock:
-                data, self._unwritten = self._unwritten, None
-                if data is None:
-                    self._writer = None
-                    return
+    def _write(self) -> None:
+        if self._unwritten:
             try:
-                atomic_file.write(self._path, data, 0o600)
+                atomic_file.write(self._path, self._unwritten.pop(), 0o600)
             except OSError as error:
                 self._warn(self._path, str(error.strerror))

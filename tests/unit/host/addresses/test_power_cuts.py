@@ -12,7 +12,7 @@ from tests.waiting import PATIENCE_SECONDS
 
 
 def test_memories(tmp_path, monkeypatch):
-    monkeypatch.setattr(memory_file, "_FINAL_WRITE_TIMEOUT_S", PATIENCE_SECONDS)
+    monkeypatch.setattr("quorate.host.event_loop.disk_threads._FINAL_WAIT_SECONDS", PATIENCE_SECONDS)
 
     def write(root):
         yield {}
