@@ -25,7 +25,7 @@ import msgspec
 
 from quorate.base import directories, kernel
 from quorate.host.services.keeper_program import AGENT_VARIABLE
-from quorate.host.services.processes import read_uid
+from quorate.host.services.processes import read_stat, read_uid
 
 from .process import is_group_alive, kill_group
 
@@ -33,7 +33,6 @@ from .process import is_group_alive, kill_group
 ACTION_MARK_VARIABLE = "QUORATE_ACTION"
 LEDGER_DIRECTORY = "ledger"  # in the run directory
 EXIT_GRACE_S = 5.0
-_FORKED_WITHOUT_EXEC = 0x40  # PF_FORKNOEXEC, in the flags of /proc/PID/stat
 
 
 class OrphanedAction(msgspec.Struct, frozen=True, kw_only=True):
@@ -196,11 +195,10 @@ def _may_be_agent(pid: int) -> bool:
     """Return whether a process looks like an agent that a manager has spawned.
 
     An agent leads a process group but not a session, and has called exec. Its children inherit the mark, but fail this
-    test: a daemon leads a session or no process group, and a subshell has not called exec. Raises OSError.
+    test: a daemon leads a session or no process group, and a subshell has not called exec.
     """
-    fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
-    group, session, flags = int(fields[2]), int(fields[3]), int(fields[6])
-    return group == pid and session != pid and not flags & _FORKED_WITHOUT_EXEC
+    stat = read_stat(pid)
+    return stat is not None and stat.is_group_leader and stat.session != pid and stat.has_executed
 
 
 def _write(path: Path, text: str) -> None:
@@ -221,14 +219,8 @@ def start_time(pid: int) -> int | None:
     """Return the process's start time in clock ticks since boot (field 22 of its stat), or None if it is gone or a
     zombie.
     """
-    try:
-        text = Path(f"/proc/{pid}/stat").read_bytes()
-    except OSError:
-        return None
-    fields = text[text.rfind(b")") + 2 :].split()
-    if fields[0] in (b"Z", b"X"):
-        return None
-    return int(fields[19])
+    stat = read_stat(pid)
+    return None if stat is None or stat.has_exited else stat.start_ticks
 
 
 def is_same_process(pid: int, started_at: int) -> bool:

@@ -21,6 +21,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.base import kernel
+from quorate.base.optional_files import read_text_or_empty
 from quorate.core import events
 from quorate.host import clock
 from quorate.host.event_loop.retries import start_thread_when_possible
@@ -119,7 +120,7 @@ class DiskChecker:
             fields = [int(text) for text in kernel.read_text(directory / "stat").split()]
         except (OSError, ValueError):
             return ""
-        is_suspended = _read_sysfs(directory / "dm/suspended") == "1"
+        is_suspended = read_text_or_empty(directory / "dm/suspended").strip() == "1"
         completed = sum(fields[index] for index in (_READS, _WRITES, _DISCARDS, _FLUSHES) if index < len(fields))
         last_progress = self._progress.get(device)
         if not (is_suspended or fields[_IN_FLIGHT]) or last_progress is None or last_progress[0] != completed:
@@ -153,13 +154,6 @@ def _is_shut_down(mount_point: str) -> bool:
     except OSError as error:
         return error.errno == errno.EIO
     return False
-
-
-def _read_sysfs(path: Path) -> str:
-    try:
-        return kernel.read_text(path).strip()
-    except OSError:
-        return ""
 
 
 class DiskHealthMonitor:

@@ -12,8 +12,8 @@ import ctypes
 import os
 import signal
 import struct
-from pathlib import Path
 
+from quorate.base.optional_files import read_text_or_empty
 from quorate.model.entries import StopSignal
 
 STOP_SIGNALS = frozenset({signal.SIGTERM, signal.SIGINT})
@@ -77,8 +77,5 @@ def forward_to_manager(stop_signal: StopSignal, manager_pid: int) -> None:
 
 def _process_name(pid: int) -> str:
     """Return the name of a process, made safe for a terminal, or "" if it has exited."""
-    try:
-        name = Path(f"/proc/{pid}/comm").read_bytes().decode(errors="replace").strip()
-    except OSError:
-        return ""
+    name = read_text_or_empty(f"/proc/{pid}/comm").strip()
     return "".join(character if character.isprintable() else "?" for character in name)

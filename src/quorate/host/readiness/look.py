@@ -24,6 +24,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.base import kernel
+from quorate.base.optional_files import read_text_or_empty
 from quorate.core.readiness.special import is_temporary_directory
 from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.readiness import FACTS_MAX, Candidate, Look, PrimitiveReport, Readiness, ReadinessFact
@@ -233,11 +234,7 @@ def _cgroup_pids(candidate: Candidate) -> set[int]:
     """Return the PIDs in a service's cgroup, whose directory is `candidate.group`."""
     if not candidate.is_active or not candidate.group:
         return set()
-    try:
-        with open(os.path.join(candidate.group, "cgroup.procs"), errors="replace") as file:
-            return {int(line) for line in file if line.strip().isdigit()}
-    except OSError:
-        return set()
+    return set(map(int, read_text_or_empty(os.path.join(candidate.group, "cgroup.procs")).split()))
 
 
 def _agent_facts(candidate: Candidate) -> Iterator[ReadinessFact]:

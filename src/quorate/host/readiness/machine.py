@@ -13,6 +13,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
 from quorate.base.checks.programs import output, run
+from quorate.base.optional_files import read_text_or_empty
 from quorate.model.readiness import ReadinessFact
 
 # The few sysctl settings that can stop a service or change its behaviour.
@@ -47,11 +48,8 @@ _DEVICE_TAG = re.compile(r"(?:(UUID|LABEL|PARTUUID|PARTLABEL)=|-([UL])\s*)(\S+)"
 
 def sysctl_facts() -> Iterator[ReadinessFact]:
     for name in SYSCTL_NAMES:
-        try:
-            text = Path("/proc/sys", *name.split(".")).read_text(errors="replace")
-        except OSError:
-            continue
-        yield ReadinessFact("setting", name, " ".join(text.split()))
+        if text := read_text_or_empty(Path("/proc/sys", *name.split("."))):
+            yield ReadinessFact("setting", name, " ".join(text.split()))
 
 
 def file_system_facts(parameters: Mapping[str, str]) -> Iterator[ReadinessFact]:
@@ -81,14 +79,7 @@ def unmanaged_mount_facts(parameters: Mapping[str, str], is_active: bool) -> Ite
     # A network share is not matched by its source, because it may be mounted elsewhere too.
     identifiers = {device if device.startswith(("/dev/", "UUID=", "LABEL=")) else "", directory} - {""}
     for table, kind in (("/etc/fstab", "in-fstab"), ("/proc/mounts", "mounted")):
-        try:
-            rows = [
-                line.split()
-                for line in Path(table).read_text(errors="replace").splitlines()
-                if not line.lstrip().startswith("#")
-            ]
-        except OSError:
-            continue
+        rows = [line.split() for line in read_text_or_empty(table).splitlines() if not line.lstrip().startswith("#")]
         for row in rows:
             if (
                 len(row) > 3
@@ -101,11 +92,8 @@ def unmanaged_mount_facts(parameters: Mapping[str, str], is_active: bool) -> Ite
 
 def _is_file_system_supported(fstype: str) -> bool:
     """Return whether the running kernel supports a file system or has a module for it."""
-    try:
-        if fstype in Path("/proc/filesystems").read_text(errors="replace").split():
-            return True
-    except OSError:
-        pass
+    if fstype in read_text_or_empty("/proc/filesystems").split():
+        return True
     return (
         run(["modprobe", "--dry-run", "--quiet", f"fs-{fstype}"]).code == 0
         or run(["modprobe", "--dry-run", "--quiet", fstype]).code == 0
@@ -215,10 +203,7 @@ def started_at_boot_facts(programs: Iterable[str]) -> Iterator[ReadinessFact]:
     """
     binaries = {program for program in programs if not _INTERPRETER.fullmatch(os.path.basename(program))}
     for link in sorted(Path("/etc/systemd/system").glob("*.wants/*.service")):
-        try:
-            text = link.read_text(errors="replace")
-        except OSError:
-            continue
+        text = read_text_or_empty(link)
         started_programs = {
             os.path.realpath(match) for match in re.findall(r"^ExecStart=[-@:+!]*(/\S+)", text, re.MULTILINE)
         }

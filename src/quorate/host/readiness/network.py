@@ -16,6 +16,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.base.checks.programs import output
+from quorate.base.optional_files import read_text_or_empty
 from quorate.model.encoding.untrusted import decode_json
 from quorate.model.readiness import ReadinessFact
 
@@ -180,10 +181,7 @@ def _link_state(matches: Sequence[Nic]) -> str:
 
 def hosts_file_addresses() -> dict[str, str]:
     """Return the address of each name in /etc/hosts."""
-    try:
-        rows = [line.partition("#")[0].split() for line in Path(HOSTS_FILE).read_text(errors="replace").splitlines()]
-    except OSError:
-        return {}
+    rows = [line.partition("#")[0].split() for line in read_text_or_empty(HOSTS_FILE).splitlines()]
     return {name: row[0] for row in reversed(rows) for name in row[1:]}
 
 

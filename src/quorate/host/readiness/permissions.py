@@ -16,6 +16,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
 from quorate.base.checks.programs import output
+from quorate.base.optional_files import read_text_or_empty
 from quorate.host.linux.accounts import group_name
 from quorate.host.sockets.credentials import group_id
 from quorate.model.readiness import ReadinessFact
@@ -61,19 +62,12 @@ def _nftables_input_rules(text: str) -> Iterator[str]:
 
 def confinement_facts(programs: Iterable[str]) -> Iterator[ReadinessFact]:
     """Yield whether AppArmor confines each program, and whether SELinux is enforcing."""
-    try:
-        modes = dict(re.findall(r"^(\S+) \((\w+)\)$", APPARMOR_PROFILES.read_text(errors="replace"), re.MULTILINE))
-    except OSError:
-        modes = {}
+    modes = dict(re.findall(r"^(\S+) \((\w+)\)$", read_text_or_empty(APPARMOR_PROFILES), re.MULTILINE))
     for program in programs:
         mode = modes.get(program) or modes.get(program.rpartition("/")[2])
         yield ReadinessFact("confined", program, "enforce" if mode == "enforce" else "no")
-    try:
-        yield ReadinessFact(
-            "confined", "SELinux", "enforce" if SELINUX_ENFORCE.read_text(errors="replace").strip() == "1" else "no"
-        )
-    except OSError:
-        yield ReadinessFact("confined", "SELinux", "no")
+    is_enforcing = read_text_or_empty(SELINUX_ENFORCE).strip() == "1"
+    yield ReadinessFact("confined", "SELinux", "enforce" if is_enforcing else "no")
 
 
 def limit_facts(users: Iterable[str]) -> Iterator[ReadinessFact]:
@@ -81,10 +75,7 @@ def limit_facts(users: Iterable[str]) -> Iterator[ReadinessFact]:
     files = [Path(PAM_LIMITS_PATHS[0]), *sorted(Path(PAM_LIMITS_PATHS[1]).glob("*.conf"))]
     rows: list[list[str]] = []
     for file in files:
-        try:
-            rows += [line.partition("#")[0].split() for line in file.read_text(errors="replace").splitlines()]
-        except OSError:
-            continue
+        rows += [line.partition("#")[0].split() for line in read_text_or_empty(file).splitlines()]
     for user in users:
         user_limits = {(row[1], row[2]): row[3] for row in rows if len(row) == 4 and row[0] in ("*", user)}
         yield ReadinessFact(

@@ -16,6 +16,7 @@ from quorate.core.leftovers import ServiceProcess
 from quorate.host.event_loop.timers import Loop
 
 from .groups import Groups
+from .keeper_program import cgroup_of
 from .left_running import LeftRunningProcesses
 from .processes import Process, ProcessKey, read_process, read_stat
 from .records import RECORD_FORMAT, KeeperRecord, KeeperRecords
@@ -24,7 +25,6 @@ from .survey import (
     Survey,
     find_pid_files,
     pids_in_pid_files,
-    read_control_group,
     read_pid,
     root_of,
     serves_fuse,
@@ -163,7 +163,7 @@ class KnownProcesses:
             if main.key in mains and not main.is_alive() and (successor := _find_successor(path, main)) is not None:
                 del mains[main.key]
                 mains[successor.key] = pid_files[path] = successor
-                self._adopted_cgroups.setdefault(service, set()).add(read_control_group(successor.pid))
+                self._adopted_cgroups.setdefault(service, set()).add(cgroup_of(successor.pid))
         keys_with_pid_file = {main.key for main in pid_files.values()}
         if any(key in keys_with_pid_file and main.is_alive() for key, main in mains.items()):
             mains = {key: main for key, main in mains.items() if key in keys_with_pid_file or main.is_alive()}

@@ -18,6 +18,7 @@ import msgspec
 from quorate.base import kernel
 
 from .groups import PROCESSES_MAX, Groups
+from .keeper_program import cgroup_of, is_login_session
 from .processes import Process, ProcessStat, children, program_of, read_stat, read_uid
 
 PID_DIRECTORY = "/run"
@@ -59,17 +60,15 @@ def survey(
     group = groups.of(service)
     group_path = f"/{group.parent.name}/{group.name}/" if group is not None else None
     members = set(groups.pids_of(service))
-    manager_group = read_control_group("self")
+    manager_group = cgroup_of("self")
 
     def is_in_expected_group(pid: int) -> bool:
-        control_group = read_control_group(pid)
+        control_group = cgroup_of(pid)
         if control_group in adopted_cgroups:
             return True
         if group_path is None:
-            return control_group == manager_group or _is_login_session(control_group)
-        return group_path in f"{control_group}/" or (
-            _is_login_session(control_group) and control_group != manager_group
-        )
+            return control_group == manager_group or is_login_session(control_group)
+        return group_path in f"{control_group}/" or (is_login_session(control_group) and control_group != manager_group)
 
     queue = deque(sorted(members) if include_cgroup_members else ())
     queue += (
@@ -153,19 +152,7 @@ def _belongs_to_parents_service(child: int, parent: int) -> bool:
     """Return whether a child is part of its parent's service. `su` opens a login session for the service; `sshd` opens
     one for a user.
     """
-    control_group = read_control_group(child)
-    if f"{control_group}/".startswith(f"{read_control_group(parent)}/"):
+    control_group = cgroup_of(child)
+    if f"{control_group}/".startswith(f"{cgroup_of(parent)}/"):
         return True
-    return _is_login_session(control_group) and PurePath(program_of(child)).name in (*USER_SWITCH_PROGRAMS, "sudo")
-
-
-def _is_login_session(control_group: str) -> bool:
-    return PurePath(control_group).match("session-*.scope")
-
-
-def read_control_group(pid: int | str) -> str:
-    try:
-        lines = kernel.read_lines(f"/proc/{pid}/cgroup")
-    except OSError:
-        return ""
-    return next((line[3:] for line in lines if line.startswith("0::")), "")
+    return is_login_session(control_group) and PurePath(program_of(child)).name in (*USER_SWITCH_PROGRAMS, "sudo")

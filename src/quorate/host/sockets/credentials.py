@@ -11,6 +11,7 @@ import socket
 import struct
 from pathlib import Path
 
+from quorate.base.optional_files import read_text_or_empty
 from quorate.base.shortages import TryAgain
 from quorate.host.event_loop.disk_threads import read_in_thread
 
@@ -102,8 +103,5 @@ def _group_file_mtime() -> int:
 
 
 def _gid_from_file() -> int | None:
-    try:
-        rows = [line.split(":") for line in GROUP_FILE.read_text(errors="replace").splitlines()]
-    except OSError:
-        return None
+    rows = [line.split(":") for line in read_text_or_empty(GROUP_FILE).splitlines()]
     return next((int(row[2]) for row in rows if row[0] == CLIENT_GROUP and len(row) > 2 and row[2].isdecimal()), None)

@@ -19,6 +19,7 @@ import struct
 from pathlib import Path
 
 from quorate.base import atomic_file
+from quorate.base.optional_files import read_text_or_empty
 
 # The names of the listening sockets. ANSWERS is the one on which operators answer alerts.
 CONSOLE_LISTENER, METRICS_LISTENER, ANSWERS, ETCD_LISTENER = "pages", "metrics", "answers", "etcd"
@@ -93,7 +94,4 @@ def remove_socket_id(run_dir: Path) -> None:
 
 def read_socket_id(run_dir: Path) -> str:
     """Return the ID of the console's socket, or "" if it is not bound."""
-    try:
-        return (run_dir / SOCKET_ID_FILE).read_text("ascii", "replace")
-    except OSError:
-        return ""
+    return read_text_or_empty(run_dir / SOCKET_ID_FILE)
