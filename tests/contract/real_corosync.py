@@ -14,10 +14,10 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable
+from ctypes.util import find_library
 from pathlib import Path
 
 from quorate.host import clock
-from quorate.host.engine.adapters.corosync import is_installed
 from quorate.model.engine import group
 from quorate.model.files import authkey
 from quorate.model.ids import SECOND
@@ -35,7 +35,7 @@ ARBITER = "10.8.0.254"
 
 def missing() -> str:
     """Return the reason why real Corosync cannot run here, or ""."""
-    if not is_installed() or shutil.which("corosync", path=PATH) is None:
+    if not all(map(find_library, ("cpg", "quorum", "cmap"))) or shutil.which("corosync", path=PATH) is None:
         return "Corosync is not installed (apt-get install corosync libcpg4 libquorum5 libcmap4)"
     if os.geteuid() != 0:
         return "real Corosync needs root for its namespaces"

@@ -17,7 +17,7 @@ from quorate.tools import pacemaker_commands
 from quorate.tools.setup import check
 from tests import REPO_ROOT, build
 from tests.unit.tools.fake_manager import CIB, FakeManager
-from tests.waiting import PATIENCE_SECONDS
+from tests.waiting import PATIENCE_SECONDS, until
 
 UMASKS = (0o000, 0o022, 0o077)
 
@@ -107,7 +107,7 @@ def test_inputs_of_the_scheduler_are_private(tmp_path: Path) -> None:
     try:
         inputs = worker.InputArchive(tmp_path)
         inputs.save(b"<cib/>")
-        inputs.wait_until_written()
+        until(lambda: inputs.is_written)
     finally:
         os.umask(former)
     assert modes(tmp_path)["pe-input-0.bz2"] == 0o640

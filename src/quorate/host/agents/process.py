@@ -14,6 +14,7 @@ import os
 import signal
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -421,25 +422,10 @@ def _spawn_in(
 
 
 def _exec(argv: Sequence[str], environment: Mapping[str, str], actions: list[tuple[int, int, int]]) -> int:
+    posix_spawn = partial(os.posix_spawn, file_actions=actions, setpgroup=0, setsigmask=(), setsigdef=_DEFAULT_SIGNALS)
     try:
-        return os.posix_spawn(
-            argv[0],
-            list(argv),
-            environment,
-            file_actions=actions,
-            setpgroup=0,
-            setsigmask=(),
-            setsigdef=_DEFAULT_SIGNALS,
-        )
+        return posix_spawn(argv[0], list(argv), environment)
     except OSError as error:
         if error.errno != errno.ENOEXEC:
             raise
-    return os.posix_spawn(
-        "/bin/sh",
-        ["/bin/sh", *argv],
-        environment,
-        file_actions=actions,
-        setpgroup=0,
-        setsigmask=(),
-        setsigdef=_DEFAULT_SIGNALS,
-    )  # a script without "#!"
+    return posix_spawn("/bin/sh", ["/bin/sh", *argv], environment)  # a script without "#!"

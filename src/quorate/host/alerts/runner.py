@@ -18,6 +18,7 @@ from __future__ import annotations
 
 import os
 import pwd
+import re
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -184,7 +185,6 @@ class AlertRunner:
             tuple[str, str], None
         ] = {}  # the (alert, attribute) pairs already logged as refused; bounded by the configuration
         self._ledger = ActionLedger(settings.run_directory / "ledger")
-        self._running_processes: dict[str, RunningProcess] = {}
         self._accounts = _AccountCache(loop, settings.user)
 
     def perform(self, effect: fx.RunAlert) -> None:
@@ -241,11 +241,10 @@ class AlertRunner:
         def on_exit(exit: Exit) -> None:
             if not exit.survives:
                 self._ledger.remove_entry(entry)
-            self._running_processes.pop(effect.key, None)
             self._deliver(_exit_event(effect, exit))
 
         try:
-            self._running_processes[effect.key] = RunningProcess(
+            RunningProcess(
                 self._loop,
                 argv,
                 {**environment, ACTION_MARK_VARIABLE: marker},
@@ -344,21 +343,11 @@ def format_timestamp(pattern: str, wall_us: int) -> str:
     """Format a time in the local zone as date(1) does, including %N, %3N, %06N ... for fractions of a second."""
     seconds, microseconds = divmod(wall_us, 1_000_000)
     fraction = f"{microseconds:06d}000"
-    parts = pattern.split("%%")
-    for index, part in enumerate(parts):
-        expanded, rest = "", part
-        while (position := rest.find("%")) >= 0:
-            end = position + 1
-            while end < len(rest) and rest[end].isdecimal():
-                end += 1
-            if end < len(rest) and rest[end] == "N":
-                digits = parse_digits(rest[position + 1 : end] or "9")
-                expanded += rest[:position] + fraction[: max(1, min(digits, 9))]
-                rest = rest[end + 1 :]
-            else:
-                expanded, rest = expanded + rest[: position + 1], rest[position + 1 :]
-        parts[index] = expanded + rest
-    return time.strftime("%%".join(parts), time.localtime(seconds)) if pattern else ""
+
+    def expand(directive: re.Match[str]) -> str:
+        return "%%" if directive[0] == "%%" else fraction[: max(1, min(parse_digits(directive[1] or "9"), 9))]
+
+    return time.strftime(re.sub(r"%%|%(\d*+)N", expand, pattern), time.localtime(seconds))
 
 
 def setpriv_argv(account: pwd.struct_passwd) -> list[str]:

@@ -13,6 +13,7 @@ import errno
 import os
 import time
 from collections.abc import Callable
+from contextlib import closing
 from itertools import pairwise
 from pathlib import Path
 
@@ -96,7 +97,7 @@ def add_slots(path: Path, cluster: str, nodes: tuple[int, ...], keys: tuple[byte
     their next heartbeat.
     """
     disk = open_disk(path, cluster, keys)
-    with _closing(disk):
+    with closing(disk.file):
         new_nodes = [node for node in nodes if node not in disk.header.nodes]
         slots = [*disk.header.nodes]
         if len(slots) + len(new_nodes) > disk_format.SLOTS_MAX:
@@ -116,7 +117,7 @@ def reset_slot(
     promises, which a reset erases.
     """
     disk = open_disk(path, cluster, keys)
-    with _closing(disk):
+    with closing(disk.file):
         slot = disk.header.slot_of(node)
         if slot is None:
             raise DiskError(f"{path}: has no slot for node {node}; give it one with `quorate disk init --add`")
@@ -126,19 +127,6 @@ def reset_slot(
             (record.decided_term for record in disk.read_records() if isinstance(record, Record)), default=0
         )
         _write_slots(disk.file, disk.header, [slot], highest_decided_term)
-
-
-class _closing:
-    """A context manager that closes a quorum disk's file."""
-
-    def __init__(self, disk: QuorumDisk) -> None:
-        self._disk = disk
-
-    def __enter__(self) -> None:
-        return
-
-    def __exit__(self, *_: object) -> None:
-        self._disk.file.close()
 
 
 def _refuse_busy_device(path: Path) -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from typing import Protocol
 
 from quorate.core import effects, events
 from quorate.core.manager import Manager
@@ -17,7 +16,7 @@ from quorate.model import settings
 from quorate.model.cib.file_systems import find_needed_directories
 
 from .address_driver import AddressDriver
-from .agent_times import AgentDurationRecorder
+from .agent_times import AgentDurationRecorder, AgentRunnerProtocol
 from .disk_health import DiskChecker, DiskHealthMonitor
 from .disk_space import DiskSpaceReporter
 from .own_attributes import (
@@ -27,19 +26,10 @@ from .own_attributes import (
 )
 from .stop_gate import StopGate
 
-
-class AgentExecutor(Protocol):
-    """The part of the interface of `host/agents.AgentRunner` that the driver uses."""
-
-    def perform(
-        self, effect: effects.RunAgent | effects.RunFenceAgent | effects.KillAgent | effects.LoadMetadata
-    ) -> None: ...
-
-    def close(self) -> None: ...
-
-
 StartCheck = Callable[[effects.RunAgent], events.AgentExited | None]
-AgentExecutorFactory = Callable[[asyncio.AbstractEventLoop, Callable[[events.Event], None], StartCheck], AgentExecutor]
+AgentExecutorFactory = Callable[
+    [asyncio.AbstractEventLoop, Callable[[events.Event], None], StartCheck], AgentRunnerProtocol
+]
 
 
 def agent_runner_factory(
@@ -81,7 +71,7 @@ def agent_runner_factory(
 
     def make_runner(
         loop: asyncio.AbstractEventLoop, post: Callable[[events.Event], None], check_start: StartCheck
-    ) -> AgentExecutor:
+    ) -> AgentRunnerProtocol:
         agent_times = AgentDurationRecorder(loop, paths.state_dir, post, lambda: manager.state.cib if manager else None)
         gate = StopGate(loop, paths.run, agent_times.on_event)
         runner = AgentRunner(loop, gate.on_event, agent_settings, guards["events"], check_start, guards["incidents"])

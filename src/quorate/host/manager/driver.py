@@ -77,8 +77,9 @@ from .restart_facts import RestartFactsFile
 from .run_directory import RunDirectoryCheck
 from .scheduler_client import CrashInputStore, SchedulerClient
 from .settings_follower import SettingsFollower
+from .storage import StateStorage
 from .timer_alarm import TimerAlarm
-from .writer import StateStore, StorageWriter
+from .writer import StorageWriter
 
 if TYPE_CHECKING:
     from quorate.host.remote.calls import Calls
@@ -105,7 +106,7 @@ class ManagerDriver:
         paths: places.Places,
         log: Log,
         make_agent_runner: AgentExecutorFactory,
-        store: StateStore,
+        store: StateStorage,
         checks: Iterable[LocalCheck] = (),
         guards: OptionalPartGuards | None = None,
         addresses: AddressDriver | None = None,

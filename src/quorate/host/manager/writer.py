@@ -20,9 +20,7 @@ import os
 import queue
 import threading
 from collections import deque
-from collections.abc import Callable, Sequence
-from pathlib import Path
-from typing import Protocol
+from collections.abc import Callable
 
 import msgspec
 
@@ -36,44 +34,13 @@ from quorate.model.state.history import (
     encode_note,
 )
 
-from .storage import FORKS_MAX, StorageError
+from .history import HistoryWriter
+from .storage import FORKS_MAX, StateStorage, StorageError
 
 IDLE_CHECK_SECONDS = 5.0  # A file system that has become read-only is noticed within this time, even without a write.
 
 PostCallback = Callable[[events.Event], None]
 LogCallback = Callable[[str, str, dict[str, str]], None]
-
-
-class StateStore(Protocol):
-    """The methods of `host/manager/storage.StateStorage` that this thread uses. Every method may raise."""
-
-    def save_state(self, promised_epoch: int, position: Position, xml: bytes) -> None: ...
-
-    def append(self, records: Sequence[tuple[Position, bytes]]) -> None: ...
-
-    def save_promise(
-        self, promised_epoch: int, lineage: int, *, dirty: bool, forked: str, lone_starts: int
-    ) -> None: ...
-
-    def save_promise_table(self, data: bytes, *, binds_release: bool) -> None: ...
-
-    def save_fork(self, name: str, xml: bytes, note: bytes) -> Path: ...
-
-    def check_writable(self) -> None: ...
-
-    @property
-    def shortage(self) -> str:
-        """A message if the disk is full or nearly full, and "" otherwise."""
-
-
-class HistoryStore(Protocol):
-    """The interface of `HistoryWriter`. Every method may raise; the stored state does not depend on the history."""
-
-    def add_snapshot(
-        self, position: Position, document: bytes, change: bytes, fork: str, wall_seconds: int
-    ) -> None: ...
-
-    def add_changes(self, changes: Sequence[tuple[Position, bytes]]) -> None: ...
 
 
 class _SaveStateJob(msgspec.Struct, frozen=True):
@@ -108,7 +75,7 @@ class StorageWriter:
     """
 
     def __init__(
-        self, store: StateStore, post: PostCallback, report: LogCallback, history: HistoryStore | None = None
+        self, store: StateStorage, post: PostCallback, report: LogCallback, history: HistoryWriter | None = None
     ) -> None:
         self._store = store
         self._history = history
@@ -200,7 +167,7 @@ class StorageWriter:
         if not error and self._history is not None:
             self._add_to_history(group, self._history)
 
-    def _add_to_history(self, group: list[_Job], history: HistoryStore) -> None:
+    def _add_to_history(self, group: list[_Job], history: HistoryWriter) -> None:
         """Add what was stored to the history.
 
         This runs after the `SaveFinished` events, so nothing waits for the history, and a failure affects nothing else.

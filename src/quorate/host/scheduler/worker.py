@@ -131,10 +131,6 @@ class InputArchive:
         """Whether all inputs are written."""
         return not self._jobs.unfinished_tasks
 
-    def wait_until_written(self) -> None:
-        """Wait until all inputs are written."""
-        self._jobs.join()
-
     def _path(self, number: int) -> Path:
         return self._directory / f"pe-input-{number}.bz2"
 

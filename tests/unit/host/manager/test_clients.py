@@ -24,7 +24,7 @@ from quorate.host.sockets import listen
 from quorate.model.cib import Cib
 from quorate.model.engine import group
 from quorate.model.graph import Graph
-from tests.waiting import PATIENCE_SECONDS, async_until, growing
+from tests.waiting import PATIENCE_SECONDS, async_until, growing, until
 
 GRAPH = Graph(synapses=())
 
@@ -287,7 +287,7 @@ def test_input_numbers_wrap_around_and_continue_after_a_restart(tmp_path: Path, 
     inputs = worker.InputArchive(tmp_path)
     for number in range(4):
         inputs.save(b"%d" % number)
-    inputs.wait_until_written()
+    until(lambda: inputs.is_written)
     assert sorted(os.listdir(tmp_path)) == ["pe-input-0.bz2", "pe-input-1.bz2", "pe-input-2.bz2", "pe-input.last"]
     assert worker.InputArchive(tmp_path).next_file_name() == str(tmp_path / "pe-input-1.bz2")
 

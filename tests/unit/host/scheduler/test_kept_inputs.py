@@ -10,19 +10,20 @@ from pathlib import Path
 import pytest
 
 from quorate.host.scheduler import worker
+from tests.waiting import until
 
 
 def test_as_many_inputs_are_kept_as_the_option_says(tmp_path: Path) -> None:
     inputs = worker.InputArchive(tmp_path)
     for _ in range(5):
         inputs.save(b"", -1)
-    inputs.wait_until_written()
+    until(lambda: inputs.is_written)
     assert len(os.listdir(tmp_path)) == 6
     inputs.save(b"", 2)
-    inputs.wait_until_written()
+    until(lambda: inputs.is_written)
     assert sorted(os.listdir(tmp_path)) == ["pe-input-0.bz2", "pe-input-1.bz2", "pe-input.last"]
     inputs.save(b"", 0)
-    inputs.wait_until_written()
+    until(lambda: inputs.is_written)
     assert os.listdir(tmp_path) == ["pe-input.last"] and inputs.next_file_name(0) == ""
 
 
@@ -41,5 +42,5 @@ def test_the_next_run_does_not_wait_for_compression(tmp_path: Path, monkeypatch:
         inputs.save(b"%d" % number)
     assert not any(name.exists() for name in names)
     may_pack.set()
-    inputs.wait_until_written()
+    until(lambda: inputs.is_written)
     assert [bz2.decompress(name.read_bytes()) for name in names] == [b"0", b"1", b"2"]

@@ -26,7 +26,7 @@ from quorate.core.corosync.interface import (
 PACKAGES = "corosync libcpg4 libquorum5 libcmap4"
 _CPG, _QUORUM, _CMAP = "libcpg.so.4", "libquorum.so.5", "libcmap.so.4"
 
-OK, TIMEOUT, TRY_AGAIN, EXIST = 1, 5, 6, 14
+OK, TRY_AGAIN, EXIST = 1, 6, 14
 _ERROR_TEXTS = {  # cs_error_t of corotypes.h
     2: "the library lost its connection to Corosync", 3: "wrong version", 4: "cannot be set up", 5: "timeout", 6: "try again",
     7: "invalid parameter", 8: "no memory", 9: "bad handle", 10: "busy", 11: "access denied", 12: "does not exist", 13: "name too long",
@@ -104,15 +104,6 @@ def load_library(name: str) -> Any:
             f'{name} is not installed, and engine = "corosync" needs it: apt-get install {PACKAGES}, '
             'or use engine = "heartbeat"'
         ) from None
-
-
-def is_installed() -> bool:
-    try:
-        for name in (_CPG, _QUORUM, _CMAP):
-            load_library(name)
-    except CorosyncNotInstalled:
-        return False
-    return True
 
 
 def _check_return_code(call: str, code: int) -> None:

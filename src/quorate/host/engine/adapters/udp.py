@@ -38,7 +38,6 @@ class UdpLink:
     def __init__(self, name: str, number: int, port: int, node: int, addresses: Mapping[int, str]) -> None:
         self.name = name
         self.number = number
-        self._node = node
         self._port = port
         self._own = addresses[node]
         self._peers = {peer: (address, port) for peer, address in addresses.items() if peer != node}
