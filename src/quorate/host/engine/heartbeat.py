@@ -108,7 +108,6 @@ class EngineProcess:
         liveness_file: Path,
         stall_ms: int,
         log: Log,
-        random_bytes: Callable[[int], bytes] = os.urandom,
         renewals_writer: RecordWriter | None = None,
         stored_settings: AgreedSettings | None = None,
     ) -> None:
@@ -120,7 +119,6 @@ class EngineProcess:
         self._key_file = key_file
         self._incarnation = incarnation
         self._cluster_tag = wire.cluster_tag(config.cluster)
-        self._random_bytes = random_bytes
         self._log = log
         self._poll = select.epoll()
         self._links = LinkSet(links, self._poll, log)
@@ -361,7 +359,7 @@ class EngineProcess:
         """
         sender = NodeId(header.source)
         is_admitted = header.incarnation == self._replay_guard.admitted_incarnation(sender)
-        nonce = 0 if is_admitted else int.from_bytes(self._random_bytes(8), "big") >> (64 - _NONCE_BITS)
+        nonce = 0 if is_admitted else int.from_bytes(os.urandom(8), "big") >> (64 - _NONCE_BITS)
         outcome = self._replay_guard.check_packet(
             sender, header.link, header.incarnation, header.sequence, packet, now, nonce
         )
@@ -606,7 +604,7 @@ class EngineProcess:
         self._cipher.set_send_epoch(self._key_rotation.send_epoch)
         self._send_key_state()
         if self._key_rotation.wants_probe:
-            probe = wire.Challenge(int.from_bytes(self._random_bytes(8), "big") >> (64 - _NONCE_BITS))
+            probe = wire.Challenge(int.from_bytes(os.urandom(8), "big") >> (64 - _NONCE_BITS))
             peers_by_link = {name: tuple(peer for peer, _ in link.peers) for name, link in self._link_configs.items()}
             peers_by_link[forwarding.LINK.name] = tuple(self._state_machine.forwarder.neighbours)
             for name, peers in peers_by_link.items():

@@ -198,13 +198,9 @@ class LocalSocket:
     def dispatch(self, event: group.EngineEvent, now: int) -> None:
         """Pass an engine event to the clients that it concerns."""
         if type(event) is group.MessageDelivered and not event.payload.startswith(applications.ENVELOPE_PREFIX):
-            self._queue_for_manager(event, now)  # fast path for most of the traffic
+            self.send_to_manager(event, now)  # fast path for most of the traffic
             return
         self._perform(self._group_layer.handle(interface.FromEngine(event), now), now)
-
-    def send_to_manager(self, event: group.EngineEvent, now: int) -> None:
-        """Send the manager an event that does not concern programs."""
-        self._queue_for_manager(event, now)
 
     def flush_output(self, now: int) -> None:
         """Write the queued output, as far as the clients accept it."""
@@ -428,7 +424,8 @@ class LocalSocket:
             return
         self._perform(self._group_layer.handle(interface.ManagerRequest(request), now), now)
 
-    def _queue_for_manager(self, event: group.EngineEvent, now: int) -> None:
+    def send_to_manager(self, event: group.EngineEvent, now: int) -> None:
+        """Send the manager an event that does not concern programs."""
         manager = self._manager
         if manager is None:
             return
@@ -477,7 +474,7 @@ class LocalSocket:
         for effect in effects:
             match effect:
                 case interface.ToManager(event=event):
-                    self._queue_for_manager(event, now)
+                    self.send_to_manager(event, now)
                 case interface.ToEngine(request=request):
                     self._engine.on_manager_request(request)
                 case interface.ToClient(client=number, event=client_event):

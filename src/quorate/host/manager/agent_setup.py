@@ -38,8 +38,8 @@ def agent_runner_factory(
     log: Log,
     checks: list[LocalCheck],
     guards: OptionalPartGuards,
-    addresses: AddressDriver | None,
-    manager: Manager | None = None,
+    addresses: AddressDriver,
+    manager: Manager,
 ) -> AgentExecutorFactory:
     """Return a factory for the agent runner.
 
@@ -51,7 +51,7 @@ def agent_runner_factory(
     from quorate.model.files import remote_key
 
     def list_peers() -> list[str]:
-        presences = manager.state.presences if manager is not None else {}
+        presences = manager.state.presences
         return [name for name in presences if presences[name] is Presence.ONLINE and name != local_settings.node]
 
     variables = {"QUORATE_CONFIG": local_settings.source, "QUORATE_RUN": str(paths.run)}
@@ -61,18 +61,16 @@ def agent_runner_factory(
         variables=variables,
         secrets=paths.secrets_dir,
         peers=list_peers,
-        can_fail_over=lambda: manager is not None and manager.can_fail_over(),
-        dc=lambda: manager.situation.dc if manager is not None else None,
-        needed_directories=lambda resource: (
-            find_needed_directories(manager.state.cib, resource, local_settings.node) if manager is not None else ()
-        ),
+        can_fail_over=manager.can_fail_over,
+        dc=lambda: manager.situation.dc,
+        needed_directories=lambda resource: find_needed_directories(manager.state.cib, resource, local_settings.node),
         bundle_key_provider=lambda container, node: remote_key.render(remote_key_of(local_settings, node)),
     )
 
     def make_runner(
         loop: asyncio.AbstractEventLoop, post: Callable[[events.Event], None], check_start: StartCheck
     ) -> AgentRunnerProtocol:
-        agent_times = AgentDurationRecorder(loop, paths.state_dir, post, lambda: manager.state.cib if manager else None)
+        agent_times = AgentDurationRecorder(loop, paths.state_dir, post, lambda: manager.state.cib)
         gate = StopGate(loop, paths.run, agent_times.on_event)
         runner = AgentRunner(loop, gate.on_event, agent_settings, guards["events"], check_start, guards["incidents"])
         for orphan in runner.prepare():
@@ -83,7 +81,7 @@ def agent_runner_factory(
         if reason := runner.services.groups.unavailable_reason:
             log.write("notice", "no-service-groups", {"why": reason})
         usage_monitor = UsageMonitor(loop, runner.services.locations, post, guard=guards["usage"])
-        list_active = manager.executor.activating_requests if manager is not None else tuple
+        list_active = manager.executor.activating_requests
         disk_space = DiskSpaceReporter(local_settings.node, list_active, post, log.write)
         disk_health_monitor = DiskHealthMonitor(
             loop, DiskChecker((str(paths.state_dir),)), lambda: runner.services.mounts, post, log.write, disk_space
@@ -95,6 +93,6 @@ def agent_runner_factory(
         checks.append(disk_space)
         checks.append(LeftoverProcessPublisher(loop, runner.services.left_running, post))
         gate.wrap(runner)
-        return agent_times.wrap(gate if addresses is None else addresses.wrap(gate, agent_times.on_event))
+        return agent_times.wrap(addresses.wrap(gate, agent_times.on_event))
 
     return make_runner

@@ -43,7 +43,7 @@ from quorate.model.return_codes import EXIT_CONFIGURATION
 from . import reserve
 from .address_driver import AddressDriver, ManagerPlans
 from .agent_setup import agent_runner_factory
-from .driver import FINAL_WRITE_TIMEOUT_SECONDS, ManagerDriver, StateMachine
+from .driver import FINAL_WRITE_TIMEOUT_SECONDS, ManagerDriver
 from .own_attributes import (
     LocalCheck,
 )
@@ -54,7 +54,7 @@ def manager_configuration(local_settings: settings.Settings) -> ManagerConfigura
     return ManagerConfiguration.from_settings(local_settings, FULL_VERSION, cores=len(os.sched_getaffinity(0)))
 
 
-async def serve(state_machine: StateMachine, local_settings: settings.Settings, paths: places.Places, log: Log) -> int:
+async def serve(manager: Manager, local_settings: settings.Settings, paths: places.Places, log: Log) -> int:
     """Run the manager until the node has left or the manager cannot continue. Return the exit code."""
     storage = StateStorage(paths.state_dir / "cib", reserve.RESERVE_BYTES)
     try:
@@ -65,32 +65,12 @@ async def serve(state_machine: StateMachine, local_settings: settings.Settings, 
         return EXIT_CONFIGURATION
     checks: list[LocalCheck] = []
     guards = OptionalPartGuards(asyncio.get_running_loop())
-    addresses = None
-    if isinstance(state_machine, Manager):
-        plans = ManagerPlans(state_machine, local_settings)
-        addresses = AddressDriver(asyncio.get_running_loop(), plans, paths, log.write, guards["addresses"])
-        addresses.apply_settings(local_settings)
-    driver = ManagerDriver(
-        state_machine,
-        local_settings,
-        paths,
-        log,
-        agent_runner_factory(
-            local_settings,
-            paths,
-            log,
-            checks,
-            guards,
-            addresses,
-            state_machine if isinstance(state_machine, Manager) else None,
-        ),
-        storage,
-        checks,
-        guards,
-        addresses,
-    )
-    if isinstance(state_machine, Manager):
-        driver.start_recording(state_machine)
+    plans = ManagerPlans(manager, local_settings)
+    addresses = AddressDriver(asyncio.get_running_loop(), plans, paths, log.write, guards["addresses"])
+    addresses.apply_settings(local_settings)
+    make_runner = agent_runner_factory(local_settings, paths, log, checks, guards, addresses, manager)
+    driver = ManagerDriver(manager, local_settings, paths, log, make_runner, storage, checks, guards, addresses)
+    driver.start_recording(manager)
     gc.collect()
     gc.freeze()
     driver.start(stored_state)

@@ -44,10 +44,6 @@ class EngineClient:
         self._link_states: dict[tuple[int, str], bool] = {}
         self._connect()
 
-    @property
-    def is_connected(self) -> bool:
-        return self._connection is not None
-
     def send(self, request: group.EngineRequest) -> None:
         if isinstance(request, group.JoinRequest):
             self._join_request = request

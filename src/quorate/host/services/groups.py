@@ -143,10 +143,6 @@ class Groups:
                 _remove_if_empty(directory)
             _remove_if_empty(self._base_directory)
 
-    def service_names(self) -> tuple[str, ...]:
-        """Return the names of the services that have a cgroup."""
-        return tuple(directory.name for directory in self._service_directories() if kernel.is_text(directory.name))
-
     def _service_directories(self) -> list[Path]:
         try:
             return (

@@ -99,9 +99,7 @@ def end_services(run_directory: Path) -> None:
     """Kill the processes that agents left running, and remove their cgroups."""
     groups = Groups(run_directory)
     groups.prepare()
-    for service in groups.service_names():
-        place = groups.of(service)
-        assert place is not None
+    for place in groups._service_directories():
         (place / "cgroup.kill").write_text("1")
         until(lambda place=place: "populated 0" in (place / "cgroup.events").read_text())
     groups.close()

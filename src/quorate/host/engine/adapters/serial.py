@@ -132,11 +132,6 @@ class SerialLink:
         self._queued_bytes = 0  # bytes in the queues
         self._unsent_bytes = b""  # the unsent rest of a partly written frame
 
-    @property
-    def damaged_frames(self) -> int:
-        """The number of damaged frames since the line was opened."""
-        return self._decoder.damaged_frames
-
     def open(self) -> None:
         """Open the serial line. Raises LinkError with a message for the operator."""
         try:
