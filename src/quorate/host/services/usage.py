@@ -19,7 +19,7 @@ import msgspec
 from quorate.base import kernel
 
 from .groups import PROCESSES_MAX
-from .keeper_program import descendants
+from .processes import children
 
 _BYTES_MAX = 16 * PROCESSES_MAX
 _GROUPS_MAX = 50  # child cgroups examined per service
@@ -47,8 +47,7 @@ def measure_usage(location: ServiceLocation) -> Usage | None:
     """Measure what a service uses. Return None if none of its known processes is running."""
     groups = list(_cgroup_tree(location.cgroup))
     pids_in_cgroup = {pid for group in groups for pid in _cgroup_pids(group)}
-    live_main_pids = [pid for pid in location.main_pids if _read(f"/proc/{pid}/stat")]
-    pids_outside_cgroup = set(descendants(live_main_pids)) - pids_in_cgroup
+    pids_outside_cgroup = set(_with_descendants(location.main_pids)) - pids_in_cgroup
     if not pids_in_cgroup and not pids_outside_cgroup:
         return None
     cgroup_bytes = _cgroup_memory_bytes(location.cgroup) if pids_in_cgroup else None
@@ -95,6 +94,15 @@ def _cgroup_tree(top: str) -> Iterator[str]:
 
 def _cgroup_pids(group: str) -> list[int]:
     return [int(number) for number in _read(f"{group}/cgroup.procs").rpartition(b"\n")[0].split()[:PROCESSES_MAX]]
+
+
+def _with_descendants(main_pids: tuple[int, ...]) -> Iterator[int]:
+    """Yield those of the processes that are alive, and all their descendants."""
+    stack, count = [pid for pid in main_pids if _read(f"/proc/{pid}/stat")], 0
+    while stack and count < PROCESSES_MAX:
+        yield (pid := stack.pop())
+        count += 1
+        stack += children(pid)
 
 
 def _cgroup_memory_bytes(group: str) -> int | None:
