@@ -53,6 +53,19 @@ def test_a_service_that_has_moved_does_not_fail_over_in_a_split():
     assert_catches(mock.patch.object(defence, "_are_all_online", lambda _: True), play, "two owners")
 
 
+def test_deleting_the_primarys_node_in_a_split_promotes_no_second_one():
+    def play():
+        outage = start_unprotected_pair()
+        assert outage.owners == ["n2"]
+        outage.cut("n2")
+        outage.wait(5)
+        assert outage.crm("node delete n2")[0] == 0
+        outage.wait(5)
+        assert count_primaries(outage) == 1, "two primaries"
+
+    assert_catches(mock.patch.object(defence, "_lists_all_nodes", lambda _: True), play, "two primaries")
+
+
 @pytest.mark.parametrize("delay", [0, 0.3, 1])
 def test_a_split_during_the_move_makes_no_second_owner(delay):
     outage = start_unprotected_pair()

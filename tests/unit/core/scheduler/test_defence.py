@@ -153,3 +153,15 @@ def test_a_commit_says_what_will_not_be_started() -> None:
         texts[value] = [finding.text for finding in check_configuration(cluster, (), AgentRegistry({}), NOW)]
     assert any("would each run web:" in text for text in texts["refused"]), texts
     assert not any("would each run" in text for text in texts["accepted"])
+
+
+@pytest.mark.parametrize(
+    ("count", "keeps_status", "is_started"), [(2, False, False), (3, True, False), (3, False, True)]
+)
+def test_a_deleted_node_counts_as_offline_until_it_is_removed(count: int, keeps_status: bool, is_started: bool) -> None:
+    status = {1: history("a", ("stop", 0, 0))}
+    root = live_cib(primitive("a"), nodes=count, states={count: OFFLINE}, options=REFUSED, status=status)
+    for tag in ("node",) if keeps_status else ("node", "node_state"):
+        (element,) = root.findall(f".//{tag}[@uname='n{count}']")
+        element.getparent().remove(element)
+    assert any(key == "a_start_0" for key, _ in actions(root)) == is_started
