@@ -3,7 +3,7 @@ risk.
 
 For example, two nodes with `two_node`, no tie-breaker and `stonith-enabled=false` would both start the same service
 when they lose contact. The cluster option `two-nodes-without-defence` guards against that:
-- `refused`: while fencing is disabled, the scheduler starts no *exclusive* service (`scheduler/constraints/defence`).
+- `refused`: while fencing is disabled, no *exclusive* service fails over (`scheduler/constraints/defence`).
 - `accepted`: the operator has accepted the risk. The cluster never alters that decision.
 
 The option is present whenever fencing is the only protection against split brain (`relies_on_fencing`). A new cluster

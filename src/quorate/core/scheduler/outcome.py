@@ -109,13 +109,16 @@ def format_departed_node_advice(node: Node) -> str:
     )
 
 
-def resources_refused_without_protection(cib: etree._Element, now: int) -> tuple[str, ...]:
-    """Return the resources that are not started because a two-node cluster has no split-brain protection. Only the
-    configuration is used.
+def resources_refused_without_protection(
+    cib: etree._Element, now: int, *, with_status: bool = False
+) -> tuple[str, ...]:
+    """Return the resources that do not fail over because the cluster has no split-brain protection.
+
+    With `with_status`, return only those whose start or promotion would be refused now.
     """
     from . import constraints, state  # Short commands import this module, and need neither.
 
-    cluster = state.unpack(cib, now, with_status=False)
+    cluster = state.unpack(cib, now, with_status=with_status)
     refused = constraints.read_constraints(cluster).refused if cluster.lacks_split_brain_protection else ()
     return tuple(dict.fromkeys(rsc.top_with_bundle.id for rsc in cluster.all_resources if rsc in refused))
 

@@ -261,7 +261,8 @@ def _check_split_brain_protection(cib: Cib, now: float) -> Iterator[ConfigFindin
     if names:
         text = (
             f"without fencing and without an arbiter, nodes that lose contact would each run {', '.join(names)}: "
-            f"not started until fencing or an arbiter is configured, or {TWO_NODE_DEFENCE_OPTION}={ACCEPTED} is set"
+            "no failover, and starts may be refused, until fencing or an arbiter is configured, or "
+            f"{TWO_NODE_DEFENCE_OPTION}={ACCEPTED} is set"
         )
         yield ConfigFinding(is_error=False, text=text, is_note=True)
 

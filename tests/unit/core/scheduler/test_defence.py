@@ -165,3 +165,9 @@ def test_a_deleted_node_counts_as_offline_until_it_is_removed(count: int, keeps_
         (element,) = root.findall(f".//{tag}[@uname='n{count}']")
         element.getparent().remove(element)
     assert any(key == "a_start_0" for key, _ in actions(root)) == is_started
+
+
+def test_a_stopped_service_cannot_fail_over_but_may_start_now() -> None:
+    root = live_cib(primitive("used") + primitive("new"), options=REFUSED, status={1: history("used", ("stop", 0, 0))})
+    assert resources_refused_without_protection(root, NOW) == ("used", "new")
+    assert resources_refused_without_protection(root, NOW, with_status=True) == ("new",)

@@ -42,7 +42,8 @@ SENTENCES: Mapping[str, str] = {
     "但是挂起后又恢复的机器会在发现之前短暂地写入数据",
     "give-watchdogs": "为每个节点配备看门狗（没有硬件看门狗时使用 `modprobe softdog`）",
     "fencing-disabled": _OFF + "它的服务却会在别处再次启动",
-    "fencing-disabled-refused": _OFF + "而这些节点没有其他保护。因此不能同时运行两份的服务不会启动",
+    "fencing-disabled-refused": _OFF
+    + "而这些节点没有其他保护。因此不能同时运行两份的服务不会进行故障转移，其启动也可能被拒绝",
     "quorum-only": (
         "隔离已禁用（stonith-enabled=false），而且 {nodes:listed} 没有看门狗。仅靠法定票数无法保护它们："
         "多数一侧会立即启动失联节点的服务，而该节点可能仍在写入"

@@ -18,11 +18,11 @@ SENTENCES: Mapping[str, str] = {
     "two-accepted": "两个节点没有任何脑裂防护（two-nodes-without-defence=accepted）：一旦互相失联，两边都会运行所有服务",
     "nodes-accepted": "{count} 个节点没有任何脑裂防护（two-nodes-without-defence=accepted）：一旦互相失联，两侧都会运行所有服务",
     "two-undefended": (
-        "两个节点没有任何脑裂防护：一旦互相失联，两边都会运行 {services}。因此不会启动它们，已在运行的除外。"
+        "两个节点没有任何脑裂防护：一旦互相失联，两边都会运行 {services}。因此不会进行故障转移，启动也可能被拒绝。"
         "请配置隔离或仲裁器，或者接受风险：`crm configure property two-nodes-without-defence=accepted`"
     ),
     "nodes-undefended": (
-        "{count} 个节点没有任何脑裂防护：一旦互相失联，{services} 会同时运行两份。因此不会启动它们，已在运行的除外。"
+        "{count} 个节点没有任何脑裂防护：一旦互相失联，{services} 会同时运行两份。因此不会进行故障转移，启动也可能被拒绝。"
         "请配置隔离、仲裁器或 no-quorum-policy=stop，或者接受风险：`crm configure property two-nodes-without-defence=accepted`"
     ),
     "arbiter-objects": "仲裁器 {name} 反对 {nodes:row}：{detail}（`quorate arbiters`）",

@@ -77,8 +77,8 @@ SENTENCES: Mapping[str, str] = {
     ),
     "fencing-disabled-refused": (
         "Fencing is disabled (stonith-enabled=false): an unresponsive node is assumed to be dead while it may "
-        "still be writing, and these nodes have no other protection. Therefore nothing that must not run twice is "
-        "started"
+        "still be writing, and these nodes have no other protection. Therefore a service that must not run twice "
+        "does not fail over, and its start may be refused"
     ),
     "quorum-only": (
         "Fencing is disabled (stonith-enabled=false), and {nodes:listed} have no watchdog. Quorum alone does not protect "

@@ -39,13 +39,13 @@ SENTENCES: Mapping[str, str] = {
         "partitions run everything"
     ),
     "two-undefended": (
-        "TWO NODES WITHOUT ANY DEFENCE would both run {services} if they lose contact: not started anywhere, "
-        "unless already running. Configure fencing or an arbiter, or accept it: crm configure property "
+        "TWO NODES WITHOUT ANY DEFENCE would both run {services} if they lose contact: no failover, and starts "
+        "may be refused. Configure fencing or an arbiter, or accept it: crm configure property "
         "two-nodes-without-defence=accepted"
     ),
     "nodes-undefended": (
-        "{count} NODES WITHOUT ANY DEFENCE would run {services} twice if they lose contact: not started anywhere, "
-        "unless already running. Configure fencing or an arbiter, or no-quorum-policy=stop, or accept it: crm "
+        "{count} NODES WITHOUT ANY DEFENCE would run {services} twice if they lose contact: no failover, and starts "
+        "may be refused. Configure fencing or an arbiter, or no-quorum-policy=stop, or accept it: crm "
         "configure property two-nodes-without-defence=accepted"
     ),
     "arbiter-objects": "ARBITER {name} OBJECTS TO {nodes:spaced}: {detail} (`quorate arbiters`)",
