@@ -68,11 +68,11 @@ SENTENCES: Mapping[str, str] = {
     ),
     "no-right": "this partition may not change the configuration ({why}); {remedy}",
     # this and the next are inserted into "no-right" as {remedy}
-    "force-forks": "--force saves the change as a named fork of the configuration",
+    "force-forks": "`cibadmin --force` saves a change as a named fork of the configuration",
     "force-is-no-help": "{user} is restricted by ACLs, so --force does not help",
-    "stored-by-force": "{problem}; --force stores it anyway",
+    "stored-by-force": "{problem}; `cibadmin --force` stores it anyway",
     # an unsupported element is stored, but inactive
-    "rests-by-force": "{problem}; --force stores it anyway, and it stays inactive",
+    "rests-by-force": "{problem}; `cibadmin --force` stores it anyway, and it stays inactive",
     "denied": "Permission denied: {reason}",
     "writes-nothing": "Permission denied: user {user!r} may not write anything in the CIB (ACLs)",
     "clears-nothing": (
