@@ -404,6 +404,8 @@ class ManagerStatusFollower:
         self._cuts_power_by_fencing_id = cached_results | {
             fence.id: True for fence in records if fence.device == MANUAL_DEVICE
         }
+        if any(self._cuts_power_by_fencing_id.values()):
+            return  # The node is off. A silent witness would only delay each report and each published key.
         unclassified = [fence for fence in records if fence.id not in self._cuts_power_by_fencing_id]
         if not unclassified or (cib := await self._query_cib(writer)) is None:
             return

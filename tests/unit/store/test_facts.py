@@ -15,6 +15,7 @@ from quorate.host.arbiters.http import HttpAnswer, HttpClient
 from quorate.model.messages import protocol
 from quorate.model.messages.protocol import FenceRecord, NodeInfo, StatusReply
 from quorate.model.sentences import say
+from quorate.model.state.fencings import MANUAL_DEVICE
 from quorate.model.store import won
 from quorate.model.store.requests import UnavailableReply, unavailable_message
 from quorate.model.words import in_words
@@ -214,6 +215,14 @@ def test_a_witness_is_asked_whether_it_cuts_the_power(tmp_path, monkeypatch, fie
     follower = Asked(third="fence_quorate_witness")
     follower.parameters = {"url": "http://127.0.0.1", "insecure": "true", "cluster": "pair", "token_file": token}
     assert [follower.learns(fenced("1", "third")) for _ in range(3)] == [False, False, is_power]
+
+
+def test_a_confirmation_does_not_wait_for_a_silent_witness(monkeypatch) -> None:
+    monkeypatch.setattr("quorate.store.witness.cuts_power", ask_witness := AsyncMock(return_value=None))
+    reply = fenced("1", "third")
+    reply = msgspec.structs.replace(reply, fences=reply.fences + fenced("2", MANUAL_DEVICE).fences)
+    assert Asked(third="fence_quorate_witness").learns(reply)
+    ask_witness.assert_not_called()
 
 
 def test_unknowable_facts_are_queried_once_and_others_again() -> None:
