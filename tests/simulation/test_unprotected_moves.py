@@ -63,7 +63,7 @@ def test_deleting_the_primarys_node_in_a_split_promotes_no_second_one():
         outage.wait(5)
         assert count_primaries(outage) == 1, "two primaries"
 
-    assert_catches(mock.patch.object(defence, "_lists_all_nodes", lambda _: True), play, "two primaries")
+    assert_catches(mock.patch.object(defence, "lists_all_nodes", lambda _: True), play, "two primaries")
 
 
 @pytest.mark.parametrize("delay", [0, 0.3, 1])

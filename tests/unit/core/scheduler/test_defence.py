@@ -171,3 +171,10 @@ def test_a_stopped_service_cannot_fail_over_but_may_start_now() -> None:
     root = live_cib(primitive("used") + primitive("new"), options=REFUSED, status={1: history("used", ("stop", 0, 0))})
     assert resources_refused_without_protection(root, NOW) == ("used", "new")
     assert resources_refused_without_protection(root, NOW, with_status=True) == ("new",)
+
+
+def test_a_deleted_node_does_not_lift_the_limit_of_a_clone() -> None:
+    resources = clone("c", primitive("one"), **{"clone-max": "1"}) + clone("d", primitive("everywhere"))
+    root = live_cib(resources, nodes=2, states={2: OFFLINE}, options=REFUSED)
+    del root.find("configuration/nodes")[1]
+    assert resources_refused_without_protection(root, NOW, with_status=True) == ("c",)

@@ -110,7 +110,19 @@ def has_instance_limit(cluster: Cluster, rsc: Resource) -> bool:
     clone = rsc.enclosing_clone
     if clone is None or clone.clone is None or clone.unique:
         return True
+    if cluster.lacks_split_brain_protection and clone.clone.has_explicit_max and not lists_all_nodes(cluster):
+        return not rsc.is_bundled
     return not rsc.is_bundled and 0 < clone.clone.clone_max < sum(not node.is_remote_or_guest for node in cluster.nodes)
+
+
+def lists_all_nodes(cluster: Cluster) -> bool:
+    """Return whether no node was deleted from the `nodes` section. Such a node may still run services behind a cut.
+
+    A cluster that really has one node needs no protection, and `quorate node remove` deletes the status too.
+    """
+    names = {node.name for node in cluster.nodes if not node.is_remote_or_guest}
+    states = cluster.cib.iterfind("status/node_state")
+    return len(names) > 1 and all(state.get("uname") in names or is_true(state.get("remote_node")) for state in states)
 
 
 def current_node(rsc: Resource) -> Node | None:

@@ -92,6 +92,7 @@ class CloneInfo(msgspec.Struct, frozen=True):
     """The settings of a clone."""
 
     clone_max: int
+    has_explicit_max: bool  # Otherwise `clone_max` is the number of nodes.
     clone_node_max: int
     clone_min: int
     promoted_max: int

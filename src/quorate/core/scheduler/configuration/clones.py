@@ -26,6 +26,7 @@ def read_clone(reader: Reader, clone: ResolvedResource, node_count: int) -> Clon
     if is_promotable and classes - {"ocf"}:
         reader.warn("clone-promotable", say("warnings.clone-promotable", clone=name), name, "error")
         return None
+    has_explicit_max = "clone-max" in meta
     effective = {
         "clone-max": total,
         "clone-node-max": per_node,
@@ -39,6 +40,7 @@ def read_clone(reader: Reader, clone: ResolvedResource, node_count: int) -> Clon
         meta.setdefault(option, "1")
     return CloneInfo(
         clone_max=total,
+        has_explicit_max=has_explicit_max,
         clone_node_max=per_node,
         clone_min=_read_count(reader, clone, "clone-min"),
         promoted_max=_read_count(reader, clone, "promoted-max") if is_promotable else 0,

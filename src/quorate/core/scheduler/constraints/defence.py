@@ -19,10 +19,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import pairwise
 
-from quorate.model.values import INFINITY, is_true
+from quorate.model.values import INFINITY
 
 from ..cluster import GROUP, PRIMITIVE, Cluster, Resource
-from ..cluster.queries import has_instance_limit, is_colocated, is_exclusive, is_ordered
+from ..cluster.queries import has_instance_limit, is_colocated, is_exclusive, is_ordered, lists_all_nodes
 from ..cluster.values import LOCK_AGENT
 from ..cycles import list_reachable
 from .orders import Order, OrderKind
@@ -45,19 +45,9 @@ def find_refused(cluster: Cluster, orders: Sequence[Order], colocations: Sequenc
 
 def _are_all_online(cluster: Cluster) -> bool:
     nodes = [node for node in cluster.nodes if not node.is_guest]
-    return _lists_all_nodes(cluster) and all(
+    return lists_all_nodes(cluster) and all(
         node.online and not (node.unclean or node.pending or node.is_holding) for node in nodes
     )
-
-
-def _lists_all_nodes(cluster: Cluster) -> bool:
-    """Return whether no node was deleted from the `nodes` section. Such a node may still run services behind a cut.
-
-    A cluster that really has one node needs no protection, and `quorate node remove` deletes the status too.
-    """
-    names = {node.name for node in cluster.nodes if not node.is_remote_or_guest}
-    states = cluster.cib.iterfind("status/node_state")
-    return len(names) > 1 and all(state.get("uname") in names or is_true(state.get("remote_node")) for state in states)
 
 
 def _is_in_use(cluster: Cluster, rsc: Resource) -> bool:
