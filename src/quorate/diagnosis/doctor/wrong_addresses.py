@@ -30,7 +30,7 @@ _PARAMETER_BY_AGENT = {
     **dict.fromkeys(("awsvip", "ocivip"), "secondary_private_ip"),
     "gcp-vpc-move-vip": "alias_ip",
 }
-_URL_HOST = lazy_pattern(r"://(?:[^/@]*+@)?(\[[^\]]*+\]|[^:/?]++)")
+_URL_HOST = lazy_pattern(r"://(?:[^/@]*+@)?(\[[^\]/]*+\]|[^:/?]++)")
 _LEADING_ZEROS = lazy_pattern(r"\b0+(?=\d)")
 
 
