@@ -37,6 +37,7 @@ from quorate.host.arbiters.arbiter_client import ArbiterClient, node_context
 from quorate.host.event_loop.disk_threads import PolledValue, WriteQueue, resume_writes
 from quorate.host.event_loop.optional_parts import OptionalPartGuards
 from quorate.host.event_loop.retries import PatientExecutor
+from quorate.host.event_loop.timer_alarm import TimerAlarm
 from quorate.host.event_loop.timers import Timers
 from quorate.host.log import Log
 from quorate.host.process.stop_signals import STOP_SIGNALS, StopSignals
@@ -78,7 +79,6 @@ from .run_directory import RunDirectoryCheck
 from .scheduler_client import CrashInputStore, SchedulerClient
 from .settings_follower import SettingsFollower
 from .storage import StateStorage
-from .timer_alarm import TimerAlarm
 from .writer import StorageWriter
 
 if TYPE_CHECKING:

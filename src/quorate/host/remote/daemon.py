@@ -37,10 +37,10 @@ from quorate.host.agents.commands import link_commands
 from quorate.host.event_loop.disk_threads import WriteQueue, read_in_thread
 from quorate.host.event_loop.optional_parts import OptionalPartGuards
 from quorate.host.event_loop.retries import PatientExecutor, wait_until_possible
+from quorate.host.event_loop.timer_alarm import TimerAlarm
 from quorate.host.event_loop.timers import Timers
 from quorate.host.keys import read_private_file
 from quorate.host.log import Log
-from quorate.host.manager.timer_alarm import TimerAlarm
 from quorate.host.process import builds, realtime
 from quorate.host.secrets import SecretError, SecretStore
 from quorate.host.sockets import connect

@@ -22,7 +22,7 @@ class TimerAlarm:
         self._loop_timer_at = 0
 
     def arm(self) -> None:
-        """Keep one timer of the event loop set for the manager's earliest timer."""
+        """Keep one timer of the event loop set for the core's earliest timer."""
         deadline = self._timers.next_at()
         if self._loop_timer is not None:
             if deadline == self._loop_timer_at:
