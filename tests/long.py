@@ -163,7 +163,6 @@ EXTENDED = {
     "console/test_forms_in_browser.py": r"stays_text\[390",
     "contract/test_alerts.py": "s10_s12|s9_without",
     "contract/test_causes.py": "no_large_packets",
-    "contract/test_engine_contract.py": r"told_and_kept\[simulated-multicast",
     "contract/test_late_imports.py": r"\[(?:dc975d0e|57665f1d)\]",
     "model/test_model.py": r"\[(?:promises change|the arbiter changes)\]",
     "simulation/test_absent_nodes.py": r"a_lock_ends|refresh_just_before|wait_for_their_node\[True|lost_node\[edge",
