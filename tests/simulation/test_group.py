@@ -39,7 +39,7 @@ def test_a_node_that_gets_no_proposal_from_two_candidates_forms_its_own_view(mon
 
     def scenario() -> None:
         cluster = together(4)
-        cluster.run(1)
+        cluster.run(2)
         node, events = cluster.nodes[4], listened(cluster, 4)
         handle = node.handle
 
