@@ -26,6 +26,7 @@ import msgspec
 
 from quorate.base import frames
 from quorate.host import clock
+from quorate.host.secrets import SecretError, SecretStore, with_secrets
 from quorate.model.agents import AgentError
 from quorate.model.cib import Cib, CibError, options_at
 from quorate.model.fencing.agents import is_fabric_device
@@ -224,8 +225,14 @@ class ManagerStatusFollower:
     manager, the last known state remains.
     """
 
-    def __init__(self, socket: Path, peer: str, notify: Callable[[ManagerReport | LeaveRequested], None]) -> None:
-        self._socket, self._peer, self._notify = socket, peer, notify
+    def __init__(
+        self,
+        socket: Path,
+        peer: str,
+        notify: Callable[[ManagerReport | LeaveRequested], None],
+        secret_store: SecretStore | None = None,
+    ) -> None:
+        self._socket, self._peer, self._notify, self._secret_store = socket, peer, notify, secret_store
         self._serial = 0
         self._cuts_power_by_fencing_id: dict[str, bool] = {}
         self._change_event = asyncio.Event()
@@ -427,13 +434,21 @@ class ManagerStatusFollower:
         for device in devices:
             if device.id not in answers:
                 answers[device.id] = await (
-                    witness.cuts_power(device.parameters, self._peer)
+                    self._witness_cuts_power(device)
                     if device.agent == witness.AGENT
                     else self._cuts_power(writer, device.agent)
                 )
             if answers[device.id]:
                 return True
         return None if any(answers[device.id] is None for device in devices) else False
+
+    async def _witness_cuts_power(self, device: FenceDevice) -> bool | None:
+        """Return whether the witness behind this device cuts the power, or None if it cannot be asked now."""
+        try:
+            parameters = await asyncio.to_thread(with_secrets, self._secret_store, device.id, device.parameters)
+        except SecretError:
+            return None
+        return await witness.cuts_power(parameters, self._peer)
 
     async def _cuts_power(self, writer: asyncio.StreamWriter, agent: str) -> bool | None:
         """Return whether a fence agent cuts the power, or None if its metadata cannot be read now."""

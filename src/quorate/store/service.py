@@ -41,6 +41,7 @@ from quorate.host import clock, places, run_reserve
 from quorate.host.event_loop.retries import PatientExecutor, start_thread_when_possible
 from quorate.host.log import Log
 from quorate.host.process import unprivileged
+from quorate.host.secrets import SecretStore
 from quorate.host.sockets import listen, listen_for_group
 from quorate.model import settings
 from quorate.model.encoding.untrusted import decode_msgpack
@@ -101,7 +102,9 @@ class StoreService:
         self._group: group.Group | None = None
         self._tasks: set[asyncio.Task[None]] = set()
         self._ticked_at = clock.now()
-        self._manager_follower = ManagerStatusFollower(paths.manager_socket, self._peer, self._dispatch)
+        self._manager_follower = ManagerStatusFollower(
+            paths.manager_socket, self._peer, self._dispatch, SecretStore(paths.secrets_dir)
+        )
         self._started_at = clock.now()
         self._disk_contents = DiskContents()
         # the connections of the commands that run under a claim

@@ -12,8 +12,10 @@ import pytest
 
 from quorate.base import frames
 from quorate.host.arbiters.http import HttpAnswer, HttpClient
+from quorate.host.secrets import SecretStore
 from quorate.model.messages import protocol
 from quorate.model.messages.protocol import FenceRecord, NodeInfo, StatusReply
+from quorate.model.secrets import MARK, Secret
 from quorate.model.sentences import say
 from quorate.model.state.fencings import MANUAL_DEVICE
 from quorate.model.store import won
@@ -107,8 +109,8 @@ class Asked(ManagerStatusFollower):
     names one that does not. With `hangs`, that one does not even return an error.
     """
 
-    def __init__(self, **agents: str) -> None:
-        super().__init__(Path("none"), "n2", lambda known: None)
+    def __init__(self, secret_store: SecretStore | None = None, /, **agents: str) -> None:
+        super().__init__(Path("none"), "n2", lambda known: None, secret_store)
         self.agents, self.levels = agents, ""
         self.parameters: dict[str, object] = {}
         self.answers, self.times = True, 0
@@ -215,6 +217,17 @@ def test_a_witness_is_asked_whether_it_cuts_the_power(tmp_path, monkeypatch, fie
     follower = Asked(third="fence_quorate_witness")
     follower.parameters = {"url": "http://127.0.0.1", "insecure": "true", "cluster": "pair", "token_file": token}
     assert [follower.learns(fenced("1", "third")) for _ in range(3)] == [False, False, is_power]
+
+
+def test_a_witness_is_asked_with_the_secret_parameters_of_its_device(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr("quorate.store.witness.cuts_power", ask_witness := AsyncMock(return_value=True))
+    secret_store = SecretStore(tmp_path / "secrets")
+    follower = Asked(secret_store, third="fence_quorate_witness")
+    follower.parameters = {"url": MARK}
+    assert not follower.learns(fenced("1", "third"))
+    secret_store.merge([Secret(resource="third", parameter="url", value="https://127.0.0.1", changed_at=1)])
+    assert follower.learns(fenced("1", "third"))
+    ask_witness.assert_called_once_with({"url": "https://127.0.0.1"}, "n2")
 
 
 def test_a_confirmation_does_not_wait_for_a_silent_witness(monkeypatch) -> None:
