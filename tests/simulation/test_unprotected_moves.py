@@ -6,21 +6,30 @@ from unittest import mock
 
 import pytest
 
+from quorate.analysis.shell import SimulatedConnection
+from quorate.core.quorum.conditions import Presence
+from quorate.core.replication import node_section
 from quorate.core.scheduler.constraints import defence
+from quorate.model.messages import protocol
 
 from .outages import Outage
 from .regressions import assert_catches
 
 
 def start_unprotected_pair() -> Outage:
-    """Return a pair in which `web` runs beside the primary of `db`."""
+    return start_unprotected_cluster(2)
+
+
+def start_unprotected_cluster(size: int, *commands: str) -> Outage:
+    """Return a cluster in which `web` runs beside the primary of `db`."""
     return Outage(
-        2,
+        size,
         "-F configure primitive db ocf:simulated:Database",
         "-F configure clone dbs db meta promotable=true",
         "configure colocation beside inf: web dbs:Promoted",
         "configure order after Mandatory: dbs:promote web:start",
         "-F configure property stonith-enabled=false",
+        *commands,
     )
 
 
@@ -64,6 +73,22 @@ def test_deleting_the_primarys_node_in_a_split_promotes_no_second_one():
         assert count_primaries(outage) == 1, "two primaries"
 
     assert_catches(mock.patch.object(defence, "lists_all_nodes", lambda _: True), play, "two primaries")
+
+
+def test_deleting_the_status_of_that_node_too_promotes_no_second_primary():
+    def play():
+        outage = start_unprotected_cluster(3, "-F configure property no-quorum-policy=ignore")
+        assert outage.owners == ["n2"]
+        outage.cut("n2")
+        outage.wait(8)
+        assert outage.crm("node delete n2")[0] == 0
+        serial, key = outage.cluster.new_request("delete")
+        request = protocol.CibChange(serial=serial, request=key, kind="delete", xpath="//node_state[@uname='n2']")
+        assert SimulatedConnection(outage.cluster, "n1").ask(request, protocol.Reply).rc == 0
+        outage.wait(5)
+        assert count_primaries(outage) == 1, "two primaries"
+
+    assert_catches(mock.patch.object(node_section, "_UNFENCED_PRESENCES", (Presence.LOST,)), play, "two primaries")
 
 
 @pytest.mark.parametrize("delay", [0, 0.3, 1])

@@ -20,6 +20,7 @@ from .apply import write_node_state
 from .state import ReplicatedState
 
 _LISTED_PRESENCES = (Presence.ONLINE, Presence.IN_GRACE_PERIOD, Presence.LOST, Presence.LEFT_WITH_SERVICES)
+_UNFENCED_PRESENCES = (Presence.LOST, Presence.PRESUMED_OFF)
 
 
 def list_nodes(section: Element) -> list[tuple[str, str]]:
@@ -75,7 +76,7 @@ def with_true_nodes(state: ReplicatedState) -> Cib:
     forgotten_names = [
         name
         for name, record in sorted(state.nodes.items())
-        if record.id and record.presence is Presence.LOST and status.find_node_state(state.cib, name) is None
+        if record.id and record.presence in _UNFENCED_PRESENCES and status.find_node_state(state.cib, name) is None
     ]
     if section is None and not forgotten_names:
         return state.cib
