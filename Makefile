@@ -169,7 +169,7 @@ docs: .venv/.ready
 	@$(PYTHON) -Pm quorate.tools.reference.settings docs/reference/configuration.md
 	@$(PYTHON) -Pm quorate.cli.commands_page docs/reference/commands.md
 	@$(PYTHON) -Pm quorate.tools.reference.access docs/dev/access.md
-	@$(PYTHON) -Pm quorate.console.api.reference docs/reference/console-api.json docs/reference/console-api.md
+	@$(PYTHON) -Pm quorate.console.api.reference docs/reference/console-api.json docs/dev/console-api.md
 	@$(PYTHON) -Pm quorate.cli.man_pages share
 	@$(PYTHON) -m tests.surface
 

@@ -2,7 +2,7 @@
 
 The comparison module comes with the recordings, which are not part of the project. Without them the test is skipped and
 reports their number. `command_floor.json` holds the number of matches per command, which must not fall.
-docs/reference/compatibility.md lists the differences and their reasons. `QUORATE_VECTORS_ONLY=REGEX` runs the matching lines and
+docs/dev/compatibility.md lists the differences and their reasons. `QUORATE_VECTORS_ONLY=REGEX` runs the matching lines and
 prints the differences.
 """
 

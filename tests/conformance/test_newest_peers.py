@@ -1,4 +1,4 @@
-"""Fail if Pacemaker, Corosync, crmsh or pcs has a newer version than the one in docs/reference/compatibility.md.
+"""Fail if Pacemaker, Corosync, crmsh or pcs has a newer version than the one in docs/dev/compatibility.md.
 
 The newest versions come from this machine's packages, and from Debian unstable if the machine uses a Debian mirror.
 After a failure, try the new version as that page describes, fix what it needs, and update the table. Each source that
@@ -24,7 +24,7 @@ from quorate.tools.monitor import output_schema
 from tests.property import commands_peer_helpers as commands
 from tests.waiting import PATIENCE_SECONDS
 
-PAGE = Path(__file__).resolve().parents[2] / "docs/reference/compatibility.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs/dev/compatibility.md"
 ROWS = {
     package: version
     for version, package in re.findall(r"^\| [^|]+ \| ([\d.]+) \| `([^`]+)` \|$", PAGE.read_text(), re.MULTILINE)

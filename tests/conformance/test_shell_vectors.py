@@ -1,7 +1,7 @@
 """Run recorded crmsh commands on CIB files in this process, and compare the exit codes and resulting configurations.
 
 The recordings are not part of the project. If they or their agents are missing, the tests are skipped and report their
-number. `shell_floor.json` holds the numbers of matches, which must not fall. docs/reference/compatibility.md lists the intended
+number. `shell_floor.json` holds the numbers of matches, which must not fall. docs/dev/compatibility.md lists the intended
 differences.
 """
 

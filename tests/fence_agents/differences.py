@@ -1,4 +1,4 @@
-"""The deliberate differences, each as a change to Pacemaker's calls. docs/reference/compatibility.md lists them all."""
+"""The deliberate differences, each as a change to Pacemaker's calls. docs/{reference,dev}/compatibility.md list them."""
 
 from __future__ import annotations
 

@@ -2,7 +2,7 @@
 
 The clusters are random, and a simulated transition gives each a realistic status. The test is skipped if the tools are
 not installed, and ignores runs in which Pacemaker's tool crashes. The generated lines avoid the intended differences
-(wording of failures, Pacemaker 3 spellings), which docs/reference/commands.md and docs/reference/compatibility.md list.
+(wording of failures, Pacemaker 3 spellings), which docs/reference/commands.md and docs/dev/compatibility.md list.
 """
 
 from __future__ import annotations

@@ -62,6 +62,6 @@ def test_a_lost_action_or_ordering_is_reported() -> None:
 
 
 def test_the_manual_describes_each_intended_difference() -> None:
-    page = (Path(__file__).parents[2] / "docs/reference/compatibility.md").read_text()
+    page = (Path(__file__).parents[2] / "docs/dev/compatibility.md").read_text()
     names = re.findall(r"^\| `([a-z-]+)` \|", page.partition("## The scheduler")[2], re.MULTILINE)
     assert sorted(names) == sorted(difference.name for difference in DIFFERENCES)

@@ -1,6 +1,6 @@
 """The intended differences between quorate's plans and those of Pacemaker 3.0.0. Any other is a fault.
 
-docs/reference/compatibility.md describes each of them for users, under the same name.
+docs/dev/compatibility.md describes each of them under the same name.
 """
 
 from __future__ import annotations

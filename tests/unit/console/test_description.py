@@ -32,7 +32,7 @@ def test_the_stored_description_is_current() -> None:
 
 
 def test_the_page_has_the_current_table() -> None:
-    text = (DOCS / "reference/console-api.md").read_text()
+    text = (DOCS / "dev/console-api.md").read_text()
     assert text == updated_page(text)
 
 

@@ -8,8 +8,7 @@ from .resource import FENCING_OPTIONS, OPERATION_OPTIONS, RESOURCE_OPTIONS
 
 _INTRODUCTION = """# Options
 
-This page lists every option of the cluster configuration (CIB), with its default and its effect. `python -m quorate.model.options`
-prints this page from the source code.
+This page lists every option of the cluster configuration (CIB), with its default and its effect.
 
 | Type | How it is written |
 |---|---|
@@ -31,7 +30,7 @@ quorate accepts these options of Pacemaker, but they have no effect. A command t
 _SECTIONS = (
     (
         "Cluster options",
-        "Set them with `crm configure property NAME=VALUE` or `crm_attribute --type crm_config`.",
+        "Set them with `crm configure property NAME=VALUE`.",
         CLUSTER_OPTIONS,
     ),
     (
