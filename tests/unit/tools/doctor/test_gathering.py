@@ -177,11 +177,12 @@ def test_what_may_not_be_read_is_named_and_nothing_follows_from_it(
 
 def test_every_finding_is_in_the_list_and_on_the_page(quorate: Run) -> None:
     code, out, _ = quorate("doctor", "--codes")
-    page = (REPO_ROOT / "docs" / "troubleshoot/doctor.md").read_text()
+    page = (REPO_ROOT / "docs" / "dev/findings.md").read_text()
     assert code == 0
     for line in out.splitlines():
         name, _, meaning = line.partition("  ")
         assert f"| `{name}` | {meaning.strip()} |" in page
+    assert page.count("\n| `") == len(out.splitlines()), "the page lists a code that the doctor does not have"
 
 
 def test_a_node_answers_the_doctor_on_another(home: Path) -> None:
