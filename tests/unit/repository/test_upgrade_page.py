@@ -1,4 +1,4 @@
-"""Each commit that the upgrade page or the changelog names is part of this repository's history."""
+"""Each commit that the upgrade pages, the stored formats or the changelog name is part of this repository's history."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from tests import REPO_ROOT
 
 COMMIT = re.compile(r"`([0-9a-f]{7,40})`")
 UPGRADE_PAGE = REPO_ROOT / "docs/operate/upgrade.md"
+FORMATS_PAGE = REPO_ROOT / "docs/dev/stored-formats.md"
 
 
 def git(*arguments: str) -> subprocess.CompletedProcess[str]:
@@ -19,8 +20,7 @@ def git(*arguments: str) -> subprocess.CompletedProcess[str]:
 
 
 def test_each_stored_format_has_a_number_and_a_commit() -> None:
-    section = UPGRADE_PAGE.read_text().partition("## What is stored")[2]
-    rows = [line.split("|")[1:-1] for line in section.splitlines() if line.startswith("|")][2:]
+    rows = [line.split("|")[1:-1] for line in FORMATS_PAGE.read_text().splitlines() if line.startswith("|")][2:]
     assert rows
     assert [what for what, number, commit, _ in rows if not (number.strip().isdigit() and COMMIT.search(commit))] == []
 
@@ -30,7 +30,7 @@ def test_named_commits_are_ancestors_of_head() -> None:
         pytest.skip("there is no git history here, as in a tarball")
     if git("rev-parse", "--is-shallow-repository").stdout.strip() == "true":
         pytest.skip("a shallow clone lacks the old commits")
-    pages = (*UPGRADE_PAGE.parent.glob("upgrade*.md"), REPO_ROOT / "CHANGELOG.md")
+    pages = (*UPGRADE_PAGE.parent.glob("upgrade*.md"), FORMATS_PAGE, REPO_ROOT / "CHANGELOG.md")
     commits = sorted({commit for page in pages for commit in COMMIT.findall(page.read_text())})
     assert "b1b848a" in commits
     assert [commit for commit in commits if git("merge-base", "--is-ancestor", commit, "HEAD").returncode] == []

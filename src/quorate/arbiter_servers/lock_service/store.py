@@ -19,7 +19,7 @@ import msgspec
 from quorate.arbiter_servers.core.locks import Lock
 from quorate.host import clock
 
-# The format of the store (docs/operate/upgrade.md). Format 2 only adds to format 1, so the number is stored
+# The format of the store (docs/dev/stored-formats.md). Format 2 only adds to format 1, so the number is stored
 # where earlier releases ignore it.
 FORMAT = 2
 

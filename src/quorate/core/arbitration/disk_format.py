@@ -36,7 +36,7 @@ from quorate.model.words import in_words
 
 MAGIC = b"QUORDISK"
 VERSION = 1  # A release refuses any other number, so a compatible change raises only `FORMAT`.
-FORMAT = 2  # docs/operate/upgrade.md, "What is stored"
+FORMAT = 2  # docs/dev/stored-formats.md
 SLOTS_MAX = 32
 BLOCK_SIZES = (512, 4096)
 ID_BYTES = 16

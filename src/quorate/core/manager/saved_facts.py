@@ -15,7 +15,7 @@ from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.messages.protocol import NodeLoss
 
-FACTS_FORMAT = 4  # docs/operate/upgrade.md, "What is stored". Every release ignores the fields that it does not know.
+FACTS_FORMAT = 4  # docs/dev/stored-formats.md. Every release ignores the fields that it does not know.
 
 
 class SavedAbsentNode(msgspec.Struct, frozen=True, array_like=True):

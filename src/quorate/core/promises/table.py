@@ -14,7 +14,7 @@ import msgspec
 from quorate.model.encoding.decoding import decoded
 from quorate.model.self_fencing.promises import NOTHING, Promise, PromiseRecord
 
-TABLE_FORMAT_VERSION = 1  # docs/operate/upgrade.md, "What is stored"
+TABLE_FORMAT_VERSION = 1  # docs/dev/stored-formats.md
 
 # A term identifies one period of quorum, and later terms compare as greater. The first number counts the memberships
 # that had a majority. The second is the fencing token from the arbiter (an external tie-breaker), if quorum needed its

@@ -22,7 +22,7 @@ from quorate.model.encoding.decoding import decoded
 
 from .processes import Process
 
-RECORD_FORMAT = 2  # the version of the file format; see "What is stored" in docs/operate/upgrade.md
+RECORD_FORMAT = 2  # the version of the file format; see docs/dev/stored-formats.md
 _NAME_BYTES_MAX = 250  # leaves room for the prefix of an unfinished file
 
 

@@ -17,7 +17,7 @@ from pathlib import Path
 from quorate.base import atomic_file, inherited_token
 from quorate.host.places import PlaceError
 
-NEWEST_FORMAT = 3  # docs/operate/upgrade.md lists the versions.
+NEWEST_FORMAT = 3  # docs/dev/stored-formats.md lists the versions.
 FORMAT_WITHOUT_PROMISE = 2  # Written while the node has made no promise that earlier releases would break.
 FILE_NAME = "format"
 _BYTES_MAX = 32

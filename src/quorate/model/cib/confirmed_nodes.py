@@ -11,7 +11,7 @@ from lxml import etree
 
 from .document import Cib, detach
 
-_MARK_TAG = "confirmed_off"  # docs/operate/upgrade.md, "What is stored"
+_MARK_TAG = "confirmed_off"  # docs/dev/stored-formats.md
 
 
 def read_confirmed_nodes(cib: Cib) -> frozenset[str]:

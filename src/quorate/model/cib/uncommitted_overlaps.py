@@ -9,7 +9,7 @@ from lxml import etree
 
 from .document import Cib, Element, detach, element_xpath
 
-MARK_TAG = "uncommitted_overlaps"  # docs/operate/upgrade.md, "What is stored"
+MARK_TAG = "uncommitted_overlaps"  # docs/dev/stored-formats.md
 _find_marks = element_xpath(f"status/{MARK_TAG}")
 
 

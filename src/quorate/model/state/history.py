@@ -34,7 +34,7 @@ from quorate.model.text.patterns import lazy_pattern
 LINEAGES_MAX = 64
 # Two partitions can make provisional changes in the same lineage, so each such change has an item of its own.
 PROVISIONAL_ITEMS_MAX = 16  # Of one lineage, only the latest are kept.
-_PROVISIONAL_PREFIX = "00000000"  # Their digests begin with this (docs/operate/upgrade.md, "What is stored").
+_PROVISIONAL_PREFIX = "00000000"  # Their digests begin with this (docs/dev/stored-formats.md).
 _LINEAGES_COMMENT = lazy_pattern(rb"<!-- quorate-lineages((?: \d{1,20}:[0-9a-f]{16}:\d{1,20})+) -->\s*")
 
 
