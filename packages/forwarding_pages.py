@@ -52,7 +52,7 @@ MOVED_PAGES = {
     },
     "store.md": {"recipes/claims.md": "Claims and the store"},
     "update.md": {"operate/patching.md": "Patch the operating system"},
-    "upgrade.md": {"operate/upgrade.md": "Upgrade quorate, and what is stored"},
+    "upgrade.md": {"operate/upgrade.md": "Upgrade quorate"},
 }
 
 
