@@ -36,7 +36,7 @@ FEEDER_CYCLE_NS = (
 # serving node.
 GRANT_SETTLE_NS = 10 * SECOND
 # A fence device may fail for this long when it is first used. The serving node retries, and must still win the fence
-# race (docs/setup/fencing.md).
+# race (docs/dev/fencing-times.md).
 FENCE_RETRY_WINDOW_NS = 2 * SECOND
 
 

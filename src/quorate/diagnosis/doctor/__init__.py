@@ -4,7 +4,7 @@
 `examine_cluster` runs all rules and reports what the cluster lacks to be safe. It returns outages first and then the
 other findings by severity, and sets aside those that the operator has accepted.
 
-Every finding code is listed in `FINDING_CODES`. Its explanation is in `quorate.model.words`, and docs/troubleshoot/doctor.md is
+Every finding code is listed in `FINDING_CODES`. Its explanation is in `quorate.model.words`, and docs/dev/findings.md is
 checked against it.
 """
 

@@ -23,7 +23,7 @@ from .former_reading import former_bans, former_values, with_former_levels
 
 _TARGET_PARAMETERS = frozenset({"ip", "ipaddr", "port", "plug", "pcmk_host_list", "pcmk_host_map"})
 _NODENAME_AGENTS = ("fence_kdump", "fence_scsi")  # the known agents that take `nodename` for their target
-_WEAK_DELAY_MS_MAX = 12_000  # docs/setup/fencing.md, "When two nodes may fence each other"
+_WEAK_DELAY_MS_MAX = 12_000  # docs/setup/fence-race.md, "Set the delay yourself"
 
 
 def check_bans(facts: UpgradeFacts) -> Iterator[Violation]:
