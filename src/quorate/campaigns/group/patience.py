@@ -22,7 +22,7 @@ from .cluster import GroupCluster
 from .run import LONG_TOKEN_MS, GroupSeedResult
 from .token import ViewChecker
 
-MARGIN_MS = 260  # An outage is safe if it is this much shorter than the token (docs/start/limits.md).
+MARGIN_MS = 260  # An outage is safe if it is this much shorter than the token (docs/operate/changes.md).
 LOSS, MARGIN_WITH_LOSS_MS = 0.05, 1000
 OUTAGE_KINDS = ("pause", "blackout", "deaf", "mute")
 
