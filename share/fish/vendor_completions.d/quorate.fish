@@ -38,7 +38,7 @@ complete -c quorate -n '__quorate_at "quorate" 0 0' -a join -d 'Get quorate.toml
 complete -c quorate -n '__quorate_at "quorate" 0 0' -a status -d 'Show the services, the members of the cluster, and the quorum.'
 complete -c quorate -n '__quorate_at "quorate" 0 0' -a doctor -d 'Show what this cluster needs to be safe, and what to do.'
 complete -c quorate -n '__quorate_at "quorate" 0 0' -a console -d 'Open the console in a browser, or end a user\'s sessions.'
-complete -c quorate -n '__quorate_at "quorate" 0 0' -a help -d 'Explain a command.'
+complete -c quorate -n '__quorate_at "quorate" 0 0' -a help -d 'List all commands, or explain one.'
 complete -c quorate -n '__quorate_at "quorate" 0 0' -a explain -d 'Explain where a resource runs, or what happened in an incident.'
 complete -c quorate -n '__quorate_at "quorate" 0 0' -a links -d 'Show the state of the heartbeat links to each other node.'
 complete -c quorate -n '__quorate_at "quorate" 0 0' -a arbiters -d 'Show the answer of each arbiter.'

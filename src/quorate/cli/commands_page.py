@@ -8,32 +8,31 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from quorate.tools.command_line.options import format_examples
-
-from .main import COMMAND_GROUPS
+from .main import COMMAND_GROUPS, DAILY_COMMANDS
 from .man_pages import all_command_docs
 
-_FIRST_HEADING = "## quorate\n"
+_FIRST_HEADING = "## Daily commands\n"
 _NEXT_HEADING = "## Exit codes\n"
-_EXAMPLES_NOTE = "The examples assume the nodes `n1`, `n2` and `n3`, and a resource `web`."
+_EXAMPLES_NOTE = "`COMMAND --help` and the man page of each have examples."
 _TABLE_HEAD = ("| Command | Purpose |", "|---|---|")
 
 
 def format_command_list() -> str:
-    """Return the sections that list all commands. Those of `quorate` are grouped as in `quorate --help`."""
+    """Return the sections that list the daily commands, and then all commands, grouped as in `quorate help`."""
     docs = {doc.name: doc for doc in all_command_docs()}
     program = docs.pop("quorate")
     subcommands = {**program.nested_subcommands, "takeover": ("now", "no")}  # Its decision is an argument.
-    lines = [_FIRST_HEADING]
+    lines = [_FIRST_HEADING, *_TABLE_HEAD]
+    lines += [f"| `{line}` | {purpose} |" for line, purpose in DAILY_COMMANDS.items()]
+    lines += ["", "## quorate", ""]
     for title, commands in COMMAND_GROUPS.items():
         lines += [f"### {title}", "", *_TABLE_HEAD]
         for name, (_, _, summary) in commands.items():
             choices = f" [{', '.join(subcommands[name])}]" if name in subcommands else ""
             lines.append(f"| `{program.name} {name}{choices}` | {summary} |")
         lines.append("")
-    lines += ["## Pacemaker's and Corosync's commands", "", _EXAMPLES_NOTE]
-    for name, doc in docs.items():
-        lines += ["", f"`{name}`: {doc.summary}.", "", "```sh", format_examples(doc.examples), "```"]
+    lines += ["## Pacemaker's and Corosync's commands", "", _EXAMPLES_NOTE, "", *_TABLE_HEAD]
+    lines += [f"| `{name}` | {doc.summary}. |" for name, doc in docs.items()]
     return "\n".join(lines) + "\n\n"
 
 

@@ -1,4 +1,4 @@
-"""`quorate help [COMMAND...]`: the same text as `quorate COMMAND... --help`."""
+"""`quorate help [COMMAND...]`: lists all commands, or prints the same text as `quorate COMMAND... --help`."""
 
 from __future__ import annotations
 
@@ -13,6 +13,9 @@ from .suggestions import unknown_command_error
 def help_(context: click.Context, names: tuple[str, ...]) -> None:
     """Explain COMMAND, such as `quorate help node add`. Without COMMAND, list all commands."""
     context = context.find_root()
+    if not names:
+        click.echo(_format_all_commands(context))
+        return
     for name in names:
         group = context.command
         command = group.get_command(context, name) if isinstance(group, click.Group) else None
@@ -23,3 +26,11 @@ def help_(context: click.Context, names: tuple[str, ...]) -> None:
             return
         context = click.Context(command, parent=context, info_name=name, **command.context_settings)
     click.echo(context.get_help())
+
+
+def _format_all_commands(context: click.Context) -> str:
+    group, formatter = context.command, context.make_formatter()
+    assert isinstance(group, click.Group)
+    group.format_usage(context, formatter)
+    group.format_commands(context, formatter)
+    return f"{formatter.getvalue()}\n`crm help` lists the commands that configure, move and stop services."

@@ -18,7 +18,28 @@ from quorate._version import FULL_VERSION
 
 from .wrapper import run_and_exit
 
-# heading in `quorate --help` -> name -> (module, attribute, one line of help)
+# The commands in `quorate --help`, which must fit 24 lines of 80 columns: command line -> purpose
+DAILY_COMMANDS = {
+    "crm status": "Show the nodes, services and failures.",
+    "quorate explain SERVICE": "Explain where a service runs, or why not.",
+    "quorate explain --incident": "Explain the last incident.",
+    "quorate doctor": "Show what the cluster needs to be safe.",
+    "crm resource move SERVICE NODE": "Move a service, and keep it there.",
+    "crm resource clear SERVICE": "Let the cluster choose its node again.",
+    "crm resource cleanup SERVICE": "Clear its failures after a repair.",
+    "crm resource restart SERVICE": "Restart it. There are also start and stop.",
+    "crm node standby NODE": "Move all services off a node.",
+    "crm node online NODE": "Let the node run services again.",
+    "crm configure edit": "Change the services and their constraints.",
+    "quorate console open": "Print a link that opens the web console.",
+}
+_HELP_FOOTER = """
+`quorate demo` shows a failover, and `quorate init` sets up a cluster.
+`quorate help` lists all commands, and `quorate help COMMAND` explains one.
+`quorate --version` shows the version.
+"""
+
+# heading in `quorate help` -> name -> (module, attribute, one line of help)
 COMMAND_GROUPS: dict[str, dict[str, tuple[str, str, str]]] = {
     "Start here": {
         "demo": (
@@ -36,7 +57,7 @@ COMMAND_GROUPS: dict[str, dict[str, tuple[str, str, str]]] = {
         ),
         "doctor": ("quorate.cli.doctor", "doctor", "Show what this cluster needs to be safe, and what to do."),
         "console": ("quorate.cli.console", "console", "Open the console in a browser, or end a user's sessions."),
-        "help": ("quorate.cli.help", "help_", "Explain a command."),
+        "help": ("quorate.cli.help", "help_", "List all commands, or explain one."),
     },
     "Find out what happens, and why": {
         "explain": (
@@ -153,7 +174,14 @@ class _LazyGroup(click.Group):
         assert isinstance(command, click.Command)
         return command
 
+    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """Write the daily commands where click would list all options and subcommands."""
+        with formatter.section("Daily commands"):
+            formatter.write_dl(list(DAILY_COMMANDS.items()))
+        formatter.write(_HELP_FOOTER)
+
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """Write all subcommands, grouped by task, for `quorate help`."""
         width = max(map(len, SUBCOMMANDS))
         for heading, group in COMMAND_GROUPS.items():
             with formatter.section(heading):
@@ -163,9 +191,7 @@ class _LazyGroup(click.Group):
 @click.command(cls=_LazyGroup, context_settings={"help_option_names": ["-h", "--help"]})
 @click.version_option(FULL_VERSION, "-V", "--version", prog_name="quorate")
 def quorate() -> None:
-    """Run and administer a high-availability cluster.
-
-    `quorate help COMMAND` explains a command. To configure services, use `crm`."""
+    """Run and administer a high-availability cluster."""
 
 
 def main(arguments: Sequence[str] | None = None) -> NoReturn:

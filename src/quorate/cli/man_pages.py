@@ -22,7 +22,7 @@ from quorate.tools.shell import levels
 from quorate.tools.shell import main as shell
 
 from . import completion_scripts, other_man_pages, roff
-from .main import SUBCOMMANDS, quorate
+from .main import DAILY_COMMANDS, SUBCOMMANDS, quorate
 
 MAN_SECTION = 8
 _NAME_KINDS = {"RESOURCE": "resources", "CLONE": "resources", "NODE": "nodes"}  # by placeholder or option name
@@ -130,7 +130,7 @@ def _quorate_doc() -> CommandDoc:
         )
     ]
     options = (
-        CommandOption(names=("h", "help"), help_text="Print the commands, grouped by task."),
+        CommandOption(names=("h", "help"), help_text="Print the daily commands."),
         CommandOption(names=("V", "version"), help_text="Print which release of quorate is installed."),
     )
     return CommandDoc(
@@ -141,6 +141,7 @@ def _quorate_doc() -> CommandDoc:
         subcommands=subcommands,
         nested_subcommands=nested_subcommands,
         command_paragraphs=tuple(details),
+        examples=tuple(Example(purpose.removesuffix("."), line) for line, purpose in DAILY_COMMANDS.items()),
     )
 
 

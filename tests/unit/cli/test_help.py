@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from quorate.cli.main import COMMAND_GROUPS, SUBCOMMANDS, main
+from quorate.cli.main import SUBCOMMANDS, main
 from quorate.cli.suggestions import HINTS
 from tests.unit.tools.printed import parse_command
 
@@ -19,8 +19,19 @@ def run(capsys: pytest.CaptureFixture[str], line: str) -> tuple[object, str]:
     return exit_info.value.code, "".join(capsys.readouterr())
 
 
-def test_the_help_begins_with_first_steps_and_ends_with_internal_commands(capsys: pytest.CaptureFixture[str]) -> None:
-    sections = run(capsys, "--help")[1].split("\n\n")[-len(COMMAND_GROUPS) :]
+@pytest.mark.parametrize("line", ["--help", "-h", ""])
+def test_the_help_fits_a_screen(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, line: str) -> None:
+    monkeypatch.setenv("COLUMNS", "80")
+    text = run(capsys, line)[1]
+    lines = text.splitlines()
+    assert len(lines) < 24 and max(map(len, lines)) <= 80  # The prompt needs a line too.
+    assert "crm resource move SERVICE NODE" in text and "`quorate help` lists all commands" in text
+
+
+def test_the_full_list_begins_with_first_steps_and_ends_with_internal_commands(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    sections = run(capsys, "help")[1].split("\n\n")[1:-1]
     names = [re.findall(r"^  (\S+)", section, re.MULTILINE) for section in sections]
     assert {"demo", "init", "status"} <= set(names[0]) and names[-1] == ["run", "remote", "updater", "fronts"]
     assert [name for section in names for name in section] == list(SUBCOMMANDS)
@@ -37,7 +48,7 @@ def test_the_help_imports_no_command() -> None:
     }
 
 
-@pytest.mark.parametrize("command", ["", "status", "node", "node add", "history show", "help", "simulate"])
+@pytest.mark.parametrize("command", ["status", "node", "node add", "history show", "help", "simulate"])
 def test_help_prints_the_same_as_the_option(capsys: pytest.CaptureFixture[str], command: str) -> None:
     code, text = run(capsys, f"help {command}")
     assert code == 0 and text.lower().startswith("usage:") and text == run(capsys, f"{command} --help")[1]

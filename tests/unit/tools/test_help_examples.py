@@ -161,13 +161,12 @@ def test_the_examples_do_what_they_say(name: str, directory: Path, cluster: Simu
 
 
 @pytest.mark.parametrize("name", COMPAT_COMMANDS)
-def test_the_help_the_man_page_and_the_manual_show_the_examples(name: str, directory: Path) -> None:
+def test_the_help_and_the_man_page_show_the_examples(name: str, directory: Path) -> None:
     code, output = run(directory, f"{name} --help")
     examples = help_table(name).examples
     assert code == 0 and examples
     for example in examples:
         assert example.line in output
-        assert example.line in (REPO_ROOT / "docs/reference/commands.md").read_text()
         assert roff.escape(example.line) in (REPO_ROOT / f"share/man/man8/{name}.8").read_text()
 
 
