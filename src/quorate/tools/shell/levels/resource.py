@@ -14,6 +14,7 @@ from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.cib import apply
 from quorate.model.cib.nvpairs import resource_location, set_pair
 from quorate.model.cib.overlap import OVERLAP_META, overlap_declarations
+from quorate.model.cib.remotes import remote_and_guest_names
 from quorate.model.cib.resolved import resolve_resource
 from quorate.model.fencing.configuration import is_fence_device
 from quorate.model.node_names import is_same_name
@@ -255,7 +256,10 @@ def _move_options(name: str, node: str | None, lifetime: str | None, force: bool
 
 
 def _is_node(session: Session, name: str) -> bool:
-    return any(obj.keyword == "node" and is_same_name(obj.id, name) for obj in session.staged.objects())
+    if any(obj.keyword == "node" and is_same_name(obj.id, name) for obj in session.staged.objects()):
+        return True
+    # A remote node has no element until its first attribute is set.
+    return name in remote_and_guest_names(session.cib().configuration)
 
 
 def _location_constraints(session: Session) -> dict[str, bytes]:
