@@ -50,7 +50,7 @@ def send_request(config: str | None, request: protocol.Request, success_template
         click.echo(str(error), err=True)
         return ExitCode.INSUFFICIENT_PRIV if isinstance(error, NotPermitted) else ExitCode.ERROR
     if not isinstance(reply, protocol.Reply):
-        click.echo("the manager exited before it answered; `crm_mon -1` shows the current state", err=True)
+        click.echo("the manager exited before it answered; `crm status` shows the current state", err=True)
         return ExitCode.ERROR
     if reply.rc != 0:
         click.echo(reply.message, err=True)

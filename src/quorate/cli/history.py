@@ -133,7 +133,7 @@ class HistorySource:
                 for answer in outcome.answers.values():
                     fork = fork or (None if answer.problem else decode_fork(answer.data))
         if fork is None:
-            message = f"There is no fork {name}{problem}; `quorate history` lists those of this node, `crm_mon` names the unmerged ones"
+            message = f"There is no fork {name}{problem}; `quorate history` lists those of this node, `crm status` names the unmerged ones"
             raise CommandFailed(Exit.NOSUCH, message)
         return fork
 

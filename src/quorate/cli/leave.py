@@ -109,5 +109,5 @@ def _request_removal(cluster: SettingsClient, request: RemoveNodeRequest, peer: 
     # any other outcome means that the connection was cut because this node is leaving
     if wait_for_nodes_to_leave((request.node,), lambda: () if has_stack_exited(cluster.settings) else (request.node,)):
         raise CommandFailed(
-            Exit.TIMEOUT, f"{request.node} has not stopped yet; `crm_mon -1` shows what it is waiting for"
+            Exit.TIMEOUT, f"{request.node} has not stopped yet; `crm status` shows what it is waiting for"
         )

@@ -91,7 +91,7 @@ def stop(config: str | None, node: str | None, timeout_s: int, force: bool) -> i
             click.echo(in_words(say("prediction.stop-lost", node=str(node))), err=True)
             return ExitCode.ERROR
         return 0
-    click.echo(f"the node has not left within {timeout_s} s; see its log, or `crm_mon -1` on another node", err=True)
+    click.echo(f"the node has not left within {timeout_s} s; see its log, or `crm status` on another node", err=True)
     return ExitCode.TIMEOUT
 
 

@@ -319,7 +319,7 @@ def run_demo(engine: str, keep: bool, console: bool = False) -> int:
         say("The cluster is left up; the killed node is off. Look around with:")
         say(
             f"  {quorate_command()} lab enter --name {LAB_NAME} {survivor}            "
-            "(then crm_mon -1, ip addr, ps ax, less /var/log/boot-0.log)"
+            "(then crm status, ip addr, ps ax, less /var/log/boot-0.log)"
         )
         say(f"  {quorate_command()} lab on | off | cut | heal --name {LAB_NAME} NODE")
         say(f"  {quorate_command()} lab down --name {LAB_NAME}                (ends it)")

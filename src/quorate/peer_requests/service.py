@@ -394,7 +394,7 @@ class PeerRpcService:
         membership = self._group
         if membership is None:
             return PeerAnswers(
-                problem="this node is not in the cluster yet (or no longer); try again when `crm_mon -1` shows it"
+                problem="this node is not in the cluster yet (or no longer); try again when `crm status` shows it"
             )
         key = secrets.token_hex(8)
         try:

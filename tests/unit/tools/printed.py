@@ -8,6 +8,7 @@ words too.
 from __future__ import annotations
 
 import ast
+import functools
 import re
 import shlex
 from collections.abc import Iterator, Mapping
@@ -135,6 +136,7 @@ def commands_in(text: str) -> Iterator[str]:
             yield re.split(r"  |, | or | then | on | # |\. ", candidate)[0].rstrip(".,")
 
 
+@functools.cache
 def printed() -> list[Printed]:
     return [
         Printed(f"{path.relative_to(SOURCE)}:{line}", command)

@@ -61,7 +61,7 @@ _SAME_EVENT_S = 60
 WATCHDOG_SETTINGS_LINES = ("[watchdog]", 'device = "/dev/watchdog"')
 _EDIT_AND_RESTART_COMMENT = "# in quorate.toml, then restart each node"
 _DAY_S = 86_400
-_SHOW_FAILURES_COMMAND = "crm_mon -1"
+_SHOW_FAILURES_COMMAND = "crm status"
 _SHOWN_NODES_MAX = 4  # commands are shown for this many nodes; those for the others are similar
 
 # Agents for BMCs. Each BMC belongs to one machine and depends on that machine's power supply.
@@ -363,15 +363,15 @@ def _check_bmcs(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterato
             description, remedy = "doctor.device-for-anybody", "doctor.name-its-node"
         else:
             continue
-        subject = f"crm_resource --resource {device.id}"  # the start of each command about this device
-        unmap_commands = (f"{subject} --delete-parameter pcmk_host_map",) if "pcmk_host_map" in device.options else ()
+        subject = f"crm resource param {device.id}"  # the start of each command about this device
+        unmap_commands = (f"{subject} delete pcmk_host_map",) if "pcmk_host_map" in device.options else ()
         yield Finding(
             code="device-for-anybody",
             severity=Severity.UNSAFE,
             problem=say(description, device=device.id, agent=device.agent, nodes=tuple(targets)),
             location=location_in_configuration(device.id),
             remedy=say(remedy),
-            remedy_lines=(*unmap_commands, f"{subject} --set-parameter pcmk_host_list --parameter-value NODE"),
+            remedy_lines=(*unmap_commands, f"{subject} set pcmk_host_list NODE"),
         )
     if (bmc_only_nodes := nodes_with_only_bmcs(facts, protection)) and not protection.has_promises:
         needs_arbiter = len(names) == 2 and not protection.has_voting_arbiter

@@ -187,12 +187,12 @@ def _check_lock(cib: Cib, lock: Element) -> Iterator[Finding]:
             ),
             location=location_in_configuration(name),
             remedy=as_sentence(remedy),
-            remedy_lines=(f"crm_resource --resource {name} --set-parameter lease_ms --parameter-value MILLISECONDS",),
+            remedy_lines=(f"crm resource param {name} set lease_ms MILLISECONDS",),
         )
     if (parameters.get("on_loss") or "nothing") != "nothing":
         return  # the node self-fences when it loses the lock, so a slow stop does no harm
     needed_ms = _longest_stop_ms(cib, successors, name)
-    reboot_commands = (f"crm_resource --resource {name} --set-parameter on_loss --parameter-value reboot",)
+    reboot_commands = (f"crm resource param {name} set on_loss reboot",)
     if needed_ms > plan.stop_ms:
         yield Finding(
             code="lock-lease-short",
@@ -289,10 +289,7 @@ def _check_interleave(cib: Cib) -> Iterator[Finding]:
             problem=say("doctor.not-interleaved", names=tuple(names)),
             location=CONFIGURATION_LOCATION,
             remedy=say("doctor.interleave"),
-            remedy_lines=tuple(
-                f"crm_resource --resource {name} --meta --set-parameter interleave --parameter-value true"
-                for name in names
-            ),
+            remedy_lines=tuple(f"crm resource meta {name} set interleave true" for name in names),
         )
 
 

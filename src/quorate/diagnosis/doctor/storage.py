@@ -149,9 +149,7 @@ def _check_claims(facts: DoctorFacts, cib: Cib, storage: StorageLayout) -> Itera
                 problem=say("doctor.claim-stays", claim=claim, node=node, stays=stickiness, home=home_score),
                 location=location_in_configuration(claim),
                 remedy=say("doctor.let-claim-go-home"),
-                remedy_lines=(
-                    f"crm_resource --resource {claim} --meta --set-parameter resource-stickiness --parameter-value 0",
-                ),
+                remedy_lines=(f"crm resource meta {claim} set resource-stickiness 0",),
             )
 
 
@@ -204,9 +202,7 @@ def _check_export(cib: Cib, volume: IscsiVolume) -> Iterator[Finding]:
             problem=say("doctor.front-without-notify", name=volume.clone or volume.export_resource),
             location=location_in_configuration(volume.clone or volume.export_resource),
             remedy=say("doctor.set-notify"),
-            remedy_lines=(
-                f"crm_resource --resource {volume.clone or volume.export_resource} --meta --set-parameter notify --parameter-value true",
-            ),
+            remedy_lines=(f"crm resource meta {volume.clone or volume.export_resource} set notify true",),
         )
     limit_ms = parse_interval_ms(_parameters(cib, volume.export_resource).get("hold_limit"), 0) or 0
     if limit_ms >= CLIENT_TIMEOUT_MS:
@@ -218,9 +214,7 @@ def _check_export(cib: Cib, volume: IscsiVolume) -> Iterator[Finding]:
             ),
             location=location_in_configuration(volume.export_resource),
             remedy=say("doctor.shorten-hold"),
-            remedy_lines=(
-                f"crm_resource --resource {volume.export_resource} --set-parameter hold_limit --parameter-value 20",
-            ),
+            remedy_lines=(f"crm resource param {volume.export_resource} set hold_limit 20",),
         )
 
 
@@ -246,7 +240,7 @@ def _check_port(cib: Cib, port: MonitoredPort) -> Iterator[Finding]:
             location=location_in_configuration(port.monitor),
             remedy=say("doctor.look-twice"),
             remedy_lines=tuple(
-                f"crm_resource --resource {port.monitor} --set-parameter {name} --parameter-value {value}"
+                f"crm resource param {port.monitor} set {name} {value}"
                 for name, value in (("repeat_count", 2), ("repeat_interval", 1))
             ),
         )

@@ -343,7 +343,7 @@ class RemoteNodeDaemon:
             case events.Asked() if self._state_machine.is_host_awaited:
                 self._held_requests.append(event)  # A short interruption must not make an agent's command fail.
             case events.Asked(request=request) if self._session is None:
-                reason = "no node of the cluster is connected to this remote node; run `crm_mon` on a cluster node for details"
+                reason = "no node of the cluster is connected to this remote node; run `crm status` on a cluster node for details"
                 self._ipc.send_answer(
                     event.client, protocol.Reply(serial=request.serial, rc=RC_DISCONNECTED, message=reason)
                 )

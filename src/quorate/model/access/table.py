@@ -42,7 +42,7 @@ MANAGER = Listener(
     limits={CONNECTIONS: Limit(root=256, each=256, others=256)},
     requests={
         "CibQuery": _restricted_rule("read the configuration and the status section", Share.READABLE),
-        "StatusQuery": _restricted_rule("see the status of the cluster (`crm_mon`)", Share.READABLE),
+        "StatusQuery": _restricted_rule("see the status of the cluster (`crm status`)", Share.READABLE),
         "AttributeQuery": _restricted_rule("read a transient node attribute", Share.READABLE),
         "CibChange": _restricted_rule("change the configuration or the status section", Share.WRITABLE),
         "ClearHistory": _restricted_rule(

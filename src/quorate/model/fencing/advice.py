@@ -195,8 +195,8 @@ def _check_fenceable(
         reason=say("devices.not-listed"),
         remedy=say("devices.name-it", node=node, option=name),
         commands=(
-            f"crm_resource --resource {devices_with_map[0] if len(devices_with_map) == 1 else 'DEVICE'} "
-            f"--set-parameter {name} --parameter-value '{value_template}'",
+            f"crm resource param {devices_with_map[0] if len(devices_with_map) == 1 else 'DEVICE'} "
+            f"set {name} '{value_template}'",
         ),
     )
 

@@ -72,7 +72,7 @@ def _node_problems(home: Node) -> Iterator[str]:
     if not home.online or home.unclean:
         yield f"{name} is not in the cluster; start it there first: systemctl enable --now quorate (without systemd: quorate run)"
     elif home.pending:
-        yield f"{name} is still joining the cluster; wait until `crm_mon` shows it online"
+        yield f"{name} is still joining the cluster; wait until `crm status` shows it online"
     elif home.standby or home.standby_onfail:
         yield f"{name} is in standby; end that first: crm node online {name}"
     elif home.maintenance:
@@ -94,7 +94,10 @@ def _network_problems(state: StorageSetState, home: Node) -> Iterator[str]:
     for volume, paths in state.paths.items():
         home_path = next((path for path in paths if path.node == home.name), None)
         if home_path is None:
-            yield f"{home.name} does not export the volume {volume} yet, so its clients would lose their path; see `crm_mon` for its front"
+            yield (
+                f"{home.name} does not export the volume {volume} yet, so its clients would lose their path; "
+                "see `crm status` for its front"
+            )
         elif home_path.degraded_reason:
             yield f"{home.name} does not export the volume {volume}: {home_path.degraded_reason}"
 

@@ -88,7 +88,7 @@ def check_fixed_targets(facts: UpgradeFacts) -> Iterator[Violation]:
                 yield Violation(
                     device.id,
                     f"Its {name}= is now obeyed, so a fencing of {' or '.join(targets)} may hit the wrong machine",
-                    f"Remove it: crm_resource --resource {device.id} --delete-parameter {name}",
+                    f"Remove it: crm resource param {device.id} delete {name}",
                     is_harmful=name == "plug" or device.agent in _NODENAME_AGENTS or device.agent not in KNOWN_AGENTS,
                 )
 

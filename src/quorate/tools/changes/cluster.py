@@ -158,7 +158,7 @@ class SettingsClient:
         if wait_for_nodes_to_leave((name,), lambda: [node.name for node in self.status().nodes if node.in_view]):
             raise CommandFailed(
                 Exit.TIMEOUT,
-                f"{name} has not left within {LEAVE_TIMEOUT_S:g} s; `crm_mon -1` shows what it is waiting for",
+                f"{name} has not left within {LEAVE_TIMEOUT_S:g} s; `crm status` shows what it is waiting for",
             )
 
     def await_managers(self) -> None:

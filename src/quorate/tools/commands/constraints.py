@@ -259,7 +259,7 @@ def ban_from_current_node(
     raise CommandFailed(
         Exit.USAGE,
         f"Resource '{name}' not moved: active in {len(nodes)} locations{detail}.\n"
-        f"Name the node that it should avoid: crm_resource --resource {name} --ban --node NODE",
+        f"Name the node that it should avoid: crm resource ban {name} NODE",
     )
 
 

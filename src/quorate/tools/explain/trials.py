@@ -271,7 +271,7 @@ def _candidate_changes(plan: Schedule, rsc: Resource, explanations: list[Explana
                 "standby",
                 "standby",
                 primitive_explanation.node,
-                f"crm_standby -N {primitive_explanation.node} -v on",
+                f"crm node standby {primitive_explanation.node}",
                 changes.standby_edit(primitive_explanation.node, True),
             )
 
@@ -358,7 +358,7 @@ def _node_change(cluster: Cluster, cause: ExplainedCause, node: str | None) -> _
                 "attribute", cause.detail, node, remedy, lambda root: changes.clear_health_attributes(root, node)
             )
         case "standby":
-            remedy = f"crm_standby -N {node} -v off"
+            remedy = f"crm node online {node}"
             return _CandidateChange("not-standby", "standby", node, remedy, changes.standby_edit(node, False))
         case "node-offline":
             remedy = f"start the cluster on {node}"
@@ -387,7 +387,7 @@ def _cluster_change(cause: ExplainedCause) -> _CandidateChange | None:
 
 
 def _option_change(name: str, value: str, preface: str = "") -> _CandidateChange:
-    remedy = f"{preface}crm_attribute -n {name} -v {value}"
+    remedy = f"{preface}crm configure property {name}={value}"
     return _CandidateChange(
         "option", f"{name}={value}", None, remedy, lambda root: changes.set_cluster_option(root, name, value)
     )
@@ -402,7 +402,7 @@ def _format_removal(element: etree._Element, constraint_id: str) -> str:
     )
     command, resource = f"crm configure delete {constraint_id}", element.get("rsc", "")
     if is_ban and constraint_id.startswith(CLI_CONSTRAINT_PREFIXES) and is_shell_safe(resource):
-        command = f"crm_resource --clear -r {resource}"
+        command = f"crm resource clear {resource}"
     return f"somebody has set this ban: ask why before you lift it: {command}" if is_ban else command
 
 
@@ -425,7 +425,7 @@ def _cleanup_change(
         CLEANUP_KIND,
         failed_resource.id,
         node,
-        f"crm_resource --cleanup -r {failed_resource.id} -N {node}",
+        f"crm resource cleanup {failed_resource.id} {node}",
         lambda root: changes.simulate_cleanup(cluster, root, failed_resource, node),
         cause=cause,
     )
@@ -433,7 +433,10 @@ def _cleanup_change(
 
 def _meta_change(rsc: Resource, name: str, value: str) -> _CandidateChange:
     configured_id = rsc.definition.id  # An instance has no settings of its own.
-    remedy = f"crm_resource -r {configured_id} --meta -p {name} -v {value}"
+    if (name, value) == ("target-role", "Started"):
+        remedy = f"crm resource start {configured_id}"
+    else:
+        remedy = f"crm resource meta {configured_id} set {name} {value}"
     return _CandidateChange(
         "meta", f"{name}={value} of {configured_id}", None, remedy, changes.meta_attribute_edit(rsc, name, value)
     )
@@ -441,7 +444,7 @@ def _meta_change(rsc: Resource, name: str, value: str) -> _CandidateChange:
 
 def _preference_change(rsc: Resource, node: str, score: int) -> _CandidateChange:
     subject = rsc.top_with_bundle.id
-    remedy = f"crm_resource -M -r {subject} -N {node}"
+    remedy = f"crm resource move {subject} {node}"
     return _CandidateChange(
         "preference",
         f"{subject} prefers {node} by {score}",

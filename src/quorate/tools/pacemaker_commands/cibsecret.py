@@ -169,7 +169,7 @@ class _SecretParameter:
             raise CommandFailed(
                 Exit.EXISTS,
                 f"{self.parameter} of {self.resource} has another value in the CIB; "
-                f"take it out first (crm_resource -r {self.resource} -d {self.parameter}), or use stash to keep it",
+                f"take it out first (crm resource param {self.resource} delete {self.parameter}), or use stash to keep it",
             )
         code = self.distribute(value)
         if cib_value != MARK:

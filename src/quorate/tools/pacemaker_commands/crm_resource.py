@@ -309,7 +309,7 @@ def _wait_until(context: OperationContext, is_reached: Callable[[Cluster, bool],
     `goal`.
     """
     if not resources.wait_for_condition(context.backend, is_reached, _timeout_ms(context), context.call.now):
-        message = f"{context.resource_id} has not {goal}; see `quorate explain {context.resource_id}` and crm_mon"
+        message = f"{context.resource_id} has not {goal}; see `quorate explain {context.resource_id}` and `crm status`"
         raise CommandFailed(Exit.TIMEOUT, message)
 
 

@@ -700,18 +700,18 @@ def test_proposed_lines_are_valid_in_the_settings_file() -> None:
     [
         (
             pair_cib(device("p", "fence_apc", pcmk_host_list="n1")),
-            "DEVICE --set-parameter pcmk_host_list --parameter-value 'NODE ... n2'",
+            "DEVICE set pcmk_host_list 'NODE ... n2'",
         ),
         (
             pair_cib(
                 device("p", "fence_apc", pcmk_host_list="n1"), have_watchdog="true", stonith_watchdog_timeout="40s"
             ),
             # Two_node does not rely on watchdogs.
-            "DEVICE --set-parameter pcmk_host_list --parameter-value 'NODE ... n2'",
+            "DEVICE set pcmk_host_list 'NODE ... n2'",
         ),
         (
             pair_cib(device("p", "fence_apc", pcmk_host_map="n1:1;n22:2")),
-            "p --set-parameter pcmk_host_map --parameter-value 'NODE:PORT;...;n2:PORT'",
+            "p set pcmk_host_map 'NODE:PORT;...;n2:PORT'",
         ),
         (pair_cib(POWER, constraints='<rsc_location id="b" rsc="power" node="n1" score="-INFINITY"/>'), "edit"),
     ],

@@ -121,7 +121,7 @@ def test_a_command_says_where_and_when_to_run_it(name: str, code: str, remedy: s
         (
             "its stop has failed",
             "fencing-disabled",
-            "`crm_mon -1` shows what has failed. Clean that up first, or the cluster fences the node",
+            "`crm status` shows what has failed. Clean that up first, or the cluster fences the node",
             "crm configure property stonith-enabled=true",
         ),
     ],

@@ -145,7 +145,7 @@ def test_a_node_is_added_and_the_next_steps_are_shown(cluster):
         "Active on n1 and n2.",
         "Next: `quorate invite n3` prints the line for the new machine.",
     ]
-    assert "n3 cannot be fenced yet" in done.stderr and "--set-parameter pcmk_host_list" in done.stderr
+    assert "n3 cannot be fenced yet" in done.stderr and " set pcmk_host_list" in done.stderr
     assert cluster.shared_settings.epoch == 5
 
 

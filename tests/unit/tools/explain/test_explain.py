@@ -71,7 +71,7 @@ def test_failures_and_their_clean_up() -> None:
     cause = next(one for one in view_of(view, "n1").causes if one.kind == "fail-count")
     assert (cause.subject, cause.detail) == ("fail-count-a", "3 failures, and migration-threshold is 1")
     cleaned = next(move for move in moves if move.kind == "cleaned-up")
-    assert cleaned.target_nodes == ("n1",) and cleaned.remedy == "crm_resource --cleanup -r a -N n1"
+    assert cleaned.target_nodes == ("n1",) and cleaned.remedy == "crm resource cleanup a n1"
 
 
 def test_a_failure_is_shown_even_if_it_has_no_effect() -> None:
@@ -161,9 +161,7 @@ def test_a_resource_that_waits_for_a_stopped_one_gets_only_helpful_suggestions(c
         ("meta", "target-role=Started of b"),
         ("constraint-removed", "o"),
     }
-    assert moves[0].remedy == "crm_resource -r b --meta -p target-role -v Started" and all(
-        move.target_nodes for move in moves
-    )
+    assert moves[0].remedy == "crm resource start b" and all(move.target_nodes for move in moves)
 
 
 @pytest.mark.parametrize("name", ["b$(id)", "b;id", "b`id`", "b&gt;x"])

@@ -25,7 +25,7 @@ def test_an_instance_that_has_failed_too_often_has_a_reason_and_a_cleanup() -> N
         output.count("monitor of d failed on n1: not running (exit code 7): it says why") == 2
         and "1 failure, and migration-threshold is 1" in output
     )
-    assert remedies(root, "c")[0] == ("crm_resource --cleanup -r c -N n1", ("n1", "n2"))
+    assert remedies(root, "c")[0] == ("crm resource cleanup c n1", ("n1", "n2"))
 
 
 def test_a_wrong_parameter_closes_a_node_to_all_instances_by_name() -> None:
@@ -34,7 +34,7 @@ def test_a_wrong_parameter_closes_a_node_to_all_instances_by_name() -> None:
     output = told(root, "c")
     assert (
         "start of d failed on n1: invalid parameter (exit code 2): it says why" in output
-        and "crm_resource --cleanup -r c -N n1" in output
+        and "crm resource cleanup c n1" in output
     )
 
 
@@ -42,14 +42,14 @@ def test_a_resource_stopped_by_on_fail_is_explained() -> None:
     monitor = '<operations><op id="o" name="monitor" interval="10s" on-fail="stop"/></operations>'
     root = scenario(primitive("s", monitor), status={1: histories(1, s=("monitor", 7, 10_000))})
     assert "does not run: on-fail=stop keeps s stopped after its failure\n" in told(root, "s")
-    assert remedies(root, "s") == [("crm_resource --cleanup -r s -N n1", ("n1",))]
+    assert remedies(root, "s") == [("crm resource cleanup s n1", ("n1",))]
 
 
 def test_a_blocked_resource_is_freed_where_it_is() -> None:
     root = scenario(primitive("b"), status={1: histories(1, b=("stop", 1, 0))})
     _, moves = asked(root, "b")
     assert [(move.remedy, move.target_nodes, move.unblocks) for move in moves] == [
-        ("crm_resource --cleanup -r b -N n1", ("n1",), True)
+        ("crm resource cleanup b n1", ("n1",), True)
     ]
     root = scenario(primitive("u", meta("u", is_managed="false")), status={1: histories(1, u=("start", 0, 0))})
     assert [(move.subject, move.unblocks) for move in asked(root, "u")[1]][0] == ("is-managed=true of u", True)
@@ -60,7 +60,7 @@ def test_a_node_that_a_failure_has_closed_is_opened_by_a_cleanup() -> None:
     for node in (None, "n2"):
         move = asked(root, "mail", node)[1][0]
         assert (move.remedy, move.target_nodes, move.reopened_nodes) == (
-            "crm_resource --cleanup -r mail -N n2",
+            "crm resource cleanup mail n2",
             ("n1",),
             ("n2",),
         )
@@ -90,7 +90,7 @@ def test_the_last_member_of_a_group_names_the_one_that_is_down() -> None:
         "it needs d2, and that does not run: d2 has failed on every node that is available: start of d2 failed on n1: error (exit code 1)"
         in output
     )
-    assert "crm_resource --cleanup -r d2 -N n1" in output
+    assert "crm resource cleanup d2 n1" in output
 
 
 def test_a_dependent_of_a_failed_resource_gets_its_cleanup_and_keeps_its_constraint() -> None:
@@ -102,7 +102,7 @@ def test_a_dependent_of_a_failed_resource_gets_its_cleanup_and_keeps_its_constra
     assert "it needs store, and that does not run: store has failed on every node that is available" in told(
         root, "web"
     )
-    assert remedies(root, "web") == [(f"crm_resource --cleanup -r store -N n{n}", (f"n{n}",)) for n in (1, 2)]
+    assert remedies(root, "web") == [(f"crm resource cleanup store n{n}", (f"n{n}",)) for n in (1, 2)]
 
 
 def test_an_option_that_nobody_has_set_is_not_blamed() -> None:
@@ -127,7 +127,7 @@ def test_two_causes_have_two_remedies() -> None:
     root = scenario(primitive("a", meta("a", target_role="Stopped")), status={1: failed(1, "a"), 2: failed(2, "a")})
     output = told(root, "a")
     assert "these together would, to n2:\n  * if target-role=Started of a were set\n" in output
-    assert output.endswith("crm_resource --cleanup -r a -N n2")
+    assert output.endswith("crm resource cleanup a n2")
 
 
 @pytest.mark.parametrize(
@@ -160,7 +160,7 @@ def test_the_command_that_lifts_a_ban_is_named() -> None:
     output = told(
         scenario(primitive("a"), '<rsc_location id="cli-ban-a-on-n1" rsc="a" node="n1" score="-INFINITY"/>'), "a"
     )
-    assert "somebody has set this ban: ask why before you lift it: crm_resource --clear -r a\n" in output
+    assert "somebody has set this ban: ask why before you lift it: crm resource clear a\n" in output
 
 
 def test_nothing_is_reported_as_running_on_a_lost_node() -> None:
@@ -208,4 +208,5 @@ def test_an_inherited_setting_is_changed_where_it_is_written(owner: str, option:
     root = scenario(
         f'<clone id="c">{sets["c"]}<group id="g">{sets["g"]}{primitive("dlm", sets["dlm"])}</group></clone>'
     )
-    assert remedies(root, "dlm") == [(f"crm_resource -r {owner} --meta -p {option} -v {remedy}", ("n1", "n2"))]
+    action = f"start {owner}" if option == "target-role" else f"meta {owner} set {option} {remedy}"
+    assert remedies(root, "dlm") == [(f"crm resource {action}", ("n1", "n2"))]

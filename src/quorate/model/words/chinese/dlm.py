@@ -9,7 +9,7 @@ SENTENCES: Mapping[str, str] = {
     "crossed": "更早的隔离请求优先",
     "no-node": "没有节点的 id 是 {id}；`crm_node -l` 会列出各个 id",
     "own-node": "{id} 是本节点的 id，本节点无法等待自己被隔离",
-    "not-fenced": "正在等待 {node} 被隔离；`quorate status` 会显示隔离在等待什么",
+    "not-fenced": "正在等待 {node} 被隔离；`crm status` 会显示隔离在等待什么",
     "fencing-disabled": "无法隔离 {node}，因为 stonith-enabled 为 false；请将其关机，然后运行 `stonith_admin --confirm {node}`",
     "rebooted-with-lockspaces": "{node} 已重启并再次拥有锁空间；正在等待 DLM 接受它",
     "stop-refused": "集群不会停止 {node} 上的 DLM，因此该节点会被隔离；请先结束维护，"

@@ -142,7 +142,7 @@ SENTENCES: Mapping[str, str] = {
     "look-at-data": "`{command}` 说明发生的时间和起因。请检查数据，然后清除本条",
     "mend-there": "`{command}` 说明那里的失败。先排除原因，再清除失败记录；服务随后可能立即迁移",
     "see-replicas": "查看其他实例为何落后：由它们的资源代理决定哪个实例可以提升",
-    "see-health": "查看那里出了什么问题：`crm_mon -A` 显示以 #health 开头的属性",
+    "see-health": "查看那里出了什么问题：`quorate explain SERVICE` 显示以 #health 开头的属性",
     "allow-another": "如果其他节点也能运行它，请修改约束",
     "bring-nodes-back": "如果工作已经结束，请让这些节点重新接受服务",
     "see-ticket": "请在另一个站点上确认它持有该票据",

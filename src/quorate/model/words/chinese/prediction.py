@@ -36,5 +36,5 @@ SENTENCES: Mapping[str, str] = {
     "advice-unchecked": "未检查 `{command}` 是否会中断服务",
     "keep-leader-rule": "它的位置取决于通过存储选出的主库。请保留该规则，并用 `quorate store status` 检查另一个节点",
     "stop-lost": "{node} 未正常停止：它已失联或被隔离。`quorate explain --incident` 会说明经过",
-    "stop-unanswered": "集群没有应答，无法确定 {node} 是否会停止；可用 `crm_mon -1` 查看",
+    "stop-unanswered": "集群没有应答，无法确定 {node} 是否会停止；可用 `crm status` 查看",
 }

@@ -42,7 +42,7 @@ SENTENCES: Mapping[str, str] = {
     "writes-nothing": "权限不足：用户 {user} 无权写入 CIB 的任何内容（ACL）",
     "clears-nothing": "权限不足：用户 {user} 无权更改{where} {resource} 的历史和失败计数（ACL）",
     "every-resource": "所有资源",
-    "history-by-hand": "受 ACL 限制的用户只能删除资源的完整历史；`crm_resource --cleanup --resource ID` 会删除历史及其失败记录",
+    "history-by-hand": "受 ACL 限制的用户只能删除资源的完整历史；`crm resource cleanup ID` 会删除历史及其失败记录",
     "node-state-by-hand": "受 ACL 限制的用户不能添加或删除节点的状态",
     "attribute-by-hand": "受 ACL 限制的用户不能手动写入节点属性 {name}",
     "attribute-unnamed": "对节点所有属性的权限只允许删除失败记录；要允许 {name}，请把权限授予 nvpair[@name='{name}']",

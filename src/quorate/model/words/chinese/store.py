@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    "not-off": "存储正在等待,直到确定 {node} 已关机。参见 `crm_mon -1`",
-    "no-right": "{node} 已关机,但集群的这一侧还不能接管。参见 `quorate status`",
+    "not-off": "存储正在等待,直到确定 {node} 已关机。参见 `crm status`",
+    "no-right": "{node} 已关机,但集群的这一侧还不能接管。参见 `crm status`",
     "not-off-because": "存储正在等待，直到确定 {node} 已关机。{because}",
     "unfenced-in-maintenance": "集群处于维护模式，因此不会隔离 {node}。请结束该模式，或输入：stonith_admin --reboot {node}",
     "fenced-with-power": "{node} 已被隔离，但无法确定所用设备切断了它的电源。请重新启动它；或将其关机后输入："

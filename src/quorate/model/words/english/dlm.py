@@ -9,7 +9,7 @@ SENTENCES: Mapping[str, str] = {
     "crossed": "an earlier fencing request comes first",
     "no-node": "no node has the id {id}; `crm_node -l` lists the ids",
     "own-node": "{id} is the id of this node, which cannot wait for its own fencing",
-    "not-fenced": "waiting until {node} is fenced; `quorate status` shows what the fencing waits for",
+    "not-fenced": "waiting until {node} is fenced; `crm status` shows what the fencing waits for",
     "fencing-disabled": (
         "{node} cannot be fenced, because stonith-enabled is false; power it off, then run "
         "`stonith_admin --confirm {node}`"

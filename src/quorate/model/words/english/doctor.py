@@ -277,7 +277,7 @@ SENTENCES: Mapping[str, str] = {
         "`{command}` shows what fails there. Fix it, then clean up the failures; the service may then move at once"
     ),
     "see-replicas": "Check why the other instances are behind: their agent decides which may be promoted",
-    "see-health": "Check what is wrong there: `crm_mon -A` shows the attributes that begin with #health",
+    "see-health": "Check what is wrong there: `quorate explain SERVICE` shows the attributes that begin with #health",
     "allow-another": "If another node could run it, change the constraints",
     "bring-nodes-back": "If the maintenance is finished, let the nodes run services again",
     "see-ticket": "Check on the other site that it holds the ticket",

@@ -48,5 +48,5 @@ SENTENCES: Mapping[str, str] = {
     "stop-lost": (
         "{node} has not stopped cleanly: it was lost or fenced. `quorate explain --incident` says what happened"
     ),
-    "stop-unanswered": ("the cluster has not answered, so it is not known whether {node} stops; `crm_mon -1` shows it"),
+    "stop-unanswered": ("the cluster has not answered, so it is not known whether {node} stops; `crm status` shows it"),
 }

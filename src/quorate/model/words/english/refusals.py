@@ -80,7 +80,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "every-resource": "every resource",  # stands for {resource} in "clears-nothing"
     "history-by-hand": (  # this and the next two: direct edits of the status section
-        "users restricted by ACLs can only delete whole histories of resources; `crm_resource --cleanup --resource "
+        "users restricted by ACLs can only delete whole histories of resources; `crm resource cleanup "
         "ID` deletes one and the failures with it"
     ),
     "node-state-by-hand": "users restricted by ACLs cannot add or delete the state of a node",

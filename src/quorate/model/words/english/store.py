@@ -14,9 +14,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    "not-off": "the store waits until {node} is known to be off. See `crm_mon -1`",
+    "not-off": "the store waits until {node} is known to be off. See `crm status`",
     # for example, because it lacks quorum
-    "no-right": "{node} is off, but this partition may not fail over yet. See `quorate status`",
+    "no-right": "{node} is off, but this partition may not fail over yet. See `crm status`",
     # {because} is a sentence that says what the cluster is waiting for
     "not-off-because": "the store waits until {node} is known to be off. {because}",
     "unfenced-in-maintenance": (  # This and the next two explain why the other node is not known to be off.

@@ -8,7 +8,7 @@ SENTENCES: Mapping[str, str] = {
     "no-node": "{node} is not a node of this cluster. The nodes are: {nodes}",
     "already-stopped": "{node} is already stopped",
     "stop-lost": (
-        "{node} is lost, so it cannot be asked to stop, and services may still run there. `crm_mon -1` shows what the "
+        "{node} is lost, so it cannot be asked to stop, and services may still run there. `crm status` shows what the "
         "cluster waits for"
     ),
     "stop-left-with-services": (

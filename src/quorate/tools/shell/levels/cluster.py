@@ -197,7 +197,7 @@ def _stop(session: Session, args: list[str]) -> int:
             session.info(f"{node.name} does not run")
         else:
             absence = format_absence(session, node.name) or f"the manager of {node.name} is down"
-            exit_code = session.error(f"{absence}; it cannot be asked to stop, see `crm_mon -1`")
+            exit_code = session.error(f"{absence}; it cannot be asked to stop, see `crm status`")
     # Stop this node last, because the requests to the other nodes go through it.
     for name in sorted(
         (node_name for node_name in requested_nodes if node_name in running_nodes),
@@ -215,7 +215,7 @@ def _wait_until_stopped(session: Session, local_node: str, leaving_nodes: set[st
         leaving_nodes, lambda: _member_names(session, local_node, leaving_nodes)
     ):
         return session.error(
-            f"{' '.join(remaining_nodes)}: did not leave within {LEAVE_TIMEOUT_S:g} s; `crm_mon -1` shows what is blocking the shutdown"
+            f"{' '.join(remaining_nodes)}: did not leave within {LEAVE_TIMEOUT_S:g} s; `crm status` shows what is blocking the shutdown"
         )
     if local_node in leaving_nodes:
         stand_ins.wait_until_stopped(Path("/"))
