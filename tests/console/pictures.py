@@ -9,12 +9,13 @@ from pathlib import Path
 from quorate.console.values import Status
 
 from . import chromium, samples
+from .outages import OUTAGES, ReplyCluster
 from .standin import StandIn, application, served
 
 TELEPHONE = (390, 780)
 PICTURES: dict[str, tuple[Status, str, tuple[int, int], str]] = {
     "console": (samples.LOST, "/", (1000, 640), "light"),
-    "console-lost": (samples.LOST, "/", TELEPHONE, "light"),
+    "console-outage": (ReplyCluster(OUTAGES["crash-loop"]).status_now, "/", TELEPHONE, "light"),
     "console-move": (samples.HEALTHY, "/act/move?resource=database&node=db1", TELEPHONE, "light"),
     "console-incident": (samples.HEALTHY, f"/incidents/{samples.LOSS.id}", TELEPHONE, "dark"),
 }

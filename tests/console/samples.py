@@ -19,6 +19,7 @@ from quorate.console.values import (
     Mark,
     Node,
     NodeReasons,
+    Outage,
     Place,
     Proof,
     Question,
@@ -53,7 +54,7 @@ def group(name: str, node: str, *names: str) -> Resource:
     )
 
 
-DATABASE = group("database", "db2", "filesystem", "pgsql", "address")
+DATABASE = replace(group("database", "db2", "filesystem", "pgsql", "address"), addresses=("10.0.0.100",))
 STORAGE = Resource(
     id="storage",
     kind="clone",
@@ -202,6 +203,15 @@ FAILED = replace(
         *FENCES,
     ),
 )
+FAILED = replace(
+    FAILED,
+    outage=Outage(
+        services=("database",),
+        cause=FAILED.resources[0].text,
+        next_step=told("Fix the cause", "outage.fix-and-clean-up", "error", name="pgsql"),
+        commands=("crm resource cleanup pgsql",),
+    ),
+)
 
 
 def hostile() -> Status:
@@ -221,6 +231,7 @@ def hostile() -> Status:
         version=HOSTILE,
         verdict=bad,
         notes=(bad,),
+        outage=Outage(services=(HOSTILE,), cause=bad, next_step=bad, commands=(HOSTILE,), details=(bad,)),
         questions=(
             Question(id=HOSTILE, text=bad, node=HOSTILE, choices=(Choice(word=HOSTILE, text=bad, confirm=HOSTILE),)),
         ),
@@ -230,7 +241,10 @@ def hostile() -> Status:
         ),
         links=(Link(node=HOSTILE, peer=name, name=HOSTILE, kind=HOSTILE, address=HOSTILE, is_up=False),),
         arbiters=(Arbiter(name=HOSTILE, kind=HOSTILE, state="silent", text=HOSTILE),),
-        resources=(replace(inner, id=HOSTILE, kind="group", children=(inner,)), replace(WEB, id=name)),
+        resources=(
+            replace(inner, id=HOSTILE, kind="group", children=(inner,), addresses=(HOSTILE,)),
+            replace(WEB, id=name),
+        ),
         incidents=(replace(LOSS, id=HOSTILE, text=bad),),
     )
 

@@ -15,6 +15,7 @@ from quorate.console.values import Answer, Standby, Text
 from quorate.console.web.guard import SECURITY_HEADERS
 from tests.console import chromium, samples
 from tests.console.looks import AXE, check_look
+from tests.console.outages import OUTAGES, ReplyCluster
 from tests.console.standin import Entrance, StandIn, application, served
 from tests.waiting import PATIENCE_SECONDS
 
@@ -242,3 +243,15 @@ def test_a_command_and_a_long_node_name_have_room(browser: Browser, tmp_path: Pa
         name, box = (page.locator(f".picture .{part}").first.bounding_box() for part in ("name", "box"))
         assert name["x"] + name["width"] < box["x"] + box["width"] - 5
         page.close()
+
+
+def test_the_next_step_of_an_outage_is_on_the_first_screen_of_a_phone(
+    browser: Browser, cluster: StandIn, address: str
+) -> None:
+    with opened(browser) as context:
+        page = context.new_page()
+        for name, reply in OUTAGES.items():
+            cluster.status_now = ReplyCluster(reply).status_now
+            page.goto(address)
+            box = page.locator("main a[href^='/act/']").first.bounding_box()
+            assert box["y"] + box["height"] < 640, name  # The browser's own bars take the rest.

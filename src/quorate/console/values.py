@@ -139,6 +139,7 @@ class Resource(msgspec.Struct, frozen=True, kw_only=True):
     children: tuple[Resource, ...] = ()
     failures: tuple[Failure, ...] = ()
     text: Text | None = None  # Why it is not in its desired state, in one sentence.
+    addresses: tuple[str, ...] = ()  # The virtual IPs that it or its members are configured with.
 
 
 class Choice(msgspec.Struct, frozen=True, kw_only=True):
@@ -236,6 +237,16 @@ class TimeLine(msgspec.Struct, frozen=True, kw_only=True):
     questions: tuple[Question, ...] = ()
 
 
+class Outage(msgspec.Struct, frozen=True, kw_only=True):
+    """The parts of a verdict that reports an error. Its texts are also among the status's `notes`."""
+
+    services: tuple[str, ...] = ()
+    cause: Text | None = None  # Why the first of `services` is affected.
+    next_step: Text | None = None
+    commands: tuple[str, ...] = ()  # The repair, under the condition that `next_step` states.
+    details: tuple[Text, ...] = ()
+
+
 class Status(msgspec.Struct, frozen=True, kw_only=True):
     """The cluster at one moment, as one node sees it. `etag` changes when anything in the status changes."""
 
@@ -258,6 +269,7 @@ class Status(msgspec.Struct, frozen=True, kw_only=True):
     arbiters: tuple[Arbiter, ...] = ()
     resources: tuple[Resource, ...] = ()
     incidents: tuple[Incident, ...] = ()  # The incidents of the last few days, newest first.
+    outage: Outage | None = None
 
 
 class Reason(msgspec.Struct, frozen=True, kw_only=True):

@@ -432,7 +432,7 @@ def test_groups_in_clones_are_found() -> None:
     inner = Resource(id="inner", kind="group", state="running", children=(samples.running("deep", "db1"),))
     outer = Resource(id="outer", kind="clone", state="running", children=(inner,))
     tree = page(StandIn(replace(samples.HEALTHY, resources=(outer,))), "/resources/deep")
-    assert texts(tree, "//nav") == ["\u2039 inner"]
+    assert texts(tree, "//main/nav") == ["\u2039 inner"]
 
 
 def test_an_instance_of_a_clone_has_no_buttons() -> None:

@@ -61,7 +61,7 @@ def parse_action(kind: str, fields: Mapping[str, str]) -> ConsoleAction:
 _ANSWER_EXPLANATIONS = {"now": "pages.about-now", "no": "pages.about-no", "off": "pages.about-confirm"}
 
 
-def _action_label(i18n: Localizer, action: ConsoleAction, status: Status) -> Child:
+def action_label(i18n: Localizer, action: ConsoleAction, status: Status) -> Child:
     """Return the label of an action's button."""
     match action:
         case Standby(node=node, on=on):
@@ -228,7 +228,7 @@ def confirmation_page(
     was refused.
     """
     i18n = view.i18n
-    label = _action_label(i18n, action, view.status)
+    label = action_label(i18n, action, view.status)
     return page_document(
         view,
         i18n("pages.ask-title"),
@@ -332,7 +332,6 @@ def change_page(
     return page_document(
         view,
         f"{i18n('pages.change')} \u00b7 {i18n.message(title)}",
-        back_link(i18n, "/"),
         _refusal_note(view, refusal) if refusal and not (change.is_stale and refusal.status == 412) else stale_note,
         element("h1", i18n("pages.change-ask", name=title)),
         element("p", i18n("pages.change-by", user=change.by, at=i18n.format_time(change.created_at)), class_="soft"),
@@ -402,4 +401,4 @@ def maintenance_note(view: PageView, action: Maintenance) -> Element:
 
 
 def end_maintenance_button(view: PageView, action: Maintenance) -> Element:
-    return button(_action_label(view.i18n, action, view.status), paths.action_preview(action))
+    return button(action_label(view.i18n, action, view.status), paths.action_preview(action))

@@ -48,11 +48,8 @@ def configuration_page(view: PageView, configuration: Definitions, drafts: Seque
     return page_document(
         view,
         f"{i18n('forms.configuration')} \u00b7 {view.status.cluster}",
-        back_link(i18n, "/"),
         element("h1", i18n("forms.configuration")),
-        draft_note(view)
-        if view.draft
-        else element("p", button(i18n("forms.history"), paths.history()), class_="choices"),
+        draft_note(view),
         _drafts_section(i18n, drafts) if drafts else None,
         section(
             i18n("pages.fence-devices"), _rows(view, devices), _new_buttons(view, ("fence-device",)), name="devices"
@@ -230,9 +227,7 @@ def history_page(view: PageView, history: Sequence[HistoryChange], resource: str
     return page_document(
         view,
         title,
-        back_link(i18n, paths.resource(resource), resource)
-        if resource
-        else back_link(i18n, paths.CONFIGURATION, i18n("forms.configuration")),
+        back_link(i18n, paths.resource(resource), resource) if resource else None,
         element("h1", title),
         element(
             "p",

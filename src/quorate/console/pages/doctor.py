@@ -14,11 +14,13 @@ from ..values import Level, Text
 from ..web.elements import Child, Element, element, with_commands
 from ..web.page import ENGLISH
 from . import paths
-from .document import PageView, back_link, button, page_document, section, status_row
+from .document import PageView, button, page_document, section, status_row
 from .language import Localizer
 from .marks import icon
 
-OVERVIEW_FINDINGS_MAX = 3
+# With working fencing, the loss of the only heartbeat link costs a failover, like the loss of a node. Fencing that is
+# missing, broken or untested has findings of its own.
+_SINGLE_LINK_WARNING = ("one-path", "warning")
 _SEVERITIES: Mapping[SeverityName, tuple[Level, str]] = {
     "down": ("error", "forms.severity-down"),
     "broken": ("error", "forms.severity-broken"),
@@ -35,34 +37,37 @@ def qualify_verdict(verdict: Text, report: DoctorReport | None) -> Text:
     if verdict.level != "ok" or not isinstance(message, Sentence):
         return verdict
     state = Sentence("forms.running", message.fields) if message.code == "cluster.well" else message
-    count = sum(
-        any(finding.severity != "advice" for finding in (root, *consequences))
-        for root, consequences in (_fold(report.findings) if report else ())
-    )
-    if count:
-        return message_text(say("forms.doctor-objects", state=state, count=count), "warning")
-    return message_text(state, "notice") if report is None or report.uninspected else verdict
+    if report is None:
+        return message_text(state, "notice")
+    problems = {(finding.code, finding.severity) for finding in report.findings if finding.severity != "advice"}
+    if problems - {_SINGLE_LINK_WARNING} or (problems and report.accepted):
+        return message_text(say("forms.doctor-objects", state=state, count=len(_root_problems(report))), "warning")
+    if report.uninspected:
+        return message_text(state, "notice")
+    return message_text(state, "ok") if problems else verdict
+
+
+def _root_problems(report: DoctorReport) -> list[ReportedFinding]:
+    return [
+        root
+        for root, consequences in _fold(report.findings)
+        if any(finding.severity != "advice" for finding in (root, *consequences))
+    ]
 
 
 def doctor_section(view: PageView, report: DoctorReport | None) -> Element:
+    """Return one row that leads to the findings. It quotes the first problem, unless the headline reports one."""
     i18n = view.i18n
-    roots = [root for root, _ in _fold(report.findings)] if report else []
-    rows = [
-        status_row(
-            _SEVERITIES[root.severity][0],
-            _heading(i18n, root),
-            _localize(i18n, root.location),
-            _localize(i18n, root.problem),
-        )
-        for root in roots[:OVERVIEW_FINDINGS_MAX]
-    ]
-    label = i18n("forms.doctor-all", count=len(roots)) if roots else i18n("forms.doctor-run")
-    return section(
-        i18n("forms.doctor"),
-        element("ul", rows, class_="rows") if rows else element("p", _format_no_findings(i18n, report), class_="soft"),
-        element("p", button(label, paths.DOCTOR), class_="choices"),
-        name="doctor",
-    )
+    if report is None or not report.findings:
+        row = status_row("off", _format_no_findings(i18n, report), href=paths.DOCTOR)
+    else:
+        severities = {finding.severity for finding in report.findings}
+        level = next(level for severity, (level, _) in _SEVERITIES.items() if severity in severities)
+        problems = _root_problems(report) if view.status.verdict.level in ("ok", "notice") else []
+        lines = [_localize(i18n, root.problem) for root in problems[:1]]
+        lines.append(i18n("forms.doctor-all", count=len(_fold(report.findings))))
+        row = status_row(level, *lines, href=paths.DOCTOR)
+    return section(i18n("forms.doctor"), element("ul", row, class_="rows"), name="doctor", class_="quiet")
 
 
 def doctor_page(view: PageView, report: DoctorReport) -> Element:
@@ -76,7 +81,6 @@ def doctor_page(view: PageView, report: DoctorReport) -> Element:
     return page_document(
         view,
         i18n("forms.doctor"),
-        back_link(i18n, "/"),
         element("h1", i18n("forms.doctor")),
         element("p", with_commands(about), class_="soft"),
         element("ol", cards, class_="history findings") if cards else element("p", _format_no_findings(i18n, report)),

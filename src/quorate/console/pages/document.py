@@ -1,7 +1,7 @@
 """The layout that all pages of the web console share, and small building blocks such as sections, rows and buttons.
 
-The layout consists of the HTML head, a banner for when the page is out of date, the cluster's name, and the node and
-time of the status. Functions that are named after a page element return that element.
+The layout consists of the HTML head, a banner for when the page is out of date, the cluster's name, the navigation
+bar, and the node and time of the status. Functions named after a page element return that element.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from ..cluster import Principal, RequestRefused
 from ..values import Level, Status
 from ..web.elements import Child, Element, element, html, render_remedy
 from ..web.page import LANGUAGE_TAGS
-from . import files
+from . import files, paths
 from .language import Localizer
 from .marks import IconName, icon
 
@@ -33,6 +33,7 @@ class PageView(msgspec.Struct, frozen=True):
     hidden_fields: dict[str, str] = {}  # Hidden fields for every form: the session's CSRF token.
     confirmation: Child = None  # The confirmation of the action that the user has just executed.
     draft: str = ""  # The id of the staged change to which the forms add their edits.
+    path: str = ""  # The path of the requested page.
 
     @property
     def may_act(self) -> bool:
@@ -75,6 +76,7 @@ def page_document(
         element(
             "header",
             element("a", _logo(), element("span", status.cluster or "quorate"), href="/", class_="home"),
+            None if view.principal.incident else _navigation_bar(view),
             element("p", i18n("pages.seen", node=status.node), " ", i18n.time(status.at), class_="soft")
             if status.node
             else None,
@@ -84,6 +86,23 @@ def page_document(
         data_follow=EVENTS_URL if auto_update else None,
     )
     return element("html", head, body, lang=LANGUAGE_TAGS[i18n.language])
+
+
+def _navigation_bar(view: PageView) -> Element:
+    """Return the links to the main pages. The link to the configuration keeps the user's draft."""
+    i18n = view.i18n
+    labels = {
+        "/": i18n("pages.overview"),
+        paths.configuration(view.draft): i18n("forms.configuration"),
+        paths.history(): i18n("pages.history"),
+        paths.DOCTOR: i18n("forms.doctor"),
+    }
+    current_path = "/".join(view.path.split("/")[:2])
+    links = [
+        element("a", label, href=href, aria_current="true" if href.partition("?")[0] == current_path else None)
+        for href, label in labels.items()
+    ]
+    return element("nav", links, aria_label=i18n("pages.navigation"))
 
 
 def _rate_limit_banner(view: PageView) -> Element:
@@ -179,10 +198,10 @@ def status_row(icon_name: IconName, title: Child, *status_lines: Child, href: st
     )
 
 
-def back_link(i18n: Localizer, href: str, name: Child = None) -> Element:
+def back_link(i18n: Localizer, href: str, name: Child) -> Element:
     return element(
         "nav",
-        element("a", "\u2039 ", name or i18n("pages.overview"), href=href),
+        element("a", "\u2039 ", name, href=href),
         class_="back",
         aria_label=i18n("pages.way"),
     )
@@ -220,7 +239,6 @@ def refusal_page(view: PageView, refusal: RequestRefused) -> Element:
     return page_document(
         view,
         i18n(_TITLES_BY_STATUS.get(refusal.status, "pages.status-400")),
-        back_link(i18n, "/"),
         element(
             "section",
             icon("warning"),

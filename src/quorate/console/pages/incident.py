@@ -14,11 +14,13 @@ from collections.abc import Iterator, Mapping, Sequence
 import msgspec
 
 from quorate.model.dates.time import clamp_to_calendar
+from quorate.model.sentences import say
 
+from ..reading.texts import message_text
 from ..values import Bar, Downtime, Mark, TimeLine
 from ..web.elements import Element, element
 from . import paths
-from .document import PageView, back_link, button, page_document, section
+from .document import PageView, button, page_document, section
 from .language import Localizer
 from .marks import IconName, icon
 from .overview import question_sections
@@ -40,7 +42,7 @@ EVENT_ICONS: Mapping[str, IconName] = {
 
 def incident_page(view: PageView, timeline: TimeLine) -> Element:
     i18n, incident = view.i18n, timeline.incident
-    events = sorted(timeline.marks, key=lambda mark: mark.at)
+    events = _fold_repeats(sorted(timeline.marks, key=lambda mark: mark.at))
     if incident.ended_at is None:
         period_text = i18n(
             "pages.goes-on",
@@ -56,7 +58,6 @@ def incident_page(view: PageView, timeline: TimeLine) -> Element:
     return page_document(
         view,
         f"{i18n('pages.incident')} {i18n.format_time(incident.began_at)} \u00b7 {view.status.cluster}",
-        back_link(i18n, "/") if not view.principal.incident else None,
         element(
             "section",
             icon("off" if incident.ended_at is not None else "error" if incident.text.level == "error" else "warning"),
@@ -72,6 +73,22 @@ def incident_page(view: PageView, timeline: TimeLine) -> Element:
         else None,
         list(_log_offers(view, timeline)) if view.may_act else None,
     )
+
+
+def _fold_repeats(events: Sequence[Mark]) -> list[Mark]:
+    """Keep the first and the last of a resource's equal events on one node. The last says how many there were."""
+    series: dict[tuple[str, str], list[int]] = {}
+    for index, event in enumerate(events):
+        if event.resource:
+            series.setdefault((event.node, event.text.text), []).append(index)
+    kept_events = dict(enumerate(events))
+    for indexes in (indexes for indexes in series.values() if len(indexes) > 2):
+        for index in indexes[1:-1]:
+            del kept_events[index]
+        last = events[indexes[-1]]
+        message = say("pages.times-in-all", what=last.text.localized_text or last.text.text, count=len(indexes))
+        kept_events[indexes[-1]] = msgspec.structs.replace(last, text=message_text(message, last.text.level))
+    return list(kept_events.values())
 
 
 def _downtime_line(i18n: Localizer, downtime: Downtime) -> Element:

@@ -39,6 +39,7 @@ _MESSAGE_TABLES = (
     "answers",
     "configuration",
     "promise",
+    "outage",
 )
 
 

@@ -13,7 +13,7 @@ from ..cluster import RequestRefused
 from ..values import ConfirmOff, ConsoleAction, Fence, Maintenance, Node, Resource, Standby
 from ..web.elements import Element, element
 from . import actions, paths
-from .document import PageView, back_link, button, page_document, section, status_row
+from .document import PageView, button, page_document, section, status_row
 from .marks import format_node_state_since, icon
 from .overview import node_icon, service_row
 
@@ -30,7 +30,6 @@ def node_page(view: PageView, name: str) -> Element:
     return page_document(
         view,
         f"{name} \u00b7 {status.cluster}",
-        back_link(i18n, "/"),
         element(
             "section",
             icon(node_icon(node)),

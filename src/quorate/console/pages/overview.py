@@ -33,6 +33,7 @@ from .marks import (
     resource_notes,
     urgency,
 )
+from .outage import is_outage_incident, is_outage_text, outage_lines
 
 # Fragments of the commands that answer a question. The question's buttons do the same.
 ANSWER_COMMANDS = ("takeover now", "--confirm")
@@ -41,14 +42,15 @@ ANSWER_COMMANDS = ("takeover now", "--confirm")
 def overview_page(view: PageView, report: DoctorReport | None, *, may_see_doctor: bool) -> Element:
     i18n, status = view.i18n, view.status
     headline = qualify_verdict(status.verdict, report)
+    inner_notes, urgent_notes, later_notes = _place_notes(view)
+    command = status.verdict.command if _should_show_command(status.verdict, status.notes) else ""
     verdict = element(
         "section",
         icon(headline.level),
         element("h1", i18n.text(headline)),
-        element("p", element("code", status.verdict.command), class_="note")
-        if _should_show_command(status.verdict, status.notes)
-        else None,
-        [_note(view, note) for note in status.notes if not _repeats_question(view, note)],
+        element("p", element("code", command), class_="note") if command and not status.outage else None,
+        inner_notes,
+        outage_lines(view, status.outage, command) if status.outage else None,
         _ongoing_incidents(view),
         class_=f"verdict {headline.level}",
         role="status",
@@ -58,19 +60,40 @@ def overview_page(view: PageView, report: DoctorReport | None, *, may_see_doctor
         status.cluster,
         verdict,
         question_sections(view, status.questions),
-        [_note(view, note) for note in status.notes if _repeats_question(view, note)],
+        urgent_notes,
         element(
             "div",
-            services_section(view),
-            element("div", nodes_section(view), arbiters_section(view), class_="column"),
+            element(
+                "div",
+                services_section(view),
+                later_notes,
+                doctor_section(view, report) if may_see_doctor else None,
+                class_="column",
+            ),
+            element("div", nodes_section(view), _fence_devices_section(view), arbiters_section(view), class_="column"),
             class_="columns",
         ),
-        doctor_section(view, report) if may_see_doctor else None,
         _past_incidents(view),
-        _fence_devices_section(view),
-        _cluster_actions(view),
+        _cluster_actions(view) if view.may_act else None,
         level=headline.level,
     )
+
+
+def _place_notes(view: PageView) -> tuple[list[Element], list[Element], list[Element]]:
+    """Return the notes that stand in the banner, below the questions, and below the services.
+
+    An outage has the banner to itself. If it names no repair, the manager's warnings do, so they follow at once.
+    """
+    outage = view.status.outage
+    inner_notes: list[Element] = []
+    urgent_notes: list[Element] = []
+    later_notes: list[Element] = []
+    for note in view.status.notes:
+        if outage is None:
+            (urgent_notes if _repeats_question(view, note) else inner_notes).append(_note(view, note))
+        elif not is_outage_text(outage, note):
+            (urgent_notes if note.level == "error" or not outage.commands else later_notes).append(_note(view, note))
+    return inner_notes, urgent_notes, later_notes
 
 
 def _repeats_question(view: PageView, note: Text) -> bool:
@@ -102,17 +125,13 @@ def _note(view: PageView, note: Text) -> Element:
     )
 
 
-def _cluster_actions(view: PageView) -> Element | None:
+def _cluster_actions(view: PageView) -> Element:
     """Return the buttons for actions on the whole cluster."""
-    configuration_button = button(view.i18n("forms.configuration"), paths.CONFIGURATION)
-    if not view.may_act:
-        return element("p", configuration_button, class_="choices end")
     turn_on = not view.status.is_maintenance
     text = view.i18n("pages.act-maintenance-all" if turn_on else "pages.act-maintenance-all-off")
     proof_button = button(view.i18n("pages.proof"), paths.proof())
     return element(
         "p",
-        configuration_button,
         proof_button,
         button(text, paths.action_preview(Maintenance(on=turn_on))),
         class_="choices end",
@@ -209,18 +228,29 @@ def _service_list(view: PageView, resources: Sequence[Resource]) -> Child:
     """Return the list of services, with its end collapsed if it is long. Unhealthy services are always visible."""
     visible_count = max(SERVICES_SHOWN_MAX, sum(resource_icon(resource) != "ok" for resource in resources))
     if len(resources) <= visible_count + 1:
-        return element("ul", [service_row(view, resource) for resource in resources], class_="rows")
+        return element("ul", [_overview_row(view, resource) for resource in resources], class_="rows")
     return [
-        element("ul", [service_row(view, resource) for resource in resources[:visible_count]], class_="rows"),
+        element("ul", [_overview_row(view, resource) for resource in resources[:visible_count]], class_="rows"),
         element(
             "details",
             element("summary", view.i18n("pages.more-services", count=len(resources) - visible_count)),
-            element("ul", [service_row(view, resource) for resource in resources[visible_count:]], class_="rows"),
+            element("ul", [_overview_row(view, resource) for resource in resources[visible_count:]], class_="rows"),
         ),
     ]
 
 
-def service_row(view: PageView, resource: Resource) -> Element:
+def _overview_row(view: PageView, resource: Resource) -> Element:
+    outage = view.status.outage
+    is_in_banner = outage is not None and outage.services[:1] == (resource.id,)
+    has_cause = resource.state == "unknown" or (outage is not None and outage.cause is not None)
+    return service_row(view, resource, with_reason=not (is_in_banner and has_cause))
+
+
+def address_line(resource: Resource) -> Element | None:
+    return element("code", ", ".join(resource.addresses), class_="addresses") if resource.addresses else None
+
+
+def service_row(view: PageView, resource: Resource, *, with_reason: bool = True) -> Element:
     """Return the list item of a service. A group lists its members; an unhealthy member is reported in the notes."""
     members_text = (
         "" if resource.kind == "clone" else view.i18n("pages.row", names=tuple(child.id for child in resource.children))
@@ -228,8 +258,9 @@ def service_row(view: PageView, resource: Resource) -> Element:
     return status_row(
         resource_icon(resource),
         resource.id,
+        address_line(resource),
         format_resource_state(view.i18n, resource),
-        *resource_notes(view.i18n, resource),
+        *resource_notes(view.i18n, resource, with_reason=with_reason),
         members_text,
         href=paths.resource(resource.id),
     )
@@ -426,22 +457,26 @@ def _ongoing_incidents(view: PageView) -> list[Element]:
             class_="follow",
         )
         for incident in view.status.incidents
-        if incident.ended_at is None
+        if incident.ended_at is None and not is_outage_incident(view.status, incident)
     ]
 
 
 def _past_incidents(view: PageView) -> Element | None:
-    incidents = [incident for incident in view.status.incidents if incident.ended_at is not None]
+    incidents_by_title: dict[str, list[Incident]] = {}
+    for incident in view.status.incidents:
+        if incident.ended_at is not None:
+            incidents_by_title.setdefault(incident.text.text, []).append(incident)
+    incidents = [_series_row(view, *series) for series in incidents_by_title.values()]
     if not incidents:
         return None
     collapsed_incidents = incidents[PAST_INCIDENTS_MAX:]
     return section(
         view.i18n("pages.earlier"),
-        _incident_list(view, incidents[:PAST_INCIDENTS_MAX]),
+        element("ul", incidents[:PAST_INCIDENTS_MAX], class_="rows"),
         element(
             "details",
             element("summary", view.i18n("pages.more", count=len(collapsed_incidents))),
-            _incident_list(view, collapsed_incidents),
+            element("ul", collapsed_incidents, class_="rows"),
         )
         if collapsed_incidents
         else None,
@@ -450,8 +485,13 @@ def _past_incidents(view: PageView) -> Element | None:
     )
 
 
-def _incident_list(view: PageView, incidents: list[Incident]) -> Element:
-    return element("ul", [_incident_row(view, incident) for incident in incidents], class_="rows")
+def _series_row(view: PageView, latest: Incident, *earlier: Incident) -> Element:
+    """Return the row of an incident, with the earlier ones of the same title collapsed below it."""
+    row = _incident_row(view, latest)
+    if earlier:
+        summary = element("summary", view.i18n("pages.times-before", count=len(earlier)))
+        row.append(element("details", summary, element("ul", [_incident_row(view, incident) for incident in earlier])))
+    return row
 
 
 def _incident_row(view: PageView, incident: Incident) -> Element:

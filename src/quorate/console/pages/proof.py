@@ -48,7 +48,7 @@ def proof_page(view: PageView, change_id: str, proof: Proof | None) -> Element:
     return page_document(
         view,
         i18n("pages.proof"),
-        back_link(i18n, paths.change(change_id), i18n("pages.back")) if change_id else back_link(i18n, "/"),
+        back_link(i18n, paths.change(change_id), i18n("pages.back")) if change_id else None,
         element(
             "section",
             icon(_proof_icon(proof)),

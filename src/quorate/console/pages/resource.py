@@ -35,9 +35,8 @@ from .actions import end_maintenance_button, inherited_maintenance, maintenance_
 from .document import PageView, back_link, button, page_document, section, status_row
 from .language import Localizer
 from .marks import IconName, format_failure, format_resource_state, icon, resource_icon, resource_notes
-from .overview import service_row
+from .overview import address_line, service_row
 
-MOVE_COMMANDS = ("crm resource move ", "crm_resource -M ")
 _ICON_AND_LABEL_BY_VERDICT: Mapping[str, tuple[IconName, str]] = {
     "chosen": ("ok", "pages.chosen"),
     "possible": ("off", "pages.possible"),
@@ -67,12 +66,13 @@ def resource_page(view: PageView, name: str, explanation: Why, configuration: Ch
     return page_document(
         view,
         f"{name} \u00b7 {view.status.cluster}",
-        back_link(i18n, paths.resource(parent.id), parent.id) if parent else back_link(i18n, "/"),
+        back_link(i18n, paths.resource(parent.id), parent.id) if parent else None,
         element(
             "section",
             icon(resource_icon(resource)),
             element("h1", name),
             element("p", format_resource_state(i18n, resource), class_="lead"),
+            element("p", address_line(resource)) if resource.addresses else None,
             element("p", i18n.text(explanation.text)) if explanation.text.level != "ok" else None,
             [
                 element("p", note, class_="soft")
@@ -81,6 +81,7 @@ def resource_page(view: PageView, name: str, explanation: Why, configuration: Ch
             [
                 element("p", format_reason(i18n, entry), class_="soft")
                 for entry in {entry.text.text: entry for entry in explanation.reasons if not entry.is_former}.values()
+                if not (entry.kind == "failure" and any(_all_failures(resource)))  # The next section lists them.
             ],
             class_="verdict plain",
         ),
@@ -144,6 +145,25 @@ def _placement_section(view: PageView, resource: Resource, explanation: Why) -> 
     )
 
 
+def _has_failed_on(resource: Resource, node: str) -> bool:
+    """Return whether the resource has a failure on this node, and has not recovered."""
+    if resource.kind == "clone":
+        return any(_has_failed_on(child, node) for child in resource.children)
+    return resource.state in ("failed", "blocked", "stopped") and any(
+        failure.node == node for failure in _all_failures(resource)
+    )
+
+
+def _relevant_reasons(resource: Resource, node_reasons: NodeReasons) -> list[Reason]:
+    """Return the reasons for a node, without those that repeat the page or would mislead."""
+    is_omitted_by_kind = {
+        "failure": any(failure.node == node_reasons.node for failure in _all_failures(resource)),
+        "colocation": node_reasons.verdict == "unavailable",  # Nothing can run there.
+        "best": resource.state == "failed",  # The node with the best score may be the broken one.
+    }
+    return [entry for entry in node_reasons.reasons if not entry.is_former and not is_omitted_by_kind.get(entry.kind)]
+
+
 def _node_card(view: PageView, resource: Resource, node_reasons: NodeReasons) -> Element:
     i18n = view.i18n
     mark, code = _ICON_AND_LABEL_BY_VERDICT[node_reasons.verdict]
@@ -151,18 +171,16 @@ def _node_card(view: PageView, resource: Resource, node_reasons: NodeReasons) ->
     if runs_on_node:
         is_unconfirmed = any(place.is_unconfirmed for place in resource.places if place.node == node_reasons.node)
         code = "pages.may-run-here" if is_unconfirmed else "pages.runs-here"
-    reasons = (
-        element(
-            "ul", [element("li", format_reason(i18n, entry)) for entry in node_reasons.reasons if not entry.is_former]
-        )
-        if node_reasons.reasons
-        else None
-    )
+    if _has_failed_on(resource, node_reasons.node) and (runs_on_node or mark == "ok"):
+        mark, code = "error", "pages.failed-here"
+    elif mark == "ok" and not runs_on_node:
+        mark = "off"
+    reasons = [element("li", format_reason(i18n, entry)) for entry in _relevant_reasons(resource, node_reasons)]
     can_move = _may_act(view, resource) and node_reasons.verdict == "possible" and not runs_on_node
     suggestion_items = [
         element("li", i18n.text(suggestion), [" ", element("code", suggestion.command)] if suggestion.command else None)
         for suggestion in node_reasons.moves  # suggestions for what would move the resource to this node
-        if not (can_move and suggestion.command.startswith(MOVE_COMMANDS))  # The button replaces this command.
+        if not can_move  # The button replaces them.
     ]
     return element(
         "li",
@@ -173,7 +191,7 @@ def _node_card(view: PageView, resource: Resource, node_reasons: NodeReasons) ->
             " ",
             element("span", i18n(code), class_="soft"),
         ),
-        reasons,
+        element("ul", reasons) if reasons else None,
         [element("p", i18n("pages.would-help")), element("ul", suggestion_items)] if suggestion_items else None,
         element(
             "p",
@@ -193,7 +211,11 @@ def _children_section(view: PageView, resource: Resource) -> Element | None:
         return None
     return section(
         view.i18n("pages.inside"),
-        element("ul", [service_row(view, child) for child in resource.children], class_="rows"),
+        element(
+            "ul",
+            [service_row(view, child, with_reason=not child.failures) for child in resource.children],
+            class_="rows",
+        ),
         name="inside",
     )
 

@@ -343,6 +343,7 @@ def _build_page_view(request: Request, principal: Principal, status: Status, res
         {FORM_TOKEN: form_token(request)},
         _result_note(i18n, result) if result else None,
         request.query_params.get("draft", ""),
+        request.url.path,
     )
 
 

@@ -18,6 +18,7 @@ from msgspec.structs import replace
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.cluster import Resource as ScheduledResource
 from quorate.core.scheduler.cluster import ResourceVariant
+from quorate.core.scheduler.cluster.queries import parameters
 from quorate.core.scheduler.outcome import primitives
 from quorate.diagnosis.doctor import (
     OverallState,
@@ -27,6 +28,7 @@ from quorate.diagnosis.doctor import (
     unreachable_notes,
     unreachable_resources,
 )
+from quorate.diagnosis.doctor.wrong_addresses import LOCAL_ADDRESS_PARAMETERS
 from quorate.model.sentences import Sentence
 from quorate.model.words import in_words
 from quorate.tools.explain import causes, drbd, text, trials
@@ -69,7 +71,12 @@ def with_crash_loop(resource: Resource, points: Iterable[VerdictPoint]) -> Resou
     for point in points:
         if point.is_crash_loop and resource.id in point.services and isinstance(point.cause, Sentence):
             state = "failed" if point.is_service_down else "partly"
-            return replace(resource, state=state, text=message_text(point.cause, point.level))
+            reason, name = message_text(point.cause, point.level), point.cause.fields["name"]
+            children = tuple(
+                replace(child, state=state, text=reason) if resource.kind == "group" and child.id == name else child
+                for child in resource.children
+            )
+            return replace(resource, state=state, text=reason, children=children)
     return resource
 
 
@@ -129,7 +136,15 @@ def _resource(
         children=_without_idle_instances(rsc, children),
         failures=own_failures,
         text=_problem_text(rsc, state, own_failures, children) or unreachable_text,
+        addresses=tuple(dict.fromkeys([*_own_addresses(rsc), *(ip for child in children for ip in child.addresses)])),
     )
+
+
+def _own_addresses(rsc: ScheduledResource) -> Iterator[str]:
+    """Yield the virtual IP of a primitive. A rule can make it depend on the node."""
+    if rsc.kind is ResourceVariant.PRIMITIVE and (name := LOCAL_ADDRESS_PARAMETERS.get(rsc.agent.rpartition(":")[2])):
+        addresses = (parameters(rsc, node).get(name) for node in rsc.running_on or [None])
+        yield from (mask_secrets(address) for address in addresses if address)
 
 
 def _without_idle_instances(rsc: ScheduledResource, children: tuple[Resource, ...]) -> tuple[Resource, ...]:
@@ -208,6 +223,8 @@ def explain_placement(snapshot: ClusterSnapshot, name: str) -> Why | None:
     assert rsc is not None
     explanations = [causes.explain_placement(schedule_result, part) for part in primitives(rsc)]
     move_trials = trials.find_moves(schedule_result, rsc, explanations, snapshot.now)
+    if rsc.parent is not None and rsc.parent.kind is ResourceVariant.GROUP and explanations[0].node is not None:
+        _adopt_group_ratings(explanations[0], causes.explain_placement(schedule_result, rsc.parent.children[0]))
     for explanation in explanations:
         if is_start_delayed_by_wait(cluster, explanation, wait_reasons):
             explanation.not_running.append(causes.ExplainedCause(kind="waiting", resource=explanation.resource))
@@ -231,6 +248,15 @@ def explain_placement(snapshot: ClusterSnapshot, name: str) -> Why | None:
             *_reasons_from_causes(list_former_causes(obstacles)),
         ),
     )
+
+
+def _adopt_group_ratings(member: causes.Explanation, first_member: causes.Explanation) -> None:
+    """Rate a node as for the whole group if the member is kept from it only because the group is placed elsewhere."""
+    group_ratings = {rating.node: rating for rating in first_member.nodes if rating.verdict != "chosen"}
+    for index, rating in enumerate(member.nodes):
+        objections = [cause for cause in rating.causes if cause.score is None or cause.score < 0]
+        if rating.verdict == "forbidden" and objections and all(cause.detail == "implied" for cause in objections):
+            member.nodes[index] = group_ratings.get(rating.node, rating)
 
 
 def _placement_summary(name: str, explanations: Sequence[causes.Explanation]) -> Text:

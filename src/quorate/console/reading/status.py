@@ -41,7 +41,7 @@ from quorate.model.store.won import WonKeysReport
 from quorate.model.words import in_words
 from quorate.tools.monitor.status import attributes_of, sorted_nodes
 
-from ..values import Arbiter, Fencing, Level, Link, Node, Status, Text
+from ..values import Arbiter, Fencing, Level, Link, Node, Outage, Status, Text
 from .incidents import incident_records, questions
 from .resources import top_level_resources, with_crash_loop
 from .snapshot import ClusterSnapshot
@@ -83,6 +83,7 @@ def build_console_status(snapshot: ClusterSnapshot, console_urls: Mapping[str, s
         arbiters=tuple(arbiters(reply)),
         resources=services,
         incidents=tuple(record.incident for record in incident_records(snapshot)),
+        outage=_outage(snapshot, points[0]) if verdict.level == "error" else None,
     )
     return msgspec.structs.replace(result, etag=digest(msgspec.structs.replace(result, at=0)))
 
@@ -160,6 +161,25 @@ def verdict_texts(snapshot: ClusterSnapshot, points: Sequence[VerdictPoint]) -> 
     for point in other_points:
         texts += [_text_with_command(point), *_command_condition_texts(point)]
     return texts
+
+
+def _outage(snapshot: ClusterSnapshot, point: VerdictPoint) -> Outage:
+    """Sort the texts of a point. What keeps a service down matters more than what began the outage."""
+    _, *texts = verdict_texts(snapshot, [point])
+
+    def find_text(message: LocalizedText) -> Text | None:
+        return next((text for text in texts if text.text == _text(message, point.level).text), None)
+
+    cause, next_step = find_text(point.reason) or find_text(point.cause), find_text(point.next_step)
+    advice = point.advice
+    return Outage(
+        services=point.services,
+        cause=cause,
+        next_step=next_step,
+        # The advice is held back while the cluster is still trying.
+        commands=advice.commands if advice and next_step and advice.text == point.next_step else (),
+        details=tuple(text for text in texts if text not in (cause, next_step)),
+    )
 
 
 def _text_with_command(point: VerdictPoint) -> Text:

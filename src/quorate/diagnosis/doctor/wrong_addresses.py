@@ -20,10 +20,13 @@ from quorate.model.text.patterns import lazy_pattern
 from .findings import Finding, Severity, location_in_configuration
 
 NODE_ADDRESS_CODE = "address-of-node"
-_LOCAL_AGENTS = {**dict.fromkeys(("IPaddr", "IPaddr2", "SharedAddress", "address"), "ip"), "IPv6addr": "ipv6addr"}
+LOCAL_ADDRESS_PARAMETERS = {
+    **dict.fromkeys(("IPaddr", "IPaddr2", "SharedAddress", "address"), "ip"),
+    "IPv6addr": "ipv6addr",
+}
 # The agents that move an address, each with the parameter that holds it.
 _PARAMETER_BY_AGENT = {
-    **_LOCAL_AGENTS,
+    **LOCAL_ADDRESS_PARAMETERS,
     **dict.fromkeys(
         ("VIPArip", "aws-vpc-move-ip", "gcp-vpc-move-ip", "gcp-vpc-move-route", "openstack-virtual-ip"), "ip"
     ),
@@ -81,7 +84,11 @@ def foreign_addresses(cib: Cib, settings: Settings | None, now: int) -> Iterator
 def malformed_addresses(cib: Cib, now: int) -> Iterator[tuple[str, str, str]]:
     """Yield the resource, the parameter and the value of each virtual IP that a stock agent cannot use."""
     for resource, name, text in _virtual_ips(cib, now):
-        if resource.provider == "heartbeat" and resource.agent_type in _LOCAL_AGENTS and not _canonical_address(text):
+        if (
+            resource.provider == "heartbeat"
+            and resource.agent_type in LOCAL_ADDRESS_PARAMETERS
+            and not _canonical_address(text)
+        ):
             yield resource.id, name, text
 
 

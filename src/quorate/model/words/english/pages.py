@@ -13,6 +13,8 @@ from collections.abc import Mapping
 SENTENCES: Mapping[str, str] = {
     "skip": "Skip to the content",
     "way": "Where you are",  # the screen-reader label of the navigation
+    "navigation": "Main pages",
+    "history": "History",
     "overview": "Overview",
     "seen": "As {node} sees it at",  # followed by the time
     "zone": "Times are in {zone}. Configuration {version}",
@@ -30,6 +32,14 @@ SENTENCES: Mapping[str, str] = {
     "more": "{count} more",
     "time-left": "{left} left, until {until}",
     "may-not-answer": "You may view this, but not answer.",
+    "outage-details": "Details",
+    "show-service": "Show {name}",
+    "fix-first": "After you have fixed the cause:",
+    "until-fixed": "Until the cause is fixed:",
+    "stop-first": "First check what still runs there, and stop it by hand. Then:",
+    "failed-here": "Has failed here",
+    "times-before": "{count} {count:time|times} before",
+    "times-in-all": "{what} ({count} times in all)",
     "going-on": "{at}: {what}",  # a link to an ongoing incident
     "earlier": "Earlier incidents",
     "lasted": "{at}, lasted {span}",

@@ -1,0 +1,116 @@
+"""The overview's banner during an outage: one cause, and the button for the next step.
+
+The health summary decides on the repair. A button only leads to the preview of the action that does the same.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from ..reading.incidents import with_descendants
+from ..values import Cleanup, Clear, ConsoleAction, Incident, Maintenance, Move, Outage, Run, Standby, Status, Text
+from ..web.elements import Element, element
+from . import paths
+from .actions import action_label
+from .document import PageView, button
+
+# The wording of a next step above its button. Any other step is shown in full, because it may state a precondition.
+_STEPS_WITHOUT_COMMAND: Mapping[str, str] = {
+    "outage.fix-and-clean-up": "pages.fix-first",
+    "outage.fix-all": "pages.fix-first",
+    "outage.move-away": "pages.until-fixed",
+    "cluster.end-it": "pages.stop-first",
+}
+
+
+def outage_lines(view: PageView, outage: Outage, verdict_command: str) -> Iterator[Element]:
+    """Yield what follows the headline. Commands are collapsed if a button replaces them."""
+    i18n, status, step = view.i18n, view.status, outage.next_step
+    action = _next_action(status, outage) if view.may_act and not status.questions else None
+    details = [_paragraph(view, text) for text in outage.details]
+    if outage.cause:
+        yield _paragraph(view, outage.cause)
+    if step and action:
+        code = _STEPS_WITHOUT_COMMAND.get(step.code)
+        yield element("p", i18n(code) if code else i18n.text(step), class_="note")
+        details += map(_command_paragraph, outage.commands)
+    elif step:
+        yield _paragraph(view, step)
+    if verdict_command and (step or status.questions):
+        details.append(_command_paragraph(verdict_command))
+    elif verdict_command:
+        yield _command_paragraph(verdict_command)
+    if buttons := list(_buttons(view, outage, action)):
+        yield element("p", buttons, class_="choices")
+    if details:
+        yield element("details", element("summary", i18n("pages.outage-details")), details)
+
+
+def is_outage_text(outage: Outage, note: Text) -> bool:
+    return note in (outage.cause, outage.next_step, *outage.details)
+
+
+def is_outage_incident(status: Status, incident: Incident) -> bool:
+    return incident is _find_incident(status)
+
+
+def _find_incident(status: Status) -> Incident | None:
+    """Return the latest ongoing incident that concerns a service of the outage."""
+    services = (service for service in status.resources if status.outage and service.id in status.outage.services)
+    names = {resource.id for resource in with_descendants(services)}
+    incidents = (incident for incident in status.incidents if incident.ended_at is None)
+    return next((incident for incident in incidents if names.intersection(incident.resources)), None)
+
+
+def _paragraph(view: PageView, text: Text) -> Element:
+    command = [" ", element("code", text.command)] if text.command else None
+    return element("p", view.i18n.text(text), command, class_="note")
+
+
+def _command_paragraph(command: str) -> Element:
+    return element("p", element("code", command), class_="note")
+
+
+def _buttons(view: PageView, outage: Outage, action: ConsoleAction | None) -> Iterator[Element]:
+    i18n, status = view.i18n, view.status
+    if action:
+        yield button(action_label(i18n, action, status), paths.action_preview(action), "main")
+    if incident := _find_incident(status):
+        yield button(i18n("pages.time-line"), paths.incident(incident.id))
+    elif not action and not status.questions:
+        names = [resource.id for resource in status.resources if resource.id in outage.services]
+        yield from (button(i18n("pages.show-service", name=name), paths.resource(name)) for name in names[:1])
+
+
+def _next_action(status: Status, outage: Outage) -> ConsoleAction | None:
+    """Return the first action of the repair, or None if the console has no such action."""
+    match outage.commands[0].split() if outage.commands else []:
+        case ["crm", "resource", "cleanup", name]:
+            return Cleanup(resource=name)
+        case ["crm", "resource", "clear", name]:
+            return Clear(resource=name)
+        case ["crm", "resource", "start", name, *_]:
+            return Run(resource=name)
+        case ["crm", "resource", "ban", name, node]:
+            return _move_from(status, name, node)
+        case ["crm", "resource", "maintenance", name, "off"]:
+            return Maintenance(resource=name, on=False)
+        case ["crm", "node", "online", node, *_]:
+            return Standby(node=node, on=False)
+        case ["crm", "node", "ready", node]:
+            return Maintenance(node=node, on=False)
+        case ["crm", "configure", "property", "maintenance-mode=false"]:
+            return Maintenance(on=False)
+        case _:
+            return None
+
+
+def _move_from(status: Status, name: str, source: str) -> Move | None:
+    """Return the move that takes a service off a node. Between two restarts, only a move with a target works."""
+    service = next((resource for resource in status.resources if resource.id == name), None)
+    if service is None or service.kind not in ("primitive", "group"):
+        return None
+    targets = [node.name for node in status.nodes if node.name != source and node.state == "online"]
+    if len(targets) == 1:
+        return Move(resource=name, node=targets[0])
+    return Move(resource=name) if {place.node for place in service.places} == {source} else None

@@ -1,0 +1,99 @@
+"""The overview shows addresses, one cause of an outage and its next step, and repeats nothing."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from quorate.console.cluster import Principal
+from quorate.console.values import Mark, Text
+from quorate.model.messages.doctor_report import DoctorReport, ReportedFinding
+from tests.console import samples
+from tests.console.outages import ADDRESS, ERROR, HEALTHY, OUTAGES, ReplyCluster
+from tests.console.standin import StandIn
+
+from .pages_helpers import page
+
+
+def test_the_navigation_bar_marks_the_page_and_is_hidden_from_an_alert_link() -> None:
+    tree = page(StandIn(), "/history")
+    assert tree.xpath("//header/nav/a/@href") == ["/", "/configuration", "/history", "/doctor"]
+    assert tree.xpath("//header//a[@aria-current]/@href") == ["/history"]
+    recipient = Principal("", "read", samples.LOSS.id)
+    assert not page(StandIn(), f"/incidents/{samples.LOSS.id}", who=recipient).xpath("//nav")
+
+
+@pytest.mark.parametrize("reply", [HEALTHY, OUTAGES["standby"]])
+def test_a_service_shows_its_address(reply) -> None:
+    assert page(ReplyCluster(reply), "/").xpath("//*[@aria-labelledby='services']//code/text()") == [ADDRESS]
+
+
+@pytest.mark.parametrize(
+    ("findings", "fields", "level"),
+    [
+        ({}, {}, "ok"),
+        ({"fencing-untested": "warning"}, {}, "warning"),
+        ({"one-path": "unsafe"}, {}, "warning"),
+        ({}, {"accepted": (("fencing-disabled", "a lab"),)}, "warning"),
+        ({}, {"uninspected": ("n2",)}, "notice"),
+    ],
+)
+def test_the_cluster_of_the_tutorial_is_green_and_a_riskier_one_is_not(findings, fields, level: str) -> None:
+    cluster, text = ReplyCluster(HEALTHY), {"english": "One cable"}
+    reported = tuple(
+        ReportedFinding(code=code, severity=severity, problem=text, location=text, remedy=text)
+        for code, severity in ({"one-path": "warning", "shared-power": "advice"} | findings).items()
+    )
+    cluster.report = DoctorReport(at=0, findings=reported, **fields)
+    tree = page(cluster, "/")
+    assert tree.xpath("//main/section[1]/@class") == [f"verdict {level}"]
+    assert "One cable" in tree.text_content() and "All is well" not in tree.text_content()
+
+
+@pytest.mark.parametrize(
+    ("name", "preview", "phrase"),
+    [
+        ("crash-loop", "/act/move?resource=web&node=n2", ERROR),
+        ("failed-start", "/act/cleanup?resource=", ERROR),
+        ("failed-stop", "/act/cleanup?resource=", "stop it by hand"),
+        ("standby", "/act/standby?node=n1&on=false", "No node can run"),
+    ],
+)
+def test_an_outage_has_one_cause_and_one_button(name: str, preview: str, phrase: str) -> None:
+    cluster = ReplyCluster(OUTAGES[name])
+    tree = page(cluster, "/")
+    (link,) = tree.xpath("//main/section[1]//a/@href")
+    assert link.startswith(preview)
+    assert phrase in " ".join(tree.xpath("//main/section[1]/p/text()")) and tree.text_content().count(phrase) == 1
+    tree = page(cluster, "/", who=Principal("guest", "read"))
+    assert not tree.xpath("//a[starts-with(@href, '/act/')]") and tree.xpath("//main/section[1]/p/code")
+
+
+def test_a_second_problem_is_never_collapsed() -> None:
+    status = ReplyCluster(OUTAGES["crash-loop"]).status_now
+    notes = (*status.notes, Text(text="other: error", level="error"), Text(text="other: risk", level="warning"))
+    tree = page(StandIn(replace(status, notes=notes)), "/")
+    assert len(tree.xpath("//p[starts-with(., 'other:')][not(ancestor::details)]")) == 2
+
+
+@pytest.mark.parametrize("name", ["web", "server"])
+def test_a_failed_member_and_its_group_rate_the_nodes_alike(name: str) -> None:
+    tree = page(ReplyCluster(OUTAGES["crash-loop"]), f"/resources/{name}")
+    assert tree.xpath("//*[@aria-labelledby='where']//h3/span/text()") == ["Has failed here", "Can run here"]
+    assert not tree.xpath("//*[@aria-labelledby='where']//*[@class='mark ok']")
+
+
+def test_repeated_incidents_are_collapsed() -> None:
+    incidents = tuple(replace(samples.EARLIER, id=str(number)) for number in range(7))
+    (row,) = page(StandIn(replace(samples.HEALTHY, incidents=incidents)), "/").xpath("//*[@id='earlier']/../ul/li")
+    assert row.xpath(".//summary/text()") == ["6 times before"] and len(row.xpath(".//a")) == 7
+
+
+def test_repeated_events_keep_the_first_and_the_last(monkeypatch: pytest.MonkeyPatch) -> None:
+    marks = tuple(
+        Mark(at=samples.NOW + number, node="db1", kind=kind, text=Text(text=kind), resource="web")
+        for number, kind in enumerate(("failure", "start") * 9)
+    )
+    monkeypatch.setattr(samples, "TIME_LINE", replace(samples.TIME_LINE, marks=marks))
+    events = page(StandIn(), f"/incidents/{samples.LOSS.id}").xpath("//ol/li/a/text()")
+    assert events == ["failure", "start", "failure (9 times in all)", "start (9 times in all)"]
