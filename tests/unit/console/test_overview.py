@@ -6,8 +6,10 @@ import pytest
 from msgspec.structs import replace
 
 from quorate.console.cluster import Principal
-from quorate.console.values import Mark, Text
+from quorate.console.values import Mark, Outage, Text
 from quorate.model.messages.doctor_report import DoctorReport, ReportedFinding
+from quorate.model.messages.protocol import WaitReason
+from quorate.model.sentences import say
 from tests.console import samples
 from tests.console.outages import ADDRESS, ERROR, HEALTHY, OUTAGES, ReplyCluster
 from tests.console.standin import StandIn
@@ -67,6 +69,19 @@ def test_an_outage_has_one_cause_and_one_button(name: str, preview: str, phrase:
     assert phrase in " ".join(tree.xpath("//main/section[1]/p/text()")) and tree.text_content().count(phrase) == 1
     tree = page(cluster, "/", who=Principal("guest", "read"))
     assert not tree.xpath("//a[starts-with(@href, '/act/')]") and tree.xpath("//main/section[1]/p/code")
+
+
+def test_the_pauses_of_a_crash_loop_are_details() -> None:
+    wait = WaitReason(code="slowed-down", text="throttled", localized_text=say("manager.any", resource="server"))
+    tree = page(ReplyCluster(replace(OUTAGES["crash-loop"], wait_reasons=(wait,), banners=(wait.text,))), "/")
+    assert [parent.tag for parent in tree.xpath("//p[.='throttled']/..")] == ["details"]
+
+
+@pytest.mark.parametrize("questions", [(), samples.LOST.questions])
+def test_a_disabled_fence_device_has_one_button(questions) -> None:
+    device, note = replace(samples.FENCES[0], state="disabled"), Text(text="Run `crm resource start fence-db1`")
+    status = replace(samples.LOST, resources=(device,), notes=(note,), questions=questions, outage=Outage())
+    assert len(page(StandIn(status), "/").xpath("//a[starts-with(@href, '/act/run?resource=fence-db1')]")) == 1
 
 
 def test_a_second_problem_is_never_collapsed() -> None:

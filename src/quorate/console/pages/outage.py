@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from ..reading.incidents import with_descendants
+from ..reading.resources import is_service
 from ..values import Cleanup, Clear, ConsoleAction, Incident, Maintenance, Move, Outage, Run, Standby, Status, Text
 from ..web.elements import Element, element
 from . import paths
@@ -54,6 +55,22 @@ def is_outage_incident(status: Status, incident: Incident) -> bool:
     return incident is _find_incident(status)
 
 
+def device_buttons(view: PageView) -> list[Element]:
+    """Return a button for each disabled fence device that the cluster's messages advise to start."""
+    status = view.status
+    advice = " ".join(f"{text.text} {text.command} " for text in (status.verdict, *status.notes)).replace("`", " ")
+    names = [
+        resource.id
+        for resource in with_descendants(status.resources)
+        if resource.state == "disabled" and not is_service(resource) and f"crm resource start {resource.id} " in advice
+    ]
+    return [
+        button(view.i18n("forms.start-device", name=name), paths.action_preview(Run(resource=name)), "main")
+        for name in names
+        if view.may_act
+    ]
+
+
 def _find_incident(status: Status) -> Incident | None:
     """Return the latest ongoing incident that concerns a service of the outage."""
     services = (service for service in status.resources if status.outage and service.id in status.outage.services)
@@ -75,6 +92,8 @@ def _buttons(view: PageView, outage: Outage, action: ConsoleAction | None) -> It
     i18n, status = view.i18n, view.status
     if action:
         yield button(action_label(i18n, action, status), paths.action_preview(action), "main")
+    elif not status.questions:  # A question has these buttons itself.
+        yield from device_buttons(view)
     if incident := _find_incident(status):
         yield button(i18n("pages.time-line"), paths.incident(incident.id))
     elif not action and not status.questions:

@@ -12,9 +12,8 @@ from collections.abc import Iterable, Sequence
 
 from quorate.model.messages.doctor_report import DoctorReport
 
-from ..reading.incidents import with_descendants
 from ..reading.resources import is_service
-from ..values import Answer, Arbiter, Incident, Link, Maintenance, Node, Question, Resource, Run, Status, Text
+from ..values import Answer, Arbiter, Incident, Link, Maintenance, Node, Question, Resource, Status, Text
 from ..web.elements import Child, Element, element
 from . import paths
 from .doctor import doctor_section, qualify_verdict
@@ -33,7 +32,7 @@ from .marks import (
     resource_notes,
     urgency,
 )
-from .outage import is_outage_incident, is_outage_text, outage_lines
+from .outage import device_buttons, is_outage_incident, is_outage_text, outage_lines
 
 # Fragments of the commands that answer a question. The question's buttons do the same.
 ANSWER_COMMANDS = ("takeover now", "--confirm")
@@ -149,7 +148,7 @@ def _question_section(view: PageView, question: Question) -> Element:
     i18n = view.i18n
     # a user who came through the link in an alert may also answer
     may_answer = view.may_act or bool(view.principal.incident)
-    remedies = _safe_remedies(view)
+    remedies = device_buttons(view)
     # A wrong confirmation that a node is off loses data, so that answer is never the highlighted one.
     choices: Child = remedies + [
         button(
@@ -170,22 +169,6 @@ def _question_section(view: PageView, question: Question) -> Element:
         aria_labelledby=heading_id,
         class_="question",
     )
-
-
-def _safe_remedies(view: PageView) -> list[Element]:
-    """Return a button for each disabled fence device that the cluster's messages advise to start."""
-    status = view.status
-    advice = " ".join(f"{text.text} {text.command} " for text in (status.verdict, *status.notes)).replace("`", " ")
-    names = [
-        resource.id
-        for resource in with_descendants(status.resources)
-        if resource.state == "disabled" and f"crm resource start {resource.id} " in advice
-    ]
-    return [
-        button(view.i18n("forms.start-device", name=name), paths.action_preview(Run(resource=name)), "main")
-        for name in names
-        if view.may_act
-    ]
 
 
 def _deadline_note(view: PageView, deadline: int) -> Element:

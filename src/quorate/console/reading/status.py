@@ -28,6 +28,7 @@ from quorate.diagnosis.doctor import (
     state_of_remote_node,
     summarize_health,
 )
+from quorate.diagnosis.doctor.crash_points import is_pause_of_loop
 from quorate.diagnosis.promise_summary import summarize_promises
 from quorate.model.cib import Cib
 from quorate.model.encoding.blake2 import blake2b
@@ -83,7 +84,7 @@ def build_console_status(snapshot: ClusterSnapshot, console_urls: Mapping[str, s
         arbiters=tuple(arbiters(reply)),
         resources=services,
         incidents=tuple(record.incident for record in incident_records(snapshot)),
-        outage=_outage(snapshot, points[0]) if verdict.level == "error" else None,
+        outage=_outage(snapshot, points[0], warnings) if verdict.level == "error" else None,
     )
     return msgspec.structs.replace(result, etag=digest(msgspec.structs.replace(result, at=0)))
 
@@ -163,9 +164,11 @@ def verdict_texts(snapshot: ClusterSnapshot, points: Sequence[VerdictPoint]) -> 
     return texts
 
 
-def _outage(snapshot: ClusterSnapshot, point: VerdictPoint) -> Outage:
+def _outage(snapshot: ClusterSnapshot, point: VerdictPoint, warnings: Sequence[Text]) -> Outage:
     """Sort the texts of a point. What keeps a service down matters more than what began the outage."""
     _, *texts = verdict_texts(snapshot, [point])
+    pauses = {mask_secrets(wait.text) for wait in snapshot.reply.wait_reasons if is_pause_of_loop(wait, [point])}
+    texts += [warning for warning in warnings if warning.text in pauses]
 
     def find_text(message: LocalizedText) -> Text | None:
         return next((text for text in texts if text.text == _text(message, point.level).text), None)
