@@ -6,7 +6,9 @@ import base64
 import sys
 from pathlib import Path
 
-from quorate.console.values import Status
+from msgspec.structs import replace
+
+from quorate.console.values import Outage, Status
 
 from . import chromium, samples
 from .outages import OUTAGES, ReplyCluster
@@ -14,7 +16,7 @@ from .standin import StandIn, application, served
 
 TELEPHONE = (390, 780)
 PICTURES: dict[str, tuple[Status, str, tuple[int, int], str]] = {
-    "console": (samples.LOST, "/", (1000, 640), "light"),
+    "console": (replace(samples.LOST, outage=Outage(services=("web",))), "/", (1000, 640), "light"),
     "console-outage": (ReplyCluster(OUTAGES["crash-loop"]).status_now, "/", TELEPHONE, "light"),
     "console-move": (samples.HEALTHY, "/act/move?resource=database&node=db1", TELEPHONE, "light"),
     "console-incident": (samples.HEALTHY, f"/incidents/{samples.LOSS.id}", TELEPHONE, "dark"),
@@ -26,8 +28,10 @@ def take(place: Path) -> None:
     with chromium.started() as browser:
         for name, (status, path, (width, height), scheme) in PICTURES.items():
             size = {"width": width, "height": height}
+            cluster = StandIn(status)
+            cluster.report = None
             with (
-                served(application(StandIn(status))) as address,
+                served(application(cluster)) as address,
                 browser.new_context(
                     viewport=size, color_scheme=scheme, locale="en-GB", device_scale_factor=1.5
                 ) as context,
