@@ -273,7 +273,7 @@ def why(name: str) -> Why:
                 moves=(
                     Text(
                         text=f"if the score of {name} on db1 were higher by 101",
-                        command=f"crm_resource -M -r {name} -N db1",
+                        command=f"crm resource move {name} db1",
                     ),
                 ),
             ),

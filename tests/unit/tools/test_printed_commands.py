@@ -30,7 +30,6 @@ SPELLINGS = {
 OTHER_SPELLINGS = {
     "cli/replay.py": "a replay cannot run crm",
     "console/metrics/own.py": "describes a metric by crm_mon's output",
-    "console/pages/resource.py": "recognizes a command, and does not print it",
     "migration/steps.py": "a migration replaces crm_mon, and leaves crm to crmsh",
     "tools/monitor/screen.py": "crm_mon names its own option",
     "tools/pacemaker_commands/crm_mon.py": "crm_mon names its own option",
