@@ -45,7 +45,7 @@ from .trial import difference_between, patch_log_entry
 # the configuration, so no other user may read it.
 
 
-FORMAT_VERSION = 1  # The version of the file format, as listed in docs/operate/upgrade.md.
+FORMAT_VERSION = 1  # The version of the file format, as listed in docs/dev/stored-formats.md.
 FILE_BYTES_MAX = 64 * 1024 * 1024  # The file is compacted when it grows beyond this size.
 _FILE_HEADER = "quorate-staged"
 
