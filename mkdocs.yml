@@ -34,6 +34,7 @@ nav:
       - recipes/keepalived-director.md
       - recipes/postgresql-drbd.md
       - recipes/patroni.md
+      - recipes/mariadb.md
       - recipes/nfs.md
       - recipes/gfs2.md
       - recipes/storage.md
