@@ -12,6 +12,7 @@ from typing import Literal, Protocol
 
 import msgspec
 
+from quorate.model.cib import acl
 from quorate.model.messages.doctor_report import DoctorReport
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.messages.visits import HistoryChange, LogExcerpt
@@ -41,6 +42,10 @@ class Principal(msgspec.Struct, frozen=True):
     is_restricted: bool = True  # Whether ACLs can restrict this user.
     # The credential that the client sent. It is sent along with every request to the cluster, which checks it again.
     credential: str = msgspec.field(default="", name="proof")
+
+    @property
+    def is_subject_to_acls(self) -> bool:
+        return self.is_restricted and self.user not in acl.UNRESTRICTED_USERS
 
 
 class RequestRefused(Exception):

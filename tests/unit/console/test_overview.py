@@ -25,6 +25,12 @@ def test_the_navigation_bar_marks_the_page_and_is_hidden_from_an_alert_link() ->
     assert not page(StandIn(), f"/incidents/{samples.LOSS.id}", who=recipient).xpath("//nav")
 
 
+@pytest.mark.parametrize(("is_restricted", "links"), [(True, []), (False, ["/history", "/doctor"])])
+def test_the_navigation_bar_omits_the_pages_that_acls_refuse(is_restricted, links) -> None:
+    tree = page(StandIn(), "/", who=Principal("guest", is_restricted=is_restricted))
+    assert tree.xpath("//header/nav/a/@href") == ["/", "/configuration", *links]
+
+
 @pytest.mark.parametrize("reply", [HEALTHY, OUTAGES["standby"]])
 def test_a_service_shows_its_address(reply) -> None:
     assert page(ReplyCluster(reply), "/").xpath("//*[@aria-labelledby='services']//code/text()") == [ADDRESS]

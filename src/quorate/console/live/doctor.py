@@ -11,7 +11,6 @@ from collections.abc import Awaitable, Callable, Hashable
 
 import msgspec
 
-from quorate.model.cib import acl
 from quorate.model.messages.doctor_report import DoctorReport
 from quorate.model.sentences import say
 
@@ -97,7 +96,7 @@ class DoctorCache:
 def _require_permission(principal: Principal) -> None:
     """Repeat the check of the peer RPC service, which does not see who reads a cached report."""
     require_scope(principal, "read")
-    if principal.is_restricted and principal.user not in acl.UNRESTRICTED_USERS:
+    if principal.is_subject_to_acls:
         raise RequestRefused(403, "insufficient-priv", say("forms.doctor-restricted", user=principal.user), rc=4)
 
 

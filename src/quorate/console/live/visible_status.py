@@ -22,7 +22,6 @@ import msgspec
 
 from quorate.console.reading.snapshot import ClusterSnapshot, build_snapshot
 from quorate.host import clock
-from quorate.model.cib import acl
 from quorate.model.dates.zones import LocalTime
 from quorate.model.messages import protocol
 from quorate.model.messages.protocol import StatusReply
@@ -193,7 +192,7 @@ class StatusViewer:
         """
         cache = self._cache_of(principal, allow_alert_link=allow_alert_link)
         user = CONSOLE_USER if cache is self._console_cache else principal.user
-        if not _is_restricted(principal) or cache is self._console_cache:
+        if not principal.is_subject_to_acls or cache is self._console_cache:
             visible_reply = full_reply = await _cached_status(cache, since, principal.credential)
         else:
             full_reply = await self.console_status(since)
@@ -245,7 +244,7 @@ class StatusViewer:
         if not principal.user:
             raise RequestRefused(403, "insufficient-priv", say("reasons.nobody-asks"), rc=4)
         cache = self._unrestricted_cache
-        if _is_restricted(principal):
+        if principal.is_subject_to_acls:
             identity = (principal.user, principal.groups)
             cache = (
                 self._restricted_caches.pop(identity)
@@ -296,10 +295,6 @@ async def _cached_status(cache: StatusCache, since: float, credential: str = "")
 
 def manager_unavailable_error(error: ManagerUnavailable) -> RequestRefused:
     return RequestRefused(503, "disconnect", error_message(error), remedy=say("reasons.look"), rc=102)
-
-
-def _is_restricted(principal: Principal) -> bool:
-    return principal.is_restricted and principal.user not in acl.UNRESTRICTED_USERS
 
 
 def require_scope(principal: Principal, scope: Scope) -> None:

@@ -94,9 +94,9 @@ def _navigation_bar(view: PageView) -> Element:
     labels = {
         "/": i18n("pages.overview"),
         paths.configuration(view.draft): i18n("forms.configuration"),
-        paths.history(): i18n("pages.history"),
-        paths.DOCTOR: i18n("forms.doctor"),
     }
+    if not view.principal.is_subject_to_acls:
+        labels |= {paths.history(): i18n("pages.history"), paths.DOCTOR: i18n("forms.doctor")}
     current_path = "/".join(view.path.split("/")[:2])
     links = [
         element("a", label, href=href, aria_current="true" if href.partition("?")[0] == current_path else None)
