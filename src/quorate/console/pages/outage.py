@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from ..reading.incidents import with_descendants
 from ..reading.resources import is_service
 from ..values import Cleanup, Clear, ConsoleAction, Incident, Maintenance, Move, Outage, Run, Standby, Status, Text
-from ..web.elements import Element, element
+from ..web.elements import Child, Element, element
 from . import paths
 from .actions import action_label
 from .document import PageView, button
@@ -80,7 +80,7 @@ def _find_incident(status: Status) -> Incident | None:
 
 
 def _paragraph(view: PageView, text: Text) -> Element:
-    command = [" ", element("code", text.command)] if text.command else None
+    command: Child = [" ", element("code", text.command)] if text.command else None
     return element("p", view.i18n.text(text), command, class_="note")
 
 

@@ -143,7 +143,8 @@ def _resource(
 def _own_addresses(rsc: ScheduledResource) -> Iterator[str]:
     """Yield the virtual IP of a primitive. A rule can make it depend on the node."""
     if rsc.kind is ResourceVariant.PRIMITIVE and (name := LOCAL_ADDRESS_PARAMETERS.get(rsc.agent.rpartition(":")[2])):
-        addresses = (parameters(rsc, node).get(name) for node in rsc.running_on or [None])
+        nodes = tuple(rsc.running_on) or (None,)
+        addresses = (parameters(rsc, node).get(name) for node in nodes)
         yield from (mask_secrets(address) for address in addresses if address)
 
 
