@@ -3,7 +3,7 @@
 Usage: `python -m bench both|quorate|peer [--repeat N] [--only NAME,...] [--output DIRECTORY]`
 
 `both` compares the two stacks in one run. A measurement that has no comparison runs on quorate alone. The exit code is 1
-if quorate misses a target, or if a measurement fails.
+if a measurement fails, if a comparison shows a regression, or if quorate alone misses a target.
 """
 
 from __future__ import annotations
@@ -77,12 +77,12 @@ def main() -> int:
         print(f"there is no measurement {', '.join(unknown)}; there are {', '.join(known)}", file=sys.stderr)
         return 64
     compared = [name for name in names if is_comparing and name in comparison.NAMES]
-    is_met = True
+    has_passed = True
     if compared:
-        is_met &= comparison.compare(compared, options.repeat or comparison.REPEAT, options.output)
+        has_passed &= comparison.compare(compared, options.repeat or comparison.REPEAT, options.output)
     if alone := [name for name in names if name not in compared]:
-        is_met &= measure_alone(stack, alone, options.repeat or REPEAT_ALONE)
-    return 0 if is_met else 1
+        has_passed &= measure_alone(stack, alone, options.repeat or REPEAT_ALONE)
+    return 0 if has_passed else 1
 
 
 if __name__ == "__main__":

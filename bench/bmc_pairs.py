@@ -39,7 +39,7 @@ _METHOD = (
     f"its automatic fencing delay, and the peer `priority-fencing-delay={FENCING_DELAY_S}s`. The third vote is "
     "quorate's lock service, or qdevice with `ffsplit` and no delay."
 )
-# Each fault has its title, the function that measures it, and its target.
+# Each fault has its title, the function that measures it, and its aim.
 _FAULTS: dict[str, tuple[str, Callable[[Side], float], float]] = {
     "bmc-power-off": ("a power-off", patience.measure_power_off, 0.5),
     "bmc-hang": ("a silent hang", patience.measure_hang, 1.0),
@@ -100,12 +100,12 @@ def compare_bmc_pairs(names: Sequence[str], repeat: int) -> Iterator[list[Row]]:
         pairs = [Pair(stack.scenario, stack, cleanup) for stack in _make_stacks()]
         with ThreadPoolExecutor(len(pairs)) as pool:
             list(pool.map(Pair.start, pairs))
-        for title, measure, target in (_FAULTS[name] for name in names):
+        for title, measure, aim in (_FAULTS[name] for name in names):
             rounds = [_run_round(pairs, measure) for _ in range(min(repeat, REPEAT_MAX))]
             ours, theirs, ours_with_vote, theirs_with_vote = zip(*rounds, strict=True)
             yield [
-                _make_row(f"{title}; equal fencing delays", ours, theirs, target),
-                _make_row(f"{title}; third vote", ours_with_vote, theirs_with_vote, target),
+                _make_row(f"{title}; equal fencing delays", ours, theirs, aim),
+                _make_row(f"{title}; third vote", ours_with_vote, theirs_with_vote, aim),
             ]
 
 
@@ -122,13 +122,13 @@ def _make_stacks() -> list[Stack]:
     ]
 
 
-def _make_row(title: str, ours: Sequence[Trial], theirs: Sequence[Trial], target: float) -> Row:
+def _make_row(title: str, ours: Sequence[Trial], theirs: Sequence[Trial], aim: float) -> Row:
     return Row(
         name=f"Outage of a pair with BMCs, {title}",
         unit="s",
         ours=tuple(trial.outage_s for trial in ours),
         theirs=tuple(trial.outage_s for trial in theirs),
-        target=target,
+        aim=aim,
         method=f"{_METHOD} The lost node was the DC in {sum(trial.was_dc for trial in ours)} of quorate's {len(ours)} "
         f"trials, and in {sum(trial.was_dc for trial in theirs)} of the peer's.",
     )

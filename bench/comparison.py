@@ -1,4 +1,4 @@
-"""Compare quorate with the peer in one run, and judge each ratio by its target (`make bench`).
+"""Compare quorate with the peer in one run, and judge each ratio by that of the last release (`make bench`).
 
 Measurements that need the same kind of cluster form a group, and share its clusters.
 """
@@ -24,7 +24,8 @@ from bench.bmc_pairs import compare_bmc_pairs
 from bench.measures import INSIDE
 from bench.nodes import THREE, TWO, IdleCost, measure_idle_cost, pinned_dummies
 from bench.patience import DefaultQuorateStack, compare_defaults
-from bench.results import Report, Row, format_machine, format_rows
+from bench.results import Report, Row, format_machine, format_rows, load_baseline
+from bench.slow_start import compare_slow_starts
 from bench.turns import STEADY_S, Side, find_dc, restore, start_sides, take_turns, wait_until_idle
 from quorate.lab import LaboratoryError
 from quorate.lab.kernel import boottime_ns
@@ -73,7 +74,6 @@ def _compare_writes(sides: Sequence[Side], repeat: int) -> Row:
         unit="ms",
         ours=ours,
         theirs=theirs,
-        target=0.35,
         digits=1,
         method=f"Each stack's own command changes a cluster property, {WRITES_PER_NODE} times in a row on each of three "
         "nodes. A sample is the median time of these whole processes.",
@@ -96,8 +96,8 @@ def _compare_kills(sides: Sequence[Side], repeat: int) -> Row:
         unit="s",
         ours=tuple(seconds for seconds, _ in ours),
         theirs=tuple(seconds for seconds, _ in theirs),
-        target=0.65,
-        must_beat_best=True,
+        aim=0.65,
+        aims_below_best=True,
         method=f"Three nodes, IPaddr2 and nginx, a request every {outages.CLIENT_EVERY_MS} ms. Both stacks declare a "
         f"loss after 1 s. The killed node was the DC in {sum(is_dc for _, is_dc in ours)} of quorate's {repeat} trials, "
         f"and in {sum(is_dc for _, is_dc in theirs)} of the peer's.",
@@ -120,7 +120,7 @@ def compare_two_nodes(names: Sequence[str], repeat: int) -> Iterator[list[Row]]:
     with start_sides((DefaultQuorateStack(), DefaultPeerStack()), TWO, [automatic, delayed]) as sides:
         ours, theirs = take_turns(sides, repeat, _cut_active_node, functools.partial(restore, sides))
     name = "Two nodes, all links of the active one cut; defaults"
-    yield [Row(name=name, unit="s", method=method, ours=ours, theirs=theirs, target=1.0)]
+    yield [Row(name=name, unit="s", method=method, ours=ours, theirs=theirs, aim=1.0)]
 
 
 def _cut_active_node(side: Side) -> float:
@@ -142,8 +142,8 @@ def compare_moves(names: Sequence[str], repeat: int) -> Iterator[list[Row]]:
     )
     row = functools.partial(Row, unit="s", theirs=theirs, digits=3, method=method)
     yield [
-        row(name="Outage, planned move, stock IPaddr2", ours=ours, target=0.75),
-        row(name="The same with `ocf:quorate:address`", ours=own_agent, target=0.2),
+        row(name="Outage, planned move, stock IPaddr2", ours=ours, aim=0.75),
+        row(name="Outage, planned move, `ocf:quorate:address`", ours=own_agent, aim=0.2),
     ]
 
 
@@ -182,25 +182,24 @@ def compare_idle_nodes(names: Sequence[str], repeat: int) -> Iterator[list[Row]]
     costs = list(zip(*windows, strict=True))
     tuned, default = costs[:2], costs[2:]
 
-    def row(name: str, pair: Sequence[Sequence[IdleCost]], field: str, unit: str, target: float | None = None) -> Row:
+    def row(name: str, pair: Sequence[Sequence[IdleCost]], field: str, unit: str) -> Row:
         ours, theirs = pair
         return Row(
             name=name,
             unit=unit,
             ours=tuple(getattr(cost, field) for cost in ours),
             theirs=tuple(getattr(cost, field) for cost in theirs),
-            target=target,
             digits=0 if unit == "MB" else 2,
             method=method,
         )
 
     name = f"Idle node with {MONITORS} monitors"
     yield [
-        row(f"{name}: CPU of the daemons; equal timers", tuned, "cpu_percent", "%", 0.8),
-        row(f"{name}: CPU of the daemons; defaults", default, "cpu_percent", "%", 0.8),
+        row(f"{name}: CPU of the daemons; equal timers", tuned, "cpu_percent", "%"),
+        msgspec.structs.replace(row(f"{name}: CPU of the daemons; defaults", default, "cpu_percent", "%"), aim=1.0),
         row(f"{name}: CPU with the agents; equal timers", tuned, "cpu_percent_with_agents", "%"),
-        row(f"{name}: memory", tuned, "memory_mb", "MB", 0.7),
-        row(f"{name}: memory; defaults", default, "memory_mb", "MB"),
+        row(f"{name}: memory; equal timers", tuned, "memory_mb", "MB"),
+        msgspec.structs.replace(row(f"{name}: memory; defaults", default, "memory_mb", "MB"), aim_value=120),
     ]
 
 
@@ -225,7 +224,7 @@ def compare_schedulers(names: Sequence[str], repeat: int) -> Iterator[list[Row]]
             unit="s",
             ours=ours,
             theirs=theirs,
-            target=0.7,
+            aim=0.5,
             digits=3,
             method="Each stack's own `crm_simulate -x FILE -R -Q -G GRAPH` gets the same cluster, in which nothing has "
             f"been probed yet. A sample is the median of {SCHEDULER_RUNS} runs.",
@@ -236,6 +235,7 @@ def compare_schedulers(names: Sequence[str], repeat: int) -> Iterator[list[Row]]
 GROUPS: Mapping[tuple[str, ...], Group] = {
     ("power-off", "hang", "pause"): compare_defaults,
     ("bmc-power-off", "bmc-hang"): compare_bmc_pairs,
+    ("slow-start",): compare_slow_starts,
     ("cib", "killed"): compare_three_nodes,
     ("cut",): compare_two_nodes,
     ("move",): compare_moves,
@@ -243,11 +243,30 @@ GROUPS: Mapping[tuple[str, ...], Group] = {
     ("scheduler",): compare_schedulers,
 }
 # This is the order of the table.
-NAMES = ("power-off", "hang", "pause", "bmc-power-off", "bmc-hang", "killed", "cut", "move", "idle", "cib", "scheduler")
+NAMES = (
+    "power-off",
+    "hang",
+    "pause",
+    "bmc-power-off",
+    "bmc-hang",
+    "slow-start",
+    "killed",
+    "cut",
+    "move",
+    "idle",
+    "cib",
+    "scheduler",
+)
 
 
-def run_groups(groups: Mapping[tuple[str, ...], Group], wanted: Sequence[str], repeat: int, report: Report) -> bool:
-    """Run the wanted measurements, and save the report after each. Return whether all gave results that meet their targets.
+def run_groups(
+    groups: Mapping[tuple[str, ...], Group],
+    wanted: Sequence[str],
+    repeat: int,
+    report: Report,
+    baseline: Mapping[str, float],
+) -> bool:
+    """Run the wanted measurements, and save the report after each. Return whether all gave results, and none regressed.
 
     If a measurement fails, the rest of its group gets new clusters.
     """
@@ -260,6 +279,7 @@ def run_groups(groups: Mapping[tuple[str, ...], Group], wanted: Sequence[str], r
         began = boottime_ns()
         rows = [row for known in wanted for row in rows_by_name.get(known, ())]
         report.save({"rows": [row.to_json() for row in rows]}, format_rows(rows, "Peer"))
+        report.save_ratios(rows)
         for row in rows_by_name.get(name, ()):
             print(" | ".join(row.to_cells()), flush=True)
 
@@ -268,24 +288,27 @@ def run_groups(groups: Mapping[tuple[str, ...], Group], wanted: Sequence[str], r
         while pending:
             try:
                 for rows in group(tuple(pending), repeat):
-                    rows_by_name[pending[0]] = rows
+                    rows_by_name[pending[0]] = [
+                        msgspec.structs.replace(row, baseline=baseline.get(row.name)) for row in rows
+                    ]
                     record(pending.pop(0))
             except (LaboratoryError, StackError, OSError, subprocess.TimeoutExpired) as error:
                 name = pending.pop(0) if pending else f"the end of {names[-1]}"
                 report.failures[name] = str(error)
                 print(f"{name}: NOT MEASURED: {error}", flush=True)
                 record(name)
-    return not report.failures and not any(row.is_missed for rows in rows_by_name.values() for row in rows)
+    return not report.failures and not any(row.has_regressed for rows in rows_by_name.values() for row in rows)
 
 
 def compare(wanted: Sequence[str], repeat: int, directory: Path) -> bool:
-    """Print the comparison and save it in `directory`. Return whether every target is met."""
+    """Print the comparison and save it in `directory`. Return whether the run has passed."""
     heading = (
         f"{format_machine()}. The peer is {PeerStack().format_versions()}. "
         f"Each figure is the median of up to {repeat}, with the lowest and the highest value in brackets."
     )
     print(heading, flush=True)
     report = Report(directory, "comparison", heading)
-    is_met = run_groups(GROUPS, [name for name in NAMES if name in wanted], repeat, report)
-    print(report.format_summary(), flush=True)
-    return is_met
+    has_passed = run_groups(GROUPS, [name for name in NAMES if name in wanted], repeat, report, load_baseline())
+    print(report.format_summary())
+    print(f"The ratios for bench/baseline.toml are in {report.path}.toml", flush=True)
+    return has_passed

@@ -50,7 +50,7 @@ def compare_defaults(names: Sequence[str], repeat: int) -> Iterator[list[Row]]:
                 measure_power_off,
                 repeat,
                 name="Outage, a power-off that the device reports; defaults",
-                target=0.15,
+                aim=0.15,
                 method=f"{_CLUSTER} The active node loses its power, and the fence device answers at once.",
             )
         if "hang" in names:
@@ -58,7 +58,7 @@ def compare_defaults(names: Sequence[str], repeat: int) -> Iterator[list[Row]]:
                 measure_hang,
                 repeat,
                 name="Outage, a silent hang; defaults",
-                target=1.0,
+                aim=1.0,
                 method=f"{_CLUSTER} The active node stops and answers nothing, while its power and its carrier stay.",
             )
         if "pause" in names:
@@ -66,7 +66,7 @@ def compare_defaults(names: Sequence[str], repeat: int) -> Iterator[list[Row]]:
                 lambda side: find_longest_pause(functools.partial(_survives_pause, side.lab)),
                 min(repeat, PAUSE_REPEAT_MAX),
                 name="Longest survived pause; defaults",
-                target=1.0,
+                aim=1.0,
                 higher_is_better=True,
                 digits=1,
                 method=f"{_CLUSTER} The active node stops for 2, 4 and 5 s, and then for 0.5 s more each time, until a "

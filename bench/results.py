@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import json
 import os
 import platform
 import statistics
 import time
+import tomllib
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
@@ -14,14 +16,20 @@ import msgspec
 from tests.machines import ROOT
 
 RESULTS_DIRECTORY = Path(ROOT) / "build/bench"
+BASELINE_FILE = Path(__file__).with_name("baseline.toml")
+SAMPLES_MIN = 3  # Fewer samples give no verdict.
+# A ratio may be worse than its baseline by this share of it, plus this margin. The margin is for tiny ratios, of which
+# a fifth is less than the jitter of one agent call.
+NOISE_SHARE, NOISE_MARGIN = 0.2, 0.01
 
 
 class Row(msgspec.Struct, frozen=True, kw_only=True):
     """One quantity, measured for quorate and for its rival in the same run.
 
-    `target` is the highest allowed ratio of the medians. With `must_beat_best`, quorate's median must also be below the
-    rival's best sample. `load` is the machine's load average when the row was finished. With `higher_is_better`,
-    `target` is the lowest allowed ratio.
+    `baseline` is the ratio of the medians by which a regression is judged.
+    `aim` is the ratio that the project aims at, and `aim_value` an aim for quorate's median itself. Neither fails a run.
+    With `aims_below_best`, the aim is also a median below the rival's best sample.
+    `load` is the machine's load average when the row was finished.
     """
 
     name: str
@@ -29,8 +37,10 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
     ours: tuple[float, ...]
     theirs: tuple[float, ...]
     method: str
-    target: float | None = None
-    must_beat_best: bool = False
+    baseline: float | None = None
+    aim: float | None = None
+    aim_value: float | None = None
+    aims_below_best: bool = False
     higher_is_better: bool = False
     digits: int = 2
     load: float = msgspec.field(default_factory=lambda: os.getloadavg()[0])
@@ -40,32 +50,61 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
         return statistics.median(self.ours) / statistics.median(self.theirs)
 
     @property
-    def is_missed(self) -> bool:
-        return self.verdict().startswith("MISSED")
+    def has_enough_samples(self) -> bool:
+        return min(len(self.ours), len(self.theirs)) >= SAMPLES_MIN
+
+    @property
+    def has_regressed(self) -> bool:
+        """Return whether the ratio is worse than the baseline by more than noise.
+
+        The rival's worst sample is used, because its median can jump with the phase of its timers.
+        """
+        if self.baseline is None or not self.has_enough_samples:
+            return False
+        median, allowance = statistics.median(self.ours), self.baseline * NOISE_SHARE + NOISE_MARGIN
+        if self.higher_is_better:
+            return median < (self.baseline - allowance) * min(self.theirs)
+        return median > (self.baseline + allowance) * max(self.theirs)
 
     def verdict(self) -> str:
-        if self.target is None:
+        if not self.has_enough_samples:
+            return "too few samples"
+        if self.baseline is None:
+            return "no baseline"
+        return "REGRESSION" if self.has_regressed else "ok"
+
+    def format_aim(self) -> str:
+        """Return the aim and, if there are enough samples, whether it is met."""
+        median = statistics.median(self.ours)
+        value, aim, unit = (median, self.aim_value, f" {self.unit}") if self.aim is None else (self.ratio, self.aim, "")
+        if aim is None:
             return ""
-        if self.ratio < self.target if self.higher_is_better else self.ratio > self.target:
-            return "MISSED"
-        if self.must_beat_best and statistics.median(self.ours) >= min(self.theirs):
-            return "MISSED: not below the peer's best run"
-        return "met"
+        text = f"{'at least ' if self.higher_is_better else ''}{aim:g}{unit}"
+        is_met = value >= aim if self.higher_is_better else value <= aim
+        if self.aims_below_best:
+            text += ", and below the peer's best run"
+            is_met &= median < min(self.theirs)
+        return f"{text}: {'met' if is_met else 'missed'}" if self.has_enough_samples else text
 
     def to_cells(self) -> list[str]:
-        target = "" if self.target is None else f"{'at least ' if self.higher_is_better else ''}{self.target:g}"
         return [
             self.name,
             format_samples(self.ours, self.unit, self.digits),
             format_samples(self.theirs, self.unit, self.digits),
             f"{self.ratio:.3f}",
-            target + (", and below the peer's best run" if self.must_beat_best else ""),
+            "" if self.baseline is None else f"{self.baseline:.3f}",
             self.verdict(),
+            self.format_aim(),
             f"{self.load:.1f}",
         ]
 
     def to_json(self) -> dict[str, object]:
         return {**msgspec.structs.asdict(self), "ratio": self.ratio, "verdict": self.verdict()}
+
+
+def load_baseline(file: Path = BASELINE_FILE) -> dict[str, float]:
+    """Return the stored ratios by the names of their rows."""
+    return msgspec.convert(tomllib.loads(file.read_text()), dict[str, float])
 
 
 def format_samples(samples: Sequence[float], unit: str, digits: int) -> str:
@@ -81,7 +120,7 @@ def format_table(heading: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
 
 def format_rows(rows: Sequence[Row], rival: str) -> str:
     """Return the table of the rows, followed by their methods. Rows with the same method are named by the first."""
-    heading = ("Figure", "quorate", rival, "Ratio", "Target", "Result", "Load")
+    heading = ("Figure", "quorate", rival, "Ratio", "Baseline", "Result", "Aim", "Load")
     names_by_method: dict[str, list[str]] = {}
     for row in rows:
         names_by_method.setdefault(row.method, []).append(row.name)
@@ -100,7 +139,7 @@ def format_machine() -> str:
 
 
 class Report:
-    """The JSON file and the Markdown file of one run. Both are rewritten after each result.
+    """The files of one run, which are rewritten after each result.
 
     `failures` has the reason for each measurement that gave no result, and `durations` the seconds that each one took.
     """
@@ -119,6 +158,11 @@ class Report:
         data = {"heading": self.heading, **results, "not_measured": self.failures, "seconds": self.durations}
         self._replace(".json", msgspec.json.format(msgspec.json.encode(data)).decode())
         self._replace(".md", self.text)
+
+    def save_ratios(self, rows: Sequence[Row]) -> None:
+        """Save the ratios that have enough samples, in the form of the baseline file."""
+        lines = [f"{json.dumps(row.name)} = {row.ratio:.3f}" for row in rows if row.has_enough_samples]
+        self._replace(".toml", "\n".join(lines))
 
     def format_summary(self) -> str:
         durations = ", ".join(f"{name} {seconds:.0f} s" for name, seconds in self.durations.items())

@@ -3,9 +3,9 @@
 Usage: `python -m bench.scale [--sizes 2,4,8,16] [--repeat N] [--other DIR] [--only nodes,recovery,rejoin]`
 
 Each size runs with complete nodes on both of quorate's engines and on the peer, one cluster at a time. The recovery is
-compared with another checkout, in which `make .venv/.ready` has been run. The exit code is 1 if a target is missed, or
-if a measurement fails. `rejoin` runs only if it is named: it times the recovery with and without the fenced node's
-return.
+compared with another checkout, in which `make .venv/.ready` has been run. The exit code is 1 if a target is missed, if
+the recovery has regressed, or if a measurement fails. `rejoin` runs only if it is named: it times the recovery with and
+without the fenced node's return.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ IDLE_S = 10  # This is one monitor interval.
 # The aims are for the built-in engine, up to this number of nodes.
 AIM_NODES_MAX, AIM_CPU_PERCENT, AIM_FAILOVER_S = 16, 3.0, 1.6
 REBOOT_S = 120  # A fenced server is back after minutes. A lab node would boot at once, on the survivors' cores.
-RECOVERY_TARGET, CIB_BYTES_PER_PRIMITIVE = 0.5, 5_000
+CIB_BYTES_PER_PRIMITIVE = 5_000
 AIM_REJOIN_S = 8
 METHOD = (
     "All nodes of a cluster share the machine's cores, and one cluster runs at a time. All stacks declare a loss after "
@@ -205,7 +205,7 @@ def compare_recovery(other: Path, primitives: int, repeat: int) -> Row:
         unit="s",
         ours=ours,
         theirs=theirs,
-        target=RECOVERY_TARGET,
+        baseline=1.0,
         digits=1,
         method=f"Three nodes run Dummy resources from a CIB of {primitives * CIB_BYTES_PER_PRIMITIVE / 1e6:g} MB. "
         "The time lasts from the power cut of one node until all resources run again, fencing included. Like a "
@@ -228,7 +228,7 @@ class Results:
 
     @property
     def is_met(self) -> bool:
-        is_missed = any(row.is_missed for row in self.rows) or not all(verdict.is_met for verdict in self.verdicts)
+        is_missed = any(row.has_regressed for row in self.rows) or not all(verdict.is_met for verdict in self.verdicts)
         return not is_missed and not self.report.failures
 
     @contextlib.contextmanager
@@ -316,7 +316,7 @@ def main() -> int:
     parser.add_argument("--repeat", type=positive_count, default=3, help="failovers of each cluster")
     parser.add_argument("--other", type=Path, help="the checkout with which the recovery is compared")
     parser.add_argument("--primitives", type=positive_count, default=1000)
-    parser.add_argument("--recoveries", type=positive_count, default=1, help="recoveries of each checkout")
+    parser.add_argument("--recoveries", type=positive_count, default=3, help="recoveries of each checkout")
     parser.add_argument("--only", help=f"some of {', '.join(PARTS)}")
     parser.add_argument("--output", type=Path, default=RESULTS_DIRECTORY, help="where the results are saved")
     options = parser.parse_args()
