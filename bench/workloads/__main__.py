@@ -1,6 +1,7 @@
 """Play real workloads on quorate and on Pacemaker, and print the client's downtimes.
 
-Stored runs are not played again. The exit code is 1 if a row is worse, or a run was not finished.
+Stored runs are not played again. The exit code is 1 if a row is worse, if quorate alone lost writes or a node, or if a
+run was not finished.
 """
 
 from __future__ import annotations
@@ -21,12 +22,11 @@ from quorate.model import python
 from tests.machines import ROOT
 from tests.machines.nemesis.__main__ import positive
 from tests.machines.parity.results import START_INTERVAL_S
-from tests.machines.parity.verdict import Verdict
 from tests.machines.parity.versions import stack_version
 
 from .catalog import IN_NAMESPACES, STACKS, WORKLOADS
 from .player import RUN_FILE
-from .steps import Run
+from .steps import STEPS, Run
 from .table import format_table, make_rows
 
 LOG_FILE, VERSION_FILE = "player.log", "version.txt"
@@ -40,13 +40,13 @@ class Job(msgspec.Struct, frozen=True):
     stack: str
     directory: Path
 
-    def start(self, version: str) -> subprocess.Popen[bytes]:
+    def start(self, version: str, last_step: str) -> subprocess.Popen[bytes]:
         shutil.rmtree(self.directory, ignore_errors=True)
         self.directory.mkdir(parents=True)
         (self.directory / VERSION_FILE).write_text(version)
         with (self.directory / LOG_FILE).open("wb") as log:
             return subprocess.Popen(
-                python.module("bench.workloads.player", self.workload, self.stack, str(self.directory)),
+                python.module("bench.workloads.player", self.workload, self.stack, str(self.directory), last_step),
                 env={**os.environ, "PYTHONPATH": ROOT},
                 stdin=subprocess.DEVNULL,
                 stdout=log,
@@ -58,6 +58,11 @@ class Job(msgspec.Struct, frozen=True):
         """Return the stored run, which is empty if there is none."""
         file = self.directory / RUN_FILE
         return msgspec.json.decode(file.read_bytes(), type=Run) if file.exists() else {}
+
+    def is_played(self, last_step: str) -> bool:
+        """Return whether the stored run has reached this step, or has failed before it."""
+        run = self.load_run()
+        return last_step in run or any(measurement.failure for measurement in run.values())
 
     def find_failure(self) -> str:
         """Return why a run that was played is incomplete, or ""."""
@@ -71,7 +76,8 @@ def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
     words = (*WORKLOADS, "all", *STACKS)
     parser.add_argument("--only", default="", help=f"play only these workloads or this stack: {' '.join(words)}")
     parser.add_argument("--jobs", type=positive, default=2, help="how many clusters run side by side")
-    parser.add_argument("--repeat", type=positive, default=1, help="how many runs each stack gets")
+    parser.add_argument("--repeat", type=positive, default=1, help="how many runs each stack gets; a verdict needs 3")
+    parser.add_argument("--last-step", choices=STEPS, default=STEPS[-1], help="end each new run after this step")
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument("--fresh", action="store_true", help="discard the stored runs of this choice")
     mode.add_argument("--stored", action="store_true", help="play nothing, and print the stored runs")
@@ -86,13 +92,14 @@ def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
     return arguments
 
 
-def play_jobs(jobs: Sequence[Job], versions: dict[str, str], players_max: int) -> None:
-    waiting_jobs, players = list(jobs), dict[Job, subprocess.Popen[bytes]]()
+def play_jobs(jobs: Sequence[Job], versions: dict[str, str], players_max: int, last_step: str) -> None:
+    waiting_jobs = [job for job in jobs if not job.is_played(last_step)]
+    players = dict[Job, subprocess.Popen[bytes]]()
     try:
         while waiting_jobs or players:
             if waiting_jobs and len(players) < players_max:
                 job = waiting_jobs.pop(0)
-                players[job] = job.start(versions[job.stack])
+                players[job] = job.start(versions[job.stack], last_step)
                 time.sleep(START_INTERVAL_S)
             time.sleep(POLL_S)
             for job in [job for job, player in players.items() if player.poll() is not None]:
@@ -123,7 +130,7 @@ def print_report(directory: Path, workloads: Sequence[str], versions: dict[str, 
             elif (job.directory / VERSION_FILE).read_text() != versions[job.stack]:
                 print(f"{job.directory} is from another version: WITH=--fresh plays it again.", file=sys.stderr)
     print(format_table(rows))
-    return not has_failure and all(row.verdict is not Verdict.WORSE for row in rows)
+    return not has_failure and not any(row.has_failed for row in rows)
 
 
 def main(argv: Sequence[str] | None = None) -> int:
@@ -142,7 +149,7 @@ def main(argv: Sequence[str] | None = None) -> int:
             for workload, stack in pairs
         ]
         try:
-            play_jobs([job for job in jobs if not job.load_run()], versions, arguments.jobs)
+            play_jobs(jobs, versions, arguments.jobs, arguments.last_step)
         except KeyboardInterrupt:
             print("Interrupted. The finished runs are stored, and the next call resumes after them.", file=sys.stderr)
             return 130

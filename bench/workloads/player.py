@@ -1,4 +1,4 @@
-"""`python -m bench.workloads.player WORKLOAD STACK DIRECTORY` plays one run.
+"""`python -m bench.workloads.player WORKLOAD STACK DIRECTORY LAST_STEP` plays one run.
 
 It leaves the nodes' logs, a timeline and the measurements there. Without those, its last line of output says why.
 """
@@ -20,11 +20,11 @@ from .steps import Administrator
 RUN_FILE = "run.json"
 
 
-def play_run(workload: str, stack: str, directory: Path) -> None:
+def play_run(workload: str, stack: str, directory: Path, last_step: str) -> None:
     with WORKLOADS[workload](stack, directory) as site:
         administrator = Administrator(site)
         try:
-            run = administrator.play()
+            run = administrator.play(last_step)
         finally:
             (directory / "timeline.txt").write_text(administrator.format_timeline())
     partial_file = directory / f"{RUN_FILE}.new"
@@ -34,9 +34,9 @@ def play_run(workload: str, stack: str, directory: Path) -> None:
 
 def main() -> None:
     isolate_process()
-    workload, stack, directory = sys.argv[1:]
+    workload, stack, directory, last_step = sys.argv[1:]
     try:
-        play_run(workload, stack, Path(directory))
+        play_run(workload, stack, Path(directory), last_step)
     except (LaboratoryError, StackError) as error:
         sys.exit(" ".join(str(error).split()))
 

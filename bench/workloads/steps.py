@@ -42,8 +42,8 @@ class Administrator:
         self._notes: list[tuple[int, str]] = []
         self._active_node = self._dead_node = ""
 
-    def play(self) -> Run:
-        """Return the measurements. Raises StackError if the workload does not start."""
+    def play(self, last_step: str) -> Run:
+        """Return the measurements up to `last_step`. Raises StackError if the workload does not start."""
         site, run = self._site, Run()
         self._note("first start")
         self._await_whole()
@@ -67,7 +67,7 @@ class Administrator:
                 failure=failure,
             )
             self._note(str(run[step]))
-            if failure:
+            if failure or step == last_step:
                 break
         return run
 

@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
+from bench.results import SAMPLES_MIN
 from tests.machines.nemesis.judge import SECOND
 from tests.machines.parity.evidence import GAP_MIN_NS
 from tests.machines.parity.outcome import Harm, Outcome
@@ -15,7 +16,10 @@ from tests.machines.parity.verdict import Verdict, judge
 
 from .steps import STEPS, Measurement, Run
 
-_HEADER = "| Workload | Step | quorate | in agents | Pacemaker | in agents | Ratio | Verdict |\n|---|---|--:|--:|--:|--:|--:|---|"
+_HEADER = (
+    "| Workload | Step | quorate | in agents | Pacemaker | in agents | Ratio | Verdict | Runs |\n"
+    "|---|---|--:|--:|--:|--:|--:|---|--:|"
+)
 
 
 class Row(msgspec.Struct, frozen=True):
@@ -28,9 +32,20 @@ class Row(msgspec.Struct, frozen=True):
 
     @property
     def verdict(self) -> Verdict | None:
-        if not self.candidate or not self.peer:
-            return None
-        return judge(list(map(_outcome_of, self.candidate)), list(map(_outcome_of, self.peer)))[0]
+        return self._judge(compares_times=True) if self.run_count >= SAMPLES_MIN else None
+
+    @property
+    def run_count(self) -> int:
+        return min(len(self.candidate), len(self.peer))
+
+    @property
+    def has_failed(self) -> bool:
+        """Return whether the row fails the benchmark. A harm that the peer did not suffer does so even in one run."""
+        return self.run_count > 0 and (self.verdict or self._judge(compares_times=False)) is Verdict.WORSE
+
+    def _judge(self, *, compares_times: bool) -> Verdict:
+        candidate, peer = list(map(_outcome_of, self.candidate)), list(map(_outcome_of, self.peer))
+        return judge(candidate, peer, compares_times=compares_times)[0]
 
     @property
     def ratio(self) -> float | None:
@@ -57,10 +72,10 @@ def format_table(rows: Sequence[Row]) -> str:
     for row in rows:
         ratio, verdict = f"{row.ratio:.2f}" if row.ratio else "", row.verdict.value if row.verdict else ""
         cells = (row.workload, row.step, *_format_cells(row.candidate), *_format_cells(row.peer), ratio, verdict)
-        lines.append(f"| {' | '.join(cells)} |")
+        lines.append(f"| {' | '.join(cells)} | {row.run_count} |")
     counts = Counter(row.verdict for row in rows)
     totals = [f"{counts[verdict]} {verdict.value}" for verdict in (Verdict.BETTER, Verdict.EQUAL, Verdict.WORSE)]
-    totals += [f"{counts[None]} not compared"] if counts[None] else []
+    totals += [f"{counts[None]} with fewer than {SAMPLES_MIN} runs"] if counts[None] else []
     lines.append(f"\n{', '.join(totals)}.")
     if ratios := [row.ratio for row in rows if row.ratio]:
         mean, slower_count = statistics.geometric_mean(ratios), sum(ratio > 1 for ratio in ratios)
