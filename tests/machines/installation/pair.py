@@ -59,12 +59,12 @@ class Pair:
         self.machines = machines
         self.say = say
 
-    def start(self) -> None:
-        """Boot both machines. Raise `Trouble` on failure."""
-        self.machines.order("up", *CONTROLLERS)
+    def start(self, machines: Sequence[str] = CONTROLLERS) -> None:
+        """Boot the machines. Raise `Trouble` on failure."""
+        self.machines.order("up", *machines)
         until(
-            "both machines have booted",
-            lambda: all(self.says(machine, "systemctl is-system-running", "running") for machine in CONTROLLERS),
+            "the machines have booted",
+            lambda: all(self.says(machine, "systemctl is-system-running", "running") for machine in machines),
         )
 
     def type(self, machine: str, command: str) -> str:
@@ -122,10 +122,10 @@ class Pair:
         """Return the machine that has the virtual IP, or ""."""
         return next(filter(self.has_address, CONTROLLERS), "")
 
-    def are_online(self) -> bool:
-        """Return whether both nodes see each other online."""
-        online = f"Online: [ {' '.join(CONTROLLERS)} ]"
-        return all(self.says(machine, "crm_mon -1", online) for machine in CONTROLLERS)
+    def are_online(self, nodes: Sequence[str] = CONTROLLERS) -> bool:
+        """Return whether the nodes see each other online."""
+        online = f"Online: [ {' '.join(nodes)} ]"
+        return all(self.says(node, "crm_mon -1", online) for node in nodes)
 
     def is_whole(self) -> bool:
         """Return whether both nodes see each other online, and one of them has the virtual IP."""

@@ -25,7 +25,9 @@ _PYTHON_ERRORS = ("Traceback", "ImportError", "ModuleNotFoundError", "No module 
 
 
 class UpgradeCase(ABC):
-    """The steps for one pair. Each raises `Trouble` on failure."""
+    """The steps for one cluster. Each raises `Trouble` on failure."""
+
+    machines: tuple[str, ...] = CONTROLLERS
 
     def __init__(self, name: str, commit: str, pair: Pair) -> None:
         self._name, self._commit, self._pair = name, commit, pair
@@ -37,7 +39,7 @@ class UpgradeCase(ABC):
 
     def _finish_checks(self) -> None:
         """Check the journals, and raise `Trouble` if any check has failed."""
-        for node in CONTROLLERS:
+        for node in self.machines:
             self._check(node, f"! {_JOURNAL} | grep -A20 -E '{'|'.join(_PYTHON_ERRORS)}'")
         if self._failed_checks:
             raise Trouble(f"{self._failed_checks} of the checks above")

@@ -1,0 +1,251 @@
+"""The cases of `make soak-upgrade` for clusters with fencing.
+
+A cluster first stores something of every kind. No service may restart, and everything stored must open: after the
+upgrade, and again after a stop of the whole cluster.
+"""
+
+from __future__ import annotations
+
+from abc import abstractmethod
+from collections.abc import Mapping
+from typing import ClassVar
+
+from tests.machines.storage.machines import CONTROLLERS, Trouble
+from tests.machines.storage.stack import until
+
+from . import packages, remote
+from .client import Client
+from .containers import NUMBERS
+from .pair import ADDRESS
+from .remote import REMOTE
+from .upgrade_case import FIRST, INSTALL, RELEASES, SECOND, WAIT_SECONDS, UpgradeCase
+
+THIRD = "c3"
+_SECRET = "stored-secret"
+
+# The service logs each start and stop, and fails without its secret. The alert agent asks for retries until it is told
+# to deliver, so its alert stays in the journal.
+_PREPARE = f"""
+mkdir -p /usr/lib/ocf/resource.d/test
+cat >/usr/lib/ocf/resource.d/test/logged <<'END'
+#!/bin/sh
+case $1 in start | stop) echo "$1" >>/var/log/actions ;; esac
+case $1 in start | monitor) [ "$OCF_RESKEY_fake" = {_SECRET} ] || exit 7 ;; esac
+exec /usr/lib/ocf/resource.d/heartbeat/Dummy "$@"
+END
+cat >/usr/local/bin/deliver <<'END'
+#!/bin/sh
+case $CRM_alert_desc in *stored-alert*) ;; *) exit 0 ;; esac
+[ -e /etc/may-deliver ] || {{ echo postponed >>/var/log/alerts; exit 75; }}
+echo delivered >>/var/log/alerts
+END
+chmod 755 /usr/lib/ocf/resource.d/test/logged /usr/local/bin/deliver
+install -m 666 /dev/null /var/log/alerts
+touch /var/log/actions
+"""
+_ADD_STORE = """printf '[store]\\nnodes = ["c1", "c2"]\\n' >>/etc/quorate/quorate.toml"""
+_CONFIGURE = f"""
+crm --wait configure load update - <<END
+primitive fence-c1 stonith:fence_laboratory params port=c1 pcmk_host_list=c1
+primitive fence-c2 stonith:fence_laboratory params port=c2 pcmk_host_list=c2
+primitive address ocf:heartbeat:IPaddr2 params ip={ADDRESS} cidr_netmask=24 op monitor interval=10s
+primitive service ocf:test:logged op monitor interval=5s meta target-role=Stopped
+group served address service
+location home served 100: c1
+location stray-ban fence-c2 rule -inf: #uname eq c1
+alert duty /usr/local/bin/deliver to somebody
+END
+cibsecret set service fake {_SECRET}
+crm --wait resource start service
+quorate set --yes token_ms=9000
+crm_attribute --name stored-property --update stored-value
+quorate claim stored-claim --for 3600 --wait 60
+"""
+_ADD_REMOTE_NODE = f"""
+crm --wait configure load update - <<END
+primitive fence-{THIRD} stonith:fence_laboratory params port={THIRD} pcmk_host_list={THIRD}
+primitive fence-{REMOTE} stonith:fence_laboratory params port={REMOTE} pcmk_host_list={REMOTE}
+primitive {REMOTE} ocf:pacemaker:remote params server=10.77.0.{NUMBERS[REMOTE]} op monitor interval=30s timeout=30s
+primitive remote-address ocf:heartbeat:IPaddr2 params ip={remote.ADDRESS} cidr_netmask=24 op monitor interval=10s
+primitive remote-service ocf:test:logged params fake={_SECRET} op monitor interval=5s
+primitive crashing ocf:heartbeat:Dummy params state=/run/crashing op monitor interval=2s
+group remotely-served remote-address remote-service
+location only-remote remotely-served rule -inf: #uname ne {REMOTE}
+location never-remote served resource-discovery=never -inf: {REMOTE}
+location crashing-home crashing inf: {FIRST}
+END
+"""
+# For each kind of stored data, a command that opens it and a part of its output.
+_STORED = {
+    "CIB": ("crm_attribute --name stored-property --query", "stored-value"),
+    "history": ("quorate history --all", "stored-property"),
+    "settings": ("quorate settings show", "token_ms = 9000"),
+    "key": ("quorate key status --json", '"sending_epoch": 1'),
+    "secret": ("cibsecret get service fake", _SECRET),
+    "store": ("quorate store status", SECOND),
+}
+_DAILY_COMMANDS = (
+    "crm status",
+    "quorate status",
+    "quorate links",
+    "quorate explain service",
+    "quorate settings diff",
+    "quorate doctor || [ $? -le 2 ]",
+    "quorate drill --check || [ $? -le 3 ]",
+    "quorate claim job --wait 30 -- true",
+    "stonith_admin --query fence-c1",
+    "crm --wait configure primitive late ocf:heartbeat:Dummy",
+)
+_SAME_BUILD = """
+copy() { readlink /proc/$(systemctl show -P MainPID $1)/fd/* | grep -o 'quorate-builds/[0-9a-f]*/'; }
+copy quorate | grep -xF "$(copy quorate-updater)"
+"""
+
+
+class FencedUpgrade(UpgradeCase):
+    """A cluster with fencing and with stored data of every kind."""
+
+    members: tuple[str, ...] = CONTROLLERS
+    # Each of these machines runs a logged service at a virtual IP.
+    addresses_by_owner: ClassVar[Mapping[str, str]] = {FIRST: ADDRESS}
+
+    def run(self) -> str:
+        self._install_release()
+        recorded_at = self._run(FIRST, "sleep 1; date '+%F %T'").strip()
+        clients = [Client(self._pair.machines.name, address) for address in self.addresses_by_owner.values()]
+        try:
+            self._upgrade_machines()
+            self._check_stored(recorded_at)
+            answers = {client: client.answers() for client in clients}
+            until("each address answers", lambda: all(each.answers() > answers[each] for each in clients), WAIT_SECONDS)
+        finally:
+            gaps = [client.end() for client in clients]
+        actions = {node: self._run(node, "cat /var/log/actions").split() for node in self.machines}
+        first_starts = {node: ["start"] if node in self.addresses_by_owner else [] for node in self.machines}
+        if any(gap.unanswered or gap.doubled for gap in gaps) or actions != first_starts:
+            raise Trouble(f"the services were disturbed: {gaps}, actions {actions}")
+        self._check(FIRST, f"! stonith_admin --history '*' | grep -E '{'|'.join(self.machines)}'")
+        for node in self.members:
+            self._check(node, _SAME_BUILD)
+        self._restart_cluster()
+        self._check_stored(recorded_at)
+        self._finish_checks()
+        return f"{sum(answers.values())} requests, all answered; no service restarted; everything stored opens"
+
+    @abstractmethod
+    def _upgrade_machines(self) -> None:
+        """Bring one machine after the other to the new package."""
+
+    def _install_release(self) -> None:
+        pair = self._pair
+        pair.start(self.machines)
+        pair.run_on(self.machines, f"{INSTALL}\n{_PREPARE}")
+        nodes = " ".join(f"--node {node}=10.77.0.{NUMBERS[node]}" for node in self.members)
+        pair.run_on(self.members, f"quorate init --cluster db {nodes} --token-ms 8000\n{_ADD_STORE}")
+        self._run(FIRST, "quorate --version", RELEASES[self._commit])
+        key = self._run(FIRST, "quorate keygen >/dev/null 2>&1 && base64 -w0 /etc/quorate/authkey")
+        pair.run_on(self.members[1:], f"umask 077; echo {key} | base64 -d >/etc/quorate/authkey")
+        pair.run_on(self.members, "systemctl enable --now quorate")
+        until("all nodes are online", lambda: pair.are_online(self.members), WAIT_SECONDS)
+        self._run(FIRST, f"set -ex\n{_CONFIGURE}")
+        pair.say("the release runs")
+
+    def _upgrade_node(self, node: str) -> None:
+        self._pair.copy(node, packages.NEXT)
+        self._run(node, INSTALL, f"(before: {RELEASES[self._commit]}")
+        self._pair.say(f"{node} is upgraded")
+
+    def _store_alert(self) -> None:
+        self._run(FIRST, "quorate alert stored-alert")
+        self._wait_for(FIRST, "cat /var/log/alerts", "postponed")
+
+    def _deliver_alert(self) -> None:
+        self._run(FIRST, "touch /etc/may-deliver")
+        self._wait_for(FIRST, "cat /var/log/alerts", "delivered")
+
+    def _restart_cluster(self) -> None:
+        self._pair.run_on(self.members, "systemctl stop quorate")
+        self._pair.run_on(self.members, "systemctl start quorate")
+        self._wait_for(FIRST, "crm resource locate service", "is running on")
+        self._pair.say("the cluster has started from its disks")
+
+    def _check_stored(self, recorded_at: str) -> None:
+        self._wait_for(SECOND, "quorate claim stored-claim --show", FIRST)
+        for node in self.members:
+            for command, expected in _STORED.values():
+                self._check(node, command, expected)
+            self._check(node, f"quorate history show '{recorded_at}' --xml", "stray-ban")
+        self._check(FIRST, f"quorate replay --at '{recorded_at}' --command 'cibadmin --query'", "stray-ban")
+
+    def _wait_for(self, node: str, command: str, text: str) -> None:
+        until(f"`{command}` prints {text!r} on {node}", lambda: self._pair.says(node, command, text), WAIT_SECONDS)
+
+
+class RefusedUpgrade(FencedUpgrade):
+    """A pair of a release before 0.3.0, whose configuration violates a precondition of the upgrade.
+
+    The first package's reload is refused, and the old processes must work on with the new files.
+    """
+
+    def _upgrade_machines(self) -> None:
+        self._pair.copy(FIRST, packages.NEXT)
+        output = self._run(FIRST, INSTALL, "Nothing has changed")
+        if "[device-bans]" not in output:
+            raise Trouble(f"the reload was refused for another reason: {output}")
+        self._check(FIRST, "! systemctl reload quorate && systemctl is-active quorate")
+        self._pair.say("the reload is refused, and the old processes run with the new files")
+        for command in _DAILY_COMMANDS:
+            self._check(FIRST, command)
+        self._check(SECOND, "quorate doctor || [ $? -le 2 ]")
+        self._run(FIRST, "crm --wait configure delete stray-ban")
+        self._store_alert()
+        self._run(FIRST, "quorate reload --timeout 90", f"(before: {RELEASES[self._commit]}")
+        self._pair.say(f"{FIRST} is upgraded")
+        self._upgrade_node(SECOND)
+        self._deliver_alert()
+
+
+class RemoteNodeUpgrade(FencedUpgrade):
+    """Three nodes and a remote node, with a stored incident. The daily commands must work in each mix of releases."""
+
+    members = (*CONTROLLERS, THIRD)
+    machines = (*members, REMOTE)
+    addresses_by_owner: ClassVar[Mapping[str, str]] = {FIRST: ADDRESS, REMOTE: remote.ADDRESS}
+
+    def _install_release(self) -> None:
+        super()._install_release()
+        key = self._run(FIRST, f"quorate remote-key {REMOTE} 2>/dev/null | base64 -w0")
+        self._run(REMOTE, f"umask 077; mkdir -p /etc/quorate; echo {key} | base64 -d >/etc/quorate/remotekey")
+        self._run(REMOTE, "systemctl enable --now quorate-remote")
+        self._run(FIRST, _ADD_REMOTE_NODE)
+        self._wait_for(REMOTE, "cat /var/log/actions", "start")
+        self._run(FIRST, "rm /run/crashing")
+        self._wait_for(FIRST, "quorate explain --incident", "crashing")
+        self._run(FIRST, "crm --wait resource cleanup crashing")
+        self._pair.say("the remote node serves, and an incident is stored")
+
+    def _upgrade_machines(self) -> None:
+        self._run(FIRST, "crm --wait configure delete stray-ban")
+        self._store_alert()
+        for node in self.members:
+            self._upgrade_node(node)
+            self._use_cluster()
+        self._pair.copy(REMOTE, packages.NEXT)
+        self._run(REMOTE, f"{INSTALL} && systemctl kill --kill-who=main --signal=KILL quorate-remote")
+        self._wait_for(REMOTE, "crm_mon -1", f"RemoteOnline: [ {REMOTE} ]")
+        self._pair.say(f"{REMOTE} is upgraded")
+        self._use_cluster()
+        self._check(FIRST, "! quorate doctor --json | grep versions-differ")
+        self._deliver_alert()
+
+    def _use_cluster(self) -> None:
+        for node in (FIRST, THIRD):
+            for command in (*_DAILY_COMMANDS, "crm --wait resource stop late && crm --wait configure delete late"):
+                self._check(node, command)
+        self._check(REMOTE, "crm_mon -1", f"RemoteOnline: [ {REMOTE} ]")
+
+    def _check_stored(self, recorded_at: str) -> None:
+        super()._check_stored(recorded_at)
+        self._wait_for(FIRST, "crm resource locate remote-service", f"is running on: {REMOTE}")
+        for node in self.members:
+            self._check(node, "quorate explain --incident list", "crashing")
