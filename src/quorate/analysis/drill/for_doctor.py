@@ -27,6 +27,7 @@ from .services import find_services
 CHECK_AGE_S_MAX = 30 * 86_400  # For this long, pollers repeat a check that has failed.
 _TIMEOUT_S, _POLLED_TIMEOUT_S = 60.0, 15.0
 _NOT_COMPARED = "whether every node could start the services"
+_NOT_TESTED = "the services' own tests, which `quorate drill --check` runs"
 _MOUNTING_AGENTS = STORAGE_AGENTS | {"Lustre", "lustre"}
 _TEST_CODES = ("drill.test-fails", "drill.agent-refuses", "drill.no-library")
 
@@ -46,7 +47,7 @@ def with_node_comparison(gathered: GatheredFacts, environ: Mapping[str, str], *,
         return replace(gathered, unchecked=(*gathered.unchecked, f"{_NOT_COMPARED}: a node runs an earlier release"))
     if storage_id := _find_managed_storage(facts.cib, facts.now):
         reason = in_words(say("commit.storage-in-use", resource=storage_id))
-        gathered = replace(gathered, unchecked=(*gathered.unchecked, f"the services' own tests: {reason}"))
+        gathered = replace(gathered, unchecked=(*gathered.unchecked, f"{_NOT_TESTED}: {reason}"))
     responders = {status.node, *facts.running_cluster.peers}
     try:
         result = compare_nodes(

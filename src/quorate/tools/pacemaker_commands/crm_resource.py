@@ -269,7 +269,7 @@ def _restart(context: OperationContext) -> int:
         message = f"{name} is being stopped by somebody else (target-role=Stopped); nothing was changed, try again when that is done"
         raise CommandFailed(Exit.UNSAFE, message)
     if "quiet" not in context.parsed and not context.output.is_xml:
-        context.output.print_line(f"Set '{rsc.id}' option: target-role=Stopped until everything is stopped")
+        context.output.print_line(f"Set '{rsc.id}' option: target-role=Stopped until it has stopped; then it starts again")
     try:
         _wait_until(context, lambda current_cluster, _: not resources.running_nodes(current_cluster, name), "stopped")
     finally:
