@@ -1,4 +1,4 @@
-"""The clusters that the nemesis test runs, and what docs/setup/protection.md promises for each.
+"""The clusters that the nemesis test runs, and what docs/dev/simulation.md promises for each.
 
 The arbiters and quorum settings are those of the simulator's recipes, from which the table of that page is made.
 """
@@ -22,7 +22,7 @@ AGENTS_S = 3.0
 # still runs it, which that node does until it has noticed that its arbiter is silent.
 UNREACHABLE_S = 5.0
 WATCHDOG_FAILOVER_S = 12.0  # without a working fence device: three nodes, or two with a lock service
-DISK_FAILOVER_S = 29.0 + AGENTS_S  # the same with a quorum disk and hold = true (docs/setup/protection.md)
+DISK_FAILOVER_S = 29.0 + AGENTS_S  # the same with a quorum disk and hold = true (docs/dev/simulation.md)
 
 
 class Recipe(msgspec.Struct, frozen=True, kw_only=True):

@@ -101,7 +101,8 @@ def test_the_outcomes_of_the_protections_are_those_of_the_generated_table():
     section = (DOCS / "setup/protection.md").read_text().partition("## Which node runs")[2].partition("\n## ")[0]
     rows = re.findall(r"(?m)^\| .*? \| (.*) \|$", section.replace("keeps running", "no failover"))[1:]
     recipes = ("fencing", "lock", "lock-watchdog", "lock-lapse", "disk-lapse")
-    assert [row.split(" | ") for row in rows] == [list(documented_outcomes()[name].values())[1:6] for name in recipes]
+    outcomes = [[cell.partition(",")[0] for cell in documented_outcomes()[name].values()][1:6] for name in recipes]
+    assert [row.split(" | ") for row in rows] == outcomes  # The page leaves out the times.
 
 
 def test_both_glossaries_have_the_same_terms():
