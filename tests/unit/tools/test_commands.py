@@ -179,6 +179,14 @@ def test_crm_resource_moves_bans_and_clears(shell: Shell) -> None:
     assert shell.run("crm_resource", "-r", "nope", "-M", "-N", "node2")[0] == 105
 
 
+@pytest.mark.parametrize("selection", ["--resource=r1", "--expired"])
+def test_a_quiet_clear_prints_nothing(shell: Shell, selection: str) -> None:
+    shell.ok("crm_resource", "-r", "r1", "-M", "-N", "node2", "-u", "PT1H")
+    shell.path.write_text(shell.text.replace('end="2027', 'end="2017'))
+    assert shell.ok("crm_resource", "--quiet", "--clear", selection) == ""
+    assert "cli-prefer-r1" not in shell.text
+
+
 def test_a_move_for_a_while_becomes_a_rule(shell: Shell) -> None:
     shell.ok("crm_resource", "-r", "r1", "-M", "-N", "node2", "-u", "PT1H")
     assert '<rule id="cli-prefer-rule-r1" score="INFINITY" boolean-op="and">' in shell.text

@@ -111,7 +111,9 @@ def _run(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
                 Exit.USAGE, "This action calls no agent. To test the one that you named, use --validate"
             )
     if operation == "clear" and not resource_id and "expired" in parsed:
-        return resource_changes.clear_expired_moves_and_bans(call, output, parsed.get("node"))
+        return resource_changes.clear_expired_moves_and_bans(
+            call, output, parsed.get("node"), is_quiet="quiet" in parsed
+        )
     if not resource_id and operation not in _OPERATIONS_WITHOUT_RESOURCE:
         raise CommandFailed(Exit.USAGE, f"--{operation} needs --resource")
     if operation in ("list-standards", "list-ocf-providers", "list-agents", "list-ocf-alternatives", "show-metadata"):
@@ -269,7 +271,9 @@ def _restart(context: OperationContext) -> int:
         message = f"{name} is being stopped by somebody else (target-role=Stopped); nothing was changed, try again when that is done"
         raise CommandFailed(Exit.UNSAFE, message)
     if "quiet" not in context.parsed and not context.output.is_xml:
-        context.output.print_line(f"Set '{rsc.id}' option: target-role=Stopped until it has stopped; then it starts again")
+        context.output.print_line(
+            f"Set '{rsc.id}' option: target-role=Stopped until it has stopped; then it starts again"
+        )
     try:
         _wait_until(context, lambda current_cluster, _: not resources.running_nodes(current_cluster, name), "stopped")
     finally:

@@ -218,14 +218,14 @@ def ban_resource(context: OperationContext) -> int:
     return 0
 
 
-def clear_expired_moves_and_bans(call: Invocation, output: CommandOutput, node: str | None) -> int:
+def clear_expired_moves_and_bans(call: Invocation, output: CommandOutput, node: str | None, *, is_quiet: bool) -> int:
     """Remove the expired moves and bans of all resources."""
     with closing(open_backend(call)) as backend:
         cluster = resources.load_cluster(backend, call.now())
         if node is not None:
             node = constraints.require_node(cluster, node)
         for id in constraints.clear_move_constraints(backend, cluster, None, node=node, only_expired=True):
-            if not output.is_xml:
+            if not is_quiet and not output.is_xml:
                 output.print_line(f"Removing constraint: {id}")
     return 0
 
@@ -244,7 +244,7 @@ def clear_moves_and_bans(context: OperationContext) -> int:
         only_expired="expired" in context.parsed,
     )
     for id in removed_ids:
-        if not context.output.is_xml:
+        if "quiet" not in context.parsed and not context.output.is_xml:
             context.output.print_line(f"Removing constraint: {id}")
     return 0
 
