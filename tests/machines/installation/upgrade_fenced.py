@@ -82,7 +82,6 @@ _STORED = {
     "settings": ("quorate settings show", "token_ms = 9000"),
     "key": ("quorate key status --json", '"sending_epoch": 1'),
     "secret": ("cibsecret get service fake", _SECRET),
-    "store": ("quorate store status", SECOND),
 }
 _DAILY_COMMANDS = (
     "crm status",
@@ -111,7 +110,7 @@ class FencedUpgrade(UpgradeCase):
 
     def run(self) -> str:
         self._install_release()
-        recorded_at = self._run(FIRST, "sleep 1; date '+%F %T'").strip()
+        recorded_at = self._run(FIRST, "sleep 1; date '+%F %T'; sleep 1").strip()
         clients = [Client(self._pair.machines.name, address) for address in self.addresses_by_owner.values()]
         try:
             self._upgrade_machines()
@@ -171,6 +170,8 @@ class FencedUpgrade(UpgradeCase):
 
     def _check_stored(self, recorded_at: str) -> None:
         self._wait_for(SECOND, "quorate claim stored-claim --show", FIRST)
+        for node in CONTROLLERS:
+            self._check(node, "quorate store status", SECOND)
         for node in self.members:
             for command, expected in _STORED.values():
                 self._check(node, command, expected)
@@ -227,7 +228,7 @@ class RemoteNodeUpgrade(FencedUpgrade):
     def _upgrade_machines(self) -> None:
         self._run(FIRST, "crm --wait configure delete stray-ban")
         self._store_alert()
-        for node in self.members:
+        for node in (FIRST, THIRD, SECOND):
             self._upgrade_node(node)
             self._use_cluster()
         self._pair.copy(REMOTE, packages.NEXT)
@@ -239,7 +240,7 @@ class RemoteNodeUpgrade(FencedUpgrade):
         self._deliver_alert()
 
     def _use_cluster(self) -> None:
-        for node in (FIRST, THIRD):
+        for node in CONTROLLERS:
             for command in (*_DAILY_COMMANDS, "crm --wait resource stop late && crm --wait configure delete late"):
                 self._check(node, command)
         self._check(REMOTE, "crm_mon -1", f"RemoteOnline: [ {REMOTE} ]")
