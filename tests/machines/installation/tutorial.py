@@ -38,6 +38,7 @@ _DISK_BYTES = 512 << 20
 # A reader repeats these commands until they show the expected state. They change nothing.
 _REPEATABLE = ("crm status", "quorate doctor", "quorate explain", "curl")
 _SETTLE_SECONDS = 120
+_BMC_CHECK_SECONDS = 90  # With the steps since the last boot, these are the two minutes for which the reader waits.
 # A container would rejoin before its fencing is confirmed, and get the database back. A server's firmware takes longer.
 _SLOW_BOOT = """cat >/etc/systemd/system/firmware.service <<END
 [Unit]
@@ -171,6 +172,8 @@ def main() -> int:
         with boot_machines() as pair:
             for page in PAGES:
                 for block in read_transcript(page.read_text()):
+                    if "chassis power off" in block.script:
+                        time.sleep(_BMC_CHECK_SECONDS)
                     run_block(pair, block)
                 require_data_on_shared_disk(pair)
                 say(f"{page.name} works as written")

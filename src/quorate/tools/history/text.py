@@ -31,7 +31,7 @@ def format_entry_diff(entry: HistoryEntry) -> list[str]:
 
 
 def format_heading(entry: HistoryEntry) -> str:
-    author = f"{entry.user or '?'}@{entry.node}" if entry.node else ""
+    author = f"{entry.user}@{entry.node}" if entry.user and entry.node else entry.node
     description = entry.command or entry.note
     if entry.problem:
         description = f"{description} ({entry.problem})" if entry.command else entry.problem

@@ -299,8 +299,8 @@ SENTENCES: Mapping[str, str] = {
     ),
     "mend-holds": "Fix the network between the nodes (`quorate links`)",
     "mend-refuses": (
-        "Start the cluster software on {node} (`systemctl start quorate`). If it runs, check the firewalls of both "
-        "nodes (`nft list ruleset`)"
+        "Unless {node} is still booting, start the cluster software there (`systemctl start quorate`). If it runs, "
+        "check the firewalls of both nodes (`nft list ruleset`)"
     ),
     "mend-answers": (
         "Check the firewalls of both nodes (`nft list ruleset`): the UDP ports of the links must be open. Also "
