@@ -175,7 +175,7 @@ def test_the_page_follows_the_cluster(browser: Browser, cluster: StandIn, addres
         page.evaluate("window.isSame = true")
         page.locator("summary").first.click()
         cluster.status_now = replace(samples.LOST, resources=many)
-        page.get_by_role("heading", name="db1 is lost. It is unknown whether web still runs there").wait_for()
+        page.get_by_role("heading", name="web may be down: db1 is lost").wait_for()
         assert page.title() == "\u2715 shop"
         assert page.evaluate("window.isSame && document.querySelector('details').open")
 
@@ -225,7 +225,7 @@ def test_ten_tabs_stay_up_to_date(browser: Browser, cluster: StandIn, address: s
         cluster.status_now = samples.LOST
         for tab in (tabs[-1], tabs[0]):
             tab.evaluate(HIDE, False)
-            heading = tab.get_by_role("heading", name="db1 is lost. It is unknown whether web still runs there")
+            heading = tab.get_by_role("heading", name="web may be down: db1 is lost")
             heading.wait_for()
             assert heading.is_visible()
             tab.evaluate(HIDE, True)

@@ -318,12 +318,17 @@ class Maintenance(msgspec.Struct, frozen=True, kw_only=True, tag_field="act", ta
 
 class Move(msgspec.Struct, frozen=True, kw_only=True, tag_field="act", tag="move"):
     """Move a resource to `node` or, if that is empty, away from its current node. If `minutes` is 0, the constraint
-    stays until `Clear`.
+    stays until `Clear`. With `source` instead of `node`, ban it from that node, whether or not it runs there.
     """
 
     resource: str
     node: str = ""
     minutes: int = 0
+    source: str = ""
+
+    def __post_init__(self) -> None:
+        if self.node and self.source:
+            raise ValueError("node and source cannot be combined")
 
 
 class Clear(msgspec.Struct, frozen=True, kw_only=True, tag_field="act", tag="clear"):

@@ -6,7 +6,9 @@ import pytest
 from msgspec.structs import replace
 
 from quorate.console.metrics.page import format_metrics
+from quorate.console.reading.texts import message_text
 from quorate.console.values import Resource, Text
+from quorate.model.sentences import say
 from quorate.model.words import table
 from tests.console import samples
 from tests.console.standin import StandIn
@@ -22,6 +24,19 @@ def test_an_instance_on_a_lost_node_may_still_run() -> None:
     states = (node(1, started), node(2, started), node(3, started, state=LOST))
     status = read(reply(*states, presences=("online", "online", "lost"), resources=clone))
     assert "Runs on n1 and n2; may still run on n3" in page(StandIn(status), "/").text_content()
+
+
+@pytest.mark.parametrize(("lost_node", "is_shortened"), [("db1", True), ("db2", False)])
+def test_a_note_does_not_repeat_the_headline(lost_node: str, is_shortened: bool) -> None:
+    note = message_text(say("manager.unfenced", node=lost_node, services="web", look="", command="confirm"), "warning")
+    text = page(StandIn(replace(samples.LOST, notes=(note,))), "/").text_content()
+    assert f"Only if the machine {lost_node} itself" in text
+    assert ("is not fenced" not in text) == is_shortened
+
+
+def test_a_lost_node_is_never_said_to_run_nothing() -> None:
+    status = read(reply(node(1), node(2, state=LOST), presences=("online", "lost")))
+    assert "It is unknown what runs here" in page(StandIn(status), "/nodes/n2").text_content()
 
 
 def test_the_safe_remedy_is_the_first_button() -> None:

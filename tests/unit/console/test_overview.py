@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from quorate.console.actions.trial import command_of
 from quorate.console.cluster import Principal
-from quorate.console.values import Mark, Outage, Text
+from quorate.console.values import Mark, Move, Outage, Text
 from quorate.model.messages.doctor_report import DoctorReport, ReportedFinding
 from quorate.model.messages.protocol import WaitReason
 from quorate.model.sentences import say
@@ -61,7 +62,7 @@ def test_the_cluster_of_the_tutorial_is_green_and_a_riskier_one_is_not(findings,
 @pytest.mark.parametrize(
     ("name", "preview", "phrase"),
     [
-        ("crash-loop", "/act/move?resource=web&node=n2", ERROR),
+        ("crash-loop", "/act/move?resource=web&minutes=0&source=n1", ERROR),
         ("failed-start", "/act/cleanup?resource=", ERROR),
         ("failed-stop", "/act/cleanup?resource=", "stop it by hand"),
         ("standby", "/act/standby?node=n1&on=false", "No node can run"),
@@ -75,6 +76,41 @@ def test_an_outage_has_one_cause_and_one_button(name: str, preview: str, phrase:
     assert phrase in " ".join(tree.xpath("//main/section[1]/p/text()")) and tree.text_content().count(phrase) == 1
     tree = page(cluster, "/", who=Principal("guest", "read"))
     assert not tree.xpath("//a[starts-with(@href, '/act/')]") and tree.xpath("//main/section[1]/p/code")
+
+
+@pytest.mark.parametrize(
+    ("commands", "links"),
+    [
+        (("crm resource manage web",), ["/configuration/edit/web"]),
+        (("crm resource ban db-clone n2",), ["/act/move?resource=db-clone&minutes=0&source=n2"]),
+        (
+            ("crm configure set db.1.start.timeout 60s", "crm resource cleanup db.1"),
+            ["/configuration/edit/db.1", "/act/cleanup?resource=db.1"],
+        ),
+    ],
+)
+def test_the_buttons_follow_the_advice(commands, links) -> None:
+    status = ReplyCluster(OUTAGES["failed-start"]).status_now
+    status = replace(status, outage=replace(status.outage, commands=commands))
+    assert page(StandIn(status), "/").xpath("//main/section[1]//a/@href") == links
+
+
+def test_a_move_from_a_node_is_a_ban() -> None:
+    assert command_of(Move(resource="web", source="n1"))[2:] == ("--ban", "--resource", "web", "--node", "n1")
+    with pytest.raises(ValueError, match="cannot be combined"):
+        Move(resource="web", source="n1", node="n2")
+
+
+@pytest.mark.parametrize("name", ["web", "server"])
+@pytest.mark.parametrize("outage", ["crash-loop", "failed-start", "failed-stop"])
+def test_only_the_list_of_failures_quotes_the_error(outage: str, name: str) -> None:
+    tree = page(ReplyCluster(OUTAGES[outage]), f"/resources/{name}")
+    assert tree.text_content().count(ERROR) == len(tree.xpath("//*[@aria-labelledby='failures']//q")) > 0
+
+
+def test_a_group_is_not_offered_a_node_where_a_member_failed_to_start() -> None:
+    tree = page(ReplyCluster(OUTAGES["failed-start"]), "/resources/web")
+    assert "Can run here" not in tree.text_content() and not tree.xpath("//*[@aria-labelledby='where']//a")
 
 
 def test_the_pauses_of_a_crash_loop_are_details() -> None:
@@ -117,4 +153,6 @@ def test_repeated_events_keep_the_first_and_the_last(monkeypatch: pytest.MonkeyP
     )
     monkeypatch.setattr(samples, "TIME_LINE", replace(samples.TIME_LINE, marks=marks))
     events = page(StandIn(), f"/incidents/{samples.LOSS.id}").xpath("//ol/li/a/text()")
-    assert events == ["failure", "start", "failure (9 times in all)", "start (9 times in all)"]
+    assert events == [
+        f"db1 \u00b7 {text}" for text in ("failure", "start", "failure (9 times in all)", "start (9 times in all)")
+    ]

@@ -72,7 +72,7 @@ def test_each_page_is_there_in_both_languages(path: str, status: Status) -> None
 
 def test_the_verdict_and_the_question_come_first() -> None:
     tree = page(StandIn(samples.LOST), "/")
-    assert texts(tree, "//main/section[1]/h1") == ["db1 is lost. It is unknown whether web still runs there"]
+    assert texts(tree, "//main/section[1]/h1") == ["web may be down: db1 is lost"]
     assert texts(tree, "//main/section[2]/h2") == ["db1 is lost. Fail over its services?"]
     assert texts(tree, "//main/section[2]//a") == ["Fail over now", "Do not fail over"]
     assert "18 min left" in texts(tree, "//main/section[2]")[0]

@@ -55,15 +55,15 @@ def command_of(action: ConsoleAction) -> CommandLine | None:
             return ("crm", "resource", "maintenance", resource, "on" if on else "off")
         case Maintenance(on=on):
             return ("crm", "maintenance", "on" if on else "off")
-        case Move(resource=resource, node=node, minutes=minutes):
+        case Move(resource=resource, node=node, minutes=minutes, source=source):
             lifetime = ("--lifetime", f"PT{minutes}M") if minutes else ()
             return (
                 "crm_resource",
                 "--quiet",
-                "--move",
+                "--ban" if source else "--move",
                 "--resource",
                 resource,
-                *(("--node", node) if node else ("--force",)),
+                *(("--node", node or source) if node or source else ("--force",)),
                 *lifetime,
             )
         case Clear(resource=resource):

@@ -68,6 +68,8 @@ def action_label(i18n: Localizer, action: ConsoleAction, status: Status) -> Chil
             return i18n("pages.act-standby" if on else "pages.act-standby-off", node=node)
         case Maintenance():
             return _maintenance_label(i18n, action)
+        case Move(resource=resource, source=source) if source:
+            return i18n("pages.act-ban", resource=resource, node=source)
         case Move(resource=resource, node=node):
             return (
                 i18n("pages.act-move", resource=resource, node=node)

@@ -44,11 +44,7 @@ def incident_page(view: PageView, timeline: TimeLine) -> Element:
     i18n, incident = view.i18n, timeline.incident
     events = _fold_repeats(sorted(timeline.marks, key=lambda mark: mark.at))
     if incident.ended_at is None:
-        period_text = i18n(
-            "pages.goes-on",
-            at=i18n.format_time(incident.began_at),
-            span=i18n.format_duration(max(i18n.now - incident.began_at, 0)),
-        )
+        period_text = i18n("pages.goes-on", at=i18n.format_time(incident.began_at))
     else:
         period_text = i18n(
             "pages.lasted",
@@ -125,6 +121,7 @@ def _event_items(view: PageView, events: Sequence[Mark]) -> list[Element]:
             icon("error" if event.text.level == "error" else EVENT_ICONS[event.kind]),
             element(
                 "a" if event.resource and not view.principal.incident else "span",
+                f"{event.node} \u00b7 " if event.resource and event.node else None,
                 view.i18n.text(event.text),
                 href=paths.resource(event.resource) if event.resource and not view.principal.incident else None,
             ),

@@ -140,7 +140,7 @@ def _location_phrases(i18n: Localizer, resource: Resource) -> Iterator[str]:
 
 def resource_notes(i18n: Localizer, resource: Resource, *, with_reason: bool = True) -> Iterator[Child]:
     """Yield additional notes on a resource. With `with_reason`, include the reason why it is not in its desired state."""
-    if with_reason and resource.text is not None and resource.state != "disabled":
+    if with_reason and resource.text and resource.text.code != "cluster.nowhere" and resource.state != "disabled":
         yield i18n.text(resource.text)
     if resource.is_maintenance:
         yield i18n("pages.unwatched")

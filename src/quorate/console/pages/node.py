@@ -27,6 +27,7 @@ def node_page(view: PageView, name: str) -> Element:
     if node is None:
         raise RequestRefused(404, "no-such-node", say("reasons.no-node", node=name))
     local_resources = [resource for resource in status.resources if name in _nodes_of(resource)]
+    is_lost = node.state in ("absent", "fencing")
     return page_document(
         view,
         f"{name} \u00b7 {status.cluster}",
@@ -43,12 +44,10 @@ def node_page(view: PageView, name: str) -> Element:
             class_="verdict plain",
         ),
         section(
-            i18n(
-                "pages.may-run-here" if local_resources and node.state in ("absent", "fencing") else "pages.runs-here"
-            ),
+            i18n("pages.may-run-here" if local_resources and is_lost else "pages.runs-here"),
             element("ul", [service_row(view, resource) for resource in local_resources], class_="rows")
             if local_resources
-            else element("p", i18n("pages.runs-nothing"), class_="soft"),
+            else element("p", i18n("pages.runs-unknown" if is_lost else "pages.runs-nothing"), class_="soft"),
             name="services",
         ),
         _links_section(view, node),

@@ -32,7 +32,7 @@ from .marks import (
     resource_notes,
     urgency,
 )
-from .outage import device_buttons, is_outage_incident, is_outage_text, outage_lines
+from .outage import device_buttons, is_outage_incident, is_outage_text, outage_lines, shorten_headline, shorten_note
 
 # Fragments of the commands that answer a question. The question's buttons do the same.
 ANSWER_COMMANDS = ("takeover now", "--confirm")
@@ -40,7 +40,7 @@ ANSWER_COMMANDS = ("takeover now", "--confirm")
 
 def overview_page(view: PageView, report: DoctorReport | None, *, may_see_doctor: bool) -> Element:
     i18n, status = view.i18n, view.status
-    headline = qualify_verdict(status.verdict, report)
+    headline = shorten_headline(qualify_verdict(status.verdict, report))
     inner_notes, urgent_notes, later_notes = _place_notes(view)
     command = status.verdict.command if _should_show_command(status.verdict, status.notes) else ""
     verdict = element(
@@ -88,6 +88,8 @@ def _place_notes(view: PageView) -> tuple[list[Element], list[Element], list[Ele
     urgent_notes: list[Element] = []
     later_notes: list[Element] = []
     for note in view.status.notes:
+        if note.code == "cluster.question" and view.status.questions:
+            continue  # The question itself is on the page.
         if outage is None:
             (urgent_notes if _repeats_question(view, note) else inner_notes).append(_note(view, note))
         elif not is_outage_text(outage, note):
@@ -118,7 +120,7 @@ def _should_show_command(text: Text, notes: Sequence[Text]) -> bool:
 def _note(view: PageView, note: Text) -> Element:
     return element(
         "p",
-        view.i18n.text(note),
+        view.i18n.text(shorten_note(view.status.verdict, note)),
         [" ", element("code", note.command)] if _should_show_command(note, view.status.notes) else None,
         class_=f"note {note.level}",
     )
@@ -225,7 +227,7 @@ def _service_list(view: PageView, resources: Sequence[Resource]) -> Child:
 def _overview_row(view: PageView, resource: Resource) -> Element:
     outage = view.status.outage
     is_in_banner = outage is not None and outage.services[:1] == (resource.id,)
-    has_cause = resource.state == "unknown" or (outage is not None and outage.cause is not None)
+    has_cause = resource.state != "unknown" and outage is not None and outage.cause is not None
     return service_row(view, resource, with_reason=not (is_in_banner and has_cause))
 
 

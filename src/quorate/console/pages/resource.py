@@ -9,10 +9,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from quorate.model.sentences import say
+from msgspec.structs import replace
+
+from quorate.model.sentences import Sentence, say
 
 from ..cluster import RequestRefused
 from ..reading.resources import is_service
+from ..reading.texts import message_text
 from ..values import (
     Cleanup,
     Clear,
@@ -74,15 +77,7 @@ def resource_page(view: PageView, name: str, explanation: Why, configuration: Ch
             element("p", format_resource_state(i18n, resource), class_="lead"),
             element("p", address_line(resource)) if resource.addresses else None,
             element("p", i18n.text(explanation.text)) if explanation.text.level != "ok" else None,
-            [
-                element("p", note, class_="soft")
-                for note in resource_notes(i18n, resource, with_reason=explanation.text.level == "ok")
-            ],
-            [
-                element("p", format_reason(i18n, entry), class_="soft")
-                for entry in {entry.text.text: entry for entry in explanation.reasons if not entry.is_former}.values()
-                if not (entry.kind == "failure" and any(_all_failures(resource)))  # The next section lists them.
-            ],
+            [element("p", note, class_="soft") for note in _heading_notes(i18n, resource, explanation)],
             class_="verdict plain",
         ),
         _failures_section(view, resource),
@@ -92,6 +87,38 @@ def resource_page(view: PageView, name: str, explanation: Why, configuration: Ch
         configuration,
         element("p", i18n("pages.agent", agent=resource.agent), class_="soft") if resource.agent else None,
     )
+
+
+def _heading_notes(i18n: Localizer, resource: Resource, explanation: Why) -> Iterator[Child]:
+    """Yield the reasons for a resource's state. The errors themselves are left to the list of failures."""
+    has_failures = any(_all_failures(resource))
+    if has_failures and resource.text is not None:
+        resource = replace(resource, text=_without_error(resource.text))
+    is_crash_loop = resource.text is not None and resource.text.code == "outage.crash-loop"
+    yield from resource_notes(i18n, resource, with_reason=explanation.text.level == "ok" or is_crash_loop)
+    reasons = {entry.text.text: entry for entry in explanation.reasons if not entry.is_former}
+    for entry in reasons.values():
+        if entry.kind == "unmanaged" and not resource.is_managed:
+            continue  # The notes above say so.
+        if not has_failures:
+            yield format_reason(i18n, entry)
+        elif entry.kind == "failed":
+            yield i18n("pages.failed-everywhere", resource=entry.resource)
+        elif entry.kind != "failure" and (text := _without_error(entry.text)):
+            yield format_reason(i18n, replace(entry, text=text))
+
+
+def _without_error(text: Text) -> Text | None:
+    match text.localized_text:
+        case Sentence(code="cluster.failed-there"):
+            return None
+        case (
+            Sentence(code="outage.crash-loop", fields=fields)
+            | Sentence(code="why.blocked", fields={"by": Sentence(code="why.by-failed")} as fields)
+        ):
+            return message_text(Sentence(text.code, {**fields, "detail": ""}), text.level)
+        case _:
+            return text
 
 
 def _may_act(view: PageView, resource: Resource) -> bool:
@@ -159,6 +186,7 @@ def _relevant_reasons(resource: Resource, node_reasons: NodeReasons) -> list[Rea
     is_omitted_by_kind = {
         "failure": any(failure.node == node_reasons.node for failure in _all_failures(resource)),
         "colocation": node_reasons.verdict == "unavailable",  # Nothing can run there.
+        "unmanaged": not resource.is_managed,
         "best": resource.state == "failed",  # The node with the best score may be the broken one.
     }
     return [entry for entry in node_reasons.reasons if not entry.is_former and not is_omitted_by_kind.get(entry.kind)]
@@ -171,12 +199,15 @@ def _node_card(view: PageView, resource: Resource, node_reasons: NodeReasons) ->
     if runs_on_node:
         is_unconfirmed = any(place.is_unconfirmed for place in resource.places if place.node == node_reasons.node)
         code = "pages.may-run-here" if is_unconfirmed else "pages.runs-here"
-    if _has_failed_on(resource, node_reasons.node) and (runs_on_node or mark == "ok"):
+    has_failed = _has_failed_on(resource, node_reasons.node)
+    if has_failed and (runs_on_node or node_reasons.verdict in ("chosen", "possible")):
         mark, code = "error", "pages.failed-here"
+    elif code == "pages.runs-here" and resource.kind == "group" and resource.state == "stopped":
+        mark, code = "warning", "pages.partly-here"
     elif mark == "ok" and not runs_on_node:
         mark = "off"
     reasons = [element("li", format_reason(i18n, entry)) for entry in _relevant_reasons(resource, node_reasons)]
-    can_move = _may_act(view, resource) and node_reasons.verdict == "possible" and not runs_on_node
+    can_move = _may_act(view, resource) and code == "pages.possible" and resource.is_managed
     suggestion_items = [
         element("li", i18n.text(suggestion), [" ", element("code", suggestion.command)] if suggestion.command else None)
         for suggestion in node_reasons.moves  # suggestions for what would move the resource to this node
