@@ -59,6 +59,8 @@ def _crash_loop() -> str:
 
 
 HEALTHY = _pair(node(1, POWER, _RUNNING), node(2))
+_NOT_MANAGED = '<meta_attributes id="m"><nvpair id="m-1" name="is-managed" value="false"/></meta_attributes>'
+UNMANAGED = reply(node(1, POWER, _VIP), node(2), resources=_RESOURCES.replace('"web">', f'"web">{_NOT_MANAGED}'))
 OUTAGES = {
     "crash-loop": _pair(node(1, POWER, _VIP, _crash_loop()), node(2)),
     "failed-start": _pair(_failed_start(1, POWER, _VIP), _failed_start(2)),

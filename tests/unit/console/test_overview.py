@@ -12,7 +12,7 @@ from quorate.model.messages.doctor_report import DoctorReport, ReportedFinding
 from quorate.model.messages.protocol import WaitReason
 from quorate.model.sentences import say
 from tests.console import samples
-from tests.console.outages import ADDRESS, ERROR, HEALTHY, OUTAGES, ReplyCluster
+from tests.console.outages import ADDRESS, ERROR, HEALTHY, OUTAGES, UNMANAGED, ReplyCluster
 from tests.console.standin import StandIn
 
 from .pages_helpers import page
@@ -81,11 +81,12 @@ def test_an_outage_has_one_cause_and_one_button(name: str, preview: str, phrase:
 @pytest.mark.parametrize(
     ("commands", "links"),
     [
+        (("crm configure set template.start.timeout 60s",), ["/resources/web"]),
         (("crm resource manage web",), ["/configuration/edit/web"]),
         (("crm resource ban db-clone n2",), ["/act/move?resource=db-clone&minutes=0&source=n2"]),
         (
-            ("crm configure set db.1.start.timeout 60s", "crm resource cleanup db.1"),
-            ["/configuration/edit/db.1", "/act/cleanup?resource=db.1"],
+            ("crm configure set server.start.timeout 60s", "crm resource cleanup server"),
+            ["/configuration/edit/server", "/act/cleanup?resource=server"],
         ),
     ],
 )
@@ -111,6 +112,10 @@ def test_only_the_list_of_failures_quotes_the_error(outage: str, name: str) -> N
 def test_a_group_is_not_offered_a_node_where_a_member_failed_to_start() -> None:
     tree = page(ReplyCluster(OUTAGES["failed-start"]), "/resources/web")
     assert "Can run here" not in tree.text_content() and not tree.xpath("//*[@aria-labelledby='where']//a")
+
+
+def test_a_stopped_member_of_an_unmanaged_group_blames_no_other_member() -> None:
+    assert "vip cannot run here" not in page(ReplyCluster(UNMANAGED), "/resources/server").text_content()
 
 
 def test_the_pauses_of_a_crash_loop_are_details() -> None:

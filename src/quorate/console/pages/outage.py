@@ -138,7 +138,10 @@ def _repair_buttons(view: PageView, commands: Sequence[str], style: str = "main"
         return []
     if action := _parse_action(commands[0]):
         return [button(action_label(view.i18n, action, view.status), paths.action_preview(action), style)]
-    if view.may_configure and (name := _parse_edited_name(commands[0])):
+    name, resources = _parse_edited_name(commands[0]), with_descendants(view.status.resources)
+    # Bundles and templates have no form.
+    has_form = any(resource.id.partition(":")[0] == name and resource.kind != "bundle" for resource in resources)
+    if view.may_configure and has_form:
         form_button = button(view.i18n("forms.edit-title", name=name), paths.edit_object(name), style)
         return [form_button, *_repair_buttons(view, commands[1:], "")]
     return []

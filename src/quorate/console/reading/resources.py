@@ -224,7 +224,8 @@ def explain_placement(snapshot: ClusterSnapshot, name: str) -> Why | None:
     assert rsc is not None
     explanations = [causes.explain_placement(schedule_result, part) for part in primitives(rsc)]
     move_trials = trials.find_moves(schedule_result, rsc, explanations, snapshot.now)
-    if rsc.parent is not None and rsc.parent.kind is ResourceVariant.GROUP and explanations[0].node is not None:
+    follows_group = not rsc.managed or any(explanation.node is not None for explanation in explanations)
+    if rsc.parent is not None and rsc.parent.kind is ResourceVariant.GROUP and follows_group:
         _adopt_group_ratings(explanations[0], causes.explain_placement(schedule_result, rsc.parent.children[0]))
     for explanation in explanations:
         if is_start_delayed_by_wait(cluster, explanation, wait_reasons):
