@@ -7,11 +7,13 @@ from __future__ import annotations
 
 import pytest
 
+from quorate.analysis.incidents.summary import format_cause
 from quorate.analysis.shell import run_crm
 from quorate.campaigns.daily import update_scenarios
 from quorate.campaigns.daily.campaign import PLAYBOOK, run_seed
 from quorate.campaigns.daily.mutants import BUGS
 from quorate.campaigns.daily.run import SimulatedDay
+from quorate.model.messages import protocol
 from tests.simulation.regressions import without_shipped_settings
 
 
@@ -25,6 +27,24 @@ def test_an_update_around_a_primary() -> None:
     day._start_cluster()
     assert update_scenarios.update_with_primary(day)
     assert any("waits for a switchover" in line for line in day.world.trace)
+
+
+@pytest.mark.long
+def test_the_update_is_the_cause_of_its_moves() -> None:
+    day, replies = SimulatedDay(1, run_crm, ("update-with-primary",), ("plain",)), []
+    for node in day.cluster.nodes.values():
+        node.machine.disk.incidents = b""
+    day._start_cluster()
+    with update_scenarios._rollout_context(day) as rollout:
+        services = day.cluster.nodes[day.node_names[0]].manager._cluster.state.cib.section("resources")
+        assert rollout.begin(tuple(service.get("id") for service in services if service.get("class") != "stonith"))
+        rollout.run_to_end()
+    day.cluster.ask(day.node_names[0], protocol.StatusQuery(serial=7777, cib=False, all_incidents=True), replies.append)
+    day.wait(100, 100)
+    causes = [format_cause(incident) for incident in replies[0].incidents]
+    assert any(cause.startswith("quorate update") and cause.endswith(": drained") for cause in causes)
+    assert any(cause.startswith("quorate update") and ": preferred for" in cause for cause in causes)
+    assert not any(cause.startswith("unknown") for cause in causes)
 
 
 CAUGHT = {

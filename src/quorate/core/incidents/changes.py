@@ -14,6 +14,7 @@ import msgspec
 from quorate.core.replication.stored import is_internal_set
 from quorate.model.cib import Cib, CibError
 from quorate.model.cib.document import Element, attributes_of, parse_fragment
+from quorate.model.cib.update_marks import drained_node, preferred_nodes
 
 from .bounds import clean_text
 from .entries import mask_value
@@ -46,6 +47,22 @@ def describe_changes(before: ConfigurationText, cib: Cib) -> tuple[str, ...]:
         *(clean_text(line)[:LINE_CHARACTERS_MAX] for line in lines[:LINES_MAX]),
         *["..."] * (len(lines) > LINES_MAX),
     )
+
+
+def describe_update_step(before: ConfigurationText, cib: Cib) -> tuple[str, ...]:
+    """Return lines such as "n1: drained" for a step of a rolling update, or none if the step cannot move a service."""
+    head, closing, _ = before.xml.partition(b"</crm_config>")
+    options = head[head.find(b"<crm_config") :] + closing if closing else b""
+    old = _list_update_marks(parse_fragment(b"<cib><configuration>" + options + b"</configuration></cib>"))
+    new = _list_update_marks(cib.root)
+    lines = [f"{node}: {mark}" for node, mark in sorted(new - old)]
+    lines += [f"{node}: no longer {mark}" for node, mark in sorted(old - new)]
+    return tuple(line[:LINE_CHARACTERS_MAX] for line in lines[:LINES_MAX])
+
+
+def _list_update_marks(root: Element) -> set[tuple[str, str]]:
+    marks = {(node, f"preferred for {service}") for service, node in preferred_nodes(root)}
+    return marks | {(name, "drained")} if (name := drained_node(root)) else marks
 
 
 def _index_elements(tags: set[bytes]) -> dict[str, Element]:

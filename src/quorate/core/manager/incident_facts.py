@@ -10,7 +10,7 @@ from quorate.core import events as ev
 from quorate.core.fencing.watchdog_fencing import WATCHDOG_DEVICE
 from quorate.core.incidents.availability import AvailabilityTracker
 from quorate.core.incidents.bounds import clean_fact
-from quorate.core.incidents.changes import ConfigurationText, describe_changes
+from quorate.core.incidents.changes import ConfigurationText, describe_changes, describe_update_step
 from quorate.core.incidents.cluster_state import is_found_stopped
 from quorate.core.incidents.configuration import LiveConfiguration
 from quorate.core.incidents.entries import facts_of_entry, with_verdict
@@ -22,6 +22,7 @@ from quorate.model.agents.results import result_message
 from quorate.model.cib import status
 from quorate.model.cib.handovers import is_reloading
 from quorate.model.cib.holdings import numeric_attribute
+from quorate.model.cib.update_marks import UPDATE_SET_ID
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND, SELF_FENCING_DEVICE
 from quorate.model.incidents import Fact, FactKind, primitive_name
@@ -206,6 +207,9 @@ class LiveFactReader:
             for fact in facts_of_entry(at, change, names):
                 changes = describe_changes(before, cluster.state.cib) if fact.kind is FactKind.COMMAND else ()
                 facts.append(clean_fact(replace(fact, changes=changes)))
+            is_update = UPDATE_SET_ID.encode() in (change.xml or b"")
+            if is_update and (changes := describe_update_step(before, cluster.state.cib)):
+                facts.append(Fact(at=at, kind=FactKind.COMMAND, actor="quorate update", changes=changes))
         return facts
 
     def _note_configuration(self) -> None:
