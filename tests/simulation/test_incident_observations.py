@@ -16,9 +16,12 @@ from quorate.core.incidents import hindsight
 from quorate.core.incidents.configuration import LiveConfiguration
 from quorate.core.incidents.record import IncidentRecord
 from quorate.core.manager.incident_facts import LiveFactReader
+from quorate.diagnosis.doctor import summarize_health
 from quorate.model import entries
+from quorate.model.cib import Cib
 from quorate.model.ids import SECOND
 from quorate.model.incidents import IncidentCause, select_incident
+from quorate.model.messages import protocol
 from quorate.simulation.cluster import FenceDevice
 from tests.simulation.regressions import assert_catches
 
@@ -105,6 +108,34 @@ def test_a_mutant_is_caught(
     target: tuple[object, str], mutation: object, scenario: Callable[[], None], failure: str
 ) -> None:
     assert_catches(mock.patch.object(*target, mutation), scenario, failure)
+
+
+@pytest.mark.parametrize("is_after_crash", [False, pytest.param(True, marks=pytest.mark.long)])
+def test_a_requested_start_that_hangs_is_an_outage_on_every_node(is_after_crash: bool) -> None:
+    story, replies = Story(), []
+    if is_after_crash:
+        story.crash()
+    story.set("mail", "meta_attributes", "target-role", "Stopped")
+    story.change(
+        '<primitive id="mail"><operations><op id="slow" name="start" interval="0" timeout="300s"/></operations></primitive>'
+    )
+    story.cluster.agents.hanging_actions.update((node, "mail", "start") for node in NODES)
+    story.set("mail", "meta_attributes", "target-role", "Started")
+    assert not any(incident.open_interruptions for incident in story.ask("n1"))
+    serial, request = story.cluster.new_request("cleanup")
+    story.cluster.ask("n1", protocol.ClearHistory(serial=serial, request=request, resource="mail", node=None))
+    story.run(35)
+    for node in NODES:
+        story.cluster.ask(node, protocol.StatusQuery(serial=7777, cib=True), replies.append)
+        story.run(0.1)
+        reply, now = replies.pop(), wall(story.world.now) // SECOND
+        point = summarize_health(Cib.parse(reply.cib), now, reply)[0]
+        assert point.is_service_down and point.services == ("mail",) and 35 <= now - point.since <= 45
+        text = explain(story, node)
+        assert "mail is down" in text and "asked to start mail" in text
+    story.agree()
+    story.set("mail", "meta_attributes", "target-role", "Stopped")
+    assert not any(incident.open_interruptions for incident in story.ask("n1"))
 
 
 def test_the_deletion_of_a_parameter_is_a_planned_change() -> None:

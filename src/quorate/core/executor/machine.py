@@ -199,21 +199,17 @@ class Executor(ManagerPart):
         """Return the active services whose failure this node would detect only at their next monitor."""
         return tuple(name[1] for name in self._early_monitors.polled_only_services if name in self._activity.active)
 
-    def describe_delays(self) -> tuple[tuple[str, Sentence], ...]:
+    def describe_delays(self, now: int) -> tuple[tuple[str, Sentence], ...]:
         """Return (resource, localized message) pairs for the current delays.
 
         A resource is listed if its failed monitor result is being held back, or if one of its actions is slow and the
         cause is known.
         """
-        jobs = [
-            (resource_queue.current_job.request, resource_queue.current_job.diagnosis)
-            for resource_queue in self._job_queues.by_resource.values()
-            if resource_queue.current_job is not None
-        ]
+        jobs = (resource_queue.current_job for resource_queue in self._job_queues.by_resource.values())
         slow_actions = [
-            (request.resource, queue.format_slow_action(request, diagnosis))
-            for request, diagnosis in jobs
-            if diagnosis is not None and diagnosis.cause
+            (job.request.resource, queue.format_slow_action(job.request, job.diagnosis, now - job.begun_at))
+            for job in jobs
+            if job is not None and job.diagnosis is not None and job.diagnosis.cause
         ]
         return (*self._gaps.describe_held_failures(), *slow_actions)
 

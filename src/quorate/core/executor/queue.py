@@ -108,6 +108,7 @@ class ResourceQueue(msgspec.Struct, kw_only=True):
 # they are waiting for. A sample is taken when an action has used most of its timeout.
 
 TIMEOUT_TOLERANCE_NS = 3600 * SECOND  # how long a monitor that keeps timing out is only reported, not failed
+_AGE_STEP_NS = 10 * SECOND  # The age in a warning is rounded down, so that the status does not change every second.
 _LISTED_PROCESSES_MAX = 5
 _FACTS = "facts"
 _VAGUE_CAUSES = ("sleeps", "repeats", "full")  # The agent only waited for its service.
@@ -152,12 +153,13 @@ def diagnose(sample: WaitSample, previous: SlowDiagnosis | None, elapsed_ns: int
     return SlowDiagnosis(finding.localized_message, finding.subject, elapsed_ns, is_merely_slow(sample, finding))
 
 
-def format_slow_action(request: ActionRequest, diagnosis: SlowDiagnosis) -> Sentence:
+def format_slow_action(request: ActionRequest, diagnosis: SlowDiagnosis, elapsed_ns: int) -> Sentence:
+    shown_ns = max(diagnosis.elapsed_ns, elapsed_ns - elapsed_ns % _AGE_STEP_NS)
     return say(
         "slowness.takes-long",
         resource=request.resource,
         operation=request.operation,
-        time=f"{diagnosis.elapsed_ns / SECOND:.0f}s",
+        time=f"{shown_ns / SECOND:.0f}s",
         limit=f"{request.timeout_ms / 1000:g}s",
         why=diagnosis.message,
     )

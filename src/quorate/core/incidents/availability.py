@@ -105,6 +105,11 @@ class AvailabilityTracker:
     def is_running(self, resource: str, node: str) -> bool:
         return Placement(resource, node) in self._running_instances.get((primitive_name(resource), False), ())
 
+    def is_awaited(self, name: str) -> bool:
+        """Return whether a primitive should run, but runs nowhere and has no interruption."""
+        has_gap = (name, False) in self._open_gaps or (name, True) in self._open_gaps
+        return not (has_gap or self._running_instances.get((name, False))) and self.should_run((name, False))
+
     def list_placements(self) -> tuple[Placement, ...]:
         return tuple(
             Placement(placement.resource, placement.node, placement in self._running_instances.get((name, True), ()))

@@ -24,6 +24,7 @@ from quorate.model.incidents import (
     FactKind,
     Incident,
     IncidentCause,
+    Interruption,
     is_failure,
     is_problem,
     primitive_name,
@@ -49,6 +50,7 @@ from .triggers import is_untested, list_possible_causes
 
 DRAFTS_MAX = 32  # With so many open incidents, a further failure joins the latest one.
 STALL_NS = 10 * SECOND  # A planned move is an outage once a service is down and nothing was done for this long.
+SLOW_START_NS = 30 * SECOND  # A requested start is shown as an outage after this time, as a planned move is.
 CHANGES_MAX = 64
 RETRIED_INCIDENTS = 4  # The failed start of a fence device is no news if one of so many latest incidents has it.
 _PROGRESS_KINDS = (FactKind.FENCED, FactKind.CONFIRMED_OFF, FactKind.WAIT_EXPIRED)
@@ -139,6 +141,41 @@ class IncidentRecord(IncidentBuilder):
     def list_active(self, now: int) -> list[Incident]:
         incidents = (_build(draft, draft.heading, now) for draft in self._drafts if draft.heading is not None)
         return [replace(item, ended_at=None) if self._is_looping(item, now) else item for item in incidents]
+
+    def list_slow_starts(self, now: int) -> list[Incident]:
+        """Return an open incident for each slow start of a service that was not interrupted, but stopped or new.
+
+        These are only shown and never stored. If such a start fails, its failure opens an incident.
+        """
+        return [
+            self._describe_start(draft.facts[: index + 1])
+            for draft in self._drafts
+            for index, fact in enumerate(draft.facts)
+            if fact.kind is FactKind.ACTION_STARTED and fact.operation == "start" and not fact.is_device
+            if now - fact.at > SLOW_START_NS
+            and draft.in_flight.get(primitive_name(fact.resource), {}).get((fact.node, "start")) == fact.at
+            and self.availability.is_awaited(primitive_name(fact.resource))
+        ]
+
+    def _describe_start(self, facts: Sequence[Fact]) -> Incident:
+        """Return the incident of the last fact, which is a start that has not ended."""
+        start, name = facts[-1], primitive_name(facts[-1].resource)
+        causes = reversed(list_possible_causes(facts, self._configuration))
+        command = next((fact for fact in causes if fact.kind is FactKind.COMMAND), None)
+        service = self._configuration.find_service(name)
+        gap = Interruption(resource=name, is_promoted=False, since=start.at, detected_at=start.at, service=service)
+        return Incident(
+            id=self._make_id(start.key),
+            serial=self.serial + 1,
+            cause=IncidentCause.UNKNOWN if command is None else IncidentCause.USER_REQUEST,
+            facts=(start,) if command is None else (command, start),
+            started_at=(command or start).at,
+            ended_at=None,
+            interruptions=(gap,),
+            has_work_in_flight=True,
+            is_planned=True,
+            change=command,
+        )
 
     def _is_looping(self, incident: Incident, now: int) -> bool:
         """Return whether a resource keeps crashing, and is neither disabled nor running on another node by now."""

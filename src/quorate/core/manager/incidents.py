@@ -145,7 +145,8 @@ class IncidentKeeper(ManagerPart):
         """Return the value of `StatusReply.incidents`."""
         if not self.is_kept:
             return None
-        incidents = self._list_with_restart(now + self._reader.offset_ns)
+        at = now + self._reader.offset_ns
+        incidents = [*self._list_with_restart(at), *self._record.list_slow_starts(at)]
         if is_complete:
             return tuple(incidents)
         latest = select_incident([incident for incident in incidents if not incident.is_ongoing], None)

@@ -90,10 +90,14 @@ def format_top_lines(points: Sequence[VerdictPoint], now: int, reply: StatusRepl
     thin_quorum_warnings = {
         in_words(message) for message in reply.banner_messages if message.code == "manager.thin-quorum"
     }
+    # The headline of an outage already says why its action is slow.
+    actions = (point.pending_action for point in points if point.is_service_down)
+    explained_names = {action.resource for action in actions if action is not None and action.delay_cause}
+    covered_lines = {*wait_lines, *(in_words(text) for name, text in reply.slow_actions if name in explained_names)}
     other_banners = tuple(
         text
         for text in reply.banners
-        if text not in wait_lines and not (text in thin_quorum_warnings and len(main_lines) > len(outage_lines))
+        if text not in covered_lines and not (text in thin_quorum_warnings and len(main_lines) > len(outage_lines))
     )
     other_wait_lines = tuple(
         wait.text for wait in reply.wait_reasons if not (wait.blocks_all_starts or is_pause_of_loop(wait, points))

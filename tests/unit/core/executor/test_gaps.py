@@ -110,14 +110,14 @@ def test_a_service_that_comes_back_has_not_failed_and_is_shown_meanwhile():
     node = Node("move")
     node.lose_service(STOPPED)
     node.wait(10)
-    assert [(resource, sentence.code) for resource, sentence in node.executor.describe_delays()] == [
+    assert [(resource, sentence.code) for resource, sentence in node.executor.describe_delays(node.now)] == [
         ("r", "services.held")
     ]
     node.codes.clear()
     node.wait(100)
     ((_, result),) = node.logged
     assert (result.rc, result.event.down_ms, result.event.age_ms, result.event.is_early) == (0, 9_000, 11_000, False)
-    assert node.executor.describe_delays() == ()
+    assert node.executor.describe_delays(node.now) == ()
 
 
 def test_further_events_do_not_extend_the_wait():

@@ -256,7 +256,7 @@ def test_the_facts_of_a_hanging_start_are_shown_meanwhile_and_once_in_its_result
     rig = ExecutorRig()
     run = only(rig.commit(request("start")), fx.RunAgent)
     report = only(rig.give(ev.AgentSlow(key=run.key, sample=WaitSample(0, 0), facts=(FULL,))), fx.Report)
-    assert report.fields["why"] == in_words(FULL) in in_words(rig.executor.describe_delays()[0][1])
+    assert report.fields["why"] == in_words(FULL) in in_words(rig.executor.describe_delays(rig.now)[0][1])
     assert result(rig.exit(run, 1, timed_out=True, facts=final_facts)).reason.count(in_words(FULL)) == 1
 
 

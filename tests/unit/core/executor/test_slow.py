@@ -56,10 +56,12 @@ def test_log_and_status_report_it_before_the_action_finishes() -> None:
     report = only(rig.give(ev.AgentSlow(key=run.key, sample=SILENT)), fx.Report)
     assert report.code == "agent-slow" and report.fields["why"] == WAITED
     assert rig.give(ev.AgentSlow(key=run.key, sample=SILENT)) == []  # the same sample is not reported again
-    ((resource, message),) = rig.executor.describe_delays()
+    ((resource, message),) = rig.executor.describe_delays(rig.now)
     assert resource == "r" and WAITED in in_words(message)
+    ((_, later_message),) = rig.executor.describe_delays(rig.now + 50 * SECOND)
+    assert (message.fields["time"], later_message.fields["time"]) == ("14s", "60s")
     rig.exit(run)
-    assert rig.executor.describe_delays() == ()
+    assert rig.executor.describe_delays(rig.now) == ()
 
 
 def test_without_a_matching_rule_only_the_facts_are_reported() -> None:
@@ -67,7 +69,7 @@ def test_without_a_matching_rule_only_the_facts_are_reported() -> None:
     run = only(rig.commit(request()), fx.RunAgent)
     report = only(rig.give(ev.AgentSlow(key=run.key, sample=NOTHING_KNOWN)), fx.Report)
     assert report.code == "agent-slow-unexplained" and report.fields["processes"] == "java (PID 7): futex"
-    assert rig.executor.describe_delays() == ()
+    assert rig.executor.describe_delays(rig.now) == ()
     assert result(late(rig, run)).reason == "Resource agent did not complete within 20s"
 
 

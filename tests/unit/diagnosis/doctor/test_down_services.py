@@ -95,6 +95,14 @@ def test_the_pause_between_a_stop_and_a_start_is_an_outage_unless_it_is_planned(
     assert lines(state, recorded(MOVE), AT + 120)[0].startswith("app has been down for 2 min")
 
 
+def test_the_status_says_once_why_a_start_hangs() -> None:
+    why = say("slowness.stopped", process="appd")
+    slow = say("slowness.takes-long", operation="start", resource="app", time="10s", limit="20s", why=why)
+    reply = RESTARTING.reply(**recorded(MOVE), slow_actions=(("app", slow),), banners=(in_words(slow),))
+    (line,) = build_status(RESTARTING.cib.root, LocalTime(NOW, UTC), reply=reply).top_lines
+    assert line.startswith("app has been down") and in_words(why) in line
+
+
 def test_a_stopped_group_names_the_member_that_failed() -> None:
     assert (
         "server does not run on any node. Start failed"

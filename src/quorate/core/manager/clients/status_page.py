@@ -117,7 +117,7 @@ class StatusReplyBuilder:
             *self._banners(needs_protection=needs_protection),
             *([quorum_warning] if quorum_warning is not None else []),
         )
-        banners += tuple(message for _, message in self._executor.describe_delays()[:SLOW_ACTION_BANNERS_MAX])
+        banners += tuple(message for _, message in self._executor.describe_delays(now)[:SLOW_ACTION_BANNERS_MAX])
         return protocol.StatusReply(
             serial=request.serial,
             cib=_public_cib(cluster.state) if request.cib else None,
@@ -155,7 +155,7 @@ class StatusReplyBuilder:
             ),
             losses=self._losses.history,
             polled_services=self._polled_services(),
-            slow_actions=self._executor.describe_delays(),
+            slow_actions=self._executor.describe_delays(now),
             usage=node_usage,
             updates=updates,
             is_update_committed=is_update_committed,
