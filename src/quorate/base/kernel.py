@@ -35,7 +35,7 @@ def is_text(name: str) -> bool:
 
 def read_text(path: str | os.PathLike[str]) -> str:
     """Return the content of a file in /proc or /sys. Raises OSError."""
-    with open(path, "rb") as file:
+    with open(path, "rb", buffering=0) as file:
         return decode_name(file.read())
 
 

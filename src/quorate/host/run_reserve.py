@@ -50,7 +50,7 @@ def fill(run_dir: Path) -> None:
         ):
             return
         directories.own(directory, 0o700)
-        existing_sizes = {path.name: size for size, path in _spare_files(directory)}
+        existing_sizes = _spare_file_sizes(directory)
         for number, size in enumerate(SPARE_FILE_SIZES):
             if existing_sizes.get(str(number), 0) < size:
                 atomic_file.write(directory / str(number), bytes(size), 0o600, durable=False)
@@ -131,10 +131,15 @@ def _spare_files_for(path: Path) -> list[tuple[int, Path]]:
 
 def _spare_files(directory: Path) -> list[tuple[int, Path]]:
     """Return the spare files with the bytes that each has allocated, the smallest first."""
-    files = []
+    return sorted((size, directory / name) for name, size in _spare_file_sizes(directory).items())
+
+
+def _spare_file_sizes(directory: Path) -> dict[str, int]:
+    """Return the bytes that each spare file has allocated, by its name."""
+    sizes, prefix = {}, f"{directory}/"
     with contextlib.suppress(OSError):  # there is no reserve, or this user may not read it
-        for path in directory.iterdir():
-            if path.name.isdecimal():
+        for name in os.listdir(directory):
+            if name.isdecimal():
                 with contextlib.suppress(FileNotFoundError):
-                    files.append((path.stat().st_blocks * 512, path))
-    return sorted(files)
+                    sizes[name] = os.stat(prefix + name).st_blocks * 512
+    return sizes

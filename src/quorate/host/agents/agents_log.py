@@ -71,7 +71,7 @@ class AgentsLog:
         is space.
         """
         try:
-            with open(os.open(self.path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o600), "wb") as file:
+            with open(os.open(self.path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o600), "wb", buffering=0) as file:
                 size = os.fstat(file.fileno()).st_size
                 if _fallocate(file.fileno(), _KEEP_SIZE, ctypes.c_int64(size), ctypes.c_int64(PREALLOCATED_BYTES)) == 0:
                     return True

@@ -76,6 +76,8 @@ def ocf_environment(shared_variables: Mapping[str, str], settings: AgentSettings
         environment["OCF_RESKEY_CRM_meta_timeout"] = str(effect.timeout_ms)
     if effect.interval_ms and "interval" not in effect.meta:
         environment["OCF_RESKEY_CRM_meta_interval"] = str(effect.interval_ms)
+    if _is_valid_name("".join(environment)) and "\0" not in "".join(environment.values()):
+        return environment
     return {name: value.replace("\0", "") for name, value in environment.items() if _is_valid_name(name)}
 
 

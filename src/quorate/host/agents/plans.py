@@ -69,8 +69,13 @@ def find(settings: AgentSettings, agent_class: str, provider: str | None, agent:
 
 def _find_pinned(directories: AgentDirectories, agent_class: str, provider: str | None, agent: str) -> str:
     """Find an agent. A link to one of quorate's installed agents stands for that agent in the node's own build."""
-    path = find_program(directories, agent_class, provider, agent, lambda path: os.path.isfile(pinned_path(path)))
-    return pinned_path(path)
+    pinned_paths: dict[str, str] = {}
+
+    def is_program(path: str) -> bool:
+        pinned_paths[path] = pinned_path(path)
+        return os.path.isfile(pinned_paths[path])
+
+    return pinned_paths[find_program(directories, agent_class, provider, agent, is_program)]
 
 
 def ocf_command(settings: AgentSettings, shared_variables: Mapping[str, str], effect: RunAgent) -> AgentCommand:

@@ -17,10 +17,12 @@ from typing import Any
 import msgspec
 
 from quorate.base.shortages import TryAgain
+from quorate.host import clock
 from quorate.host.event_loop.disk_threads import read_in_thread
 from quorate.host.event_loop.timers import Loop
 from quorate.model import python
 from quorate.model.encoding.decoding import decoded
+from quorate.model.ids import SECOND
 
 from . import resident_program
 from .process import STDIN_BYTES_MAX, Exit, RunningProcess, SpawnError, spawn
@@ -28,6 +30,7 @@ from .process import STDIN_BYTES_MAX, Exit, RunningProcess, SpawnError, spawn
 STAYS_LOADED_MARKER = b"# quorate: may stay loaded"
 RESIDENTS_MAX = 3  # Per agent.
 LOAD_DELAY_S = 2.0  # The delay before a resident is loaded, so that the cluster's next actions go first.
+MARKER_CHECK_INTERVAL_NS = 60 * SECOND  # An agent that gains the marker runs as a normal process for up to this long.
 _HEAD_BYTES = 2048
 _ModificationTimes = tuple[int, ...]  # The modification times of an agent's files.
 
@@ -171,6 +174,7 @@ class ResidentPool:
         self._agents_awaiting_load: set[Path] = set()
         # By agent: its modification time, and whether it contains `STAYS_LOADED_MARKER`.
         self._opt_in_cache: dict[Path, tuple[int, bool]] = {}
+        self._next_marker_check_at: dict[Path, int] = {}  # This holds the agents that were found without the marker.
 
     def run(
         self,
@@ -203,6 +207,8 @@ class ResidentPool:
         return None
 
     def _modification_times(self, program: Path) -> _ModificationTimes | None:
+        if clock.now() < self._next_marker_check_at.get(program, 0):
+            return None
         try:
             return read_in_thread(self._read_modification_times, program)
         except TryAgain:
@@ -219,6 +225,7 @@ class ResidentPool:
                 with program.open("rb") as file:
                     self._opt_in_cache[program] = modified_ns, STAYS_LOADED_MARKER in file.read(_HEAD_BYTES)
             if not self._opt_in_cache[program][1]:
+                self._next_marker_check_at[program] = clock.now() + MARKER_CHECK_INTERVAL_NS
                 return None
             directory = program.resolve().parent
             modules = sorted(path for path in directory.iterdir() if path.suffix == ".py")

@@ -19,13 +19,12 @@ from __future__ import annotations
 
 import contextlib
 import os
-import threading
 from collections import deque
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Protocol
 
-from quorate.base.shortages import TryAgain, require_descriptors, try_start_thread
+from quorate.base.shortages import TryAgain, require_descriptors
 from quorate.core import events
 from quorate.core.fencing.watchdog_fencing import WATCHDOG_UNARMED_ATTRIBUTE
 from quorate.host import clock
@@ -222,7 +221,6 @@ class LostChangesCheck:
         self._forks_dir = forks_dir
         self._attribute = AttributePublisher(LOST_FORKS_ATTRIBUTE, post)
         self._next_check_at = 0
-        self._reader_thread: threading.Thread | None = None
         # None if nothing was ever lost, or if the notes have not been read yet
         self._unreviewed_fork_names: str | None = None
 
@@ -230,14 +228,13 @@ class LostChangesCheck:
         self._attribute.forget()
 
     def check(self, now: int) -> None:
-        """Publish the result of the last read, and start the next read when it is due."""
-        if self._reader_thread is not None and not self._reader_thread.is_alive():
-            self._reader_thread = None
-            if self._unreviewed_fork_names is not None:
-                self._attribute.publish(self._unreviewed_fork_names or None)
-        if self._reader_thread is None and now >= self._next_check_at:
-            self._next_check_at = now + LOST_CHANGES_INTERVAL_NS
-            self._reader_thread = try_start_thread("losses", self._read_notes)
+        if now < self._next_check_at:
+            return
+        self._next_check_at = now + LOST_CHANGES_INTERVAL_NS
+        with contextlib.suppress(TryAgain):  # The result of the last read stays in force.
+            read_in_thread(self._read_notes)
+        if self._unreviewed_fork_names is not None:
+            self._attribute.publish(self._unreviewed_fork_names or None)
 
     def _read_notes(self) -> None:
         try:

@@ -10,6 +10,7 @@ import os
 import socket
 import struct
 from contextlib import suppress
+from functools import lru_cache
 from ipaddress import ip_address
 
 import msgspec
@@ -24,6 +25,7 @@ _RTA_DST, _RTA_OIF, _RTA_GATEWAY, _RTA_PREFSRC = 1, 4, 5, 7
 _RTN_LOCAL = 2
 _RTM_F_FIB_MATCH = 0x2000  # return the table entry itself: for a local address, its interface instead of lo
 _REPLY_BYTES_MAX = 8192
+_CACHED_ADDRESSES_MAX = 64  # The engine asks about the same few addresses twice a second.
 _SIOCGIFFLAGS, _SIOCGIFHWADDR = 0x8913, 0x8927  # linux/sockios.h
 _IFF_UP, _IFF_RUNNING = 0x1, 0x40  # linux/if.h; RUNNING follows the carrier
 
@@ -82,12 +84,22 @@ def _open_socket(family: int, kind: int, protocol: int = 0) -> socket.socket:
         raise ProbeError(f"the kernel cannot be queried: {error.strerror}") from None
 
 
-def _query_route(address: str, flags: int) -> bytes:
+@lru_cache(_CACHED_ADDRESSES_MAX)
+def _route_request(address: str, flags: int) -> bytes:
     parsed_address = ip_address(address)
     family = socket.AF_INET if parsed_address.version == 4 else socket.AF_INET6
     body = struct.pack("=BBBBBBBBI", family, len(parsed_address.packed) * 8, 0, 0, 0, 0, 0, 0, flags)
     body += pack_attribute(_RTA_DST, parsed_address.packed)
-    request = struct.pack("=IHHII", 16 + len(body), _RTM_GETROUTE, _NLM_F_REQUEST, 1, 0) + body
+    return struct.pack("=IHHII", 16 + len(body), _RTM_GETROUTE, _NLM_F_REQUEST, 1, 0) + body
+
+
+@lru_cache(_CACHED_ADDRESSES_MAX)
+def _format_address(packed_address: bytes) -> str:
+    return str(ip_address(packed_address))
+
+
+def _query_route(address: str, flags: int) -> bytes:
+    request = _route_request(address, flags)
     with _open_socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as netlink:
         netlink.settimeout(2)
         try:
@@ -123,8 +135,8 @@ def _parse_route(reply: bytes, address: str) -> Route:
         raise ProbeError(f"no route to {address}: interface {interface_index} has just disappeared") from None
     return Route(
         interface=interface,
-        source=str(ip_address(attributes[_RTA_PREFSRC])) if _RTA_PREFSRC in attributes else "",
-        gateway=str(ip_address(attributes[_RTA_GATEWAY])) if _RTA_GATEWAY in attributes else "",
+        source=_format_address(attributes[_RTA_PREFSRC]) if _RTA_PREFSRC in attributes else "",
+        gateway=_format_address(attributes[_RTA_GATEWAY]) if _RTA_GATEWAY in attributes else "",
         is_local=reply[23] == _RTN_LOCAL,
     )
 

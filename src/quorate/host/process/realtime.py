@@ -17,7 +17,6 @@ import resource
 import signal
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from pathlib import Path
 
 from quorate.base import kernel
 
@@ -203,7 +202,7 @@ def with_ordinary_oom_score() -> Iterator[None]:
 
     Without permission to change the score, they inherit it.
     """
-    current_score = Path("/proc/self/oom_score_adj").read_text(errors="replace").strip()
+    current_score = kernel.read_text("/proc/self/oom_score_adj").strip()
     if current_score == "0":
         yield
         return

@@ -152,7 +152,8 @@ class ProcessStat(msgspec.Struct, frozen=True, kw_only=True):
 def read_stat(pid: int) -> ProcessStat | None:
     """Return the state of a process or a zombie, or None if there is none with this PID."""
     try:
-        head, _, tail = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")
+        with open(f"/proc/{pid}/stat", "rb", buffering=0) as file:
+            head, _, tail = file.read().rpartition(b")")
     except OSError:
         return None
     fields = tail.split()

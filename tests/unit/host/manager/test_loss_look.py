@@ -2,13 +2,23 @@
 
 from __future__ import annotations
 
+import os
+import threading
 from pathlib import Path
 
+import pytest
+
 from quorate.core import events
+from quorate.host.event_loop import disk_threads
 from quorate.host.manager.own_attributes import LostChangesCheck
 from quorate.model.messages import protocol
 from quorate.model.state.history import LostChangesNote, encode_note
-from tests.waiting import PATIENCE_SECONDS
+from tests.waiting import PATIENCE_SECONDS, until
+
+
+@pytest.fixture(autouse=True)
+def wait_for_reads(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(disk_threads, "WAIT_SECONDS", PATIENCE_SECONDS)
 
 
 def said(posted: list[events.Event]) -> list[str | None]:
@@ -22,9 +32,6 @@ def said(posted: list[events.Event]) -> list[str | None]:
 def look_at(look: LostChangesCheck) -> None:
     """Read the forks once and process the result."""
     look._next_check_at = 0
-    look.check(1)
-    assert look._reader_thread is not None
-    look._reader_thread.join(PATIENCE_SECONDS)
     look.check(1)
 
 
@@ -56,4 +63,26 @@ def test_an_unreadable_note_counts_as_not_reviewed(tmp_path: Path) -> None:
     (tmp_path / "fork-1-2-ab.lost").write_bytes(b"?")
     posted: list[events.Event] = []
     look_at(LostChangesCheck(tmp_path, posted.append))
+    assert said(posted) == ["fork-1-2-ab"]
+
+
+def test_all_reads_use_one_thread(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    thread_ids = []
+    monkeypatch.setattr(LostChangesCheck, "_read_notes", lambda _: thread_ids.append(threading.get_native_id()))
+    check = LostChangesCheck(tmp_path, lambda _: None)
+    for _ in range(5):
+        look_at(check)
+    assert len(thread_ids) == 5 and len(set(thread_ids[2:])) == 1
+
+
+def test_a_read_that_hangs_is_published_later(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(disk_threads, "WAIT_SECONDS", 0.01)
+    os.mkfifo(note := tmp_path / "fork-1-2-ab.lost")
+    posted: list[events.Event] = []
+    check = LostChangesCheck(tmp_path, posted.append)
+    look_at(check)
+    assert not posted
+    note.write_bytes(b"?")
+    until(lambda: check._unreviewed_fork_names)
+    look_at(check)
     assert said(posted) == ["fork-1-2-ab"]
