@@ -138,6 +138,17 @@ def test_a_requested_start_that_hangs_is_an_outage_on_every_node(is_after_crash:
     assert not any(incident.open_interruptions for incident in story.ask("n1"))
 
 
+def test_the_incident_of_a_start_that_timed_out_begins_with_that_start() -> None:
+    story = Story()
+    story.set("mail", "meta_attributes", "target-role", "Stopped")
+    story.cluster.agents.hanging_actions.update((node, "mail", "start") for node in NODES)
+    story.set("mail", "meta_attributes", "target-role", "Started")
+    story.cluster.agents.hanging_actions.clear()
+    story.run(25)
+    (incident,) = story.agree()
+    assert incident.ended_at - incident.started_at >= min(incident.downtime_ns(0)) >= 20 * SECOND
+
+
 def test_the_deletion_of_a_parameter_is_a_planned_change() -> None:
     story = Story()
     story.set("mail", "instance_attributes", "port", "25")

@@ -103,9 +103,9 @@ def _advise(incident: Incident, status: StatusReply, cib: Cib, now_ns: int, loca
         return state, ". ".join([step, *_format_timeouts(incident, cib)])
     cluster = unpack(cib.root, local_time)
     steps = _format_steps([point for point in points if point.code in _FORGOTTEN_SETTING_CODES])
-    steps += _format_timeouts(incident, cib)
     follow_up = _format_follow_up(incident, cluster, status)
     steps.append(f"Also {follow_up}" if steps and follow_up else follow_up)
+    steps += _format_timeouts(incident, cib)
     steps += _format_steps([point for point in points if point.code not in _FORGOTTEN_SETTING_CODES])
     return _format_locations(incident, cluster), ". ".join(filter(None, steps)) or "nothing"
 

@@ -27,7 +27,7 @@ from quorate.tools.invocation import Invocation
 
 from . import listing, text
 from .advice import format_advice
-from .present import format_blind_spots
+from .present import format_blind_spots, lacks_own_fencing
 from .recorded import LAST, FoundIncident, list_recorded, select_recorded
 from .summary import format_cause, format_downtime, format_duration, known_until
 
@@ -125,7 +125,8 @@ def _load_record(call: Invocation, state_dir: Path) -> _Record | None:
     else:
         incidents, warning = status.incidents, f"{status.node} has not joined the cluster"
         if incidents is not None and status.configuration_synced and status.cib:
-            return _Record(incidents, status)
+            warning = f"the record on {status.node} ends before its last fencing" if lacks_own_fencing(status) else ""
+            return _Record(incidents, status, warning)
     if incidents is None:
         return None
     # The other nodes may have ended what was open when this node last heard of it.

@@ -6,10 +6,23 @@ from quorate.core.scheduler import unpack
 from quorate.core.scheduler.cluster import Role
 from quorate.core.scheduler.outcome import primitives
 from quorate.model.cib import Cib
+from quorate.model.ids import SECOND
 from quorate.model.incidents import primitive_name
 from quorate.model.messages.protocol import StatusReply
 
 from .summary import format_names
+
+
+def lacks_own_fencing(status: StatusReply) -> bool:
+    """Return whether the node was fenced after the end of its record. Its peers send theirs soon after it rejoins."""
+    incidents = status.incidents or ()
+    known_ids = {fact.key for incident in incidents for fact in incident.facts}
+    known_until = max((incident.last_activity_at for incident in incidents), default=0)
+    return any(
+        fence.id not in known_ids and fence.ended_at * SECOND > known_until
+        for fence in status.fences
+        if fence.target == status.node and fence.state == "success" and fence.action != "on"
+    )
 
 
 def format_blind_spots(status: StatusReply, local_time: int) -> str:

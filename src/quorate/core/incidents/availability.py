@@ -310,7 +310,8 @@ class AvailabilityTracker:
                 started_at = self._running_instances[name, False][placement] or fact.failed_at
                 self._mark_stopped((name, False), placement, started_at, started_at)
             case FactKind.ACTION_FAILED, "start" if not self._running_instances.get((name, False)):
-                self._open_gap((name, False), fact.at - fact.duration_ns, fact.at)
+                began_at = fact.at - fact.duration_ns
+                self._open_gap((name, False), began_at, began_at if self._is_live else fact.at)
             case FactKind.ACTION_FAILED, "promote" if not self._running_instances.get((name, True)):
                 self._open_gap((name, True), fact.at - fact.duration_ns, fact.at)
             case FactKind.ACTION_FAILED, "monitor" if fact.interval_ns and not self.is_failure_ignored(fact):

@@ -346,13 +346,14 @@ class IncidentRecord(IncidentBuilder):
             change = first if first.kind is FactKind.COMMAND else None
         is_return = cause is IncidentCause.ATTRIBUTE_CHANGED and first.node not in ("", last.node)
         is_requested = cause in (IncidentCause.USER_REQUEST, IncidentCause.NODE_REJOINED)
+        start_duration_ns = last.duration_ns if last.operation == "start" else 0
         is_scheduled = cause is IncidentCause.UNKNOWN and last.kind is FactKind.ACTION_STARTED
         return Incident(
             id=self._make_id(origin),
             serial=self.serial + 1,
             cause=cause,
             facts=(first, last),
-            started_at=find_start_time(candidates[index:]),
+            started_at=min(find_start_time(candidates[index:]), last.at - start_duration_ns),
             ended_at=None,
             change=change,
             is_planned=is_requested or is_return or is_scheduled,
