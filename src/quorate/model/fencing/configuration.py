@@ -218,13 +218,17 @@ def nodes_running_device(cib: Cib, device: str) -> tuple[str, ...]:
 
 
 def is_device_starting(cib: Cib, device: str) -> bool:
-    """Return whether the device's first start is pending, and no failure has been recorded for it."""
-    states = (status.find_node_state(cib, node) for node in status.node_names(cib))
+    """Return whether the device's start is pending or may await a node's probes, and it has no recorded failure."""
+    states = [status.find_node_state(cib, node) for node in status.node_names(cib)]
     records = [record for state in states for record in _operation_records(state, device)]
     has_failed = any((record.get("id") or "").endswith("_last_failure_0") for record in records)
-    return not has_failed and any(
-        record.get("operation") == "start" and record.get("op-status") == "-1" for record in records
-    )
+    is_pending = any(record.get("operation") == "start" and record.get("op-status") == "-1" for record in records)
+    return not has_failed and (is_pending or any(map(_is_probing, states)))
+
+
+def _is_probing(state: Element | None) -> bool:
+    probe = "lrm/lrm_resources/lrm_resource/lrm_rsc_op[@op-status='-1'][@operation='monitor'][@interval='0']"
+    return state is not None and state.get("crmd") == "online" and state.find(probe) is not None
 
 
 def _is_started(cib: Cib, node: str, device: str) -> bool:

@@ -784,17 +784,16 @@ def test_a_remedy_changes_the_option_under_the_name_that_is_in_effect() -> None:
     assert remedies("watchdog-wait-short", wait)[0][1][0].startswith("crm configure property fencing-watchdog-timeout=")
 
 
-def test_a_fence_device_that_is_just_starting_is_no_finding() -> None:
-    pending_start = (
-        '<lrm_rsc_op id="power_last_0" operation="start" op-status="-1" rc-code="193" interval="0" call-id="-1"/>'
-    )
+@pytest.mark.parametrize("operation", ["start", "monitor"])
+def test_a_fence_device_that_is_just_starting_is_no_finding(operation: str) -> None:
+    pending_start = f'<lrm_rsc_op id="power_last_0" operation="{operation}" op-status="-1" rc-code="193" interval="0" call-id="-1"/>'
     failed = (
         '<lrm_rsc_op id="power_last_failure_0" operation="start" op-status="0" rc-code="1" interval="0" call-id="7"/>'
     )
 
     def found(*records: str) -> list[str]:
         history = f'<lrm id="1"><lrm_resources><lrm_resource id="power">{"".join(records)}</lrm_resource></lrm_resources></lrm>'
-        state = f'<node_state id="1" uname="n1">{history}</node_state>'
+        state = f'<node_state id="1" uname="n1" crmd="online">{history}</node_state>'
         seen = facts(configuration=pair_cib(POWER, WEB, status=state), running_cluster=running(quorate=True))
         return [finding.code for finding in diagnosed(seen).findings if finding.code == "device-stopped"]
 
