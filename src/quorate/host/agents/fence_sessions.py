@@ -138,6 +138,7 @@ class FenceSessions:
 
     def _on_monitor_exit(self, run: _Run, event: ev.AgentExited, *, is_final: bool) -> None:
         fencings = self._rivals(run)
+        total_ms = run.used_ms + event.execution_ms  # The timeout covers all tries, so a timeout reports their sum.
         if not event.killed:  # It is no fault of the device that a monitor had to make way.
             run.failed_tries += 1
             run.used_ms += event.execution_ms + RETRY_PAUSE_MS
@@ -145,7 +146,7 @@ class FenceSessions:
         if not is_final and has_time and run.failed_tries < run.effect.monitor_tries:
             run.timer = self._loop.call_later(RETRY_PAUSE_MS / 1000, self._begin, run)
         else:
-            self._finish(run, event)
+            self._finish(run, msgspec.structs.replace(event, execution_ms=total_ms) if event.timed_out else event)
         for fencing in fencings:
             fencing.has_collided |= event.rc == 0 or event.killed or event.timed_out
             self._settle_failure(fencing)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from quorate.core import effects as fx
 from quorate.host.agents import AgentRunner, fence_sessions
@@ -83,3 +84,9 @@ def test_a_monitor_that_the_core_kills_is_not_repeated(rig: AgentRig) -> None:
 def test_a_failed_monitor_is_retried(rig: AgentRig, tries: int, rc: int) -> None:
     rig.fence("! mkdir first")
     assert rig.exited(call("monitor", tries)).rc == rc
+
+
+def test_a_monitor_that_times_out_in_its_second_try_reports_the_time_of_both(rig: AgentRig) -> None:
+    rig.fence("mkdir first || exec sleep 50; sleep 0.3; exit 1")
+    result = rig.exited(replace(call("monitor", 2), timeout_ms=2000))
+    assert result.timed_out and result.execution_ms > 1900
