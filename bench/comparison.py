@@ -41,7 +41,8 @@ from tests.machines.peer_stack import DefaultPeerStack, EqualTimersPeerStack, Pe
 REPEAT = 7
 WRITES_PER_NODE = 10
 MONITORS, MONITOR_INTERVAL_S = 30, 10
-IDLE_SETTLE_S, IDLE_WINDOW_S_MIN, IDLE_TOTAL_S_MIN = 20, 20, 60
+IDLE_SETTLE_S = 70  # The workers that have served a command exit after a minute.
+IDLE_WINDOW_S_MIN, IDLE_TOTAL_S_MIN = 20, 60
 # Both stacks run these on the measured node before it idles, because a daemon may keep the memory that they need.
 IDLE_COMMANDS = (("crm_mon", "-1"), ("crm_mon", "-1", "--output-as=xml"), ("cibadmin", "--query"))
 SCHEDULER_SIZE, SCHEDULER_RUNS = (8, 210), 3
