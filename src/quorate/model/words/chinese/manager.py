@@ -189,7 +189,8 @@ SENTENCES: Mapping[str, str] = {
     "mend-packets": "`quorate doctor` 和日志会说明这些数据包有什么问题",
     "mend-heard": "请确认 {node} 上的 quorate 运行正常，并且防火墙允许心跳进入（`quorate links`、`nft list ruleset`）",
     "mend-holds": "请修复节点之间的网络（`quorate links`）",
-    "mend-refuses": "除非 {node} 仍在开机过程中，否则请在该节点上启动 quorate：`systemctl start quorate`。如果它已在运行，请检查两个节点的防火墙（`nft list ruleset`）",
+    "mend-refuses": "除非 {node} 仍在开机过程中，否则请在该节点上启动 quorate：`systemctl start quorate`。"
+    "如果它已在运行，请检查两个节点的防火墙（`nft list ruleset`）",
     "mend-answers": "请检查两个节点的防火墙（`nft list ruleset`）：链路的 UDP 端口必须开放。也请确认 {node} 上的 quorate 正在运行",
     "alive-awaited": "{node} 仍在运行，但不在集群中：{sign}。它可能正在单独提供服务，所以这里不会启动任何服务。\n{remedy}",
     "alive-lost": "{node} 仍在运行，但不在集群中：{sign}。它没有被隔离，所以不会接管它的任何服务{services}。{look}\n{remedy}",
