@@ -161,3 +161,9 @@ def test_repeated_events_keep_the_first_and_the_last(monkeypatch: pytest.MonkeyP
     assert events == [
         f"db1 \u00b7 {text}" for text in ("failure", "start", "failure (9 times in all)", "start (9 times in all)")
     ]
+
+
+def test_repeated_fencing_attempts_are_folded(monkeypatch: pytest.MonkeyPatch) -> None:
+    attempt = Mark(at=samples.NOW, node="db1", kind="fencing", text=Text(text="failed"))
+    monkeypatch.setattr(samples, "TIME_LINE", replace(samples.TIME_LINE, marks=(attempt,) * 9))
+    assert len(page(StandIn(), f"/incidents/{samples.LOSS.id}").xpath("//ol/li")) == 2

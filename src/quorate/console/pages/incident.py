@@ -72,10 +72,10 @@ def incident_page(view: PageView, timeline: TimeLine) -> Element:
 
 
 def _fold_repeats(events: Sequence[Mark]) -> list[Mark]:
-    """Keep the first and the last of a resource's equal events on one node. The last says how many there were."""
+    """Keep the first and the last of equal actions or fencing attempts on one node. The last has their count."""
     series: dict[tuple[str, str], list[int]] = {}
     for index, event in enumerate(events):
-        if event.resource:
+        if event.resource or event.kind == "fencing":
             series.setdefault((event.node, event.text.text), []).append(index)
     kept_events = dict(enumerate(events))
     for indexes in (indexes for indexes in series.values() if len(indexes) > 2):

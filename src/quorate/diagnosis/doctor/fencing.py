@@ -59,7 +59,7 @@ _PSEUDO_DEVICES = (MANUAL_DEVICE, WATCHDOG_DEVICE, SELF_FENCING_DEVICE, NEW_BOOT
 # most this far apart are the same event.
 _SAME_EVENT_S = 60
 WATCHDOG_SETTINGS_LINES = ("[watchdog]", 'device = "/dev/watchdog"')
-_EDIT_AND_RESTART_COMMENT = "# in quorate.toml, then restart each node"
+_EDIT_AND_RESTART_COMMENT = "# put the next two lines in quorate.toml, then restart each node"
 _DAY_S = 86_400
 _SHOW_FAILURES_COMMAND = "crm status"
 _SHOWN_NODES_MAX = 4  # commands are shown for this many nodes; those for the others are similar

@@ -144,7 +144,7 @@ SENTENCES: Mapping[str, str] = {
     "doctor-objects": "{state}。诊断发现 {count} 个问题",
     "doctor-all": "全部结果及处理方法（{count}）",
     "doctor-run": "立即检查",
-    "doctor-unknown": "尚未诊断当前状态。",
+    "doctor-unknown": "尚未诊断当前状态。集群空闲时会自动诊断。",
     "doctor-sound": "诊断未发现问题。",
     "doctor-incomplete": "诊断未能检查所有项目。",
     "doctor-uninspected": "未检查的项目",

@@ -169,7 +169,7 @@ SENTENCES: Mapping[str, str] = {
     "doctor-objects": "{state}. The doctor has found {count} {count:problem|problems}",
     "doctor-all": "All findings and what to do ({count})",
     "doctor-run": "Check now",
-    "doctor-unknown": "The doctor has not checked the present state yet.",
+    "doctor-unknown": "The doctor has not checked the present state yet. It does so by itself while the cluster is idle.",
     "doctor-sound": "The doctor has found no problem.",
     "doctor-incomplete": "The doctor could not inspect everything.",
     "doctor-uninspected": "Not inspected",

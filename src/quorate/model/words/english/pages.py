@@ -16,7 +16,7 @@ SENTENCES: Mapping[str, str] = {
     "navigation": "Main pages",
     "history": "History",
     "overview": "Overview",
-    "seen": "As {node} sees it at",  # followed by the time
+    "seen": "Last update from {node}:",  # followed by the time
     "zone": "Times are in {zone}. Configuration {version}",
     "leave": "Log out",  # the logout button
     "again": "Reload this page",
