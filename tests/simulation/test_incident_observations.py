@@ -23,10 +23,14 @@ from quorate.model.ids import SECOND
 from quorate.model.incidents import IncidentCause, select_incident
 from quorate.model.messages import protocol
 from quorate.simulation.cluster import FenceDevice
+from quorate.tools.monitor.headlines import headlines, is_service_down
+from quorate.tools.monitor.overview import assess_health
 from tests.simulation.regressions import assert_catches
 
 from .incident_stories import Story, account_of, start_cluster
 from .incident_truth import DEVICE, NODES, wall
+
+SLOW_START = '<operations><op id="slow" name="start" interval="0" timeout="300s"/></operations>'
 
 
 def explain(story: Story, node: str) -> str:
@@ -116,9 +120,7 @@ def test_a_requested_start_that_hangs_is_an_outage_on_every_node(is_after_crash:
     if is_after_crash:
         story.crash()
     story.set("mail", "meta_attributes", "target-role", "Stopped")
-    story.change(
-        '<primitive id="mail"><operations><op id="slow" name="start" interval="0" timeout="300s"/></operations></primitive>'
-    )
+    story.change(f'<primitive id="mail">{SLOW_START}</primitive>')
     story.cluster.agents.hanging_actions.update((node, "mail", "start") for node in NODES)
     story.set("mail", "meta_attributes", "target-role", "Started")
     assert not any(incident.open_interruptions for incident in story.ask("n1"))
@@ -147,6 +149,31 @@ def test_the_incident_of_a_start_that_timed_out_begins_with_that_start() -> None
     story.run(25)
     (incident,) = story.agree()
     assert incident.ended_at - incident.started_at >= min(incident.downtime_ns(0)) >= 20 * SECOND
+
+
+@pytest.mark.parametrize(
+    "event", ["start", *(pytest.param(event, marks=pytest.mark.long) for event in ("move", "crash"))]
+)
+def test_a_slow_start_alarms_monitoring_only_if_the_service_was_interrupted(event: str) -> None:
+    story, replies = Story(), []
+    story.change(f'<primitive id="mail">{SLOW_START}</primitive>')
+    story.cluster.agents.hanging_actions.update((node, "mail", "start") for node in NODES)
+    if event == "crash":
+        story.crash()
+    elif event == "move":
+        ban = f'<rsc_location id="ban" rsc="mail" node="{story.served_by("mail")}" score="-INFINITY"/>'
+        story.change(ban, "constraints", "create")
+    else:
+        for role in ("Stopped", "Started"):
+            story.set("mail", "meta_attributes", "target-role", role)
+    story.run(30)
+    story.cluster.ask("n1", protocol.StatusQuery(serial=7777, cib=True), replies.append)
+    story.run(0.1)
+    reply, now = replies.pop(), wall(story.world.now) // SECOND
+    root, is_alarm = Cib.parse(reply.cib).root, event != "start"
+    assert headlines(root, now, reply)[0].startswith("mail has been down")
+    assert bool(headlines(root, now, reply, outages_only=True)) == is_alarm
+    assert is_service_down(root, now, reply) == assess_health(reply).is_service_down == is_alarm
 
 
 def test_the_deletion_of_a_parameter_is_a_planned_change() -> None:

@@ -278,6 +278,12 @@ class Incident(msgspec.Struct, frozen=True, kw_only=True):
         return self.ended_at is None and not self.is_truncated
 
     @property
+    def is_slow_start(self) -> bool:
+        """Return whether it is only a planned start that has not ended, of a service that was stopped or new."""
+        starts = [fact.at for fact in self.facts if fact.kind is FactKind.ACTION_STARTED and fact.operation == "start"]
+        return self.is_planned and len(starts) == 1 and starts == [gap.since for gap in self.open_interruptions]
+
+    @property
     def is_harmless(self) -> bool:
         """Return whether it is a finished move in which nothing went wrong: a switchover, or a return to normal."""
         if self.id:

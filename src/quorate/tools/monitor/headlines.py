@@ -50,7 +50,7 @@ def headlines(cib: etree._Element, now: int, reply: StatusReply, *, outages_only
     # imported late: it loads much of the core, and only a live status needs it
     from quorate.diagnosis.doctor import summarize_health
 
-    points = summarize_health(Cib(cib), now, reply)
+    points = summarize_health(Cib(cib), now, _without_slow_starts(reply) if outages_only else reply)
     unfit_points = [point for point in points if point.is_unfit_node and outages_only]
     return format_points(points, now, outages_only=outages_only) + format_points(unfit_points, now)
 
@@ -58,7 +58,14 @@ def headlines(cib: etree._Element, now: int, reply: StatusReply, *, outages_only
 def is_service_down(cib: etree._Element, now: int, reply: StatusReply) -> bool:
     from quorate.diagnosis.doctor import summarize_health
 
-    return any(point.is_service_down for point in summarize_health(Cib(cib), now, reply))
+    return any(point.is_service_down for point in summarize_health(Cib(cib), now, _without_slow_starts(reply)))
+
+
+def _without_slow_starts(reply: StatusReply) -> StatusReply:
+    """Return the reply for monitoring systems. A requested start may be healthy until its timeout, so it is no alarm."""
+    return replace(
+        reply, incidents=reply.incidents and tuple(item for item in reply.incidents if not item.is_slow_start)
+    )
 
 
 def top_lines(cib: etree._Element, now: int, reply: StatusReply, extra_lines: Iterable[str] = ()) -> tuple[str, ...]:

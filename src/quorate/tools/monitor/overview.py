@@ -59,7 +59,7 @@ def assess_health(reply: protocol.StatusReply) -> Health:
     from quorate.diagnosis.doctor import list_services, summarize_health
     from quorate.model.cib import Cib
 
-    from .headlines import format_points, format_top_lines
+    from .headlines import format_points, format_top_lines, is_service_down
 
     cib, now = Cib(etree.fromstring(reply.cib)), invocation_from_process("quorate", []).now()
     points = summarize_health(cib, now, reply)
@@ -67,7 +67,7 @@ def assess_health(reply: protocol.StatusReply) -> Health:
         top_lines=format_top_lines(points, now, reply),
         headlines=format_points(points, now),
         services=list_services(cib, now, points),
-        is_service_down=any(point.is_service_down for point in points),
+        is_service_down=any(point.is_service_down for point in points) and is_service_down(cib.root, now, reply),
     )
 
 
