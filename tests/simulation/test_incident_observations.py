@@ -176,6 +176,17 @@ def test_a_slow_start_alarms_monitoring_only_if_the_service_was_interrupted(even
     assert is_service_down(root, now, reply) == assess_health(reply).is_service_down == is_alarm
 
 
+@pytest.mark.long
+def test_the_slow_starts_of_a_clone_are_one_incident() -> None:
+    story = Story()
+    story.cluster.agents.hanging_actions.update((node, "worker", "start") for node in NODES)
+    primitive = f'<primitive id="worker" class="ocf" provider="heartbeat" type="Dummy">{SLOW_START}</primitive>'
+    story.change(f'<clone id="workers">{primitive}</clone>', kind="create")
+    story.run(30)
+    assert [incident.is_slow_start for incident in story.ask("n1")] == [True]
+    story.agree()
+
+
 def test_the_deletion_of_a_parameter_is_a_planned_change() -> None:
     story = Story()
     story.set("mail", "instance_attributes", "port", "25")

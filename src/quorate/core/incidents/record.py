@@ -147,15 +147,16 @@ class IncidentRecord(IncidentBuilder):
 
         These are only shown and never stored. If such a start fails, its failure opens an incident.
         """
-        return [
-            self._describe_start(draft.facts[: index + 1])
-            for draft in self._drafts
-            for index, fact in enumerate(draft.facts)
+        facts_by_name = {  # Of the starts of a clone, the earliest remains.
+            primitive_name(fact.resource): draft.facts[: index + 1]
+            for draft in reversed(self._drafts)
+            for index, fact in reversed(list(enumerate(draft.facts)))
             if fact.kind is FactKind.ACTION_STARTED and fact.operation == "start" and not fact.is_device
             if now - fact.at > SLOW_START_NS
             and draft.in_flight.get(primitive_name(fact.resource), {}).get((fact.node, "start")) == fact.at
             and self.availability.is_awaited(primitive_name(fact.resource))
-        ]
+        }
+        return [self._describe_start(facts) for facts in reversed(facts_by_name.values())]
 
     def _describe_start(self, facts: Sequence[Fact]) -> Incident:
         """Return the incident of the last fact, which is a start that has not ended."""
