@@ -9,6 +9,7 @@ from quorate.model.cib import Cib
 from quorate.model.ids import SECOND
 from quorate.model.incidents import primitive_name
 from quorate.model.messages.protocol import StatusReply
+from quorate.model.state.fencings import MANUAL_DEVICE
 
 from .summary import format_names
 
@@ -22,6 +23,7 @@ def lacks_own_fencing(status: StatusReply) -> bool:
         fence.id not in known_ids and fence.ended_at * SECOND > known_until
         for fence in status.fences
         if fence.target == status.node and fence.state == "success" and fence.action != "on"
+        if fence.device != MANUAL_DEVICE  # A confirmation of a node that is known to be off is in no incident.
     )
 
 

@@ -139,13 +139,13 @@ def test_the_stored_record_does_not_claim_to_know_the_present(tmp_path: Path) ->
     assert "Now:" not in text and "is down" not in text
 
 
-@pytest.mark.parametrize("at", [90, 400])
-def test_a_node_says_that_it_has_not_heard_of_its_fencing(manager: FakeManager, at: int) -> None:
-    texts = dict.fromkeys(("id", "origin", "client", "executor", "device", "reason", "cause"), "x")
+@pytest.mark.parametrize(("at", "device"), [(90, "bmc"), (400, "bmc"), (400, "manual")])
+def test_a_node_says_that_it_has_not_heard_of_its_fencing(manager: FakeManager, at: int, device: str) -> None:
+    texts = dict.fromkeys(("id", "origin", "client", "executor", "reason", "cause"), "x") | {"device": device}
     manager.fences = (
         protocol.FenceRecord(target="node1", action="reboot", state="success", began_at=at, ended_at=at, **texts),
     )
-    assert any("Ask another node" in line for line in explain(manager.directory)) == (at == 400)
+    assert any("Ask another node" in line for line in explain(manager.directory)) == ((at, device) == (400, "bmc"))
 
 
 def test_only_an_unplanned_outage_of_the_resource_leads_its_explanation() -> None:
