@@ -21,6 +21,7 @@ from .cluster_states import NO_NODE_REASONS, find_living_nodes, nodes_being_fenc
 from .facts import DoctorFacts
 from .findings import AdviceKind, Condition, Finding, NodeConditions, Severity, VerdictPoint, VerdictRank, on_nodes
 from .point_text import UNKNOWN_STATE_CODES, format_point
+from .recorded_outages import recorded_outages
 from .risk_points import absent_nodes_risking_quorum
 from .summary import summarize_health
 
@@ -129,7 +130,7 @@ def outage_findings(facts: DoctorFacts, points: Sequence[VerdictPoint], waits: S
                 code=code,
                 severity=_SEVERITIES[point.level],
                 is_down=point.rank is VerdictRank.OUTAGE and point.level != "notice" and code != "not-joined",
-                is_transient=code in ("not-settled", "overlap-now"),
+                is_transient=code in ("not-settled", "overlap-now") or _is_slow_start(point, facts),
                 is_intended=code in ("ticket-elsewhere", "address-awaited"),
                 problem=format_point(
                     point if _is_step_informational(point) else replace(point, next_step=""), facts.now
@@ -145,6 +146,14 @@ def outage_findings(facts: DoctorFacts, points: Sequence[VerdictPoint], waits: S
                 remedy_lines=_commands(point),
                 results_from=_possible_causes(point, facts.settings.node),
             )
+
+
+def _is_slow_start(point: VerdictPoint, facts: DoctorFacts) -> bool:
+    """Return whether the point's services are down only because their requested start has not ended."""
+    if point.code != "down" or point.pending_action is None or facts.running_cluster is None:
+        return False
+    outages = recorded_outages(facts.running_cluster.status.incidents or (), point.services)
+    return all(name in outages and outages[name].incident.is_slow_start for name in point.services)
 
 
 def _possible_causes(point: VerdictPoint, own_node: str) -> NodeConditions:

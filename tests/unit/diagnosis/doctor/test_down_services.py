@@ -95,6 +95,16 @@ def test_the_pause_between_a_stop_and_a_start_is_an_outage_unless_it_is_planned(
     assert lines(state, recorded(MOVE), AT + 120)[0].startswith("app has been down for 2 min")
 
 
+def test_the_doctor_shows_a_slow_requested_start_without_alerting_anybody() -> None:
+    (incident,) = recorded(MOVE, is_planned=True)["incidents"]
+    start = Fact(at=incident.interruptions[0].since, kind=FactKind.ACTION_STARTED, resource="app", operation="start")
+    reply = RESTARTING.reply(incidents=(replace(incident, facts=(MOVE, start)),))
+    given = facts(configuration=RESTARTING.cib, running_cluster=RunningClusterFacts(status=reply), now=NOW)
+    diagnosis, gathered = examine_cluster(given), GatheredFacts(facts=given, sources="")
+    assert text.format_report(diagnosis, gathered).startswith("!! app has been down")
+    assert [finding.is_transient for finding in diagnosis.findings if finding.is_down] == [True]
+
+
 def test_the_status_says_once_why_a_start_hangs() -> None:
     why = say("slowness.stopped", process="appd")
     slow = say("slowness.takes-long", operation="start", resource="app", time="10s", limit="20s", why=why)
