@@ -62,7 +62,7 @@ SENTENCES: Mapping[str, str] = {
     "stops-on": "正在 {nodes:several} 上停止",
     "partly": "仅部分运行",
     "partly-on": "仅部分运行。{places}",
-    "stopped": "未运行",
+    "stopped": "未在任何在线节点上运行",
     "disabled": "已人为停用",
     "failed": "已失败",
     "blocked": "已失败，集群不再处理它",

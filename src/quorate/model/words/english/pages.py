@@ -68,7 +68,7 @@ SENTENCES: Mapping[str, str] = {
     "stops-on": "Stopping on {nodes:several}",
     "partly": "Partly running",
     "partly-on": "Partly running. {places}",
-    "stopped": "Not running",
+    "stopped": "Not running on any online node",
     "disabled": "Stopped on purpose",
     "failed": "Failed",
     "blocked": "Failed and blocked: the cluster takes no further action",
