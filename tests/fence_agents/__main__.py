@@ -23,7 +23,8 @@ def compare(agents: list[Agent], own: Calls, peer: Calls) -> int:
     failure_count = 0
     for (name, spelling, request), peer_calls in sorted(peer.items()):
         agent, own_calls = agents_by_name[name], own[name, spelling, request]
-        expected, reasons = expected_calls(agent, spelling, request, peer_calls)
+        device_count = sum(other.unfences_on_target == agent.unfences_on_target for other in agents)  # in its round
+        expected, reasons = expected_calls(agent, spelling, request, peer_calls, is_only_device=device_count == 1)
         deliberate.update(reasons)
         was_tried = bool(peer_calls) or (request == "unfencing" and not agent.has_on)
         if own_calls != expected or not was_tried:

@@ -7,9 +7,12 @@ import dataclasses
 from .recorders import Agent, Call
 
 HELPERS = {f"fence_{name}" for name in ("compute", "crosslink", "dummy", "evacuate", "heuristics_ping", "sbd")}
+UNTRUSTED = {f"fence_{name}" for name in ("lpar", "nutanix_ahv", "virt", "xvm", "zvmip")}
 
 
-def expected_calls(agent: Agent, spelling: str, request: str, peer_calls: list[Call]) -> tuple[list[Call], list[str]]:
+def expected_calls(
+    agent: Agent, spelling: str, request: str, peer_calls: list[Call], *, is_only_device: bool
+) -> tuple[list[Call], list[str]]:
     """Return the calls that quorate must make, and the names of the differences from Pacemaker's."""
     calls, reasons = peer_calls, []
 
@@ -23,6 +26,9 @@ def expected_calls(agent: Agent, spelling: str, request: str, peer_calls: list[C
         change("no node fences itself", [call for call in calls if call.executor != call.get("nodename")])
     if agent.name in HELPERS and request in ("reboot", "failed reboot", "failed off"):
         change("an agent that cannot stop a node is not used alone", [])
+    is_trusted = is_only_device and agent.has_on and not agent.unfences_on_target and agent.name not in UNTRUSTED
+    if request == "failed reboot" and is_trusted:
+        change("a member's trusted device gets `off` first", [_as_off(call) for call in calls])
     if request == "reboot by a level" and not agent.has_on:
         change("no `on` for an agent without that action", [call for call in calls if call.get("action") != "on"])
     if not agent.parameters & {"port", "plug"}:
@@ -32,6 +38,10 @@ def expected_calls(agent: Agent, spelling: str, request: str, peer_calls: list[C
     elif "port" in agent.parameters:
         change("port= instead of plug=", [_rename(call, "plug", "port") for call in calls])
     return calls, reasons
+
+
+def _as_off(call: Call) -> Call:
+    return dataclasses.replace(call, parameters=tuple((dict(call.parameters) | {"action": "off"}).items()))
 
 
 def _rename(call: Call, old_name: str, new_name: str) -> Call:
