@@ -499,6 +499,20 @@ def test_a_stopped_member_draws_no_address_to_a_server_that_is_only_starting() -
     cluster.expect_untouched("n2")
 
 
+def test_a_copy_that_a_failed_stop_has_left_disturbs_nothing_and_can_take_over() -> None:
+    cluster = WebCluster("group")
+    cluster.codes |= {("n1", "monitor"): 1, ("n1", "stop"): 1}
+    cluster.wait(15)
+    cluster.codes.clear()
+    cluster.start_measuring()
+    cluster.wait(35)
+    assert cluster.owners(SERVER) == ["n1", "n2"]
+    cluster.expect("n2", outage_s=0)
+    cluster.nodes["n2"].power_off()
+    cluster.wait(5)
+    cluster.expect("n1", outage_s=3)
+
+
 def test_a_retry_gets_no_database_fenced() -> None:
     cluster = WebCluster("beside data", defence="device")
     (node,) = cluster.owners("db")
@@ -647,6 +661,7 @@ def test_everything_runs_again_after_each_repair(seed: int) -> None:
         cluster.wait(90)
         assert cluster.holders == [cluster.answering_node]
         if layout == "group":
-            assert cluster.owners(SERVER) == cluster.holders
+            for node in set(cluster.owners(SERVER)) - set(cluster.holders):
+                assert f"{node} fail-count-{SERVER}#stop_0" in cluster.fail_counts  # Only a failed stop leaves a copy.
         else:
             assert (cluster.holders, cluster.owners(SERVER)) == (["n1"], list(cluster.nodes))
