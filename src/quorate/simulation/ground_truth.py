@@ -143,6 +143,7 @@ class SimulatedMachine(msgspec.Struct):
 # As in the real supervisor, a process that exits is restarted: at once the first time, then after growing delays.
 RESTART_DELAYS_NS = tuple(ms * MILLISECOND for ms in (0, 100, 250, 500, 1000, 2000, 5000))
 BACKOFF_RESET_NS = 30 * SECOND  # a process that has run for this long is restarted at once again
+STABLE_RUN_NS = 60 * SECOND  # after this uptime, the other nodes must forget an engine's earlier crashes
 # the supervisor gives up on a manager that fails more often than this within `MANAGER_FAILURE_WINDOW_NS`
 MANAGER_FAILURES_MAX = 5
 MANAGER_FAILURE_WINDOW_NS = 60 * SECOND
@@ -160,6 +161,7 @@ class SimulatedProcess(msgspec.Struct):
     started_at: int = 0
     failure_count: int = 0
     failure_times: list[int] = msgspec.field(default_factory=list)
+    consecutive_failures: int = 0  # the failures since the process last ran for `STABLE_RUN_NS`
 
     def terminate(self) -> None:
         """Terminate this run of the process, and drop its timers and its queued events."""
@@ -175,9 +177,10 @@ class SimulatedProcess(msgspec.Struct):
             self.failure_count = 0
         delay = RESTART_DELAYS_NS[min(self.failure_count, len(RESTART_DELAYS_NS) - 1)]
         self.failure_count += 1
+        self.consecutive_failures = 1 if now - self.started_at >= STABLE_RUN_NS else self.consecutive_failures + 1
         self.failure_times = [at for at in self.failure_times if now - at < MANAGER_FAILURE_WINDOW_NS] + [now]
         return delay + PROCESS_START_NS
 
     def forget_failures(self) -> None:
-        self.failure_count = 0
+        self.failure_count = self.consecutive_failures = 0
         self.failure_times.clear()

@@ -189,7 +189,8 @@ class FencingChecker(Observer):
 
     def on_fence_requested(self, requester: str, effect: fx.RunFenceAgent, target: str) -> None:
         self._check_cause(requester, target)
-        self._check_target_boot(requester, target, effect.key)
+        if effect.action != "on":  # The `on` that ends a reboot does nothing to a machine that is on again.
+            self._check_target_boot(requester, target, effect.key)
         self._check_device_trust(requester, target, effect.device)
 
     def _check_target_boot(self, fencer: str, target: str, key: str) -> None:
@@ -260,7 +261,7 @@ class FencingChecker(Observer):
         victim = self._cluster.nodes[target]
         if (
             set(self._plan.fault_kinds) == {"kill-engine"}
-            and len(victim.engine_process.failure_times) <= LOSSES_MAX
+            and victim.engine_process.consecutive_failures <= LOSSES_MAX
             and victim.manager is not None
         ):
             raise Violation(
