@@ -18,11 +18,15 @@ from msgspec.structs import replace
 from quorate.campaigns import scheduler_mutants
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.policy import PACEMAKER, QUORATE
+from quorate.model.cib.digests import parameters_digest
+from quorate.model.graph import to_element
+from tests.build import VERSION, clone, live_cib, lrm_resource, lrm_rsc_op, monitored
 from tests.property.drawn.campaign import judge_input
 from tests.property.drawn.comparison import compare
 from tests.property.drawn.differences import DIFFERENCES
 from tests.property.drawn.inputs import NOW, draw_input
-from tests.property.drawn.plans import needs_peer, without_live_marks
+from tests.property.drawn.plans import Step, needs_peer, read_plan, without_live_marks
+from tests.unit.core.scheduler.under_way_helpers import begun
 
 SEEDS = range(1, 151)
 
@@ -59,6 +63,21 @@ def test_a_lost_action_or_ordering_is_reported() -> None:
     for synapses, kind in (((), "missing"), (unordered, "unordered")):
         comparison = compare(replace(result, graph=replace(result.graph, synapses=synapses)))
         assert {deviation.kind for deviation in comparison.unexplained} == {kind}
+
+
+@needs_peer
+def test_a_cancellation_that_both_plan_during_a_stop_is_no_deviation() -> None:
+    """Without quorum, n2 is chosen for a promotion while it stops. The history on n1 has nothing but its stop."""
+    database = clone("db-clone", monitored("db"), promotable="true")
+    preference = '<rsc_location id="best" rsc="db-clone" role="Promoted" node="n2" score="100"/>'
+    digest = parameters_digest({"CRM_meta_timeout": "20000"})
+    status = {2: lrm_resource("db", lrm_rsc_op("db", "monitor", interval_ms=10_000, op_digest=digest))}
+    options = {"dc-version": "quorate-0.4.0", "stonith-enabled": "false"}
+    cib = live_cib(database, preference, options=options, nodes=2, status=status)
+    cib.attrib.update({**VERSION, "have-quorum": "0"})
+    result = schedule(begun(cib, ("db", "stop", "n1"), ("db", "stop", "n2")), NOW)
+    assert Step("db", "cancel", "n2", "10000") in read_plan(to_element(result.graph))
+    assert compare(result).unexplained == []
 
 
 def test_the_manual_describes_each_intended_difference() -> None:

@@ -8,7 +8,7 @@ from quorate.campaigns.plan_checker import Dependency, Role, read_configuration
 from quorate.campaigns.plan_checker.configuration import reachable_ids
 from quorate.core.scheduler.cluster import QuorumPolicy, Resource
 from quorate.core.scheduler.constraints.inheritance import as_dependent
-from tests.property.drawn.plans import ABSENT, Case, Deviation, Plan, Step, graph_of_pacemaker
+from tests.property.drawn.plans import ABSENT, Case, Deviation, Plan, Step, graph_of_pacemaker, plan_with_pacemaker
 
 _NOTIFICATIONS_WHILE_DOWN = ("post stopped", "post stonith", "pre start")
 _INSTANCE_NUMBERS = "*/action_set/*[primitive/@id=$resource][@on_node=$node]/attributes/@CRM_meta_clone"
@@ -179,7 +179,8 @@ def is_effect_of_stop_in_flight(case: Case, deviation: Deviation) -> bool:
     """Accept what `require_stops_in_flight` cannot express.
 
     A demoted instance is promoted again, and a stopped one is not notified. For outdated parameters Pacemaker also
-    clears the fail count, and does not restart the resource in a frozen partition, or as part of a bundle.
+    clears the fail count, and does not restart the resource in a frozen partition, or as part of a bundle. The edited
+    history has no monitors, so a cancellation is compared with Pacemaker's plan for the original input.
     """
     step = deviation.step
     if deviation.kind == "extra" and any(
@@ -191,6 +192,8 @@ def is_effect_of_stop_in_flight(case: Case, deviation: Deviation) -> bool:
         return False
     if deviation.kind == "missing":
         return step.task == "clear_failcount" or step.detail in _NOTIFICATIONS_WHILE_DOWN
+    if (deviation.kind, step.task) == ("extra", "cancel"):
+        return step in plan_with_pacemaker(case.cluster.cib)
     is_frozen = not case.cluster.has_quorum and case.cluster.quorum_policy is QuorumPolicy.FREEZE
     is_bundled = any(rsc.is_bundled for rsc in _list_instances(case, step))
     return (is_frozen or is_bundled) and deviation.kind == "extra" and step.task in ("start", "monitor")
