@@ -75,6 +75,11 @@ location never-remote served resource-discovery=never -inf: {REMOTE}
 location crashing-home crashing inf: {FIRST}
 END
 """
+_SLOW_RESTART = """
+mkdir /run/systemd/system/quorate-remote.service.d
+printf '[Service]\\nExecStartPre=sleep 25\\n' >/run/systemd/system/quorate-remote.service.d/slow.conf
+systemctl daemon-reload
+"""
 # For each kind of stored data, a command that opens it and a part of its output.
 _STORED = {
     "CIB": ("crm_attribute --name stored-property --query", "stored-value"),
@@ -231,13 +236,20 @@ class RemoteNodeUpgrade(FencedUpgrade):
         for node in (FIRST, THIRD, SECOND):
             self._upgrade_node(node)
             self._use_cluster()
-        self._pair.copy(REMOTE, packages.NEXT)
-        self._run(REMOTE, f"{INSTALL} && systemctl kill --kill-who=main --signal=KILL quorate-remote")
-        self._wait_for(REMOTE, "crm_mon -1", f"RemoteOnline: [ {REMOTE} ]")
-        self._pair.say(f"{REMOTE} is upgraded")
+        self._upgrade_remote_node()
         self._use_cluster()
         self._check(FIRST, "! quorate doctor --json | grep versions-differ")
         self._deliver_alert()
+
+    def _upgrade_remote_node(self) -> None:
+        """Follow docs/operate/upgrade.md, with a daemon that returns as slowly as on a very busy machine."""
+        self._pair.copy(REMOTE, packages.NEXT)
+        self._run(REMOTE, _SLOW_RESTART)
+        self._run(FIRST, f"crm --wait resource unmanage {REMOTE}")
+        self._run(REMOTE, f"{INSTALL} && systemctl restart quorate-remote")
+        self._wait_for(REMOTE, "crm status", "Node List")
+        self._run(FIRST, f"crm resource manage {REMOTE}")
+        self._pair.say(f"{REMOTE} is upgraded")
 
     def _use_cluster(self) -> None:
         for node in CONTROLLERS:
