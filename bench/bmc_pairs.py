@@ -20,10 +20,11 @@ from bench.workloads.namespaces import UNTHROTTLED, UndelayedPacemaker
 from quorate.lab.stacks import VIRTUAL_IP, StackError
 from tests.machines import ROOT
 from tests.machines.parity.cluster import Cluster
+from tests.machines.parity.devices import SLOW_BMC_CALL_S
 from tests.machines.parity.scenario import Scenario, Setup, Workload
 from tests.machines.parity.stacks import FENCING_DELAY_S, STATUS, Pacemaker, Quorate, Stack
 
-POWER_OFF_S = 4
+POWER_OFF_S, LOGINS = 4, 4
 CHECKED_S = 100  # A fenced node is back by then, and quorate has checked its BMC.
 REPEAT_MAX = 3  # One sample of each figure takes more than two minutes.
 PACKAGES = {
@@ -35,7 +36,8 @@ PACKAGES = {
 _METHOD = (
     f"Two nodes with IPaddr2 and nginx, shipped timers, a request every {outages.CLIENT_EVERY_MS} ms. The real "
     f"`fence_ipmilan` has its defaults, and calls a stand-in for `ipmitool`. The BMC cuts the power {POWER_OFF_S} s "
-    "after it has accepted an `off`. It answers each call and switches on at once. Without a third vote, quorate has "
+    f"after it has accepted an `off`. It takes {SLOW_BMC_CALL_S} s for each call, and allows {LOGINS} sessions. "
+    "Without a third vote, quorate has "
     f"its automatic fencing delay, and the peer `priority-fencing-delay={FENCING_DELAY_S}s`. The third vote is "
     "quorate's lock service, or qdevice with `ffsplit` and no delay."
 )
@@ -111,7 +113,7 @@ def compare_bmc_pairs(names: Sequence[str], repeat: int) -> Iterator[list[Row]]:
 
 def _make_stacks() -> list[Stack]:
     def make_scenario(setup_type: type[Setup], *configuration: str) -> Scenario:
-        setup = setup_type("bmc", power_off=POWER_OFF_S)
+        setup = setup_type("bmc", power_off=POWER_OFF_S, logins=LOGINS)
         return Scenario(name="bench", setup=setup, workload=Workload("web"), configuration=configuration, steps=())
 
     return [
