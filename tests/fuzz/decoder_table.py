@@ -128,7 +128,6 @@ CALLS: dict[str, Callable[[Any, Any], object]] = {
         module.decode_names(os.fsdecode(as_bytes(case)))
     ),
     "console.api.endpoint:parse_etags": lambda module, case: module.parse_etags(as_text(case)),
-    "console.pages.outage:_parse_edited_name": ("crm configure set db.start.timeout 60s", "crm resource manage db"),
     "console.web.guard:parse_form": lambda module, case: module.parse_form(module.FORM_TYPE, as_bytes(case)),
     "model.state.recording:decode_recording": lambda module, case: list(module.decode_recording(as_bytes(case))[1]),
     "model.state.history:_decode_record": _history_record,
@@ -152,7 +151,6 @@ CALLS: dict[str, Callable[[Any, Any], object]] = {
 # The exceptions with which a decoder rejects its input, if its docstring does not name them.
 REFUSALS: dict[str, str] = {
     "analysis.proof.runs:decode_run": "DecodeError",
-    "console.pages.outage:_parse_edited_name": ("crm configure set db.start.timeout 60s", "crm resource manage db"),
     "console.web.guard:parse_form": "RequestRefused",
     "tools.command_line.cib_text:parse_cib_root": "CommandFailed",
     "host.probes.interface:_parse_route": "ProbeError",
