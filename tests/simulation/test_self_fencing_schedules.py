@@ -5,16 +5,20 @@ The checkers raise a violation for two owners or a needless reset.
 
 from __future__ import annotations
 
+from unittest import mock
+
 import msgspec
 import pytest
 
 from quorate.campaigns.random_faults.plan import arbiter_location_options
+from quorate.core.executor.activity import HeldResources
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.self_fencing.promises import CLEAN_STOP
 from quorate.model.settings.agreed import agreed_settings
 from quorate.simulation.faults.nodes import KillManager, MachinePause, PowerCut, SlowStops, StopProcess, WatchdogMissing
 from quorate.simulation.faults.surroundings import FenceDeviceTrouble
 
+from .regressions import assert_catches
 from .schedules import SERVICE, Schedule
 
 WITHOUT_DEVICE = [("lock-lapse", 2), ("majority-lapse", 3), ("majority-dead-device", 3)]
@@ -72,6 +76,23 @@ def test_a_node_that_was_lost_without_a_promise_is_waited_for_until_it_is_confir
     schedule.wait(1)
     schedule.cluster.set_option("n2", option, after)  # in a two-node cluster, n2 may write only now
     assert schedule.wait_for_failover() < 3
+
+
+def test_a_node_that_regains_quorum_does_not_restart_what_its_hung_peer_has_taken_over() -> None:
+    def scenario() -> None:
+        schedule = Schedule("lock-lapse", 2, engine="views")
+        schedule.isolate("n1")
+        schedule.wait_for_failover()
+        schedule.wait(10)
+        StopProcess(node="n2", process_name="manager", is_killable=False, duration_ns=50 * SECOND).inject(
+            schedule.cluster
+        )
+        schedule.wait(1)
+        schedule.heal()
+        schedule.wait(60)
+        assert (len(schedule.owners), schedule.reset) == (1, ["n2"])
+
+    assert_catches(mock.patch.object(HeldResources, "_may_keep_services", lambda _: True), scenario, "two-owners")
 
 
 def test_the_maintenance_of_a_lost_node_is_remembered_when_the_others_reboot() -> None:

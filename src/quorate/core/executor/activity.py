@@ -57,6 +57,9 @@ class HeldResources:
         if self._may_take_over():
             self._held = dict.fromkeys(is_promoted_by_key)
             self._promoted = {name: None for name, promoted in is_promoted_by_key.items() if promoted}
+        elif situation.synced and not self._may_keep_services():  # Another partition may take over what is stopped.
+            self._held = {key: None for key in self._held if key in is_promoted_by_key}
+            self._promoted = {key: None for key in self._promoted if is_promoted_by_key.get(key)}
 
     def record_active(self, resource_key: tuple[str, str], promoted: bool) -> None:
         self._held[resource_key] = None
@@ -66,10 +69,10 @@ class HeldResources:
     def release(self, resource_key: tuple[str, str], *, demoted_only: bool = False, has_migrated: bool = False) -> None:
         """Record that a resource was stopped, demoted (`demoted_only`) or migrated away (`has_migrated`).
 
-        Without `may_take_over`, a stopped or demoted resource still counts as held, so that it can be restarted in
-        place.
+        With only `may_keep_services`, a stopped or demoted resource still counts as held, so that it can be restarted
+        in place. Without that permission, another partition may take it over.
         """
-        if has_migrated or self._may_take_over():
+        if has_migrated or self._may_take_over() or not self._may_keep_services():
             self._promoted.pop(resource_key, None)
             if not demoted_only:
                 self._held.pop(resource_key, None)
@@ -96,6 +99,9 @@ class HeldResources:
 
     def _may_take_over(self) -> bool:
         return self.situation is not None and self.situation.rights.may_take_over
+
+    def _may_keep_services(self) -> bool:
+        return self.situation is not None and self.situation.rights.may_keep_services
 
 
 # A resource is stopped with the agent and the parameters that it was started with, because it may have been changed in

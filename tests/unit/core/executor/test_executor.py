@@ -224,6 +224,20 @@ def test_promotion_in_place_needs_to_have_been_promoted() -> None:
     assert only(rig.commit(request("promote")), fx.RunAgent)
 
 
+@pytest.mark.parametrize("keeps_at_first", [True, False])
+@pytest.mark.parametrize(("ending", "beginning"), [("stop", "start"), ("demote", "promote")])
+def test_what_was_down_without_quorum_is_no_longer_held(ending: str, beginning: str, keeps_at_first: bool) -> None:
+    rig = ExecutorRig()
+    rig.done(request())
+    rig.done(request("promote"))
+    rig.rights(take_over=False, keep=keeps_at_first)
+    rig.done(request(ending))
+    if keeps_at_first:
+        rig.rights(take_over=False, keep=False)
+    rig.rights(take_over=False)
+    assert result(rig.commit(request(beginning))).rc == 99
+
+
 def test_a_resource_that_migrated_away_is_no_longer_held() -> None:
     rig = ExecutorRig()
     rig.done(request())
