@@ -167,7 +167,8 @@ class ResetChecker(Observer):
             if not self._has_majority_contact(node, now):
                 self._in_contact_since.pop(name, None)
             elif now - self._in_contact_since.setdefault(name, now) >= RENEWAL_CONTACT_NS:
-                self._renewed_after[name] = now - RENEWAL_CONTACT_NS
+                renewed_after = now - RENEWAL_CONTACT_NS - self._grant_age_ns(node, now)
+                self._renewed_after[name] = max(renewed_after, self._renewed_after.get(name, renewed_after))
         for name, new_owner in list(self._new_owner_by_paused_node.items()):
             self._check_no_rejoin_after_failover(name, new_owner)
 
@@ -188,7 +189,13 @@ class ResetChecker(Observer):
                 f"{new_owner} has started a service of {name}, which has joined it and still runs that service",
             )
 
-    def _has_majority_contact(self, node: SimulatedNode, now: int) -> bool:
+    def _grant_age_ns(self, node: SimulatedNode, now: int) -> int:
+        """Return one token if this node's majority depends on a peer's grant, which may have taken so long to arrive."""
+        if node.manager is None or self._has_majority_contact(node, now, with_peer_grants=False):
+            return 0
+        return node.manager.configuration.token_ms * MILLISECOND
+
+    def _has_majority_contact(self, node: SimulatedNode, now: int, *, with_peer_grants: bool = True) -> bool:
         """Return whether this node is in contact with a majority of the votes.
 
         The members that answer it count, and so does each arbiter that has given its grant to one of them.
@@ -208,13 +215,14 @@ class ResetChecker(Observer):
         )
         votes = electorate.count_votes(members)
         if votes < electorate.needed_votes and len(members) == len(view.nodes):
+            holders = members if with_peer_grants else (node.name,)
             for arbiter_state in manager.arbitration_inputs.arbitration.states:
                 model = cluster.arbiters.model_of(arbiter_state.arbiter)
                 is_answering = (
                     not model.is_down and not model.extra_latency_ns and model.holder not in model.cut_off_nodes
                 )
                 votes += arbiter_state.arbiter.quorum_votes * (
-                    arbiter_state.is_voter and is_answering and any(model.is_held_by(name, now) for name in members)
+                    arbiter_state.is_voter and is_answering and any(model.is_held_by(name, now) for name in holders)
                 )
         return votes >= electorate.needed_votes
 
