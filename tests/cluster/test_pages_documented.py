@@ -80,9 +80,10 @@ class Past:
 
     def own(self, line: str) -> str:
         """Return the line with this cluster's times and change numbers."""
-        first, *_, last = self.changes
+        first, *_, previous, last = self.changes
         for theirs, ours in (
             (r"\b40\b", first),
+            (r"\b44\b", previous),
             (r"\b45\b", last),
             ("yesterday 18:00", self.began),
             (r"03:12(:07)?", self.incident),
