@@ -18,7 +18,14 @@ class Schedule(Observer):
     """Injects faults, sends commands, and records which nodes were fenced or self-fenced."""
 
     def __init__(
-        self, recipe: str, size: int, *, failover_time: str = AUTO, engine: str = "heartbeat", seed: int = 1
+        self,
+        recipe: str,
+        size: int,
+        *,
+        failover_time: str = AUTO,
+        engine: str = "heartbeat",
+        seed: int = 1,
+        policy: str = "stop",
     ) -> None:
         defence = (RECIPES | SELF_FENCING_RECIPES)[recipe]
         plan = SeedPlan(
@@ -27,7 +34,7 @@ class Schedule(Observer):
             fault_kinds=(),
             self_fencing_rounds=1,
             two_node=defence.two_node,
-            no_quorum_policy="stop",
+            no_quorum_policy=policy,
             stonith=defence.stonith,
             recipe=recipe,
             engine=engine,

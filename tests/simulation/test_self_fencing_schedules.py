@@ -92,7 +92,53 @@ def test_a_node_that_regains_quorum_does_not_restart_what_its_hung_peer_has_take
         schedule.wait(60)
         assert (len(schedule.owners), schedule.reset) == (1, ["n2"])
 
-    assert_catches(mock.patch.object(HeldResources, "_may_keep_services", lambda _: True), scenario, "two-owners")
+    assert_catches(mock.patch.object(HeldResources, "_holds_stopped_resources", lambda _: True), scenario, "two-owners")
+
+
+def crash_service_until_noticed(schedule: Schedule) -> None:
+    """Crash the service on n1, and return as soon as its monitor has found it stopped."""
+    cluster = schedule.cluster
+    executor = cluster.nodes["n1"].manager.executor
+    cluster.crash_service("n1", SERVICE)
+    assert cluster.world.wait_for(
+        lambda: all(request.resource != SERVICE for request in executor.activating_requests()), 20 * SECOND, MILLISECOND
+    )
+
+
+def test_a_node_that_was_paused_does_not_restart_a_crashed_service_that_its_lost_peer_has_taken_over() -> None:
+    def scenario() -> None:
+        schedule = Schedule("lock-dead-device", 2, engine="views")
+        crash_service_until_noticed(schedule)
+        schedule.cluster.allow_fencing()
+        MachinePause(node="n1", duration_ns=80 * SECOND, pauses_watchdog=True).inject(schedule.cluster)
+        schedule.wait(71)
+        assert schedule.owners == ["n2"]
+        StopProcess(node="n2", process_name="manager", is_killable=False, duration_ns=70 * SECOND).inject(
+            schedule.cluster
+        )
+        schedule.isolate("n2")
+        schedule.wait_for_failover("n2")
+        assert (schedule.owners, schedule.reset) == (["n1"], ["n2"])
+
+    def holds_while_unsynced(held: HeldResources) -> bool:
+        return held.situation.rights.may_keep_services or not held.situation.synced
+
+    mutant = mock.patch.object(HeldResources, "_holds_stopped_resources", holds_while_unsynced)
+    assert_catches(mutant, scenario, "two-owners")
+
+
+def test_a_frozen_partition_restarts_a_service_that_crashed_just_before_the_split() -> None:
+    def scenario() -> None:
+        schedule = Schedule("majority-dead-device", 3, engine="views", policy="freeze")
+        crash_service_until_noticed(schedule)
+        schedule.isolate("n1")
+        schedule.wait(10)
+        assert schedule.owners == ["n1"], "not restarted"
+
+    mutant = mock.patch.object(
+        HeldResources, "_holds_stopped_resources", lambda held: held.situation.rights.may_keep_services
+    )
+    assert_catches(mutant, scenario, "not restarted")
 
 
 def test_the_maintenance_of_a_lost_node_is_remembered_when_the_others_reboot() -> None:

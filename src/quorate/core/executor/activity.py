@@ -57,7 +57,7 @@ class HeldResources:
         if self._may_take_over():
             self._held = dict.fromkeys(is_promoted_by_key)
             self._promoted = {name: None for name, promoted in is_promoted_by_key.items() if promoted}
-        elif situation.synced and not self._may_keep_services():  # Another partition may take over what is stopped.
+        elif not self._holds_stopped_resources():
             self._held = {key: None for key in self._held if key in is_promoted_by_key}
             self._promoted = {key: None for key in self._promoted if is_promoted_by_key.get(key)}
 
@@ -72,7 +72,7 @@ class HeldResources:
         With only `may_keep_services`, a stopped or demoted resource still counts as held, so that it can be restarted
         in place. Without that permission, another partition may take it over.
         """
-        if has_migrated or self._may_take_over() or not self._may_keep_services():
+        if has_migrated or self._may_take_over() or not self._holds_stopped_resources():
             self._promoted.pop(resource_key, None)
             if not demoted_only:
                 self._held.pop(resource_key, None)
@@ -100,8 +100,16 @@ class HeldResources:
     def _may_take_over(self) -> bool:
         return self.situation is not None and self.situation.rights.may_take_over
 
-    def _may_keep_services(self) -> bool:
-        return self.situation is not None and self.situation.rights.may_keep_services
+    def _holds_stopped_resources(self) -> bool:
+        """Return whether no other partition can take over a resource that is stopped here.
+
+        A node that runs nothing does not self-fence. After a pause, a change of membership may be its only sign that it
+        was taken for off. Under no-quorum-policy=freeze, the other nodes take over only after it was fenced.
+        """
+        if self.situation is None:
+            return False
+        rights = self.situation.rights
+        return rights.may_keep_services if self.situation.synced else rights.policy == "freeze"
 
 
 # A resource is stopped with the agent and the parameters that it was started with, because it may have been changed in
