@@ -111,6 +111,7 @@ class SettingsClient:
         self, agreed: AgreedSettings, force: bool, replaces: str = ""
     ) -> settings_protocol.SettingsReply:
         self.await_managers()
+        _announce_fencing_wait(self.status())
         with self._connection() as connection:
             change = settings_protocol.SettingsChange(
                 serial=connection.next_serial(),
@@ -172,6 +173,19 @@ class SettingsClient:
             and time.clock_gettime(time.CLOCK_BOOTTIME) < deadline
         ):
             time.sleep(_POLL_SECONDS)
+
+
+def _announce_fencing_wait(status: protocol.StatusReply) -> None:
+    """Say why the manager will hold a change: the survivor of a pair cannot write until its peer is fenced."""
+    if not status.quorate or "write" in status.rights:
+        return
+    for node in status.nodes:
+        if node.presence == "lost":
+            click.echo(
+                f"{node.name} was lost and is not fenced yet, so this may have to wait. If it is definitely powered "
+                f"off, confirm that: stonith_admin --confirm {node.name}",
+                err=True,
+            )
 
 
 def ask_nodes_with_retries(

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from quorate.cli.init import format_initial_config
-from quorate.model.messages import peer_requests
+from quorate.model.messages import peer_requests, protocol
 from quorate.model.messages.peer_requests import RewriteSettingsFileRequest
 from quorate.model.sentences import Sentence
 from quorate.model.settings import Settings
@@ -78,3 +78,29 @@ def test_a_change_waits_for_a_manager_that_is_absent_for_a_moment(monkeypatch: p
     )
     client.await_managers()
     assert presences == []
+
+
+@pytest.mark.parametrize(
+    ("presence", "rights", "is_announced"),
+    [("lost", ("keep", "fence"), True), ("lost", ("keep", "fence", "write"), False), ("down", ("keep",), False)],
+)
+def test_a_wait_for_fencing_is_announced_before_the_manager_is_asked(
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+    presence: str,
+    rights: tuple[str, ...],
+    is_announced: bool,
+) -> None:
+    def time_out() -> None:
+        raise TimeoutError
+
+    nodes = (SimpleNamespace(name="n1", presence="online"), SimpleNamespace(name="n2", presence=presence))
+    status = protocol.StatusReply(serial=1, quorate=True, rights=rights, nodes=nodes)
+    client = cluster.SettingsClient.__new__(cluster.SettingsClient)
+    client.settings_reply = SimpleNamespace(agreed=WORK.agreed)
+    monkeypatch.setattr(client, "status", lambda: status)
+    monkeypatch.setattr(client, "_connection", time_out)
+    with pytest.raises(TimeoutError):
+        client.check_replaceable("n2", force=False)
+    out, err = capsys.readouterr()
+    assert not out and "n1" not in err and ("stonith_admin --confirm n2" in err) == is_announced
