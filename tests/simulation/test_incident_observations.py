@@ -8,6 +8,7 @@ from unittest import mock
 
 import pytest
 
+from quorate.analysis.incidents import command
 from quorate.analysis.incidents.summary import format_cause
 from quorate.analysis.incidents.text import format_incident
 from quorate.core import events as ev
@@ -23,6 +24,7 @@ from quorate.model.ids import SECOND
 from quorate.model.incidents import IncidentCause, select_incident
 from quorate.model.messages import protocol
 from quorate.simulation.cluster import FenceDevice
+from quorate.tools.invocation import capturing_invocation
 from quorate.tools.monitor.headlines import headlines, is_service_down
 from quorate.tools.monitor.overview import assess_health
 from tests.simulation.regressions import assert_catches
@@ -138,6 +140,40 @@ def test_a_requested_start_that_hangs_is_an_outage_on_every_node(is_after_crash:
     story.agree()
     story.set("mail", "meta_attributes", "target-role", "Stopped")
     assert not any(incident.open_interruptions for incident in story.ask("n1"))
+
+
+def read_unavailable(story: Story) -> str:
+    """Return the line "Unavailable" of `quorate explain --incident` on n1."""
+    replies = []
+    story.cluster.ask("n1", protocol.StatusQuery(serial=7777, cib=True, all_incidents=True), replies.append)
+    story.run(0.1)
+    call, _, _ = capturing_invocation("quorate", environ={})
+    call.wall_clock = lambda: wall(story.world.now) / SECOND
+    with mock.patch.object(command, "_load_record", lambda *_: command._Record(replies[0].incidents, replies[0])):
+        lines = command.explain_incident(call, Path("recording"), command.IncidentQuery())
+        return next(line for line in lines if line.startswith("Unavailable"))
+
+
+@pytest.mark.parametrize(
+    "case", ["restart", *(pytest.param(case, marks=pytest.mark.long) for case in ("disabled", "crash"))]
+)
+def test_the_members_behind_a_start_that_hangs_are_unavailable_too(case: str) -> None:
+    story = Story()
+    story.change(f'<primitive id="address">{SLOW_START.replace("300s", "40s")}</primitive>')
+    if case == "disabled":
+        story.set("server", "meta_attributes", "target-role", "Stopped")
+    story.cluster.agents.hanging_actions.update((node, "address", "start") for node in NODES)
+    if case == "crash":
+        story.crash("address")
+    else:
+        for role in ("Stopped", "Started"):
+            story.set("address", "meta_attributes", "target-role", role)
+    story.cluster.agents.hanging_actions.clear()
+    for seconds, is_open in ((20 if case == "crash" else 30, True), (25, False)):
+        story.run(seconds)
+        line = read_unavailable(story)
+        assert "address for" in line and ("so far" in line) == is_open
+        assert line.count("server") == (case != "disabled") and ("also server" in line) == (case == "restart")
 
 
 def test_the_incident_of_a_start_that_timed_out_begins_with_that_start() -> None:

@@ -27,7 +27,7 @@ from quorate.tools.invocation import Invocation
 
 from . import listing, text
 from .advice import format_advice
-from .present import format_blind_spots, lacks_own_fencing
+from .present import format_blind_spots, lacks_own_fencing, list_waiting_members
 from .recorded import LAST, FoundIncident, list_recorded, select_recorded
 from .summary import format_cause, format_downtime, format_duration, known_until
 
@@ -87,9 +87,9 @@ def explain_incident(call: Invocation, recording_dir: Path, query: IncidentQuery
         if record.status is not None:
             notes += format_advice(incident, record.status, wall_ns, call.now())
         notes += _format_neighbours(incident, record.incidents, now)
-        yield from _add_blind_spots(
-            text.format_incident(incident, now=now, notes=notes), incident, blind_spots, wall_ns
-        )
+        members = [] if record.status is None else list_waiting_members(incident, record.status, call.now())
+        lines = text.format_incident(incident, now=now, notes=notes, waiting_members=members)
+        yield from _add_blind_spots(lines, incident, blind_spots, wall_ns)
         if query.selector == LAST and candidates[-1] is not incident and candidates[-1].is_harmless:
             yield from _format_later_move(candidates[-1])
 

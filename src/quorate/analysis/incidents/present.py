@@ -1,13 +1,17 @@
-"""Says what a closed incident does not explain, so that nobody takes it for the cause of a present outage."""
+"""Says what the present status adds to an incident, so that nobody takes the record for the whole of an outage."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from itertools import takewhile
+
 from quorate.core.scheduler import unpack
-from quorate.core.scheduler.cluster import Role
+from quorate.core.scheduler.cluster import Resource, ResourceVariant, Role
+from quorate.core.scheduler.cluster.queries import is_ordered
 from quorate.core.scheduler.outcome import primitives
 from quorate.model.cib import Cib
 from quorate.model.ids import SECOND
-from quorate.model.incidents import primitive_name
+from quorate.model.incidents import Incident, Interruption, primitive_name
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.state.fencings import MANUAL_DEVICE
 
@@ -25,6 +29,43 @@ def lacks_own_fencing(status: StatusReply) -> bool:
         if fence.target == status.node and fence.state == "success" and fence.action != "on"
         if fence.device != MANUAL_DEVICE  # A confirmation of a node that is known to be off is in no incident.
     )
+
+
+def list_waiting_members(incident: Incident, status: StatusReply, local_time: int) -> list[str]:
+    """Return the group members that were down behind an interrupted one, but have no interruption of their own.
+
+    The record has none for a member that was stopped on request, as in a restart, and then had to wait for its turn.
+    """
+    cib = Cib.parse(status.cib or b"")
+    if incident.omitted_interruptions or cib.root.find("status/node_state") is None:
+        return []
+    groups = {
+        rsc.id: rsc
+        for rsc in unpack(cib.root, local_time).resources
+        if rsc.kind is ResourceVariant.GROUP and is_ordered(rsc)
+    }
+    interrupted_names = {outage.resource for outage in incident.interruptions}
+    names = (
+        name
+        for outage in incident.interruptions
+        if outage.service in groups
+        for name in _find_members_behind(outage, groups[outage.service], incident)
+    )
+    return [name for name in dict.fromkeys(names) if name not in interrupted_names]
+
+
+def _find_members_behind(outage: Interruption, group: Resource, incident: Incident) -> Iterator[str]:
+    """Yield the later members that started only after the outage, or that still wait for its end."""
+    names = [member.id for member in group.children]
+    later_members = group.children[names.index(outage.resource) + 1 :] if outage.resource in names else []
+    if outage.until is not None:
+        started_names = {
+            fact.resource for fact in incident.facts if fact.operation == "start" and fact.at >= outage.until
+        }
+        yield from (member.id for member in later_members if member.id in started_names)
+    elif incident.is_ongoing:
+        enabled_members = takewhile(lambda member: member.target_role is not Role.STOPPED, later_members)
+        yield from (member.id for member in enabled_members if not member.running_on)
 
 
 def format_blind_spots(status: StatusReply, local_time: int) -> str:

@@ -31,9 +31,10 @@ _UNKNOWN_LOSS = "Cause unknown: a power loss, a crash, a hang and a network faul
 _EXIT_CODES = ("failures.killed", "failures.exited", "failures.gone", "failures.out-of-memory")
 
 
-def format_summary(incident: Incident, now: int | None) -> Iterator[str]:
+def format_summary(incident: Incident, now: int | None, waiting_members: Sequence[str] = ()) -> Iterator[str]:
     """Yield at most six lines. `now` is None if it is not known whether the open interruptions have ended."""
-    yield f"Unavailable: {format_downtime(incident, now)}{_format_range_note(incident)}"
+    waiting = f"; also {format_names(waiting_members)} (later in the group)" if waiting_members else ""
+    yield f"Unavailable: {format_downtime(incident, now)}{_format_range_note(incident)}{waiting}"
     cause = root_fact(incident)
     yield f"Cause: {format_cause(incident)}"
     yield from _format_output(cause)

@@ -34,15 +34,20 @@ _ACTIVATING_OPERATIONS = frozenset({"start", "promote", "migrate_from"})
 
 
 def format_incident(
-    incident: Incident, recording_node: str = "", *, now: int | None = None, notes: Sequence[str] = ()
+    incident: Incident,
+    recording_node: str = "",
+    *,
+    now: int | None = None,
+    notes: Sequence[str] = (),
+    waiting_members: Sequence[str] = (),
 ) -> Iterator[str]:
     """Yield the lines of the report on an incident.
 
     `recording_node` is named if the incident is only that node's account. `now` is None if the present state is not
-    known. `notes` are up to three lines that follow the cause.
+    known. `notes` are up to three lines that follow the cause. `waiting_members` were down too, for an unrecorded time.
     """
     yield format_title(incident) + (f", as {recording_node} has recorded it" if recording_node else "")
-    yield from format_summary(incident, now)
+    yield from format_summary(incident, now, waiting_members)
     yield from notes
     yield ""
     for at, text, output in timeline_steps(incident):
