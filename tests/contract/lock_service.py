@@ -6,6 +6,7 @@ import datetime
 import ipaddress
 import os
 import signal
+import socket
 import ssl
 import subprocess
 import sys
@@ -152,6 +153,10 @@ class LockServiceProcess:
         except OSError:
             return False
 
+    def _is_port_closed(self) -> bool:
+        with socket.socket() as probe:
+            return probe.connect_ex(("127.0.0.1", self.port)) != 0
+
     def signal(self, number: signal.Signals) -> None:
         assert self.process is not None
         os.killpg(self.process.pid, number)
@@ -160,6 +165,8 @@ class LockServiceProcess:
         """Send SIGKILL and wait until the process has exited."""
         if self.process is not None and self.process.poll() is None:
             self.signal(signal.SIGKILL)
+            # Under `unshare --fork`, the service is a grandchild, which can outlive the process that is awaited here.
+            until(self._is_port_closed, lambda: "the killed lock service still listens")
         if self.process is not None:
             self.process.wait(PATIENCE_SECONDS)
 
