@@ -85,7 +85,7 @@ SENTENCES: Mapping[str, str] = {
     "too-many-changes": "待处理的更改过多，请重试",
     "not-joined-wait": "本节点尚未加入集群，请稍后重试",
     "settings-no-quorum": (
-        "集群的这一侧没有达到法定票数，不能更改设置。请恢复缺席的节点；"
+        "集群的这一侧不能单独更改设置。请恢复缺席的节点；"
         "或逐个确认确已断电的节点（`stonith_admin --confirm NODE`），"
         "若仍不够，再将其移除（`quorate node remove NODE --force`）"
     ),

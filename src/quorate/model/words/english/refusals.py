@@ -149,7 +149,7 @@ SENTENCES: Mapping[str, str] = {
     "too-many-changes": "too many changes are pending; try again",
     "not-joined-wait": "this node has not joined the cluster yet; try again in a moment",
     "settings-no-quorum": (
-        "this partition may not change the settings: it has no quorum. Bring the absent nodes back. Or confirm each "
+        "this partition may not change the settings by itself. Bring the absent nodes back. Or confirm each "
         "that is definitely powered off (`stonith_admin --confirm NODE`), and if that is not enough, remove it "
         "(`quorate node remove NODE --force`)"
     ),
