@@ -64,6 +64,15 @@ def test_a_stopped_node_may_be_replaced_without_side_effects() -> None:
     assert life.present_of("n1") == before
 
 
+def test_a_check_that_had_to_wait_for_the_fencing_writes_nothing() -> None:
+    life = Life("n1", "n3")
+    life.nodes["n3"].power_off()
+    advance_until(life, lambda: presence(life) is Presence.LOST, 120)
+    before = life.present_of("n1")
+    assert replaced(life).rc == 0
+    assert life.present_of("n1") == before
+
+
 def test_a_member_is_not_replaced() -> None:
     reply = replaced(Life("n1", "n2", "n3"))
     assert reply.rc == 107 and has_message(reply.message, "refusals.node-runs")

@@ -288,7 +288,9 @@ class SettingsRequests:
         if pending.is_submitted:
             return RC_OK, "", False
         rc, message = self._refusal(pending.change, agreed, now)
-        return rc, message, rc not in (RC_OK, RC_DISCONNECTED)
+        if rc == RC_OK:  # A request that changes nothing is only a check, and is not logged.
+            return rc, message, agreed is not None and pending.change.new_settings.is_equivalent(agreed)
+        return rc, message, rc != RC_DISCONNECTED
 
     def _is_in_effect(self, agreed: AgreedSettings | None) -> bool:
         """Return whether the settings are committed and no change is in progress."""
