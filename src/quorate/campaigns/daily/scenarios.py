@@ -296,9 +296,9 @@ def stop_group(day: SimulatedDay) -> str:
     day.crm(f"resource stop {member}")
     day.wait(0, 3_000)
     day.crm(f"resource start {member}")
-    day.crm(f"resource stop {groups[0]}")
+    is_accepted = day.crm(f"resource stop {groups[0]}") == 0
     dc = idle.find_dc(day.cluster) if day.wait_idle() else None
-    if dc is not None and not has_unmanaged(dc.state.cib.configuration):
+    if is_accepted and dc is not None and not has_unmanaged(dc.state.cib.configuration):
         _check_stopped(day, groups[0], {"vip", "httpd"})
     day.crm(f"resource start {groups[0]}")
     return f"{groups[0]} is stopped as a whole"
