@@ -18,6 +18,7 @@ from tests.machines.nemesis.judge import SECOND
 from .evidence import Evidence, Finding, outages
 from .observer import MACHINE
 from .outcome import Harm
+from .troubles import TROUBLES
 
 TOLERANCE_NS, TOLERANCE_SHARE = SECOND, 0.2
 # The client needs these resources. The last is an imported address.
@@ -79,7 +80,11 @@ def check_story(story: Story, evidence: Evidence) -> Iterator[Finding]:
     waits = outages(evidence.answer_times, evidence.began, evidence.ended)
     for report in story.health_reports:
         for began, ended in waits:
-            is_planned = report.span[0] < evidence.planned_until or _is_failback(evidence, (began, ended))
+            is_planned = (
+                report.span[0] < evidence.planned_until
+                or _is_failback(evidence, (began, ended))
+                or _is_cluster_restart(evidence, (began, ended))
+            )
             grace = PLANNED_GAP_NS if is_planned else 0
             if report.is_healthy and began + grace <= report.span[0] and report.span[1] <= ended:
                 yield Harm.WRONG_STORY, f"`{report.command}` reports health on {report.node}"
@@ -92,6 +97,12 @@ def check_story(story: Story, evidence: Evidence) -> Iterator[Finding]:
         for other in story.accounts:
             if other.members == account.members:
                 yield from _check_downtimes(story, other, evidence, waits)
+
+
+def _is_cluster_restart(evidence: Evidence, wait: Span) -> bool:
+    """Return whether the client was served until the cluster was stopped, and no other trouble has followed."""
+    troubles = [(at, name) for at, text in evidence.steps if at <= wait[1] and (name := text.split()[0]) in TROUBLES]
+    return any(at <= wait[0] and name == "cluster-stop" for at, name in troubles[-1:])
 
 
 def _is_failback(evidence: Evidence, wait: Span) -> bool:

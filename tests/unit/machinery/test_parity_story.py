@@ -89,6 +89,20 @@ def test_a_planned_move_is_healthy_until_the_first_fault(first_fault_s, harms):
     assert find_harms(evidence=replace(PAUSE, planned_until=first_fault_s * SECOND), reports=[report]) == harms
 
 
+@pytest.mark.parametrize(
+    ("steps", "harms"),
+    [
+        ({1: "nic-loss n1", 9: "cluster-stop n1,n2", 11: "repair cluster-stop n1,n2"}, []),
+        ({9: "nic-loss n1", 11: "cluster-stop n1,n2"}, [Harm.WRONG_STORY]),
+        ({9: "cluster-stop n1,n2", 11: "nic-loss n1"}, [Harm.WRONG_STORY]),
+    ],
+)
+def test_a_restart_of_the_cluster_is_planned_unless_a_fault_has_a_part_in_the_outage(steps, harms):
+    report = HealthReport("crm_mon -s", "n2", (12 * SECOND, 13 * SECOND), is_healthy=True)
+    evidence = replace(PAUSE, steps=[(second * SECOND, text) for second, text in steps.items()])
+    assert find_harms(evidence=evidence, reports=[report]) == harms
+
+
 @pytest.mark.parametrize(("troubled_node", "harms"), [("n1", []), ("n2", [Harm.WRONG_STORY])])
 def test_a_failback_is_planned_but_a_failover_to_the_preferred_node_is_not(troubled_node, harms):
     calls = [AgentCall(10 * SECOND, "n2", "vip", "stop"), AgentCall(15 * SECOND, "n1", "vip", "start")]
