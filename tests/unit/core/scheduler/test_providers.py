@@ -211,6 +211,26 @@ def test_a_provider_that_a_blocked_service_holds_keeps_serving_its_other_depende
     ]
 
 
+@pytest.mark.parametrize("is_group", [False, True])
+@pytest.mark.parametrize(
+    ("parent", "change", "expected"),
+    [
+        ("constraints", location("fs-clone", "n1", "-INFINITY"), []),
+        ("primitive[@id='fs']", meta("fs", target_role="Stopped"), ["web stop n2"]),
+    ],
+    ids=["banned", "stopped"],
+)
+def test_an_instance_that_only_a_blocked_service_keeps_attracts_no_other(parent, change, expected, is_group):
+    constraints = on_top_of("fs-clone", "app") + on_top_of("fs-clone", "web")
+    constraints += location("app", "n1", 50) + location("web", "n2", 50)
+    cluster = SteppedCluster(layer("fs", is_group=is_group) + primitive("app") + primitive("web"), constraints)
+    cluster.run()
+    cluster.add(parent, change)
+    cluster.add("constraints", location("web", "n1", 500))
+    cluster.fail("app_stop_0", "n1")
+    assert [call for call in cluster.run() if call.startswith("web")] == expected
+
+
 @pytest.mark.parametrize("node", ["n1", "n3"])
 def test_a_blocked_service_does_not_delay_the_stops_after_a_lost_lock(node):
     constraints = order("fs-clone", "app") + on_top_of("lock-clone", "fs-clone") + location("app", node, 50)

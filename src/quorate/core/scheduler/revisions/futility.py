@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from ..cluster import CLONE, GROUP, PRIMITIVE, Cluster, Node, Resource
+from ..cluster import CLONE, GROUP, PRIMITIVE, Cluster, Node, Resource, Role
 from ..cluster.queries import instances_of, is_active_now, primitives_below
 from ..constraints.inheritance import as_primary
+from ..constraints.values import NODE_NAME_ATTRIBUTE
 from ..order.edges import BLOCKS
 from ..order.phases import work_of
 from ..order.plan import Plan
@@ -22,7 +23,9 @@ def keep_providers(draft: Draft) -> Restrictions:
     names = {rsc.id for rsc, node in places if plan.steps.find(rsc, "stop", node) in plan.needed}
     if draft.cluster.policy.blocked_restart and plan.impossible and names <= draft.restrictions.kept:
         names = {rsc.id for rsc in draft.constraints.by_primary if _has_futile_restart(draft, rsc)}
-    return replace(draft.restrictions, kept=draft.restrictions.kept | names)
+    bans = {ban for rsc, node in places if rsc.id in names for ban in _ban_new_dependents(draft, rsc, node)}
+    restrictions = draft.restrictions
+    return replace(restrictions, kept=restrictions.kept | names, futile_bans=restrictions.futile_bans | bans)
 
 
 def ban_futile_instances(draft: Draft) -> Restrictions:
@@ -60,6 +63,19 @@ def free_idle_capacity(draft: Draft) -> Restrictions:
             users = (start for start in starts if start.resource and start.resource.utilization and not start.is_pseudo)
             bans.update((rsc.id, start.node.name) for start in users if start.node and start.node in crowded)
     return replace(draft.restrictions, futile_bans=frozenset(bans))
+
+
+def _ban_new_dependents(draft: Draft, provider: Resource, node: Node) -> set[tuple[str, str]]:
+    """Return bans that keep further services away from a kept instance, if its clone was to leave the node."""
+    if provider.top.kind is not CLONE or node in draft.placement.nodes_of(provider.top):
+        return set()
+    return {
+        (tie.dependent.id, node.name)
+        for tie in as_primary(draft.constraints, provider.top)
+        if tie.mandatory and tie.score > 0 and tie.node_attribute == NODE_NAME_ATTRIBUTE
+        if tie.dependent_role is not Role.PROMOTED
+        if not any(node in part.running_on for part in primitives_below(tie.dependent.top))
+    }
 
 
 def _has_futile_restart(draft: Draft, rsc: Resource) -> bool:
