@@ -24,7 +24,7 @@ from .placement import Placement, Restrictions, place
 from .revisions import Draft
 from .revisions.doubts import list_doubt_fencings, tighten_holds
 from .revisions.failed_disks import avoid_failed_disks
-from .revisions.futility import ban_futile_instances, free_idle_capacity, keep_providers
+from .revisions.futility import ban_futile_instances, ban_needless_moves, free_idle_capacity, keep_providers
 from .revisions.retries import withhold_retries
 from .revisions.waived_bans import waive_last_bans
 from .state import unpack
@@ -34,7 +34,7 @@ from .steps.fencing import assess_nodes
 if TYPE_CHECKING:
     from lxml import etree
 
-_REVISIONS = (tighten_holds, keep_providers, ban_futile_instances, free_idle_capacity)
+_REVISIONS = (tighten_holds, keep_providers, ban_needless_moves, ban_futile_instances, free_idle_capacity)
 
 
 class Schedule(msgspec.Struct, frozen=True, eq=False, kw_only=True):

@@ -211,24 +211,38 @@ def test_a_provider_that_a_blocked_service_holds_keeps_serving_its_other_depende
     ]
 
 
-@pytest.mark.parametrize("is_group", [False, True])
-@pytest.mark.parametrize(
-    ("parent", "change", "expected"),
-    [
-        ("constraints", location("fs-clone", "n1", "-INFINITY"), []),
-        ("primitive[@id='fs']", meta("fs", target_role="Stopped"), ["web stop n2"]),
-    ],
-    ids=["banned", "stopped"],
-)
-def test_an_instance_that_only_a_blocked_service_keeps_attracts_no_other(parent, change, expected, is_group):
-    constraints = on_top_of("fs-clone", "app") + on_top_of("fs-clone", "web")
-    constraints += location("app", "n1", 50) + location("web", "n2", 50)
-    cluster = SteppedCluster(layer("fs", is_group=is_group) + primitive("app") + primitive("web"), constraints)
+def block_banned_clone(resources, constraints):
+    """Return a cluster in which `fs-clone` is banned from n1, where `app` has failed to stop on top of it."""
+    constraints += on_top_of("fs-clone", "app") + on_top_of("fs-clone", "web") + location("app", "n1", 50)
+    cluster = SteppedCluster(primitive("app") + resources, constraints)
     cluster.run()
-    cluster.add(parent, change)
-    cluster.add("constraints", location("web", "n1", 500))
+    cluster.add("constraints", location("fs-clone", "n1", "-INFINITY"))
     cluster.fail("app_stop_0", "n1")
-    assert [call for call in cluster.run() if call.startswith("web")] == expected
+    return cluster
+
+
+@pytest.mark.parametrize("is_group", [False, True])
+@pytest.mark.parametrize("web", [primitive("web"), f'<group id="web">{primitive("ip")}{primitive("site")}</group>'])
+def test_an_instance_that_only_a_blocked_service_keeps_attracts_no_other(web, is_group):
+    cluster = block_banned_clone(layer("fs", is_group=is_group) + web, location("web", "n2", 50))
+    cluster.add("constraints", location("web", "n1", 500))
+    assert cluster.run() == []
+
+
+def test_a_kept_instance_takes_a_service_that_has_no_other_node():
+    cluster = block_banned_clone(layer("fs") + primitive("web"), location("web", "n2", 50))
+    for node in ("n2", "n3"):
+        cluster.set_on_node(node, "standby", "on")
+    assert on_node(cluster.run(), "n1") == ["web start"]
+
+
+@pytest.mark.parametrize("instances", [1, 3])
+def test_a_stopped_service_starts_on_a_kept_instance_and_does_not_move_its_database(instances):
+    web = primitive("web", meta("web", target_role="Stopped"))
+    constraints = on_top_of("db", "web") + location("db", "n1", 50)
+    cluster = block_banned_clone(layer("fs", clone_max=instances) + primitive("db") + web, constraints)
+    cluster.remove("meta_attributes[@id='web-meta']")
+    assert cluster.run() == ["web start n1"]
 
 
 @pytest.mark.parametrize("node", ["n1", "n3"])

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from ..cluster import CLONE, GROUP, PRIMITIVE, Cluster, Node, Resource, Role
+from quorate.model.values import INFINITY
+
+from ..cluster import CLONE, GROUP, PRIMITIVE, Cluster, Node, Resource
 from ..cluster.queries import instances_of, is_active_now, primitives_below
 from ..constraints.inheritance import as_primary
-from ..constraints.values import NODE_NAME_ATTRIBUTE
 from ..order.edges import BLOCKS
 from ..order.phases import work_of
 from ..order.plan import Plan
@@ -23,9 +24,21 @@ def keep_providers(draft: Draft) -> Restrictions:
     names = {rsc.id for rsc, node in places if plan.steps.find(rsc, "stop", node) in plan.needed}
     if draft.cluster.policy.blocked_restart and plan.impossible and names <= draft.restrictions.kept:
         names = {rsc.id for rsc in draft.constraints.by_primary if _has_futile_restart(draft, rsc)}
-    bans = {ban for rsc, node in places if rsc.id in names for ban in _ban_new_dependents(draft, rsc, node)}
-    restrictions = draft.restrictions
-    return replace(restrictions, kept=restrictions.kept | names, futile_bans=restrictions.futile_bans | bans)
+    return replace(draft.restrictions, kept=draft.restrictions.kept | names)
+
+
+def ban_needless_moves(draft: Draft) -> Restrictions:
+    """Keep a service that can stay from moving onto a kept instance, if the clone is banned from that node.
+
+    Nothing else is banned there, because a ban also moves the service's other primaries, and can leave it no node.
+    """
+    bans = set(draft.restrictions.futile_bans)
+    for provider in filter(None, map(draft.cluster.resource_by_id.get, draft.restrictions.kept)):
+        scores = draft.placement.scores_of(provider.top)
+        nodes = [node for node in provider.running_on if provider.top.kind is CLONE and scores.get(node, 0) < 0]
+        services = {tie.dependent.top for tie in as_primary(draft.constraints, provider.top) if tie.score >= INFINITY}
+        bans.update((rsc.id, node.name) for rsc in services for node in nodes if _moves_by_choice(draft, rsc, node))
+    return replace(draft.restrictions, futile_bans=frozenset(bans))
 
 
 def ban_futile_instances(draft: Draft) -> Restrictions:
@@ -65,17 +78,14 @@ def free_idle_capacity(draft: Draft) -> Restrictions:
     return replace(draft.restrictions, futile_bans=frozenset(bans))
 
 
-def _ban_new_dependents(draft: Draft, provider: Resource, node: Node) -> set[tuple[str, str]]:
-    """Return bans that keep further services away from a kept instance, if its clone was to leave the node."""
-    if provider.top.kind is not CLONE or node in draft.placement.nodes_of(provider.top):
-        return set()
-    return {
-        (tie.dependent.id, node.name)
-        for tie in as_primary(draft.constraints, provider.top)
-        if tie.mandatory and tie.score > 0 and tie.node_attribute == NODE_NAME_ATTRIBUTE
-        if tie.dependent_role is not Role.PROMOTED
-        if not any(node in part.running_on for part in primitives_below(tie.dependent.top))
-    }
+def _moves_by_choice(draft: Draft, rsc: Resource, target: Node) -> bool:
+    """Return whether a healthy primitive or group is to move to the target, although its node would do."""
+    parts = list(primitives_below(rsc))
+    if rsc.kind not in (PRIMITIVE, GROUP) or draft.placement.nodes_of(rsc) != [target]:
+        return False
+    if any(part.failed or target in part.running_on for part in parts):
+        return False
+    return any(draft.placement.scores_of(parts[0]).get(node, -INFINITY) >= 0 for node in parts[0].running_on)
 
 
 def _has_futile_restart(draft: Draft, rsc: Resource) -> bool:
