@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import sys
 
@@ -28,4 +29,5 @@ assert SqliteStore(directory).load().locks == (lock,)
 @pytest.mark.namespaces
 def test_locks_are_stored_after_the_disk_has_filled_up(tmp_path):
     script = 'mount -t tmpfs -o size=8m disk "$1" && exec "$2" -c "$3" "$1"'
-    subprocess.run(["unshare", "-rm", "sh", "-c", script, "sh", tmp_path, sys.executable, PROGRAM], check=True)
+    options = "-m" if os.geteuid() == 0 else "-rm"  # A chroot allows no user namespace, and root needs none.
+    subprocess.run(["unshare", options, "sh", "-c", script, "sh", tmp_path, sys.executable, PROGRAM], check=True)
