@@ -93,7 +93,8 @@ def test_a_fault_disables_only_its_part(part: str) -> None:
     lab.pause("n2")
     until(lambda: " fenced " in stack.logs(lab, "n1"), "the fencing of n2")
     assert shell("n1", "cat /run/app.pid; kill -0 $(cat /run/app.pid)") == service
-    assert lab.pids("n1", *stack.manager_patterns) == managers
+    # A child has the manager's command line until it has executed its own program.
+    until(lambda: lab.pids("n1", *stack.manager_patterns) == managers, "the same manager, and no other")
 
     shell("n1", "kill -9 $(cat /run/app.pid)")
     until(retrying(lambda: shell("n1", "cat /run/app.pid || true") not in ("", service)), "the restart of the service")
