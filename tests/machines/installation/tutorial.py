@@ -21,7 +21,7 @@ from pathlib import Path
 
 from quorate.lab.kernel import boottime_ns
 from tests.machines import bmc
-from tests.machines.storage.machines import BUILD, Trouble, built, needs, say
+from tests.machines.storage.machines import Trouble, built, hold_image, say
 from tests.machines.transcript import BOTH, Block, find_missing_line, read_transcript
 
 from .containers import PACKAGES, Containers
@@ -57,13 +57,9 @@ ls -d /etc/quorate /var/lib/quorate /usr/lib/quorate /usr/sbin/crm* 2>/dev/null"
 
 def build_image() -> Path:
     """Return the directory of the machines' image. Build it if necessary, and raise `Trouble` if that fails."""
-    if missing := needs(is_built=False):
-        raise Trouble(missing)
     directory = built().with_name(f"{built().name}-tutorial")
-    if not (directory / "base.raw").exists():
-        say("building the image of the tutorial, which takes a few minutes")
-        subprocess.run(["env", f"STORAGE_LAB={directory}", BUILD, *_IMAGE_PACKAGES], check=True)
-    return directory
+    with hold_image(directory, _IMAGE_PACKAGES):
+        return directory
 
 
 @contextmanager

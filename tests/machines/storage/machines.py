@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import fcntl
 import os
 import subprocess
 import sys
 import time
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[3]
@@ -60,17 +63,26 @@ def shell_wait(condition: str, seconds: int) -> str:
 
 def make_ready() -> None:
     """Build the machines' image unless it exists. Raise `Trouble` if that is not possible."""
+    with hold_image(built()):
+        pass
+
+
+@contextmanager
+def hold_image(directory: Path, packages: Sequence[str] = ()) -> Iterator[None]:
+    """Lock the directory of an image, and build the image with these further packages unless it exists.
+
+    Runs that start side by side may need the same image. Raise `Trouble` if it cannot be built.
+    """
     if missing := needs(is_built=False):
         raise Trouble(missing)
-    if needs():
-        say("building the image of the storage lab, which takes a few minutes")
-        build()
-
-
-def build() -> None:
-    """Build the machines' image. Raise `Trouble` on failure."""
-    if subprocess.run([BUILD], check=False).returncode:
-        raise Trouble(f"{BUILD} failed: see above")
+    directory.mkdir(parents=True, exist_ok=True)
+    with (directory / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not (directory / "base.raw").exists():
+            say(f"building the image {directory.name}, which takes a few minutes")
+            if subprocess.run(["env", f"STORAGE_LAB={directory}", BUILD, *packages], check=False).returncode:
+                raise Trouble(f"{BUILD} failed: see above")
+        yield
 
 
 class Machines:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import fcntl
 import hashlib
 import os
 import re
@@ -13,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from tests.machines.installation.packages import shared_packages
-from tests.machines.storage.machines import BUILD, Machines, Trouble, built, needs, say, shell_wait
+from tests.machines.storage.machines import BUILD, Machines, Trouble, built, hold_image, say, shell_wait
 from tests.machines.storage.stack import until
 
 from .lab import MACHINES, now
@@ -54,19 +53,12 @@ def build_image(image: str) -> Path:
 
     Raise `Trouble` on failure.
     """
-    if missing := needs(is_built=False):
-        raise Trouble(missing)
     directory = built() if image == "plain" else built().with_name(f"{built().name}-{image}")
-    directory.mkdir(parents=True, exist_ok=True)
-    with (directory / "lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)  # Another process may need the same image.
-        return _build_in(directory, image)
+    with hold_image(directory, IMAGES[image]):
+        return _add_package(directory)
 
 
-def _build_in(directory: Path, image: str) -> Path:
-    if not (directory / "base.raw").exists():
-        say(f"building the image {image}, which takes a few minutes")
-        _run_script(["env", f"STORAGE_LAB={directory}", BUILD, *IMAGES[image]])
+def _add_package(directory: Path) -> Path:
     (package,) = shared_packages().glob("quorate_*.deb")
     with_package = directory / f"with-{hashlib.sha256(package.read_bytes()).hexdigest()[:12]}"
     if not (with_package / "base.raw").exists():
