@@ -17,7 +17,7 @@ from quorate.model.masking.masks import mask_commands
 
 from ..backends import open_backend
 from ..command_line.options import ParsedArgs, with_options
-from ..commands import constraints, parameters, resources
+from ..commands import constraints, parameters, resources, waiting
 from ..commands.agent_actions import AGENT_ACTION_BY_OPTION
 from ..commands.resources import META
 from ..failure import CommandFailed, Exit, NotFound, exit_description
@@ -243,7 +243,7 @@ def _timeout_ms(context: OperationContext) -> int:
 
 
 def _wait(context: OperationContext) -> int:
-    resources.wait_until_idle(context.backend, _timeout_ms(context))
+    waiting.wait_and_report_loops(context.call, context.backend, _timeout_ms(context))
     return 0
 
 

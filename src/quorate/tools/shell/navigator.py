@@ -352,12 +352,12 @@ def wait_if_requested(session: Session) -> int:
     session.has_pending_change = False
     if not session.is_live:
         return 0
-    from ..commands import resources
+    from ..commands.waiting import wait_and_report_loops
 
     if session.call.out_is_tty:
         session.call.err.write("waiting for the cluster to finish ...\r")
     try:
-        resources.wait_until_idle(session.backend, WAIT_TIMEOUT_MS)
+        wait_and_report_loops(session.call, session.backend, WAIT_TIMEOUT_MS)
     except CommandFailed as failure:
         return session.error(f"waiting: {failure.message}")
     if session.call.out_is_tty:
