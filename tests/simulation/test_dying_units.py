@@ -232,6 +232,23 @@ def test_the_advice_for_a_looping_instance_moves_what_depends_on_it():
     assert format_simple_status(site.read_snapshot().status).startswith("CLUSTER OK")
 
 
+def test_a_wait_names_the_loop_that_keeps_the_cluster_busy_and_ends_after_the_repair():
+    site = Site(0, NODES, on_fail="restart")
+    site.life_ns = 0
+    site.wait(20)
+    site.world.after(50 * SECOND, site.broken_nodes.clear)
+    exit_code, output = run_crm(site, "n2", "--wait resource meta data set priority 1")
+    assert exit_code == 0 and site.owners("front")
+    assert output.count("warning: app keeps crashing on n") == 1
+
+
+def test_the_explanation_says_that_the_ban_of_a_dead_unit_yields():
+    site = Site(0, ["n1"], life_ms=500, on_fail="restart")
+    site.wait(15)
+    exit_code, output = run_crm(site, "n2", "app", "explain")
+    assert exit_code == 0 and "or no other node can run it" in output
+
+
 def test_a_start_is_not_watched_beside_an_older_release():
     with mock.patch.object(Manager, "_supports_watches", lambda _: False):
         site = Site(0, ["n1"], on_fail="restart")

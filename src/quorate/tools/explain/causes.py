@@ -25,6 +25,7 @@ from quorate.core.scheduler.outcome import (
 )
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.model.addresses.reports import AddressTrouble
+from quorate.model.cib.crash_loops import list_waivable_bans
 from quorate.model.sentences import say
 from quorate.model.values import INFINITY
 
@@ -289,12 +290,13 @@ def _fail_count_causes(cluster: Cluster, rsc: Resource, node: Node, score: int) 
     cause = ExplainedCause(
         kind=cause_kind(Cause.FAIL_COUNT), subject=f"fail-count-{name}", resource=name, node=node.name, score=score
     )
-    yield explanation.with_detail(
-        cause,
-        say("why.banned-by-failure", resource=name)
-        if count >= INFINITY
-        else say("why.threshold", count=count, threshold=rsc.migration_threshold),
-    )
+    if count < INFINITY:
+        detail = say("why.threshold", count=count, threshold=rsc.migration_threshold)
+    elif name in list_waivable_bans(node.attributes):
+        detail = say("why.banned-unless-last", resource=name)
+    else:
+        detail = say("why.banned-by-failure", resource=name)
+    yield explanation.with_detail(cause, detail)
     yield from newest_failures(explanation.resources_sharing_failures(rsc), node.index)
     yield from _retry_causes(cluster, rsc, node)
 

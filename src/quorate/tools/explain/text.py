@@ -20,6 +20,8 @@ from . import drbd
 from .explanation import ExplainedCause, Explanation, NodeRating
 from .trials import Trial
 
+_BAN_CODES = ("why.banned-by-failure", "why.banned-unless-last")
+
 
 def format_lines(name: str, explanations: list[Explanation], trials: list[Trial], node: str | None) -> Iterator[str]:
     """Yield the output lines for a resource: the explanation of each primitive, then the changes that would move it."""
@@ -173,7 +175,7 @@ def _failure_message(cause: ExplainedCause, detail_text: LocalizedText, detail: 
     """Return the message for a failure or its consequence, or None for other kinds."""
     subject, resource, node = cause.subject or "", cause.resource or "", cause.node or ""
     match cause.kind:
-        case "fail-count" if isinstance(detail_text, Sentence) and detail_text.code == "why.banned-by-failure":
+        case "fail-count" if isinstance(detail_text, Sentence) and detail_text.code in _BAN_CODES:
             return say("why.fail-count", subject=subject, detail=detail) if cause.is_former else detail_text
         case "fail-count":
             return say("why.fail-count", subject=subject, detail=detail)

@@ -15,6 +15,7 @@ SENTENCES: Mapping[str, str] = {
     "fail-count": "{subject} 已达到上限{detail}",
     "failure": "{subject} 在 {node} 上失败{detail}",
     "banned-by-failure": "{resource} 曾在此节点上失败，失败记录被清除或过期之前不能在此运行",
+    "banned-unless-last": "{resource} 在此节点上启动后立即退出；失败记录被清除或过期之前，仅在没有其他节点可用时才在此运行",
     "threshold": "已失败 {count} 次，migration-threshold 为 {threshold}",
     "operation": "{resource} 的 {operation}",
     "result": "{result}：{reason}",

@@ -28,6 +28,10 @@ SENTENCES: Mapping[str, str] = {
     "fail-count": "{subject} has reached the limit{detail}",  # {subject} is the fail count
     "failure": "{subject} failed on {node}{detail}",
     "banned-by-failure": "a failure keeps {resource} off this node until it is cleaned up or expires",
+    "banned-unless-last": (
+        "{resource} died right after its start here, which keeps it off this node until that is cleaned up or "
+        "expires, or no other node can run it"
+    ),
     "threshold": "{count} {count:failure|failures}, and migration-threshold is {threshold}",
     "operation": "{operation} of {resource}",  # stands for {subject} in "failure" and "by-failed"
     "result": "{result}: {reason}",  # the result of an operation, and the agent's exit reason
