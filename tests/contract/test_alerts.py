@@ -403,7 +403,10 @@ def test_a_test_alert_reaches_everybody_and_failures_are_logged(pairs: Callable[
     with running(hook):
         both = alert(pair.writer(), "one", "quorate-kinds=none") + alert("http", hook.url, id="hook")
         pair.start(configuration(OPTIONS, f"<alerts>{both}</alerts>"))
-        assert command(pair, "alert") == (0, "sent to 2 recipients\n")
+        assert command(pair, "alert") == (
+            0,
+            "queued for 2 recipients; if nothing arrives, see `journalctl -u quorate`\n",
+        )
         until(lambda: ("test", "test") in pair.kinds(), logs_of(pair.nodes))
         until(lambda: "answers 404" in pair.first.node.said(), logs_of(pair.nodes))
     assert pair.first.process is not None

@@ -35,7 +35,9 @@ def alert(text: str, kind: str, task: str, config: str | None) -> int:
     Without --kind it is a test, which goes to every recipient. If an alert agent fails, the log says why. Other programs can use this
     command to report what they have found, for example with --kind split-brain."""
     request = protocol.RaiseAlertRequest(serial=1, kind=kind, task=task or kind, text=text, client="quorate alert")
-    return send_request(config, request, "sent to {recipients} recipients")
+    return send_request(
+        config, request, "queued for {recipients} recipients; if nothing arrives, see `journalctl -u quorate`"
+    )
 
 
 def send_request(config: str | None, request: protocol.Request, success_template: str) -> int:
