@@ -376,7 +376,10 @@ def test_the_commands_pass_on_an_answer_and_refuse_a_used_token(manager: Manager
     mail = token("now", "bob@x")
     assert run(manager, answer_command, "--mail", text=f"Yes!\n{mail}\n> {signed}\n")[0] == 0
     assert run(manager, takeover_command, "now", "n2") == (0, "now: recorded in the cluster's log\n")
-    assert run(manager, alert.alert, "hello", "--kind", "split-brain") == (0, "sent to 2 recipients\n")
+    assert run(manager, alert.alert, "hello", "--kind", "split-brain") == (
+        0,
+        "queued for 2 recipients; if nothing arrives, see `journalctl -u quorate`\n",
+    )
     assert [(word.decision, word.decided_by, word.refuse_repeat) for word in manager.words] == [
         ("no", "anna@x", True),
         ("now", "bob@x", True),
