@@ -8,9 +8,13 @@ from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
+from msgspec.structs import replace
 
+from quorate.analysis.whatif.reenactment import reenact
+from quorate.analysis.whatif.script import ExternalEvent, ExternalEventKind
 from quorate.cli import what_if
 from quorate.model.ids import SECOND
+from quorate.model.incidents import FactKind
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
 from quorate.simulation.cluster import SimulatedCluster
@@ -168,6 +172,21 @@ def test_a_service_on_a_node_that_was_fenced_early_is_down_in_both_cases(reports
 
 def test_an_attribute_that_moved_services_is_part_of_the_script(reports: dict[str, Path]):
     assert row(answer(reports["attribute"], "stonith-timeout=90s"), "90s").endswith("none")
+
+
+def test_a_node_that_returns_before_its_simulated_fencing_returns_again(reports, monkeypatch):
+    scripts = []
+    monkeypatch.setattr(what_if, "reenact", lambda script, needs: scripts.append(script) or reenact(script, needs))
+    answer(reports["power"], "stonith-timeout=90s")
+    early_return = ExternalEvent(offset_ns=5 * SECOND, kind=ExternalEventKind.NODE_REJOINED, node="db1")
+    script = replace(
+        scripts[0],
+        external_events=(*scripts[0].external_events, early_return),
+        fence_results={"db1": ((True, 5 * SECOND),)},
+    )
+    facts = [fact for fact in reenact(script, {}) if fact.kind in (FactKind.FENCED, FactKind.ACTION_COMPLETED)]
+    assert [fact.node for fact in facts if fact.kind is FactKind.FENCED] == ["db1"]
+    assert [fact.node for fact in facts if (fact.resource, fact.operation) == ("vip", "start")][-1] == "db1"
 
 
 def test_what_cannot_be_re_enacted_gets_no_answer(reports: dict[str, Path], monkeypatch: pytest.MonkeyPatch):

@@ -204,7 +204,8 @@ def reenact(script: IncidentScript, assumed_ns: AssumedDurations, seed: int = 1)
     def on_event(event: ExternalEvent) -> None:
         if isinstance(event.change, entries.Change):
             recorder.on_change(event.change)
-        _apply_event(cluster, agents, event)
+        fenced_nodes = {fact.node for fact in recorder.facts if fact.kind is FactKind.FENCED}
+        _apply_event(cluster, agents, event, is_fenced=event.node in fenced_nodes)
 
     for event in script.external_events:
         world.after(event.offset_ns, lambda event=event: on_event(event))  # type: ignore[misc]
@@ -298,7 +299,7 @@ def _await_idle(cluster: SimulatedCluster, least_ns: int = 0) -> None:
         cluster.world.run_until(cluster.world.now + STEP_NS)
 
 
-def _apply_event(cluster: SimulatedCluster, agents: _RecordedAgents, event: ExternalEvent) -> None:
+def _apply_event(cluster: SimulatedCluster, agents: _RecordedAgents, event: ExternalEvent, *, is_fenced: bool) -> None:
     node = cluster.nodes.get(event.node)
     match event.kind:
         case ExternalEventKind.NODE_LOST if node is not None:
@@ -309,7 +310,7 @@ def _apply_event(cluster: SimulatedCluster, agents: _RecordedAgents, event: Exte
         case ExternalEventKind.NODE_REJOINED if node is not None:
             node.is_unplugged = False
             node.boot()
-            node.is_unplugged = True
+            node.is_unplugged = is_fenced  # If its fencing is still to come, it boots again afterwards.
         case ExternalEventKind.NODE_STOPPED if node is not None:
             node.ask_to_stop()
         case ExternalEventKind.SERVICE_DIED if node is not None:
