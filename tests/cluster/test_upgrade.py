@@ -115,7 +115,7 @@ def test_without_fencing_the_service_stays_until_the_operator_confirms(cluster: 
     cluster.crm("-w", "node", "ready", "n2")
     cluster.idle()
     assert cluster.on("address") == cluster.holders() == ["n2"]
-    for command in (["crm_mon", "-1"], ["quorate", "explain", "address"], ["quorate", "doctor"]):
+    for command in (["crm_mon", "-1V"], ["quorate", "explain", "address"], ["quorate", "doctor"]):
         output = " ".join(cluster.lab.run("n1", command, check=False).stdout.split()).lower()
         assert "start the cluster software" in output, command
     assert "n2 is alive" in cluster.lab.run("n1", ["stonith_admin", "--confirm", "n2"], check=False).stderr

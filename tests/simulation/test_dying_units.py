@@ -137,7 +137,8 @@ def move_to_the_healthy_node(seed):
 def retry_when_all_nodes_are_broken(seed):
     site = Site(seed, NODES)
     site.wait(150)
-    assert set(site.hosts_of("app")) == set(NODES) and 7 < len(site.hosts_of("app")) < 16
+    # There is a start every 5 s, after one on each node and the first quick retries.
+    assert set(site.hosts_of("app")) == set(NODES) and 30 < len(site.hosts_of("app")) < 40
     assert len(site.hosts_of("data")) <= 4 and site.owners("data") and site.find_loops()
     site.broken_nodes.clear()
     site.wait(150)
