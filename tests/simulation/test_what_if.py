@@ -174,19 +174,31 @@ def test_an_attribute_that_moved_services_is_part_of_the_script(reports: dict[st
     assert row(answer(reports["attribute"], "stonith-timeout=90s"), "90s").endswith("none")
 
 
-def test_a_node_that_returns_before_its_simulated_fencing_returns_again(reports, monkeypatch):
+@pytest.mark.parametrize(
+    ("seconds", "is_online", "is_back"),
+    [((0, 5), True, True), ((0, 5, 60), True, False), ((0, 20, 60, 65), True, True), ((1, 30), False, False)],
+    ids=["early return", "lost again", "second early return", "joins and is lost"],
+)
+def test_a_node_returns_as_recorded_however_late_it_is_fenced(reports, monkeypatch, seconds, is_online, is_back):
     scripts = []
     monkeypatch.setattr(what_if, "reenact", lambda script, needs: scripts.append(script) or reenact(script, needs))
     answer(reports["power"], "stonith-timeout=90s")
-    early_return = ExternalEvent(offset_ns=5 * SECOND, kind=ExternalEventKind.NODE_REJOINED, node="db1")
+    kinds = (ExternalEventKind.NODE_LOST, ExternalEventKind.NODE_REJOINED)
     script = replace(
         scripts[0],
-        external_events=(*scripts[0].external_events, early_return),
+        online_nodes=("db1", "db2", "db3") if is_online else ("db2", "db3"),
+        external_events=tuple(
+            ExternalEvent(offset_ns=at * SECOND, kind=kinds[number % 2], node="db1")
+            for number, at in enumerate(seconds, 0 if is_online else 1)
+        ),
         fence_results={"db1": ((True, 5 * SECOND),)},
+        duration_ns=(seconds[-1] + 10) * SECOND,
     )
     facts = [fact for fact in reenact(script, {}) if fact.kind in (FactKind.FENCED, FactKind.ACTION_COMPLETED)]
-    assert [fact.node for fact in facts if fact.kind is FactKind.FENCED] == ["db1"]
-    assert [fact.node for fact in facts if (fact.resource, fact.operation) == ("vip", "start")][-1] == "db1"
+    assert {fact.node for fact in facts if fact.kind is FactKind.FENCED} == {"db1"}
+    assert (
+        [fact.node for fact in facts if (fact.resource, fact.operation) == ("vip", "start")][-1] == "db1"
+    ) == is_back
 
 
 def test_what_cannot_be_re_enacted_gets_no_answer(reports: dict[str, Path], monkeypatch: pytest.MonkeyPatch):

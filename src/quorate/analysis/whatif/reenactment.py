@@ -112,6 +112,13 @@ class _FactRecorder(Observer):
         configuration = summarize_configuration(unpack(self._cib.root, 0), with_placements=with_placements)
         self.facts.append(Fact(at=self._cluster.world.now, kind=FactKind.CONFIGURATION, configuration=configuration))
 
+    def awaits_fencing(self, node: str) -> bool:
+        """Return whether the node has been lost, and has not been fenced since."""
+        kinds = (fact.kind for fact in reversed(self.facts) if fact.node == node)
+        return (
+            next((kind for kind in kinds if kind in (FactKind.NODE_LOST, FactKind.FENCED)), None) is FactKind.NODE_LOST
+        )
+
     def on_change(self, change: entries.Change) -> None:
         if not apply_stored_change(self._cib, change):  # it returns the error, if any
             self._add_configuration(with_placements=False)
@@ -204,8 +211,7 @@ def reenact(script: IncidentScript, assumed_ns: AssumedDurations, seed: int = 1)
     def on_event(event: ExternalEvent) -> None:
         if isinstance(event.change, entries.Change):
             recorder.on_change(event.change)
-        fenced_nodes = {fact.node for fact in recorder.facts if fact.kind is FactKind.FENCED}
-        _apply_event(cluster, agents, event, is_fenced=event.node in fenced_nodes)
+        _apply_event(cluster, agents, event, awaits_fencing=recorder.awaits_fencing(event.node))
 
     for event in script.external_events:
         world.after(event.offset_ns, lambda event=event: on_event(event))  # type: ignore[misc]
@@ -299,18 +305,20 @@ def _await_idle(cluster: SimulatedCluster, least_ns: int = 0) -> None:
         cluster.world.run_until(cluster.world.now + STEP_NS)
 
 
-def _apply_event(cluster: SimulatedCluster, agents: _RecordedAgents, event: ExternalEvent, *, is_fenced: bool) -> None:
+def _apply_event(
+    cluster: SimulatedCluster, agents: _RecordedAgents, event: ExternalEvent, *, awaits_fencing: bool
+) -> None:
     node = cluster.nodes.get(event.node)
     match event.kind:
         case ExternalEventKind.NODE_LOST if node is not None:
-            PowerCut(node=node.name).inject(cluster)
+            PowerCut(node=node.name, is_unplugged=True).inject(cluster)
         case ExternalEventKind.NODE_REJOINED if node is not None and node.machine.is_on:
             # In the real incident the node was already fenced, but here it is not yet. Let it boot after its fencing.
             node.is_unplugged = False
         case ExternalEventKind.NODE_REJOINED if node is not None:
             node.is_unplugged = False
             node.boot()
-            node.is_unplugged = is_fenced  # If its fencing is still to come, it boots again afterwards.
+            node.is_unplugged = not awaits_fencing  # After a late fencing, it must boot again.
         case ExternalEventKind.NODE_STOPPED if node is not None:
             node.ask_to_stop()
         case ExternalEventKind.SERVICE_DIED if node is not None:
