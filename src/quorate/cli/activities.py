@@ -43,6 +43,7 @@ ACTIVITIES: dict[str, str | None] = {
     "import": "Waiting for this step of the migration",
     "setup": "Installing files",
     "confinement": "Waiting for SELinux or AppArmor",
+    **dict.fromkeys(("node --dry-run", "node --no-invite"), _SETTINGS_CHANGE),
     **dict.fromkeys(("node add", "node replace"), "Waiting for the nodes, and for `quorate join` on the new machine"),
     "node list": _DEFAULT_ACTIVITY,
     "link list": _DEFAULT_ACTIVITY,
