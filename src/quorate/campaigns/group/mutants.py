@@ -648,9 +648,10 @@ def find_failing_run(mutant: GroupMutant, seeds: range = range(60)) -> GroupSeed
     with mutant.patch():
         for seed in seeds:
             for nodes in (
-                (6,)
+                (6, 4)
                 if mutant.fault_kinds
-                or mutant.needs_settings_change
+                else (6,)
+                if mutant.needs_settings_change
                 or mutant.needs_adaptive_token
                 or mutant.needs_small_mtu
                 or mutant.needs_calm
