@@ -298,8 +298,13 @@ def stop_group(day: SimulatedDay) -> str:
     day.crm(f"resource start {member}")
     is_accepted = day.crm(f"resource stop {groups[0]}") == 0
     dc = idle.find_dc(day.cluster) if day.wait_idle() else None
-    if is_accepted and dc is not None and not has_unmanaged(dc.state.cib.configuration):
-        _check_stopped(day, groups[0], {"vip", "httpd"})
+    if dc is not None and not has_unmanaged(dc.state.cib.configuration):
+        # The command also fails if it has changed the group, but not its members.
+        stopped_role = (
+            f"resources/group[@id='{groups[0]}']/meta_attributes/nvpair[@name='target-role'][@value='Stopped']"
+        )
+        if is_accepted or dc.state.cib.configuration.find(stopped_role) is not None:
+            _check_stopped(day, groups[0], {"vip", "httpd"})
     day.crm(f"resource start {groups[0]}")
     return f"{groups[0]} is stopped as a whole"
 
