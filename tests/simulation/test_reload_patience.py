@@ -4,6 +4,7 @@ from unittest import mock
 
 import pytest
 
+from quorate.core.fencing.requester import FenceRequester
 from quorate.core.manager import no_view, situation
 from quorate.core.manager.log_input import LogInput
 from quorate.core.manager.restart_patience import RestartPatience
@@ -12,6 +13,7 @@ from quorate.model.ids import SECOND
 from tests.simulation import patient_cluster
 from tests.simulation.patient_cluster import PROTECTIONS, PatientCluster
 from tests.simulation.regressions import assert_catches
+from tests.unit.tools.served_cluster import crm
 
 
 def reload(patient, name, trouble, offset_s):
@@ -57,3 +59,18 @@ def test_the_silence_before_a_reload_counts():
     assert wait.code == "engine"
     assert cluster.world.wait_for(lambda: ("n2", "is fenced") in patient.harm, 10 * SECOND, SECOND // 10)
     assert 6.5 * SECOND < cluster.world.now - cut_at < 8 * SECOND
+
+
+def test_the_dc_pauses_before_it_asks_an_executor_again_that_still_waits_for_the_target():
+    def scenario():
+        patient = PatientCluster(**PROTECTIONS["three"])
+        crm(patient.cluster, "configure location bmc-not-on-n1 bmc -inf: n1")
+        patient.wait(2)
+        codes = []
+        patient.on_report = lambda node, report: node == "n1" and codes.append(report.code)
+        reload(patient, "n3", patient.nodes["n2"].power_off, 0.02)
+        patient.wait(12)
+        assert codes.count("fenced") == 1
+        assert codes.count("fencing-void") == 1, "restless"
+
+    assert_catches(mock.patch.object(FenceRequester, "_is_postponed_elsewhere", lambda *_: False), scenario, "restless")

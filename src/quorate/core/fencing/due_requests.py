@@ -23,6 +23,7 @@ BACKOFF_NS_MAX = 60 * SECOND
 # A device may reset its node and still report a failure. So every so many failures, a server gets the time to boot.
 BOOT_PAUSE_FAILURES, BOOT_PAUSE_NS = 30, 600 * SECOND
 LOST_RETRY_NS = 200 * MILLISECOND  # The delay before resubmitting an entry that the log lost.
+POSTPONED_RETRY_NS = SECOND  # The delay before asking again an executor that still waits for the target.
 # The target and its required state: "on", "down" (rebooted or off) or "off" (stays off).
 RequiredState = tuple[str, str]
 

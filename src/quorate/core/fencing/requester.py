@@ -38,6 +38,7 @@ from quorate.model.words import in_words
 from .due_requests import (
     BOOT_PAUSE_NS,
     LOST_RETRY_NS,
+    POSTPONED_RETRY_NS,
     PendingFenceRequest,
     RequiredState,
     backoff_ns,
@@ -95,6 +96,8 @@ class FenceRequester:
         self._failures: dict[tuple[str, str, bool], tuple[int, int]] = {}
         # (target, boot id) pairs whose postponement has been logged.
         self._reported_postponements: set[tuple[str, str]] = set()
+        # By target: when to ask again after another node, as the executor, has postponed the fencing.
+        self._postponed_until: dict[str, int] = {}
 
     def levels(self, target: str, state: ReplicatedState, action: str = "off") -> tuple[FenceLevel, ...]:
         self_fencing = self_fence_waits(self._options(state), self.situation, state.presence(target), target)
@@ -173,6 +176,9 @@ class FenceRequester:
         boot_id = state.boot_ids.get(target, "")
         count, last_failed_at = self._failures.get((target, boot_id, action == "on"), (0, 0))
         turns = self._execution.turns_against(target, boot_id) if action != "on" else None
+        not_before = now
+        if count:
+            not_before = last_failed_at + (turns.backoff_ns(count, last_failed_at) if turns else backoff_ns(count))
         due_request = PendingFenceRequest(
             target=target,
             action=action,
@@ -183,9 +189,7 @@ class FenceRequester:
             is_for_dlm=is_for_dlm,
             delay_ms=delay_ms,
             timeout_ms=timeout_ms,
-            not_before=last_failed_at + (turns.backoff_ns(count, last_failed_at) if turns else backoff_ns(count))
-            if count
-            else now,
+            not_before=max(not_before, self._postponed_until.get(target, not_before)),
         )
         self._due_requests[due_request.required_state] = due_request
         self.submit_due(now, state)
@@ -274,6 +278,7 @@ class FenceRequester:
         self._reported_postponements = {
             boot for boot in self._reported_postponements if boot[0] in situation.postponed_nodes
         }
+        self._postponed_until = {target: until for target, until in self._postponed_until.items() if until > now}
 
     def forget_failures(self, target: str) -> None:
         self._failures = {key: failures for key, failures in self._failures.items() if key[0] != target}
@@ -349,6 +354,15 @@ class FenceRequester:
             count, _ = self._failures.get(failure_key, (0, 0))
             is_retry_due = self._has_untried_device(result, state)
             self._failures[failure_key] = (count + 1, now - BOOT_PAUSE_NS if is_retry_due else now)
+        elif self._is_postponed_elsewhere(result):
+            self._postponed_until[result.target] = now + POSTPONED_RETRY_NS
+
+    def _is_postponed_elsewhere(self, result: entries.FenceResult) -> bool:
+        """Return whether another node has cancelled the request because it still waits for the target.
+
+        Each node times such a wait itself, so this node does not know when it ends.
+        """
+        return result.executor != self.node and result.why == say("reasons.postponed", node=result.target)
 
     def recheck_target(self, node: str, now: int) -> None:
         """Check the due requests against a node again, because its open request has ended."""
