@@ -157,7 +157,12 @@ def _empties_joining_node(plan: Plan, step: Step) -> bool:
     """Return whether the step serves the shutdown of a joining node. As in Pacemaker, it need not wait for the join."""
     node = plan.cluster.nodes[step.instance.node]
     is_leaving = node.presence is Presence.JOINING and node.has_flag("shutdown")
-    return is_leaving and plan.cluster.options.stonith_enabled and step.operation in ("demote", "stop")
+    if step.operation == "migrate_from":  # A begun migration is finished, so that the guest can leave again.
+        stops = plan.find_steps(step.instance.resource, "stop", node=node.name)
+        is_departure = any(plan.is_before(step, stop) for stop in stops)
+    else:
+        is_departure = step.operation in ("demote", "migrate_to", "stop")
+    return is_leaving and plan.cluster.options.stonith_enabled and is_departure
 
 
 def _judge_life_cycle(plan: Plan, step: Step) -> Finding:

@@ -53,6 +53,16 @@ def test_a_node_that_shuts_down_need_not_finish_its_join() -> None:
     assert "NEEDS b" in broken(cib, "start:b@n1")
 
 
+def test_a_guest_may_migrate_away_from_a_joining_node_that_shuts_down_but_not_stay_there() -> None:
+    history = "start:vm@n2 migrate_to:vm@n2>n1"
+    cib = build_cib(primitive("vm", allow_migrate=True), history=history, n1="joining")
+    arrival, departure = "migrate_from:vm@n1 stop:vm@n2", "migrate_to:vm@n1>n2 migrate_from:vm@n2 stop:vm@n1"
+    assert "NEEDS vm" in broken(cib, f"{arrival} {departure}")
+    cib.find("configuration/nodes/node").append(etree.fromstring(pairs("instance_attributes", shutdown=1)))
+    assert not broken(cib, f"{arrival} {departure} do_shutdown:@n1")
+    assert "NEEDS vm" in broken(cib, arrival)
+
+
 @pytest.mark.parametrize(("limit", "operation"), [("promoted_max", "promote"), ("clone_max", "start")])
 def test_an_unmanaged_instance_keeps_only_its_own_place_until_it_is_fenced(limit: str, operation: str) -> None:
     def find_broken(holders: list[str], *, maintenance: bool) -> set[str]:
