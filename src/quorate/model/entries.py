@@ -118,6 +118,7 @@ RESOLVED_ON_FAIL = 21  # Rules, scores and references decide whether `on-fail=ig
 CRASH_LOOPS = 21  # The status section counts crashes, and a start may fail after its success.
 MINORITY_OFFERS = 21  # A majority that has changed nothing takes the changes that a minority has committed.
 WHOLE_DENIALS = 21  # An ACL denial covers whole elements, even if it or a grant names an attribute.
+FAILED_MIGRATIONS = 21  # A failed migration shows no monitor as running, and its cleanup is followed by a probe.
 # The newest rule version that this release supports. Each shared setting has a rule version too.
 RULES = max(STACK_NAME, *(key.rules for key in SHARED_KEYS.values()))
 

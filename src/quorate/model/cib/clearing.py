@@ -9,17 +9,19 @@ Source: crm_resource(8), "--cleanup" and "--refresh"; the status sections of Pac
 
 from __future__ import annotations
 
+from quorate.model import entries
 from quorate.model.entries import HistoryCleared
 from quorate.model.return_codes import OP_STATUS_PENDING
 from quorate.model.text.patterns import lazy_pattern
 
 from .document import Cib, Element, detach
-from .holdings import forget_history, is_probe_that_found_active
+from .holdings import forget_history, is_probe_that_found_active, numeric_attribute
 from .status import is_failed_result
+from .status.records import MIGRATIONS
 from .status_marks import is_awaiting_probe
 
 
-def clear_history(cib: Cib, cleanup: HistoryCleared) -> bool:
+def clear_history(cib: Cib, cleanup: HistoryCleared, rules_version: int = entries.RULES) -> bool:
     """Clear operations and failures, and return whether anything changed.
 
     The fields of `cleanup` decide what is removed. A filter that is None matches everything.
@@ -35,7 +37,7 @@ def clear_history(cib: Cib, cleanup: HistoryCleared) -> bool:
     changed = False
     for state in _node_states(cib, cleanup):
         if cleanup.history:
-            changed |= _clear_operations(state, cleanup)
+            changed |= _clear_operations(state, cleanup, rules_version)
         if cleanup.failcounts:
             changed |= _clear_failcounts(state, cleanup)
             if not cleanup.history:
@@ -67,7 +69,7 @@ def _node_states(cib: Cib, cleanup: HistoryCleared) -> list[Element]:
     return [state for state in cib.status.findall("node_state") if cleanup.node in (None, state.get("uname"))]
 
 
-def _clear_operations(state: Element, cleanup: HistoryCleared) -> bool:
+def _clear_operations(state: Element, cleanup: HistoryCleared, rules_version: int) -> bool:
     changed = False
     for element in state.findall("lrm/lrm_resources/lrm_resource"):
         if not cleanup.applies_to(element.get("id", "")):
@@ -81,6 +83,8 @@ def _clear_operations(state: Element, cleanup: HistoryCleared) -> bool:
         else:
             to_remove = [record for record in element if _should_clear(record, cleanup)]
             clears_last_operation = any(record.get("id", "").endswith("_last_0") for record in to_remove)
+            if rules_version >= entries.FAILED_MIGRATIONS:
+                clears_last_operation |= any(map(_is_final_migration, to_remove))
             clears_whole_history = bool(to_remove) and (
                 len(to_remove) == len(element) or cleanup.failures_only and clears_last_operation
             )
@@ -91,6 +95,23 @@ def _clear_operations(state: Element, cleanup: HistoryCleared) -> bool:
                 element.remove(record)
         changed |= clears_whole_history or bool(to_remove)
     return changed
+
+
+def _is_final_migration(record: Element) -> bool:
+    """Return whether this is a step of a migration, and no other operation has been requested since, except monitors.
+
+    Such a step has a record of its own, so the `_last_0` record shows the state from before it.
+    """
+    history = record.getparent()
+    return (
+        history is not None
+        and record.get("operation") in MIGRATIONS
+        and not any(
+            _is_pending(other) or numeric_attribute(other, "call-id") > numeric_attribute(record, "call-id")
+            for other in history
+            if other.get("interval", "0") == "0"
+        )
+    )
 
 
 def _is_pending(record: Element) -> bool:

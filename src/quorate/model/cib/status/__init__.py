@@ -12,6 +12,7 @@ Source: status sections of Pacemaker 2.1.5 clusters; Pacemaker Explained, "Statu
 """
 
 from .actions import (
+    drop_monitors,
     drop_pending_monitors,
     drop_pending_records,
     is_known_failure,
@@ -52,6 +53,7 @@ __all__ = [
     "PRIVATE_SET_TAG",
     "SET_TYPES",
     "delete_attributes",
+    "drop_monitors",
     "drop_pending_monitors",
     "drop_pending_records",
     "effective_rc",

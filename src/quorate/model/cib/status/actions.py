@@ -232,6 +232,19 @@ def _forget_pending(cib: Cib, node: str, resource: str, transition_key: str) -> 
     return bool(records)
 
 
+def drop_monitors(cib: Cib, node: str, resource: str) -> bool:
+    """Drop the records that show a resource's recurring monitors as running. A recorded failure stays."""
+    history = find_history(cib, node, resource)
+    records = [
+        record
+        for record in (history if history is not None else ())
+        if record.get("interval", "0") != "0" and not record.get("id", "").endswith("_last_failure_0")
+    ]
+    for record in records:
+        detach(record)
+    return bool(records)
+
+
 def drop_pending_monitors(cib: Cib, node: str, resource: str) -> None:
     """Drop the records of a resource's pending monitors. Once its monitors are stopped, these will never get a result."""
     history = find_history(cib, node, resource)
