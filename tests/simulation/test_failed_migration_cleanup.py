@@ -2,7 +2,9 @@
 
 from unittest import mock
 
+from quorate.core.remotes.hosts import RemoteConnections
 from quorate.model import entries
+from quorate.model.cib import clearing
 from quorate.model.ids import SECOND
 from quorate.simulation.faults.nodes import ServiceDies
 from tests.simulation.crossed_cluster import form_cluster
@@ -72,3 +74,24 @@ def test_a_guest_that_has_been_recovered_keeps_its_history():
     cluster = fail_migration("restart", step="migrate_from")
     assert cluster.owners("vm") == ["n2"]
     assert "transition-begun" not in clean_up(cluster)
+
+
+def test_the_failed_move_of_a_connection_is_repeated_without_a_fencing():
+    def refuse(host, effect, *_):
+        return host._finish_action(effect.key, 1, "unreachable")
+
+    def scenario():
+        cluster = form_cluster("remote", "watchdog", "three")
+        assert cluster.crm("configure op_defaults on-fail=block")
+        assert cluster.crm("resource move edge n1")
+        cluster.wait(15 * SECOND)
+        with mock.patch.object(RemoteConnections, "_connect", refuse):
+            assert cluster.crm("resource move edge n2")
+            cluster.wait(5 * SECOND)
+        assert any("operation=migrate_from result=error" in line for line in cluster.world.trace)
+        assert cluster.crm("resource cleanup edge")
+        cluster.wait(20 * SECOND)
+        assert not any("fencing-requested" in line for line in cluster.world.trace), "fenced"
+        assert cluster.owners("site") == ["edge"]
+
+    assert_catches(mock.patch.object(clearing, "is_connection_element", return_value=False), scenario, "fenced")

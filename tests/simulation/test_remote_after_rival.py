@@ -41,7 +41,7 @@ def hide_from_n2(cluster, change, reboot_ns=None):
 
 
 def keep_stale_status(module):
-    return mock.patch.object(module, "forget_stops_on_remotes", lambda *_: False)
+    return mock.patch.object(module, "forget_stops_on_remotes", lambda state: False)
 
 
 @pytest.mark.parametrize(("module", "reboot_ns"), [(apply, None), (establish, SECOND)], ids=["alone", "peer reboots"])

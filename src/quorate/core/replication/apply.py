@@ -175,7 +175,7 @@ def _dispatch(state: ReplicatedState, entry: entries.Entry, rules: ApplyContext)
             for name in entry.no_longer_known_stopped if rules.version >= entries.PROMISES else ():
                 mark_lost_again(state, name)
             if entry.may_follow_rival and rules.version >= entries.PATIENCE:
-                _increment_if_changed(state, forget_stops_on_remotes(state, rules.version))
+                _increment_if_changed(state, forget_stops_on_remotes(state))
             return EntryOutcome()  # the grant is not stored: each node times its expiry by its own clock
         case (
             entries.PromiseStated()
@@ -441,7 +441,7 @@ def _apply_action_result(state: ReplicatedState, entry: entries.ActionResult, ru
     if rules.version >= entries.OUTDATED_PROBES and entry.operation == "migrate_to" and entry.rc != OCF_REFUSED:
         _drop_probes(state, entry.migrate_target or "", entry.resource)
     if rules.version >= entries.FAILED_MIGRATIONS and entry.operation == "migrate_to" and entry.rc:
-        # The request has ended the monitors, and no stop follows if the failure is ignored or expires.
+        # The request has ended the monitors, and no stop follows if the failure blocks the guest and then expires.
         _increment_if_changed(state, status.drop_monitors(state.cib, entry.node, entry.resource))
     update_migration_marks(state.cib, entry)
     has_locks = rules.version >= entries.SHUTDOWN_LOCKS
@@ -575,7 +575,7 @@ def _apply_fence_result(state: ReplicatedState, entry: entries.FenceResult, rule
         )
         may_follow_rival = entry.by_hand and record.id and not rules.can_commit_configuration
         if may_follow_rival and rules.version >= entries.CONFIRMED_RIVALS:
-            _increment_if_changed(state, forget_stops_on_remotes(state, rules.version))
+            _increment_if_changed(state, forget_stops_on_remotes(state))
         if entry.by_hand and rules.version >= entries.HEALING and fencing_needs(state.cib).are_all_exempt:
             write_confirmed_nodes(state.cib, read_confirmed_nodes(state.cib) | {entry.target})
         if entry.by_hand:  # a manual confirmation also completes the node's other open fencings

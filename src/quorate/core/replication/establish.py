@@ -326,7 +326,7 @@ def establish_view_state(
     if plan.rules_version >= entries.PROMISES and plan.needs_snapshot and hellos[plan.source].may_be_overtaken:
         _mark_absent_lost_again(state, hellos, agreed.awaited_nodes if agreed is not None else ())
         if plan.rules_version >= entries.PATIENCE:
-            forget_stops_on_remotes(state, plan.rules_version)
+            forget_stops_on_remotes(state)
     for name in sorted(state.nodes):
         if name not in hellos:
             _mark_absent(state, name, view, plan.rules_version)

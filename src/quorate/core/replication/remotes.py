@@ -111,7 +111,7 @@ def reprobe_remotes_of(state: ReplicatedState, host: str) -> None:
             set_followed_since_boot(state.cib, name, False)
 
 
-def forget_stops_on_remotes(state: ReplicatedState, rules_version: int) -> bool:
+def forget_stops_on_remotes(state: ReplicatedState) -> bool:
     """Forget that remote nodes are off, and that resources are stopped or unpromoted there.
 
     This is called when another partition may have had quorum. What it has started on remote nodes outlives its members.
@@ -129,7 +129,7 @@ def forget_stops_on_remotes(state: ReplicatedState, rules_version: int) -> bool:
         if not is_connected(cib, name) and not possibly_active_resources(cib, name):  # Try to connect again.
             has_changed |= status.set_attribute(cib, name, "shutdown", None)
             has_changed |= clear_history(
-                cib, HistoryCleared(request_id="", node=None, resource=name, failures_only=True), rules_version
+                cib, HistoryCleared(request_id="", node=None, resource=name, failures_only=True)
             )
         unpromoted_instances = _unpromoted_instances(cib, name)
         with keeping_locks(cib, name, is_enabled=True):

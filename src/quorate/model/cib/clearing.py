@@ -16,6 +16,7 @@ from quorate.model.text.patterns import lazy_pattern
 
 from .document import Cib, Element, detach
 from .holdings import forget_history, is_probe_that_found_active, numeric_attribute
+from .remotes import is_connection_element
 from .status import is_failed_result
 from .status.records import MIGRATIONS
 from .status_marks import is_awaiting_probe
@@ -100,11 +101,13 @@ def _clear_operations(state: Element, cleanup: HistoryCleared, rules_version: in
 def _is_final_migration(record: Element) -> bool:
     """Return whether this is a step of a migration, and no other operation has been requested since, except monitors.
 
-    Such a step has a record of its own, so the `_last_0` record shows the state from before it.
+    Such a step has a record of its own, so the `_last_0` record shows the state from before it. The connection to
+    a remote node is exempt: a probe never finds it, and the scheduler would fence the healthy node.
     """
     history = record.getparent()
     return (
         history is not None
+        and not is_connection_element(history)
         and record.get("operation") in MIGRATIONS
         and not any(
             _is_pending(other) or numeric_attribute(other, "call-id") > numeric_attribute(record, "call-id")
