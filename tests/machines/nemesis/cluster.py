@@ -21,7 +21,7 @@ from quorate.lab.timeline import parse_requests
 from . import machines
 from .administrator import PATIENCE_S, Administrator
 from .faults import Injector
-from .judge import SECOND, Answer, Evidence, Pause, Promise, Shot, parse_writes
+from .judge import SECOND, Answer, Evidence, Pause, Promise, Shot, Write, parse_writes
 from .recipes import Recipe
 from .scenarios import Episode
 from .state_disks import StateDisks
@@ -60,6 +60,22 @@ class _Tail:
         return data.decode(errors="replace")
 
 
+class SharedFile:
+    """The writes of the service, one episode at a time."""
+
+    def __init__(self, path: Path) -> None:
+        self._tail = _Tail(path)
+        self._writes: list[Write] = []
+
+    def read_episode(self) -> list[Write]:
+        """Return the last write of the previous episode, and all later ones.
+
+        That write shows which run was there first, even if a fault strikes before the run writes again.
+        """
+        self._writes = [*self._writes[-1:], *parse_writes(self._tail.read())]
+        return self._writes
+
+
 class Cluster:
     """Call `start`, then `play` for each episode, and `close` in any case."""
 
@@ -77,7 +93,7 @@ class Cluster:
 
     def start(self) -> None:
         lab = self._lab
-        self._writes = _Tail(machines.make_shared_files(lab, self.recipe))
+        self._shared_file = SharedFile(machines.make_shared_files(lab, self.recipe))
         self._requests = _Tail(Path(lab.directory, "client.log"))
         self._injector = Injector(
             lab,
@@ -244,7 +260,7 @@ class Cluster:
     def _collect(self, repaired: int, trouble: str) -> Played:
         address_holders = self._final_address_holders() if self.recipe.has_address else None
         ended = boottime_ns()
-        writes = parse_writes(self._writes.read())
+        writes = self._shared_file.read_episode()
         answers = [
             Answer(request.answer, request.ended_at)
             for request in parse_requests(self._requests.read())

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from pathlib import Path
 
 import pytest
 
+from tests.machines.nemesis.cluster import SharedFile
 from tests.machines.nemesis.judge import SECOND, Answer, Evidence, Pause, Promise, Rule, Shot, Write, judge
 
 REPAIRED, ENDED = 40, 60
@@ -80,6 +82,19 @@ def test_a_paused_node_may_write_for_a_moment_when_it_wakes() -> None:
 )
 def test_a_pause_excuses_nothing_else(until: float, pause: Pause) -> None:
     assert broken_rules(woken(20, until), pauses=[pause]) == [Rule.TWO_WRITERS]
+
+
+@pytest.mark.parametrize(("until", "expected"), [(20.5, []), (22, [Rule.TWO_WRITERS])])
+def test_a_pause_before_the_first_write_of_an_episode_is_judged_like_any_other(
+    tmp_path: Path, until: float, expected: list[Rule]
+) -> None:
+    path = tmp_path / "shared-file"
+    shared_file = SharedFile(path)
+    for episode_end in (5, ENDED):
+        writes = [write for write in woken(20, until) if write.at <= ns(episode_end)]
+        path.write_text("".join(f"{write.node} {write.started} {write.at}\n" for write in writes))
+        episode = shared_file.read_episode()
+    assert broken_rules(episode, pauses=[Pause("n1", ns(5.01), ns(20))]) == expected
 
 
 @pytest.mark.parametrize(
