@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+from collections import defaultdict
 
 import pytest
 
@@ -12,6 +13,10 @@ from quorate.campaigns.runner import find_first_failure
 from quorate.campaigns.store.campaign import main, run_seed
 from quorate.campaigns.store.mutants import BUGS
 from quorate.campaigns.store.scenarios import SCENARIOS
+from quorate.model.store.peer_messages import EntryProposal
+from quorate.store.core.effects import Effect
+from quorate.store.core.events import Event, MessageDelivered
+from quorate.store.core.machine import Store
 from tests.simulation.regressions import without_shipped_settings
 
 ONE = """
@@ -31,6 +36,25 @@ def test_no_acknowledged_change_is_lost(act: str) -> None:
 @without_shipped_settings
 def test_a_planted_bug_is_caught(name: str) -> None:
     assert find_first_failure(run_seed, BUGS[name], range(1, 61)) is not None
+
+
+@pytest.mark.parametrize("seed", range(1, 7))
+def test_the_model_of_the_group_layer_keeps_the_order_of_each_sender(
+    seed: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The store relies on this guarantee of `quorate.group`: a release must not take effect after a later claim."""
+    numbers: defaultdict[tuple[object, ...], list[int]] = defaultdict(list)
+    handle = Store.handle
+
+    def record(store: Store, event: Event, now: int) -> list[Effect]:
+        if isinstance(event, MessageDelivered) and isinstance(event.message, EntryProposal):
+            numbers[store, event.message.view, event.is_own].append(event.message.number)
+        return handle(store, event, now)
+
+    monkeypatch.setattr(Store, "handle", record)
+    assert run_seed(seed, ("flap",)).violation == ""
+    assert numbers
+    assert all(delivered == sorted(delivered) for delivered in numbers.values())
 
 
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed() -> None:

@@ -2,7 +2,7 @@
 guarantees of `quorate.group`.
 
 A view is a membership that the nodes have agreed on. Within a view, both members receive the same messages in the same
-order. One node, the sequencer, decides that order.
+order. One node, the sequencer, decides that order. A node's messages keep the order in which it sent them.
 
 When the cable between the nodes is cut, the sequencer may have received more messages than the other node. Each node
 notices the loss of the other after a while. A message that was not ordered yet is lost, or is delivered in the next
@@ -16,6 +16,9 @@ from __future__ import annotations
 
 import functools
 import random
+from collections import defaultdict, deque
+
+import msgspec
 
 from quorate.model.ids import MILLISECOND
 from quorate.model.store.peer_messages import EntryProposal, StorePeerMessage, decode, encode
@@ -23,6 +26,15 @@ from quorate.simulation.world import World
 from quorate.store.core.events import MessageDelivered, ProposalDeliveryUnknown, ViewStarted
 
 from .interfaces import Node
+
+
+class _Submission(msgspec.Struct):
+    """A message that has been sent, and is not ordered yet."""
+
+    number: int
+    view: int
+    process_generation: int
+    data: bytes
 
 
 class GroupLayer:
@@ -35,40 +47,43 @@ class GroupLayer:
         self.is_linked = True  # whether the cable between the nodes works
         self.sequencer_index = 0  # the index of the node that orders the messages
         self._view_counter = 0
-        self._were_both_in_last_view = False
+        self._submissions: defaultdict[str, deque[_Submission]] = defaultdict(deque)  # by the sender's name
+        self._submission_count = 0
 
     def send(self, sender: Node, message: StorePeerMessage) -> None:
-        view, process_generation, data = sender.view, sender.process_generation, encode(message)
-        self._world.after(
-            self._rng.randint(1, 4) * MILLISECOND, lambda: self._order_message(sender, view, process_generation, data)
+        self._submission_count += 1
+        number = self._submission_count
+        self._submissions[sender.name].append(
+            _Submission(number, sender.view, sender.process_generation, encode(message))
         )
+        self._world.after(self._rng.randint(1, 4) * MILLISECOND, lambda: self._order_submissions(sender, number))
 
-    def _order_message(self, sender: Node, view: int, process_generation: int, data: bytes) -> None:
-        if sender.process_generation != process_generation:
-            return
-        if sender.view != view:  # the view in which it was sent is over
-            self._resend_or_drop(sender, data)
-            return
-        if not sender.has_peer_in_view:
-            self._deliver_message(sender, sender, data)
-            return
+    def _order_submissions(self, sender: Node, last_number: int) -> None:
+        """Order the sender's submissions up to `last_number`. None of them overtakes an earlier one."""
+        submissions = self._submissions[sender.name]
+        while submissions and submissions[0].number <= last_number:
+            if not self._try_to_order(sender, submissions[0]):
+                self._world.after(self.token_ns, lambda: self._order_submissions(sender, last_number))
+                return
+            submissions.popleft()
+
+    def _try_to_order(self, sender: Node, submission: _Submission) -> bool:
+        """Deliver or lose a message. Return False if it must wait for the cable or for the next view."""
+        if sender.process_generation != submission.process_generation:
+            return True
+        if sender.view != submission.view:  # Its view is over. At random, it is lost or sent again in the new one.
+            if self._rng.random() < 0.5:
+                if isinstance(message := decode(submission.data), EntryProposal):
+                    self._deliver(sender, ProposalDeliveryUnknown(message.number))
+                return True
+            submission.view = sender.view
+        if sender.has_peer_in_view and not self.is_linked and sender is not self.nodes[self.sequencer_index]:
+            return False
+        self._deliver_message(sender, sender, submission.data)
         peer = sender.peer
-        if self.is_linked or sender is self.nodes[self.sequencer_index]:
-            self._deliver_message(sender, sender, data)
-            if peer.is_running and peer.view == view:
-                self._deliver_message(peer, sender, data)  # held back while the cable is cut
-            return
-        self._world.after(
-            self.token_ns, lambda: self._order_message(sender, view, process_generation, data)
-        )  # it waits for the next view
-
-    def _resend_or_drop(self, sender: Node, data: bytes) -> None:
-        """Either resend a message in the new view or lose it, at random."""
-        message = decode(data)
-        if self._rng.random() < 0.5:
-            self.send(sender, message)
-        elif isinstance(message, EntryProposal):  # a proposed log entry, whose sender is notified of the loss
-            self._deliver(sender, ProposalDeliveryUnknown(message.number))
+        if sender.has_peer_in_view and peer.is_running and peer.view == sender.view:
+            self._deliver_message(peer, sender, submission.data)  # held back while the cable is cut
+        return True
 
     def _deliver_message(self, receiver: Node, sender: Node, data: bytes) -> None:
         self._deliver(
