@@ -40,6 +40,7 @@ class Client:
         self._last_request_number = 0
         self._pending_requests: dict[int, PendingRequest] = {}
         self.claims: dict[str, str] = {}  # by claim name: this node's boot ID when the claim was granted
+        self._keep_claims_until = 0
         self._last_revision = 0  # the last revision that this node has returned
         self._lease_id = 0
         self._expired_leases: set[int] = set()
@@ -70,7 +71,7 @@ class Client:
             self._send_request(rq.ReadRequest(b"k", b"l", is_linearizable=self._rng.random() < 0.7))
         elif draw < 0.9:
             self._send_request(rq.ClaimRequest(self._rng.choice(CLAIM_NAMES)))
-        elif self.claims:
+        elif self.claims and self._world.now >= self._keep_claims_until:
             name = self._rng.choice(sorted(self.claims))
             del self.claims[name]
             self._send_request(rq.ReleaseClaimRequest(name))
@@ -93,6 +94,10 @@ class Client:
         for part in range(3 if self.node.is_running else 0):
             rows = ((b"k%d" % part, b"restored-%d" % number),)
             self._send_request(rq.RestoreRequest(RestorePart(number, rows, part, is_last=part == 2)))
+
+    def keep_claims(self, duration_ns: int) -> None:
+        """Release no claim for this long, as when the jobs that run under them are slow."""
+        self._keep_claims_until = self._world.now + duration_ns
 
     def forget_lease(self) -> None:
         """Forget the lease, so that the client requests a new one."""

@@ -406,6 +406,7 @@ def hang_leave(pair: StorePair, node: Node) -> str:
     Until then, the node's jobs keep running under their claims.
     """
     summary = hang(pair, node, 35)
+    pair.clients[node.name].keep_claims(23 * SECOND)
     _run_for_seconds(pair, 22)
     return f"{summary}; it {leave(pair, node)}"
 
