@@ -70,14 +70,19 @@ class Client:
         elif draw < 0.7:
             self._send_request(rq.ReadRequest(b"k", b"l", is_linearizable=self._rng.random() < 0.7))
         elif draw < 0.9:
-            self._send_request(rq.ClaimRequest(self._rng.choice(CLAIM_NAMES)))
+            self.claim(self._rng.choice(CLAIM_NAMES))
         elif self.claims and self._world.now >= self._keep_claims_until:
-            name = self._rng.choice(sorted(self.claims))
-            del self.claims[name]
-            self._send_request(rq.ReleaseClaimRequest(name))
+            self.release(self._rng.choice(sorted(self.claims)))
         self._world.after(
             self._rng.randint(20, 700) * MILLISECOND, lambda: self._send_random_request(process_generation)
         )
+
+    def claim(self, name: str) -> None:
+        self._send_request(rq.ClaimRequest(name))
+
+    def release(self, name: str) -> None:
+        self.claims.pop(name, None)
+        self._send_request(rq.ReleaseClaimRequest(name))
 
     def write_burst(self, count: int) -> None:
         """Send a burst of writes."""

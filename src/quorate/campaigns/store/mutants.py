@@ -33,8 +33,9 @@ from quorate.model.store.peer_messages import JoinerReady, StorePeerMessage
 from quorate.model.store.requests import ClaimRequest, RefusedReply, ReleaseClaimRequest
 from quorate.store.core import leases
 from quorate.store.core import replica_set as replica_rules
+from quorate.store.core.clients import StoreClients
 from quorate.store.core.disabled import DisabledStore
-from quorate.store.core.effects import ChangesCommitted, SetUnbrokenMark, StateReplaced
+from quorate.store.core.effects import AnswerClient, ChangesCommitted, SetUnbrokenMark, StateReplaced
 from quorate.store.core.events import LeaveRequested, ManagerReport
 from quorate.store.core.leases import LeaseTracker
 from quorate.store.core.log import StoreLog
@@ -362,6 +363,19 @@ def frees_too_soon() -> list[Any]:
         self._peer_left_at = self._peer_withdrew_at
 
     return [mock.patch.object(Store, "_on_manager_report", on_manager_report)]
+
+
+@bug("a logged release is forgotten when the state of the source replaces the log", "release-in-doubt")
+def forgets_a_logged_release() -> list[Any]:
+    original = StoreClients.abandon_logged_changes
+
+    def abandon_logged_changes(self: StoreClients) -> list[AnswerClient]:
+        earlier_claims = set(self.claims_in_doubt)
+        answers = list(original(self))
+        self.claims_in_doubt = earlier_claims
+        return answers
+
+    return [mock.patch.object(StoreClients, "abandon_logged_changes", abandon_logged_changes)]
 
 
 @bug("a change is accepted while the other joins", "process flap power")

@@ -411,6 +411,33 @@ def hang_leave(pair: StorePair, node: Node) -> str:
     return f"{summary}; it {leave(pair, node)}"
 
 
+def release_in_doubt(pair: StorePair, node: Node) -> str:
+    """Cut the cable while a node releases a claim. The node claims it again just when its state has been replaced by
+    the peer's, and then the peer asks for it too.
+    """
+    client, peer_client = pair.clients[node.name], pair.clients[node.peer.name]
+    client.claim("job")
+    _run_for_seconds(pair, 1)
+    client.release("job")
+    pair.world.run_until(pair.world.now + pair.rng.randint(2, 12) * MILLISECOND)
+    no_fencing(pair, node)
+    peer_client.write_burst(2)
+    pair.world.run_until(pair.world.now + pair.group.token_ns + SECOND)
+    pair.group.is_linked = True
+    pair.group.on_connectivity_change(is_noticed_at_once=True)
+    pair.manager.on_connectivity_change()
+    store = node.store
+    old_table = store and store.log.table
+    for _ in range(200):
+        pair.world.run_until(pair.world.now + MILLISECOND)
+        if store is not None and store.log.table is not old_table:
+            break
+    client.claim("job")
+    _run_for_seconds(pair, 1)
+    peer_client.claim("job")
+    return "releases a claim while the cable is cut, and claims it again while the two meet"
+
+
 def exception(pair: StorePair, node: Node) -> str:
     """Make the store raise an exception while it applies an entry, or at the end of an event. The node's jobs then stop
     and release their claims.
@@ -494,6 +521,7 @@ SCENARIOS: dict[str, Scenario] = {
         hang_leave,
         leave_meeting,
         exception,
+        release_in_doubt,
     )
 }
 # The scenarios that are single faults, after which one node must keep serving.
@@ -509,4 +537,5 @@ SINGLE_FAULTS = frozenset(SCENARIOS) - {
     "broken-meeting",
     "hang-cut",
     "leave-meeting",
+    "release-in-doubt",
 }

@@ -80,6 +80,14 @@ class PendingChange(msgspec.Struct):
     )  # The original request, if the reply depends on it.
     is_answered: bool = False
 
+    @property
+    def ending_claim(self) -> str | None:
+        """The name of the claim that this change releases or gives a TTL, or None."""
+        request = self.request
+        if isinstance(request, ReleaseClaimRequest) or (isinstance(request, ClaimRequest) and request.ttl_ms):
+            return request.name
+        return None
+
 
 class Availability(Protocol):
     """The kinds of request that the state machine can answer now.
@@ -112,7 +120,7 @@ class StoreClients:
         self.logged_changes: dict[int, PendingChange] = {}  # In the log but not committed yet, by log position.
         # (required commit count, request number, request, arrival time)
         self._reads: list[tuple[int, int, ReadRequest | ListClaimsRequest, int]] = []
-        self.uncertain_releases: set[str] = set()  # Claims whose release may be in the other node's log.
+        self.claims_in_doubt: set[str] = set()  # Claims that an abandoned change may still end.
         self._tokens, self._tokens_refilled_at = float(CHANGES_PER_SECOND_MAX), 0  # A token bucket for the rate limit.
 
     @property
@@ -221,13 +229,10 @@ class StoreClients:
             if row is not None and row.value == self._holder_value(request)
             else None
         )
-        return lease is not None and not lease.is_ending and lease.lease.ttl_ms == 0 and not self._is_releasing(name)
+        return lease is not None and not lease.is_ending and lease.lease.ttl_ms == 0 and not self._may_end(name)
 
-    def _is_releasing(self, name: str) -> bool:
-        return name in self.uncertain_releases or any(
-            isinstance(change.request, ReleaseClaimRequest) and change.request.name == name
-            for change in self.pending_changes()
-        )
+    def _may_end(self, name: str) -> bool:
+        return name in self.claims_in_doubt or any(change.ending_claim == name for change in self.pending_changes())
 
     def pending_changes(self) -> Iterator[PendingChange]:
         yield from self.queued_changes
@@ -366,10 +371,14 @@ class StoreClients:
         change = self.proposed_changes.pop(number, None)
         if change is None:
             return
-        if isinstance(change.request, ReleaseClaimRequest):
-            self.uncertain_releases.add(change.request.name)
         if isinstance(change.entry, LeasesEnded):
             self.queued_changes.append(PendingChange(0, change.entry, now))
+        yield from self._abandon(change)
+
+    def _abandon(self, change: PendingChange) -> Iterator[AnswerClient]:
+        """Fail a change that may still take effect when the store opens again."""
+        if change.ending_claim is not None:
+            self.claims_in_doubt.add(change.ending_claim)
         if change.request_number and not change.is_answered:
             yield AnswerClient(change.request_number, UnavailableReply("lost", may_take_effect=True))
 
@@ -384,5 +393,4 @@ class StoreClients:
         """Fail the logged changes with an unknown outcome, because the other node's log has replaced the local log."""
         logged_changes, self.logged_changes = self.logged_changes, {}
         for change in logged_changes.values():
-            if change.request_number and not change.is_answered:
-                yield AnswerClient(change.request_number, UnavailableReply("lost", may_take_effect=True))
+            yield from self._abandon(change)

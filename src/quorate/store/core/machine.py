@@ -638,7 +638,7 @@ class Store:
     def _start_serving(self) -> None:
         self.unavailable_reason, self._peer_lost_at, self._knows_commit_position = "", None, True
         self._commit(self.log.saved_count)
-        self.clients.uncertain_releases.clear()
+        self.clients.claims_in_doubt.clear()
         self.leases.cancel_unlogged_endings(self.clients.ending_leases())
 
     def _append_entry(self, change: PendingChange | None, entry: bytes, now: int) -> None:
