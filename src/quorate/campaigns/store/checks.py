@@ -13,7 +13,7 @@ The other modules of this package check the rest.
 2. An open node has every acknowledged change. While one node continues alone, the other is not open.
 3. A claim (a named lock under which one node runs a job) is never held by two boots that are both still running.
 4. No lease expires earlier than its TTL after the last confirmed renewal, unless the boot that owns it has ended. A
-   lease that was reported as expired never returns.
+   lease that was reported as expired, or whose key is gone, never returns.
 5. A watcher neither misses nor repeats a change.
 6. When the faults end and both nodes are up with their disks, the store opens within `OPEN_TIMEOUT_NS` (see `run`).
 7. The loss of the peer alone never causes a lease renewal to be refused.
@@ -62,6 +62,7 @@ class StoreChecker:
         self.lease_deadlines: dict[int, int] = {}  # the earliest time at which each lease may expire
         self.lease_owners: dict[int, tuple[Node, str]] = {}  # the node and the boot that own each lease
         self.lease_by_key: dict[bytes, int] = {}  # the lease to which a key is attached
+        self.ended_leases: set[int] = set()
 
     def on_process_started(self, node: Node) -> None:
         self._watched_revisions[node.name] = None
@@ -106,11 +107,10 @@ class StoreChecker:
         self._watched_revisions[node.name] = revision
         for event in events:
             lease = self.lease_by_key.get(event.key)
-            if (
-                event.row is None
-                and lease is not None
-                and (early_ns := self.lease_deadlines.get(lease, 0) - self._pair.world.now) > 0
-            ):
+            if event.row is not None or lease is None:
+                continue
+            self.ended_leases.add(lease)
+            if (early_ns := self.lease_deadlines.get(lease, 0) - self._pair.world.now) > 0:
                 owner, boot = self.lease_owners[lease]
                 if owner.is_on and owner.boot_id == boot:
                     raise Violation("lease-ended", f"{event.key!r} is gone {early_ns / SECOND:.1f} s too early")
@@ -166,7 +166,8 @@ class StoreChecker:
         Expiring a lease is a write, so only the time for which the node has been able to write counts.
         """
         now = self._pair.world.now
-        if not store.is_open or store.reason_to_refuse_writes() or node.last_fault_at > now:
+        is_loss_unnoticed = store.is_replicating and not (self._pair.group.is_linked and node.peer.is_running)
+        if not store.is_open or store.reason_to_refuse_writes() or node.last_fault_at > now or is_loss_unnoticed:
             self._writable_since.pop(node.name, None)
             return
         writable_since = self._writable_since.setdefault(node.name, now)

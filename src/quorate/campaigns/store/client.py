@@ -84,6 +84,9 @@ class Client:
         self.claims.pop(name, None)
         self._send_request(rq.ReleaseClaimRequest(name))
 
+    def renew(self, lease_id: int) -> None:
+        self._send_request(rq.RenewLeaseRequest(lease_id))
+
     def write_burst(self, count: int) -> None:
         """Send a burst of writes."""
         for _ in range(count if self.node.is_running else 0):
@@ -187,7 +190,7 @@ class Client:
             self._expired_leases.add(answer.lease)
             self._lease_id = 0
             return
-        if answer.lease in self._expired_leases:
+        if answer.lease in self._expired_leases or answer.lease in checks.ended_leases:
             raise Violation("lease-returns", f"{self.node.name} renews the lease {answer.lease}, which was gone")
         checks.lease_deadlines[answer.lease] = self._world.now + answer.ttl_ms * MILLISECOND
         if isinstance(request, rq.GrantLeaseRequest):

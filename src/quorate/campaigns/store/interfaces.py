@@ -78,6 +78,7 @@ class StoreChecker(Protocol):
     lease_deadlines: dict[int, int]  # the earliest time at which each lease may expire
     lease_owners: dict[int, tuple[Node, str]]  # the node and the boot that own each lease
     lease_by_key: dict[bytes, int]  # the lease to which a key is attached
+    ended_leases: set[int]  # the leases whose key has been deleted
 
     def on_process_started(self, node: Node) -> None: ...
     def on_values_discarded(self, node: Node) -> None: ...

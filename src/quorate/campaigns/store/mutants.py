@@ -378,6 +378,22 @@ def forgets_a_logged_release() -> list[Any]:
     return [mock.patch.object(StoreClients, "abandon_logged_changes", abandon_logged_changes)]
 
 
+@bug("a new process does not know which expiries the previous one has proposed", "expiry-in-doubt")
+def forgets_a_proposed_expiry() -> list[Any]:
+    original = Store.__init__
+
+    def initialize(self: Store, *args: Any, **keywords: Any) -> None:
+        original(self, *args, **keywords)
+        self.leases.cancel_unlogged_endings()
+
+    return [mock.patch.object(Store, "__init__", initialize)]
+
+
+@bug("a node that rejoins renews the leases that its peer has ended meanwhile", "late-renewal")
+def renews_what_the_peer_ended() -> list[Any]:
+    return [mock.patch.object(Store, "_lease_ids_in_use", lambda self: set())]
+
+
 @bug("a change is accepted while the other joins", "process flap power")
 def accepts_change_while_joining() -> list[Any]:
     original = Store._do_pending_work

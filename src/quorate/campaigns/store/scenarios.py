@@ -15,6 +15,7 @@ Terms:
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from quorate.model.ids import MILLISECOND, SECOND
@@ -423,19 +424,42 @@ def release_in_doubt(pair: StorePair, node: Node) -> str:
     no_fencing(pair, node)
     peer_client.write_burst(2)
     pair.world.run_until(pair.world.now + pair.group.token_ns + SECOND)
-    pair.group.is_linked = True
-    pair.group.on_connectivity_change(is_noticed_at_once=True)
-    pair.manager.on_connectivity_change()
+    _restore_cable(pair)
     store = node.store
     old_table = store and store.log.table
-    for _ in range(200):
-        pair.world.run_until(pair.world.now + MILLISECOND)
-        if store is not None and store.log.table is not old_table:
-            break
+    _await(pair, lambda: store is not None and store.log.table is not old_table, 200)
     client.claim("job")
     _run_for_seconds(pair, 1)
     peer_client.claim("job")
     return "releases a claim while the cable is cut, and claims it again while the two meet"
+
+
+def expiry_in_doubt(pair: StorePair, node: Node) -> str:
+    """Cut the cable and restart a node's store just after it has proposed an expiry. A client renews that lease."""
+    client = pair.clients[node.name]
+    client.forget_lease()
+    if not _await(pair, lambda: node.store is not None and bool(node.store.leases.leases_in_doubt()), 8000):
+        return "lets a lease expire"
+    assert node.store is not None
+    lease_id = node.store.leases.leases_in_doubt()[0]
+    pair.world.run_until(pair.world.now + pair.rng.randint(1, 4) * MILLISECOND)
+    no_fencing(pair, node)
+    node.restart_process()
+    _run_for_seconds(pair, 1)
+    client.renew(lease_id)
+    _restore_cable(pair)
+    return "the cable is cut and the store's process is replaced while a lease expires"
+
+
+def late_renewal(pair: StorePair, node: Node) -> str:
+    """Hang a node's disk for longer than its leases last. A client renews them as soon as the node has rejoined."""
+    lease_ids = [] if node.store is None else list(node.store.leases.tracked_by_id)
+    summary = hang(pair, node, 15)
+    _run_for_seconds(pair, 14)
+    if _await(pair, lambda: node.store is not None and node.store.is_renewable, 8000):
+        for lease_id in sorted(pair.checker.ended_leases.intersection(lease_ids)):
+            pair.clients[node.name].renew(lease_id)
+    return f"{summary}, and its clients renew their old leases"
 
 
 def exception(pair: StorePair, node: Node) -> str:
@@ -460,6 +484,15 @@ def _power_off_peer(pair: StorePair, node: Node) -> None:
 
 def _run_for_seconds(pair: StorePair, seconds: int) -> None:
     pair.world.run_until(pair.world.now + seconds * SECOND)
+
+
+def _await(pair: StorePair, is_reached: Callable[[], bool], timeout_ms: int) -> bool:
+    """Run until the condition holds, and return whether that happened in time."""
+    for _ in range(timeout_ms):
+        if is_reached():
+            return True
+        pair.world.run_until(pair.world.now + MILLISECOND)
+    return False
 
 
 def _wall_clock_ms(pair: StorePair) -> int:
@@ -522,6 +555,8 @@ SCENARIOS: dict[str, Scenario] = {
         leave_meeting,
         exception,
         release_in_doubt,
+        expiry_in_doubt,
+        late_renewal,
     )
 }
 # The scenarios that are single faults, after which one node must keep serving.
@@ -538,4 +573,5 @@ SINGLE_FAULTS = frozenset(SCENARIOS) - {
     "hang-cut",
     "leave-meeting",
     "release-in-doubt",
+    "expiry-in-doubt",
 }

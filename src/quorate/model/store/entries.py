@@ -199,6 +199,7 @@ class ContinuityMarker(msgspec.Struct, frozen=True, kw_only=True):
     peer_boot: str = msgspec.field(default="", name="met")
     is_peer_gone: bool = msgspec.field(default=False, name="is_gone")  # that node has since left the store, or is off
     is_peer_off: bool = msgspec.field(default=False, name="is_off")  # that node was powered off or reset
+    leases_in_doubt: tuple[int, ...] = ()  # that node may have logged the end of these leases
 
 
 class EntryRecord(msgspec.Struct, frozen=True, array_like=True, tag="entry"):

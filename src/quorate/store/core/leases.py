@@ -8,7 +8,7 @@ is safe, because no other node may take the lease meanwhile.
 
 from __future__ import annotations
 
-from collections.abc import Container
+from collections.abc import Container, Iterable
 
 import msgspec
 
@@ -24,7 +24,8 @@ class TrackedLease(msgspec.Struct):
     lease: Lease
     renewed_at: int  # A value of `LeaseTracker.clock_ns`.
     is_ending: bool = False  # This node has requested the end of the lease.
-    has_ended: bool = False  # The entry that ends the lease is in the log.
+    is_in_doubt: bool = False  # That request has been proposed, so the other node may have logged it.
+    has_ended: bool = False  # The entry that ends the lease has been logged.
 
 
 class LeaseTracker:
@@ -65,10 +66,21 @@ class LeaseTracker:
         if lease_id in self.tracked_by_id:
             self.tracked_by_id[lease_id].is_ending = True
 
+    def mark_in_doubt(self, lease_ids: Iterable[int]) -> None:
+        """Record that the other node may log the end of these leases. That stays possible until the store reopens."""
+        for lease_id in self.tracked_by_id.keys() & lease_ids:
+            self.tracked_by_id[lease_id].is_ending = self.tracked_by_id[lease_id].is_in_doubt = True
+
+    def leases_in_doubt(self) -> tuple[int, ...]:
+        return tuple(number for number, tracked_lease in self.tracked_by_id.items() if tracked_lease.is_in_doubt)
+
+    def ended_leases(self) -> list[int]:
+        return [number for number, tracked_lease in self.tracked_by_id.items() if tracked_lease.has_ended]
+
     def cancel_ending(self, lease_id: int) -> None:
-        """Make a lease renewable again, because the request to end it will never reach the log."""
-        if lease_id in self.tracked_by_id:
-            self.tracked_by_id[lease_id].is_ending = self.tracked_by_id[lease_id].has_ended
+        """Drop a request to end a lease that was never proposed. An earlier request may still end it."""
+        if (tracked_lease := self.tracked_by_id.get(lease_id)) is not None:
+            tracked_lease.is_ending = tracked_lease.has_ended or tracked_lease.is_in_doubt
 
     def mark_ended(self, lease_id: int) -> None:
         """Record that the entry that ends a lease is in the log."""
@@ -81,6 +93,7 @@ class LeaseTracker:
         """
         for number, tracked_lease in self.tracked_by_id.items():
             tracked_lease.is_ending = tracked_lease.has_ended or number in exempt_lease_ids
+            tracked_lease.is_in_doubt = False
 
     def drop(self, lease_id: int) -> None:
         self.tracked_by_id.pop(lease_id, None)

@@ -23,6 +23,7 @@ from quorate.model.store.entries import (
     ReplicaSetRecord,
     StoreEntry,
     StoreSnapshot,
+    TransactionEntry,
     decode_entry,
     extend_digest,
 )
@@ -98,6 +99,11 @@ class StoreLog:
 
     def uncommitted_entries(self) -> Iterable[StoreEntry]:
         return map(decode_entry, self._uncommitted_tail)
+
+    def uncommitted_lease_ids(self) -> set[int]:
+        """Return the IDs of the leases that the uncommitted entries use."""
+        transactions = (entry for entry in self.uncommitted_entries() if isinstance(entry, TransactionEntry))
+        return {lease.number for entry in transactions for lease in entry.leases}
 
     def append(self, entry: bytes, now: int) -> AppendToJournal:
         self._uncommitted_tail.append(entry)

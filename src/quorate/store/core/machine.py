@@ -168,6 +168,8 @@ class Store:
         self._has_failed = False
         self._effects: list[Effect] = []
         self._track_logged_leases()
+        if mark is not None and is_mark_valid:
+            self.leases.mark_in_doubt(mark.leases_in_doubt)
 
     @property
     def is_open(self) -> bool:
@@ -410,6 +412,8 @@ class Store:
 
     def _on_saved(self, number: int, now: int) -> None:
         commit_count, old_replica_set = self.log.committed_count, self.log.replica_set
+        write = self.log.pending_writes.get(number)
+        old_lease_ids = self._lease_ids_in_use() if write is not None and write.image is not None else set()
         write = self.log.on_write_completed(number)
         if write is None:
             return
@@ -421,7 +425,7 @@ class Store:
             if was_withdrawn_for_disk or (self.mode is StoreMode.SYNCING and not self._is_hello_due):
                 self._effects.append(RejoinGroup())  # The writes for this view were lost.
         if write.image is not None:
-            self._on_state_replaced(commit_count, old_replica_set)
+            self._on_state_replaced(commit_count, old_replica_set, old_lease_ids)
         if write.replica_set is not None:
             self._on_replica_set_saved(write.replica_set, has_image=write.image is not None)
         if self.mode is StoreMode.ALONE:
@@ -445,11 +449,18 @@ class Store:
             self._effects.append(BackUpValues(self.log.image()))
         self._effects.append(self.log.replace_state(image, now))
 
-    def _on_state_replaced(self, commit_count: int, old_replica_set: ReplicaSet) -> None:
+    def _lease_ids_in_use(self) -> set[int]:
+        """Return the IDs of the leases with which a client may have seen its key written."""
+        return {*self.log.table.leases, *(() if self._knows_commit_position else self.log.uncommitted_lease_ids())}
+
+    def _on_state_replaced(self, commit_count: int, old_replica_set: ReplicaSet, old_lease_ids: set[int]) -> None:
         """Update clients, commit position and leases after the source's state has replaced this node's."""
         self._effects += [StateReplaced(), *self.clients.abandon_logged_changes()]
         if old_replica_set == self.log.replica_set:  # Whatever was committed here is also committed at the source.
             self._commit(min(commit_count, self.log.length))
+        else:  # The source may have continued alone, and ended this node's leases.
+            for number in old_lease_ids - self.log.table.leases.keys() - self.log.uncommitted_lease_ids():
+                self.leases.mark_ended(number)
         self._track_logged_leases()
 
     def _on_replica_set_saved(self, replica_set: ReplicaSet, *, has_image: bool) -> None:
@@ -590,6 +601,7 @@ class Store:
             peer_boot=self._peer_boot,
             is_peer_gone=self._is_peer_withdrawn_or_off,
             is_peer_off=self._is_peer_off,
+            leases_in_doubt=self.leases.leases_in_doubt(),
         )
         self._effects.append(SetUnbrokenMark(mark if self.is_unbroken else None))
 
@@ -639,7 +651,10 @@ class Store:
         self.unavailable_reason, self._peer_lost_at, self._knows_commit_position = "", None, True
         self._commit(self.log.saved_count)
         self.clients.claims_in_doubt.clear()
+        had_leases_in_doubt = bool(self.leases.leases_in_doubt())
         self.leases.cancel_unlogged_endings(self.clients.ending_leases())
+        if had_leases_in_doubt:
+            self._set_unbroken(self.is_unbroken)
 
     def _append_entry(self, change: PendingChange | None, entry: bytes, now: int) -> None:
         self._effects.append(self.log.append(entry, now))
@@ -728,6 +743,8 @@ class Store:
         for lease_id in expired_ids:
             self.leases.mark_ending(lease_id)
         orphaned_ids = [lease.number for lease in self.log.table.leases.values() if self._is_orphaned(lease)]
+        if self.log.committed_count == self.log.length:  # A commit drops an ended lease, so these endings were lost.
+            orphaned_ids += self.leases.ended_leases()
         if orphaned_ids:
             ending_ids = self.clients.ending_leases()
             orphaned_ids = [lease_id for lease_id in orphaned_ids if lease_id not in ending_ids][:LEASES_MAX]
@@ -758,6 +775,9 @@ class Store:
             if self.mode is StoreMode.ALONE:
                 self._append_entry(change, encode(change.entry), now)
                 continue
+            if isinstance(change.entry, LeasesEnded):  # The mark tells a new process not to renew these leases.
+                self.leases.mark_in_doubt(change.entry.numbers)
+                self._set_unbroken(self.is_unbroken)
             self._proposal_number += 1
             self.clients.proposed_changes[self._proposal_number] = change
             self._effects.append(

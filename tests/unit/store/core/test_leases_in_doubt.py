@@ -1,0 +1,131 @@
+"""A node does not renew a lease that may have ended in the other node's log, and a lost ending is repeated."""
+
+import pytest
+
+from quorate.model.encoding.untrusted import decode_msgpack
+from quorate.model.ids import SECOND
+from quorate.model.store import requests as rq
+from quorate.model.store.entries import Compare, ContinuityMarker, Put, Transaction
+from quorate.store.core import events as ev
+from quorate.store.core.claims import claim_key
+from quorate.store.core.machine import StoreMode
+from tests.unit.store.core.pair import CLAIM, Pair
+
+TTL_SECONDS = 10
+ENDING = rq.UnavailableReply("lease-ending")
+MARK_OF_0_3_0 = (
+    b"\x85\xa4boot\xa7boot-n1\xaageneration\x01\xa3met\xa7boot-n2\xa7is_gone\xc2\xa6is_off\xc2"  # by 25be449b0
+)
+
+
+def take_leader_key(pair, node):
+    """Return the node's new lease if it has won the key, and None otherwise."""
+    lease = pair.await_reply(pair.ask(node, rq.GrantLeaseRequest(1000 * TTL_SECONDS))).lease
+    transaction = Transaction((Compare(b"leader", "created", 0),), (Put(b"leader", node.encode(), lease),))
+    return lease if pair.await_reply(pair.ask(node, rq.TransactionRequest(transaction))).succeeded else None
+
+
+def renew(pair, lease):
+    return pair.replies[pair.ask("n1", rq.RenewLeaseRequest(lease))]
+
+
+def expire(pair, *, logged_by):
+    """Let the lease of n1 expire. Only one node logs that, and all other messages are lost."""
+    pair.wait(TTL_SECONDS - 1)
+    pair.now += SECOND
+    pair.handle("n1", ev.Tick())
+    if logged_by == "n1":
+        pair.nodes_with_failed_disk.add("n1")
+    pair.deliver_next((logged_by,))
+    pair.messages.clear()
+
+
+def reconnect(pair):
+    pair.start_view(9, has_peer=True)
+    pair.deliver_all()
+    assert all(store.mode is StoreMode.REPLICATING for store in pair.stores.values())
+
+
+def repair_disk(pair):
+    assert pair.stores["n2"].mode is StoreMode.ALONE
+    pair.nodes_with_failed_disk.clear()
+    pair.wait(6)
+
+
+def test_a_new_process_remembers_a_proposed_expiry():
+    pair = Pair()
+    lease = take_leader_key(pair, "n1")
+    expire(pair, logged_by="n2")
+    pair.restart("n1")
+    pair.start_view(2, has_peer=False)
+    assert renew(pair, lease) == ENDING
+    reconnect(pair)
+    assert take_leader_key(pair, "n2")
+
+
+def test_a_new_process_renews_a_lease_whose_proposed_ending_was_lost():
+    pair = Pair()
+    lease = take_leader_key(pair, "n1")
+    pair.ask("n1", rq.RevokeLeaseRequest(lease))
+    pair.cut_cable()
+    reconnect(pair)
+    pair.restart("n1")
+    pair.cut_cable()
+    assert renew(pair, lease) == rq.LeaseReply(lease, 1000 * TTL_SECONDS)
+
+
+def test_a_new_process_renews_with_the_mark_of_release_0_3_0():
+    pair = Pair()
+    lease = take_leader_key(pair, "n1")
+    pair.marks["n1"] = decode_msgpack(MARK_OF_0_3_0, ContinuityMarker)
+    pair.restart("n1")
+    assert renew(pair, lease) == rq.LeaseReply(lease, 1000 * TTL_SECONDS)
+
+
+def test_a_refused_revoke_does_not_cancel_an_earlier_expiry():
+    pair = Pair()
+    lease = take_leader_key(pair, "n1")
+    expire(pair, logged_by="n2")
+    pair.cut_cable()
+    assert pair.replies[pair.ask("n1", rq.RevokeLeaseRequest(lease))] == rq.UnavailableReply("not-off")
+    assert renew(pair, lease) == ENDING
+
+
+def test_a_refused_revoke_does_not_revive_the_claims_of_a_revoked_lease():
+    pair = Pair()
+    revoke = rq.RevokeLeaseRequest(pair.stores["n1"].log.table.rows[claim_key("job")].lease)
+    pair.ask("n1", revoke)
+    pair.deliver_next(("n2",))
+    pair.cut_cable()
+    pair.ask("n1", revoke)
+    assert not isinstance(pair.replies[pair.ask("n1", CLAIM)], rq.ClaimStatus)
+
+
+@pytest.mark.parametrize("is_restarted", [False, True])
+@pytest.mark.parametrize(("absent_seconds", "ttl_ms"), [(0, 1000 * TTL_SECONDS), (TTL_SECONDS + 2, -1)])
+def test_a_node_that_has_withdrawn_renews_only_what_the_peer_has_kept(absent_seconds, ttl_ms, is_restarted):
+    pair = Pair()
+    lease = take_leader_key(pair, "n1")
+    pair.handle("n2", ev.ManagerReport(boot="boot-n1", may_fail_over=True))
+    pair.nodes_with_failed_disk.add("n1")
+    pair.await_reply(pair.ask("n2", rq.TransactionRequest(Transaction((), (Put(b"key", b"value"),)))))
+    pair.wait(absent_seconds)
+    repair_disk(pair)
+    if is_restarted:
+        pair.restart("n1")
+    pair.start_view(5, has_peer=True)
+    while not pair.stores["n1"].is_renewable:
+        pair.deliver_next()
+    assert renew(pair, lease) == rq.LeaseReply(lease, ttl_ms)
+
+
+def test_an_expiry_that_is_lost_with_the_log_is_repeated():
+    pair = Pair()
+    take_leader_key(pair, "n1")
+    pair.handle("n2", ev.ManagerReport(boot="boot-n1", may_fail_over=True))
+    expire(pair, logged_by="n1")
+    pair.start_view(2, has_peer=True)
+    pair.deliver_all()
+    repair_disk(pair)
+    reconnect(pair)
+    assert take_leader_key(pair, "n2")
