@@ -370,9 +370,15 @@ class StoreService:
     def _write_unbroken_mark(self, mark: ContinuityMarker | None) -> None:
         if mark is None:
             self._unbroken_mark_path.unlink(missing_ok=True)
-        else:
+            return
+        try:
             # With `recycles`, the replaced file is kept as reserved space for later writes.
             run_reserve.write(self._unbroken_mark_path, msgspec.msgpack.encode(mark), 0o600, recycles=True)
+        except OSError as error:
+            # An outdated mark would mislead the next process. Without one, that process waits for the other node.
+            self._unbroken_mark_path.unlink(missing_ok=True)
+            fields = {"directory": str(self._unbroken_mark_path.parent), "error": error.strerror or str(error)}
+            self._log.write("warning", "run-directory-full", fields)
 
     @contextlib.asynccontextmanager
     async def _listening(self) -> AsyncIterator[None]:

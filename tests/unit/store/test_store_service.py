@@ -5,13 +5,16 @@ may leave.
 from __future__ import annotations
 
 import asyncio
+import errno
 import sys
+from pathlib import Path
+from unittest import mock
 
 import pytest
 
 from quorate import group
 from quorate.model.store import requests as rq
-from quorate.model.store.entries import StoreSnapshot
+from quorate.model.store.entries import ContinuityMarker, StoreSnapshot
 from quorate.model.store.peer_messages import EntriesAck
 from quorate.store import service as module
 from quorate.store.core.machine import Store
@@ -61,6 +64,19 @@ def test_a_node_whose_disk_is_in_trouble_has_not_left_the_store() -> None:
     service._store = Store("n1", "n2", "b1", "", StoreSnapshot(), None, seed=1, now=0, load_error_code="disk-full")
     service._store.is_withdrawal_confirmed = True
     assert service._leave_store() == rq.UnavailableReply("disk-full")
+
+
+def test_a_mark_that_cannot_be_written_is_deleted_and_reported(tmp_path: Path) -> None:
+    """The store keeps serving, although each expiry of a lease writes the mark."""
+    service = made()
+    service._log, service._unbroken_mark_path = mock.Mock(), tmp_path / "store.mark"
+    service._unbroken_mark_path.write_bytes(b"outdated")
+    with mock.patch.object(module.run_reserve, "write", side_effect=OSError(errno.ENOSPC, "No space left")):
+        service._write_unbroken_mark(ContinuityMarker(boot_id="b1", generation=3, leases_in_doubt=(7,)))
+    assert not service._unbroken_mark_path.exists()
+    service._log.write.assert_called_once_with(
+        "warning", "run-directory-full", {"directory": str(tmp_path), "error": "No space left"}
+    )
 
 
 def test_a_process_that_applies_a_long_journal_is_not_taken_for_stalled(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -88,6 +88,11 @@ class PendingChange(msgspec.Struct):
             return request.name
         return None
 
+    @property
+    def leases(self) -> tuple[Lease, ...]:
+        """The leases to which this change attaches keys."""
+        return self.entry.leases if isinstance(self.entry, TransactionEntry) else ()
+
 
 class Availability(Protocol):
     """The kinds of request that the state machine can answer now.
@@ -248,6 +253,10 @@ class StoreClients:
             for number in change.entry.numbers
         }
 
+    def logged_lease_ids(self) -> set[int]:
+        """Return the IDs of the leases that this node's logged changes use."""
+        return {lease.number for change in self.logged_changes.values() for lease in change.leases}
+
     def _build_change(
         self,
         request: TransactionRequest | ClaimRequest | ReleaseClaimRequest | RevokeLeaseRequest | RestoreRequest,
@@ -388,6 +397,16 @@ class StoreClients:
         This is called when the membership changes. The state machine then decides again which leases must end.
         """
         self.queued_changes = deque(change for change in self.queued_changes if change.request_number)
+
+    def refuse_changes_with_ended_leases(self) -> Iterator[AnswerClient]:
+        """Refuse the queued changes whose lease has ended while they waited. Their keys would vanish at once."""
+        ended_ids = set(self._leases.ended_leases())
+        changes, self.queued_changes = self.queued_changes, deque()
+        for change in changes:
+            if any(lease.number in ended_ids for lease in change.leases):
+                yield AnswerClient(change.request_number, RefusedReply(code="no-lease"))
+            else:
+                self.queued_changes.append(change)
 
     def abandon_logged_changes(self) -> Iterator[AnswerClient]:
         """Fail the logged changes with an unknown outcome, because the other node's log has replaced the local log."""

@@ -450,8 +450,11 @@ class Store:
         self._effects.append(self.log.replace_state(image, now))
 
     def _lease_ids_in_use(self) -> set[int]:
-        """Return the IDs of the leases with which a client may have seen its key written."""
-        return {*self.log.table.leases, *(() if self._knows_commit_position else self.log.uncommitted_lease_ids())}
+        """Return the IDs of the leases with which a client may have seen its key written.
+
+        An uncommitted entry counts unless this process has logged it: another process or node may have committed it.
+        """
+        return {*self.log.table.leases, *(self.log.uncommitted_lease_ids() - self.clients.logged_lease_ids())}
 
     def _on_state_replaced(self, commit_count: int, old_replica_set: ReplicaSet, old_lease_ids: set[int]) -> None:
         """Update clients, commit position and leases after the source's state has replaced this node's."""
@@ -460,8 +463,11 @@ class Store:
             self._commit(min(commit_count, self.log.length))
         else:  # The source may have continued alone, and ended this node's leases.
             for number in old_lease_ids - self.log.table.leases.keys() - self.log.uncommitted_lease_ids():
-                self.leases.mark_ended(number)
+                # The lease of the claims is never renewed, and may simply have no key.
+                if (tracked_lease := self.leases.tracked_by_id.get(number)) and tracked_lease.lease.ttl_ms:
+                    self.leases.mark_ended(number)
         self._track_logged_leases()
+        self._effects += self.clients.refuse_changes_with_ended_leases()
 
     def _on_replica_set_saved(self, replica_set: ReplicaSet, *, has_image: bool) -> None:
         if self.mode is StoreMode.GOING_ALONE and replica_set.disks == (self.disk,):

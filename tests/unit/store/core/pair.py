@@ -4,7 +4,7 @@ from collections import deque
 
 from quorate.model.ids import SECOND
 from quorate.model.store import requests as rq
-from quorate.model.store.entries import StoreSnapshot
+from quorate.model.store.entries import StoreSnapshot, replay_journal
 from quorate.store.core import effects as fx
 from quorate.store.core import events as ev
 from quorate.store.core.machine import Store
@@ -18,6 +18,7 @@ class Pair:
 
     def __init__(self):
         self.now, self.messages, self.replies, self.request_count = 0, deque(), {}, 0
+        self.disks = dict.fromkeys(NODES, StoreSnapshot())
         self.marks, self.nodes_with_failed_disk = {}, set()
         self.stores = {
             node: Store(node, peer, f"boot-{node}", f"disk-{node}", StoreSnapshot(), None, seed, now=0)
@@ -38,13 +39,20 @@ class Pair:
                 self.marks[node] = effect.mark
         for effect in effects:
             if isinstance(effect, fx.AppendToJournal | fx.RewriteStoreFiles):
-                outcome = ev.WriteFailed if node in self.nodes_with_failed_disk else ev.WriteCompleted
-                self.handle(node, outcome(effect.write_number))
+                self.write(node, effect)
+
+    def write(self, node, effect):
+        if node in self.nodes_with_failed_disk:
+            self.handle(node, ev.WriteFailed(effect.write_number))
+            return
+        is_rewrite = isinstance(effect, fx.RewriteStoreFiles)
+        self.disks[node] = effect.image if is_rewrite else replay_journal(self.disks[node], effect.records)
+        self.handle(node, ev.WriteCompleted(effect.write_number))
 
     def restart(self, node):
         old = self.stores[node]
         self.stores[node] = Store(
-            node, old.peer_name, old.boot, old.disk, old.log.image(), self.marks[node], 33, self.now
+            node, old.peer_name, old.boot, old.disk, self.disks[node], self.marks[node], 33, self.now
         )
 
     def ask(self, node, request):

@@ -12,6 +12,7 @@ from quorate.store.core.machine import StoreMode
 from tests.unit.store.core.pair import CLAIM, Pair
 
 TTL_SECONDS = 10
+MAY_FAIL_OVER = ev.ManagerReport(boot="boot-n1", may_fail_over=True)
 ENDING = rq.UnavailableReply("lease-ending")
 MARK_OF_0_3_0 = (
     b"\x85\xa4boot\xa7boot-n1\xaageneration\x01\xa3met\xa7boot-n2\xa7is_gone\xc2\xa6is_off\xc2"  # by 25be449b0
@@ -50,6 +51,15 @@ def repair_disk(pair):
     assert pair.stores["n2"].mode is StoreMode.ALONE
     pair.nodes_with_failed_disk.clear()
     pair.wait(6)
+
+
+def withdraw(pair, seconds):
+    """Let the disk of n1 fail, so that n2 continues alone for a while."""
+    pair.handle("n2", MAY_FAIL_OVER)
+    pair.nodes_with_failed_disk.add("n1")
+    pair.await_reply(pair.ask("n2", rq.TransactionRequest(Transaction((), (Put(b"key", b"value"),)))))
+    pair.wait(seconds)
+    repair_disk(pair)
 
 
 def test_a_new_process_remembers_a_proposed_expiry():
@@ -106,11 +116,7 @@ def test_a_refused_revoke_does_not_revive_the_claims_of_a_revoked_lease():
 def test_a_node_that_has_withdrawn_renews_only_what_the_peer_has_kept(absent_seconds, ttl_ms, is_restarted):
     pair = Pair()
     lease = take_leader_key(pair, "n1")
-    pair.handle("n2", ev.ManagerReport(boot="boot-n1", may_fail_over=True))
-    pair.nodes_with_failed_disk.add("n1")
-    pair.await_reply(pair.ask("n2", rq.TransactionRequest(Transaction((), (Put(b"key", b"value"),)))))
-    pair.wait(absent_seconds)
-    repair_disk(pair)
+    withdraw(pair, absent_seconds)
     if is_restarted:
         pair.restart("n1")
     pair.start_view(5, has_peer=True)
@@ -119,10 +125,56 @@ def test_a_node_that_has_withdrawn_renews_only_what_the_peer_has_kept(absent_sec
     assert renew(pair, lease) == rq.LeaseReply(lease, ttl_ms)
 
 
+def test_a_lease_that_came_back_only_in_uncommitted_entries_ends_too():
+    pair = Pair()
+    lease = take_leader_key(pair, "n1")
+    withdraw(pair, 0)
+    pair.restart("n2")  # Its whole journal counts as uncommitted, and n1 adopts that.
+    pair.start_view(5, has_peer=True)
+    old_table = pair.stores["n1"].log.table
+    while pair.stores["n1"].log.table is old_table:
+        pair.deliver_next()
+    pair.messages.clear()
+    pair.start_view(6, has_peer=False)
+    pair.handle("n2", MAY_FAIL_OVER)
+    pair.nodes_with_failed_disk.add("n1")
+    pair.start_view(7, has_peer=True)
+    pair.wait(TTL_SECONDS + 2)
+    repair_disk(pair)
+    pair.start_view(8, has_peer=True)
+    while not pair.stores["n1"].is_renewable:
+        pair.deliver_next()
+    assert renew(pair, lease) == rq.LeaseReply(lease, -1)
+
+
+def test_a_change_that_waits_for_the_resynchronization_is_refused_if_its_lease_has_ended():
+    pair = Pair()
+    lease = take_leader_key(pair, "n1")
+    withdraw(pair, TTL_SECONDS + 2)
+    pair.restart("n1")
+    pair.start_view(5, has_peer=True)
+    request = rq.TransactionRequest(Transaction((), (Put(b"leader", b"n1", lease),)))
+    assert pair.await_reply(pair.ask("n1", request)) == rq.RefusedReply(code="no-lease")
+
+
+@pytest.mark.parametrize("has_left_cluster", [False, True], ids=["released", "ended by the peer"])
+def test_a_claim_that_waits_for_the_resynchronization_stays_held(has_left_cluster):
+    pair = Pair()
+    if not has_left_cluster:
+        pair.await_reply(pair.ask("n1", rq.ReleaseClaimRequest("job")))
+    pair.handle("n2", ev.ManagerReport(boot="boot-n1", may_fail_over=True, has_left=has_left_cluster))
+    pair.handle("n1", ev.LeaveRequested(is_store_only=not has_left_cluster))
+    pair.wait(20)
+    pair.restart("n1")
+    pair.start_view(5, has_peer=True)
+    assert pair.is_granted(pair.ask("n1", CLAIM))
+    assert not pair.is_granted(pair.ask("n2", CLAIM))
+
+
 def test_an_expiry_that_is_lost_with_the_log_is_repeated():
     pair = Pair()
     take_leader_key(pair, "n1")
-    pair.handle("n2", ev.ManagerReport(boot="boot-n1", may_fail_over=True))
+    pair.handle("n2", MAY_FAIL_OVER)
     expire(pair, logged_by="n1")
     pair.start_view(2, has_peer=True)
     pair.deliver_all()
