@@ -75,7 +75,12 @@ class LeaseTracker:
         return tuple(number for number, tracked_lease in self.tracked_by_id.items() if tracked_lease.is_in_doubt)
 
     def ended_leases(self) -> list[int]:
-        return [number for number, tracked_lease in self.tracked_by_id.items() if tracked_lease.has_ended]
+        """Return the ended leases that have a TTL. That of the claims has none, and can be used again after its end."""
+        return [
+            number
+            for number, tracked_lease in self.tracked_by_id.items()
+            if tracked_lease.has_ended and tracked_lease.lease.ttl_ms
+        ]
 
     def cancel_ending(self, lease_id: int) -> None:
         """Drop a request to end a lease that was never proposed. An earlier request may still end it."""

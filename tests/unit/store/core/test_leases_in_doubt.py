@@ -41,8 +41,8 @@ def expire(pair, *, logged_by):
     pair.messages.clear()
 
 
-def reconnect(pair):
-    pair.start_view(9, has_peer=True)
+def reconnect(pair, view_number=9):
+    pair.start_view(view_number, has_peer=True)
     pair.deliver_all()
     assert all(store.mode is StoreMode.REPLICATING for store in pair.stores.values())
 
@@ -169,6 +169,24 @@ def test_a_claim_that_waits_for_the_resynchronization_stays_held(has_left_cluste
     pair.start_view(5, has_peer=True)
     assert pair.is_granted(pair.ask("n1", CLAIM))
     assert not pair.is_granted(pair.ask("n2", CLAIM))
+
+
+def test_an_old_ending_in_the_journal_does_not_end_a_later_claim():
+    pair = Pair()
+    pair.handle("n2", ev.ManagerReport(boot="boot-n1", may_fail_over=True, has_left=True))
+    pair.handle("n1", ev.LeaveRequested())
+    pair.wait(20)  # n2 ends the lease of the claims, which n1 then uses again.
+    pair.restart("n1")
+    pair.handle("n2", ev.ManagerReport(boot="boot-n1"))
+    reconnect(pair, 5)
+    assert pair.is_granted(pair.ask("n1", CLAIM))
+    for view_number, node in ((6, "n2"), (7, "n1")):
+        pair.ask("n2", rq.TransactionRequest(Transaction((), (Put(b"key", b"value"),))))
+        pair.deliver_next(("n2",))  # The log of n2 is longer, so it will replace that of n1.
+        pair.messages.clear()
+        pair.restart(node)
+        reconnect(pair, view_number)
+        assert not pair.is_granted(pair.ask("n2", CLAIM))
 
 
 def test_an_expiry_that_is_lost_with_the_log_is_repeated():
