@@ -282,13 +282,15 @@ def leave_meeting(pair: StorePair, node: Node) -> str:
     peer = _peer_of(pair, node)
     _power_off_peer(pair, peer)
     node.switch_on()
-    for _ in range(2000):
-        pair.world.run_until(pair.world.now + MILLISECOND)
-        if peer.store is not None and peer.store.mode is StoreMode.SYNCING and peer.store.log.is_saving_replica_set:
-            hang(pair, peer, 3)
-            _run_for_seconds(pair, 1)
-            return f"comes back, and {leave(pair, node)} while the two meet"
-    return "comes back"
+
+    def is_peer_saving() -> bool:
+        return peer.store is not None and peer.store.mode is StoreMode.SYNCING and peer.store.log.is_saving_replica_set
+
+    if not _await(pair, is_peer_saving, 2000):
+        return "comes back"
+    hang(pair, peer, 3)
+    _run_for_seconds(pair, 1)
+    return f"comes back, and {leave(pair, node)} while the two meet"
 
 
 def lost_disk(pair: StorePair, node: Node) -> str:
