@@ -10,16 +10,14 @@ import errno
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager
-from ipaddress import IPv4Address, IPv4Network, ip_address
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, ip_address
 
 from msgspec.structs import replace
 
 from quorate.core.addresses.interface import Network, Observation
-from quorate.host import clock
 from quorate.model.addresses.network import format_mac
 from quorate.model.addresses.parameters import NAME_BYTES_MAX, AddressParameterError, AddressParameters
 from quorate.model.bounded import put_bounded
-from quorate.model.ids import SECOND
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.model.settings.parts import NetworkLink
@@ -27,14 +25,18 @@ from quorate.model.words import LocalizedError
 
 from . import rtnetlink
 from .rtnetlink import AddressEntry, Interface
+from .snapshot import KernelSnapshot
 
-_INTERFACES_FRESH_NS = 5 * SECOND  # in case the kernel's notice of a change gets lost
 _REMEMBERED_NICS_MAX = 4096
 _LISTED_NEIGHBOURS_MAX = 64
 
 
 class AddressError(LocalizedError):
     """The machine's addresses cannot be read or changed."""
+
+
+class KernelUnreadable(AddressError):
+    """The machine's addresses cannot be read at the moment. That says nothing about any of them."""
 
 
 def heartbeat_addresses(settings: Settings) -> frozenset[str]:
@@ -44,20 +46,21 @@ def heartbeat_addresses(settings: Settings) -> frozenset[str]:
 
 
 class LocalAddresses:
-    """This machine's interfaces and addresses, as of the last `refresh`. The methods raise AddressError."""
+    """This machine's interfaces and addresses, as of the last `refresh`. The methods raise AddressError.
+
+    Pass an address to `refresh` before you observe, add or remove it.
+    """
 
     def __init__(self, protected_ips: frozenset[str] = frozenset()) -> None:
         self.protected_ips = protected_ips
         self.virtual_ips: frozenset[str] = frozenset()
         self._path_change_counts: dict[int, int] = {}  # by interface index
-        self._interfaces: dict[int, Interface] = {}
-        self._interfaces_expire_at = 0
-        self._entries: list[AddressEntry] = []
+        self._snapshot = KernelSnapshot()
         self._last_nics: dict[str, str] = {}  # by virtual IP
 
     def forget_interfaces(self) -> None:
         """Make the next `refresh` read the interfaces too, because one has changed."""
-        self._interfaces_expire_at = 0
+        self._snapshot.forget_interfaces()
 
     def on_link_notice(self, body: bytes) -> None:
         """Take in the kernel's notice that an interface has changed."""
@@ -67,16 +70,10 @@ class LocalAddresses:
                 self._path_change_counts, index, self._path_change_counts.get(index, 0) + 1, _REMEMBERED_NICS_MAX
             )
 
-    def refresh(self) -> None:
-        now = clock.now()
-        try:
-            self._entries = rtnetlink.list_addresses()
-            if now >= self._interfaces_expire_at or any(entry.index not in self._interfaces for entry in self._entries):
-                self._interfaces = {interface.index: interface for interface in rtnetlink.list_interfaces()}
-                self._interfaces_expire_at = now + _INTERFACES_FRESH_NS
-        except OSError as error:
-            raise AddressError(say("addressing.kernel-unreadable", error=error.strerror or str(error))) from None
-        self._entries = [entry for entry in self._entries if entry.index in self._interfaces]
+    def refresh(self, *wanted: AddressParameters) -> None:
+        """Read the kernel's state, and make sure of the `wanted` addresses. Raises KernelUnreadable."""
+        with _reading():
+            self._snapshot.refresh(wanted)
 
     def check_movable(self, parameters: AddressParameters) -> None:
         """Raise AddressParameterError if the address is a heartbeat address."""
@@ -84,16 +81,17 @@ class LocalAddresses:
             raise AddressParameterError(say("addressing.heartbeat-address", ip=parameters.ip))
 
     def interface(self, name: str) -> Interface | None:
-        return next((interface for interface in self._interfaces.values() if interface.name == name), None)
+        return self._snapshot.interface(name)
 
     def is_other_local_mac(self, mac: str, nic: str) -> bool:
         """Return whether the MAC belongs to this machine, but not to this interface."""
-        names = [interface.name for interface in self._interfaces.values() if format_mac(interface.mac) == mac]
+        packed_mac = bytes.fromhex(mac.replace(":", ""))
+        names = [interface.name for interface in self._snapshot.interfaces.values() if interface.mac == packed_mac]
         return bool(names) and nic not in names
 
     def link_local_source(self, interface: Interface, ip: str) -> str:
         """Return a link-local IPv6 address of the interface other than `ip`, or "". It may still be tentative."""
-        own_ips = (entry.ip for entry in self._entries if entry.index == interface.index and entry.ip.version == 6)
+        own_ips = (entry.ip for entry in self._snapshot.entries_on(interface) if entry.ip.version == 6)
         return next((str(own_ip) for own_ip in own_ips if own_ip.is_link_local and str(own_ip) != ip), "")
 
     def own_ip(self, interface: Interface, neighbour_ip: str) -> str:
@@ -101,8 +99,8 @@ class LocalAddresses:
         neighbour = ip_address(neighbour_ip)
         entries = [
             entry
-            for entry in self._entries
-            if (entry.index, entry.ip.version) == (interface.index, neighbour.version)
+            for entry in self._snapshot.entries_on(interface)
+            if entry.ip.version == neighbour.version
             and not entry.flags & (rtnetlink.IFA_F_SECONDARY | rtnetlink.IFA_F_DADFAILED)
         ]
         entries.sort(
@@ -114,10 +112,8 @@ class LocalAddresses:
         """Return the machines that this one has talked to on a network, such as the gateway and the clients."""
         if (interface := self.interface(network.nic)) is None:
             return ()
-        try:
+        with _reading():
             ips = rtnetlink.list_neighbours(interface.index, network.ip_version, _LISTED_NEIGHBOURS_MAX)
-        except OSError as error:
-            raise AddressError(say("addressing.kernel-unreadable", error=error.strerror or str(error))) from None
         return tuple(ip for ip in ips if ip not in self.virtual_ips)
 
     def observe(self, parameters: AddressParameters, link_ips: tuple[str, ...] = ()) -> Observation:
@@ -126,8 +122,7 @@ class LocalAddresses:
         if interface is None:
             return Observation(nic=nic)
         entries = self._usable_entries(parameters)
-        addressed = {entry.index for entry in self._entries if entry.scope == rtnetlink.SCOPE_GLOBAL}
-        others = (self._interfaces[index] for index in sorted(addressed))
+        others = (self._snapshot.interfaces[index] for index in sorted(self._snapshot.addressed_indexes))
         macs = (format_mac(nic.mac) for nic in (interface, *others) if nic.has_arp)
         return Observation(
             nic=nic,
@@ -143,12 +138,13 @@ class LocalAddresses:
         )
 
     def _lack_carrier(self, ips: tuple[str, ...]) -> bool:
-        dead_ips = {str(entry.ip) for entry in self._entries if not self._interfaces[entry.index].has_carrier}
-        return bool(ips) and dead_ips.issuperset(ips)
+        return bool(ips) and all(
+            ip and any(not interface.has_carrier for interface in self._snapshot.interfaces_with(ip_address(ip)))
+            for ip in ips
+        )
 
     def add(self, parameters: AddressParameters) -> None:
         """Add the address, or make it permanent. An IPv6 address skips duplicate address detection."""
-        self.refresh()
         if entries := self._usable_entries(parameters):
             for entry in entries:
                 # keepalived deprecates its IPv6 addresses, so that they are not chosen as a source.
@@ -161,11 +157,17 @@ class LocalAddresses:
         entry = self._new_entry(parameters)
         with self._changing(entry):
             rtnetlink.add_entry(entry)
-        self._entries.append(entry)
+        self._snapshot.add(entry)
 
     def remove(self, parameters: AddressParameters) -> None:
         """Remove the address if it is present."""
-        self.refresh()
+        self._delete_own_entries(parameters)
+        if isinstance(ip := ip_address(parameters.ip), IPv6Address):
+            with _reading():  # The dump may have shown only one of its entries.
+                self._snapshot.search_ipv6(ip, parameters.nic)
+            self._delete_own_entries(parameters)
+
+    def _delete_own_entries(self, parameters: AddressParameters) -> None:
         for entry in self._own_entries(parameters):
             with self._changing(entry):
                 try:
@@ -174,7 +176,7 @@ class LocalAddresses:
                 except OSError as error:
                     if error.errno not in (errno.EADDRNOTAVAIL, errno.ENODEV):  # It has just gone by itself.
                         raise
-            self._entries.remove(entry)
+            self._snapshot.remove(entry)
 
     def _can_add(self, parameters: AddressParameters, interface: Interface) -> bool:
         if self._network_entry(parameters.ip, interface.name):
@@ -187,35 +189,31 @@ class LocalAddresses:
         A virtual IP that came first would become the source of the node's connections. If the node's address returned on
         a bridge instead, the virtual IP's route would cut the node off. With `nic`, an interface may never have an address.
         """
-        if ":" in parameters.ip or any(
-            (entry.index, entry.ip.version) == (interface.index, 4) for entry in self._entries
-        ):
+        if ":" in parameters.ip or any(entry.ip.version == 4 for entry in self._snapshot.entries_on(interface)):
             return False
         if not parameters.nic:
             return True
         network = IPv4Network((parameters.ip, parameters.prefix_length), strict=False)
         has_heartbeats = any(ip_address(ip) in network for ip in self.protected_ips)
-        return has_heartbeats and not any(entry.ip in network for entry in self._entries)
+        return has_heartbeats and not any(ip in network for ip in self._snapshot.ips)
 
     def _own_entries(self, parameters: AddressParameters) -> list[AddressEntry]:
         if parameters.ip in self.protected_ips:
             return []
-        ip = ip_address(parameters.ip)
-        return [entry for entry in self._entries if entry.ip == ip and self._is_eligible(entry, parameters.nic)]
+        return self._snapshot.entries_of(ip_address(parameters.ip), parameters.nic)
 
     def _usable_entries(self, parameters: AddressParameters) -> list[AddressEntry]:
         return [entry for entry in self._own_entries(parameters) if not entry.flags & rtnetlink.IFA_F_DADFAILED]
 
-    def _is_eligible(self, entry: AddressEntry, nic: str) -> bool:
-        interface = self._interfaces[entry.index]
-        return interface.name == nic if nic else not interface.is_loopback
+    def _nic_of(self, entry: AddressEntry) -> str:
+        return self._snapshot.interfaces[entry.index].name
 
     def _network_entry(self, ip: str, nic: str) -> AddressEntry | None:
         """Return the entry with the longest prefix that contains the address. A tie goes to the last interface used."""
-        address, last_nic = ip_address(ip), self._last_nics.get(ip)
+        last_nic = self._last_nics.get(ip)
         return max(
-            (entry for entry in self._entries if entry.contains(address) and self._is_eligible(entry, nic)),
-            key=lambda entry: (entry.prefix_length, self._interfaces[entry.index].name == last_nic),
+            self._snapshot.entries_containing(ip_address(ip), nic),
+            key=lambda entry: (entry.prefix_length, self._nic_of(entry) == last_nic),
             default=None,
         )
 
@@ -232,7 +230,7 @@ class LocalAddresses:
             entry = self._network_entry(parameters.ip, "")
         if entry is None:
             return last_nic
-        nic = self._interfaces[entry.index].name
+        nic = self._nic_of(entry)
         put_bounded(self._last_nics, parameters.ip, nic, _REMEMBERED_NICS_MAX)
         return nic
 
@@ -268,8 +266,16 @@ class LocalAddresses:
         try:
             yield
         except OSError as error:
-            nic, cause = self._interfaces[entry.index].name, error.strerror or str(error)
+            nic, cause = self._nic_of(entry), error.strerror or str(error)
             raise AddressError(say("addressing.kernel-refuses", ip=str(entry.ip), nic=nic, error=cause)) from None
+
+
+@contextmanager
+def _reading() -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        raise KernelUnreadable(say("addressing.kernel-unreadable", error=error.strerror or str(error))) from None
 
 
 def _protect_secondaries(entry: AddressEntry) -> None:

@@ -12,22 +12,25 @@ import time
 from collections.abc import Mapping
 from contextlib import closing
 
+from quorate.base.shortages import RETRY_SECONDS
 from quorate.core.addresses.interface import SendPacket
-from quorate.host import places
+from quorate.host import clock, places
 from quorate.model.addresses.parameters import (
     AddressParameterError,
     AddressParameters,
     parse_address_parameters,
     parse_stock_parameters,
 )
+from quorate.model.ids import MILLISECOND
 from quorate.model.return_codes import OCF_ERROR, OCF_NOT_CONFIGURED, OCF_NOT_RUNNING, OCF_OK, OCF_UNIMPLEMENTED
 from quorate.model.settings import SettingsError
 
-from .local import AddressError, LocalAddresses, heartbeat_addresses
+from .local import AddressError, KernelUnreadable, LocalAddresses, heartbeat_addresses
 from .wire import PacketSender
 
 _PARAMETER_PREFIX = "OCF_RESKEY_"
 _ANNOUNCING_S_MAX = 5.0  # The start waits for its announcements, and must end well within its timeout.
+_DEFAULT_TIMEOUT_MS = 20_000
 
 
 def run_action(action: str, values: Mapping[str, str], addresses: LocalAddresses) -> int:
@@ -35,22 +38,38 @@ def run_action(action: str, values: Mapping[str, str], addresses: LocalAddresses
     if action == "stop":
         # A mistake in another parameter must neither fail the stop nor leave the address behind.
         if (parameters := parse_stock_parameters(values)) is not None:
+            _refresh(addresses, parameters, values)
             addresses.remove(parameters)
         return OCF_OK
     if action not in ("start", "monitor", "status", "validate-all"):
         return OCF_UNIMPLEMENTED
     parameters = parse_address_parameters(values)
     addresses.check_movable(parameters)
+    if action == "validate-all":
+        return OCF_OK
+    _refresh(addresses, parameters, values)
     if action == "start":
         addresses.add(parameters)
         _announce(parameters, parameters.announcement_count, addresses)
-    elif action != "validate-all":
-        addresses.refresh()
-        if not addresses.observe(parameters).is_present:
-            return OCF_NOT_RUNNING
-        if values.get("CRM_meta_interval", "0") != "0":
-            _announce(parameters, parameters.refresh_count, addresses)
+    elif not addresses.observe(parameters).is_present:
+        return OCF_NOT_RUNNING
+    elif values.get("CRM_meta_interval", "0") != "0":
+        _announce(parameters, parameters.refresh_count, addresses)
     return OCF_OK
+
+
+def _refresh(addresses: LocalAddresses, parameters: AddressParameters, values: Mapping[str, str]) -> None:
+    """Try to read the kernel's state for most of the action's timeout. The rest is left for reporting the reason."""
+    timeout = values.get("CRM_meta_timeout", "")
+    deadline = clock.now() + (int(timeout) if timeout.isdecimal() else _DEFAULT_TIMEOUT_MS) * MILLISECOND * 3 // 4
+    while True:
+        try:
+            addresses.refresh(parameters)
+            return
+        except KernelUnreadable:
+            if clock.now() >= deadline:
+                raise
+        time.sleep(RETRY_SECONDS)
 
 
 def _announce(parameters: AddressParameters, count: int, addresses: LocalAddresses) -> None:

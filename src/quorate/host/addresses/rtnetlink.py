@@ -1,10 +1,16 @@
 """Reads and writes the kernel's interfaces and addresses, and reads its neighbours. All functions raise OSError.
 
-Source: rtnetlink(7); linux/if_addr.h, linux/if_link.h, linux/ip.h and linux/neighbour.h for the numbers.
+The lists come from dumps, which may skip entries. `snapshot` completes them.
+
+Source: rtnetlink(7), netdevice(7); linux/if_addr.h, linux/if_link.h, linux/ip.h and linux/neighbour.h for the numbers.
 """
 
 from __future__ import annotations
 
+import array
+import errno
+import fcntl
+import os
 import socket
 import struct
 from ipaddress import IPv4Address, IPv6Address, ip_address
@@ -33,6 +39,9 @@ _IFF_UP, _IFF_LOOPBACK, _IFF_RUNNING, _IFF_NOARP, _IFF_LOWER_UP = 0x1, 0x8, 0x40
 _CARRIER_FLAGS = _IFF_UP | _IFF_RUNNING | _IFF_LOWER_UP
 ARPHRD_ETHER = 1
 _UINT32 = struct.Struct("=I")
+_SIOCGIFCONF = 0x8912
+_IFCONF = struct.Struct("iP")  # struct ifconf: the length and the address of a buffer
+_IFREQ = struct.Struct(f"16s4x4s{struct.calcsize('LLHBBB0L') - 8}x")  # struct ifreq: a label and an IPv4 address
 
 
 class Interface(msgspec.Struct, frozen=True, kw_only=True):
@@ -45,6 +54,7 @@ class Interface(msgspec.Struct, frozen=True, kw_only=True):
     has_carrier: bool
     is_loopback: bool
     has_arp: bool  # it finds its neighbours by ARP and NDP on Ethernet
+    has_ipv6: bool = False  # the kernel keeps IPv6 state for it, which it does not with an MTU below 1280
     is_ipv6_router: bool = False
 
 
@@ -64,50 +74,76 @@ class AddressEntry(msgspec.Struct, frozen=True, kw_only=True):
     lifetime_s: int | None = None  # None means forever
     preferred_lifetime_s: int | None = None
 
+    @property
+    def key(self) -> tuple[object, ...]:
+        """What distinguishes this entry from all others, and stays the same while it exists."""
+        return (self.index, self.ip.packed, *((self.prefix_length, self.peer) if self.ip.version == 4 else ()))
+
     def contains(self, ip: IPv4Address | IPv6Address) -> bool:
         """Return whether an address is on this entry's network."""
         return ip.version == self.ip.version and not (int(ip) ^ int(self.ip)) >> ip.max_prefixlen - self.prefix_length
 
 
 def list_interfaces() -> list[Interface]:
-    request = _LINK_HEADER.pack(0, 0, 0, 0, 0) + pack_attribute(_IFLA_EXT_MASK, _UINT32.pack(_RTEXT_FILTER_SKIP_STATS))
-    interfaces = []
-    for body in netlink.dump(netlink.RTM_GETLINK, request):
-        _, hardware_type, index, flags, _ = _LINK_HEADER.unpack_from(body)
-        attributes = netlink.split_attributes(body[_LINK_HEADER.size :])
-        mac = attributes.get(_IFLA_ADDRESS, b"") if hardware_type == ARPHRD_ETHER else b""
-        interfaces.append(
-            Interface(
-                index=index,
-                name=kernel.decode_name(attributes[_IFLA_IFNAME].rstrip(b"\0")),
-                mac=mac,
-                is_up=bool(flags & _IFF_UP),
-                has_carrier=flags & _CARRIER_FLAGS == _CARRIER_FLAGS,
-                is_loopback=bool(flags & _IFF_LOOPBACK),
-                has_arp=len(mac) == 6 and not flags & _IFF_NOARP,
-                is_ipv6_router=_forwards_ipv6(attributes),
-            )
-        )
-    return interfaces
+    bodies = {_LINK_HEADER.unpack_from(body)[2]: body for body in netlink.dump(netlink.RTM_GETLINK, _link_request())}
+    return [_interface(body) for body in bodies.values()]
 
 
-def list_addresses() -> list[AddressEntry]:
-    bodies = netlink.dump(netlink.RTM_GETADDR, bytes(netlink.ADDRESS_HEADER.size))
-    entries = (_address_entry(body) for body in bodies if body[0] in (socket.AF_INET, socket.AF_INET6))
-    return [entry for entry in entries if entry is not None]
+def find_interface(index_or_name: int | str) -> Interface | None:
+    """Return one interface, or None if it does not exist."""
+    if isinstance(index_or_name, int):
+        request = _link_request(index_or_name)
+    else:
+        request = _link_request() + pack_attribute(_IFLA_IFNAME, os.fsencode(index_or_name) + b"\0")
+    try:
+        return _interface(netlink.get(netlink.RTM_GETLINK, request))
+    except OSError as error:
+        if error.errno in (errno.ENODEV, errno.ERANGE):  # The latter is for a name that is too long.
+            return None
+        raise
+
+
+def list_addresses(ip_version: int) -> list[AddressEntry]:
+    """Return the addresses of one IP version. A dump of both would lose the mark of an interruption between them."""
+    family = _family(ip_version)
+    bodies = netlink.dump(netlink.RTM_GETADDR, netlink.ADDRESS_HEADER.pack(family, 0, 0, 0, 0))
+    entries = (_address_entry(body) for body in bodies if body[0] == family)
+    return list({entry.key: entry for entry in entries if entry is not None}.values())
+
+
+def find_ipv6_entry(ip: IPv4Address | IPv6Address, index: int = 0) -> AddressEntry | None:
+    """Return the entry of an IPv6 address on an interface, or on any, or None if it is absent."""
+    body = netlink.find_ipv6_address(ip.packed, index)
+    entry = None if body is None else _address_entry(body)
+    return entry if entry is not None and index in (0, entry.index) else None  # A deleted interface counts as any.
+
+
+def list_ipv4_labels() -> list[tuple[bytes, bytes]]:
+    """Return the label and the packed address of every IPv4 entry.
+
+    IPv4 has no request for one address. But the kernel fills this list under a lock, so it is always complete.
+    """
+    buffer = array.array("B", bytes(64 * _IFREQ.size))
+    with netlink.borrow_socket() as any_socket:
+        while True:
+            request = _IFCONF.pack(len(buffer), buffer.buffer_info()[0])
+            length, _ = _IFCONF.unpack(fcntl.ioctl(any_socket, _SIOCGIFCONF, request))
+            if length < len(buffer):
+                return [(label.partition(b"\0")[0], ip) for label, ip in _IFREQ.iter_unpack(buffer[:length])]
+            buffer *= 4
 
 
 def list_neighbours(index: int, ip_version: int, count_max: int) -> list[str]:
     """Return the IP addresses in an interface's neighbour cache, beginning with the one that was confirmed last."""
-    request = _NEIGHBOUR_HEADER.pack(socket.AF_INET if ip_version == 4 else socket.AF_INET6, 0, 0)
-    neighbours = []
+    request = _NEIGHBOUR_HEADER.pack(_family(ip_version), 0, 0)
+    neighbours = {}
     for body in netlink.dump(_RTM_GETNEIGH, request + pack_attribute(_NDA_IFINDEX, _UINT32.pack(index))):
         _, entry_index, state = _NEIGHBOUR_HEADER.unpack_from(body)
         if entry_index == index and not state & _NUD_NOARP:
             attributes = netlink.split_attributes(body[_NEIGHBOUR_HEADER.size :])
             (age,) = _UINT32.unpack_from(attributes[_NDA_CACHEINFO])
-            neighbours.append((bool(state & _NUD_UNRESOLVED), age, attributes[_NDA_DST]))
-    return [str(ip_address(packed)) for _, _, packed in sorted(neighbours)[:count_max]]
+            neighbours[attributes[_NDA_DST]] = (bool(state & _NUD_UNRESOLVED), age, attributes[_NDA_DST])
+    return [str(ip_address(packed)) for _, _, packed in sorted(neighbours.values())[:count_max]]
 
 
 def moved_interfaces(link_notice: bytes) -> list[int]:
@@ -142,10 +178,31 @@ def promote_secondaries(index: int) -> None:
     netlink.change(netlink.RTM_SETLINK, 0, _LINK_HEADER.pack(0, 0, index, 0, 0) + families)
 
 
-def _forwards_ipv6(link_attributes: dict[int, bytes]) -> bool:
-    families = netlink.split_attributes(link_attributes.get(_IFLA_AF_SPEC, b""))
-    settings = netlink.split_attributes(families.get(socket.AF_INET6, b"")).get(_IFLA_INET6_CONF, b"")
-    return any(settings[: _UINT32.size])  # DEVCONF_FORWARDING is the first.
+def _family(ip_version: int) -> int:
+    return socket.AF_INET if ip_version == 4 else socket.AF_INET6
+
+
+def _link_request(index: int = 0) -> bytes:
+    return _LINK_HEADER.pack(0, 0, index, 0, 0) + pack_attribute(_IFLA_EXT_MASK, _UINT32.pack(_RTEXT_FILTER_SKIP_STATS))
+
+
+def _interface(body: bytes) -> Interface:
+    _, hardware_type, index, flags, _ = _LINK_HEADER.unpack_from(body)
+    attributes = netlink.split_attributes(body[_LINK_HEADER.size :])
+    mac = attributes.get(_IFLA_ADDRESS, b"") if hardware_type == ARPHRD_ETHER else b""
+    families = netlink.split_attributes(attributes.get(_IFLA_AF_SPEC, b""))
+    ipv6_settings = netlink.split_attributes(families.get(socket.AF_INET6, b"")).get(_IFLA_INET6_CONF, b"")
+    return Interface(
+        index=index,
+        name=kernel.decode_name(attributes[_IFLA_IFNAME].rstrip(b"\0")),
+        mac=mac,
+        is_up=bool(flags & _IFF_UP),
+        has_carrier=flags & _CARRIER_FLAGS == _CARRIER_FLAGS,
+        is_loopback=bool(flags & _IFF_LOOPBACK),
+        has_arp=len(mac) == 6 and not flags & _IFF_NOARP,
+        has_ipv6=bool(ipv6_settings),
+        is_ipv6_router=any(ipv6_settings[: _UINT32.size]),  # DEVCONF_FORWARDING is the first.
+    )
 
 
 def _address_entry(body: bytes) -> AddressEntry | None:
@@ -173,9 +230,8 @@ def _address_entry(body: bytes) -> AddressEntry | None:
 
 
 def _identity(entry: AddressEntry) -> bytes:
-    family = socket.AF_INET if entry.ip.version == 4 else socket.AF_INET6
     return (
-        netlink.ADDRESS_HEADER.pack(family, entry.prefix_length, 0, entry.scope, entry.index)
+        netlink.ADDRESS_HEADER.pack(_family(entry.ip.version), entry.prefix_length, 0, entry.scope, entry.index)
         + pack_attribute(netlink.IFA_LOCAL, entry.ip.packed)
         + pack_attribute(netlink.IFA_ADDRESS, entry.peer or entry.ip.packed)
     )

@@ -65,19 +65,45 @@ def local_address(body: bytes) -> str:
 
 def change(kind: int, flags: int, body: bytes) -> None:
     """Send a request, and wait until the kernel has executed it. Raises OSError."""
-    _exchange(kind, flags | _NLM_F_ACK, body)
+    with borrow_socket() as netlink:
+        list(_request(netlink, kind, flags | _NLM_F_ACK, body))
+
+
+def get(kind: int, body: bytes) -> bytes:
+    """Return the body of one entry of a table. No change of another entry disturbs this. Raises OSError."""
+    with borrow_socket() as netlink:
+        return list(_request(netlink, kind, _NLM_F_ACK, body))[0][1]
+
+
+def find_ipv6_address(packed_ip: bytes, index: int = 0) -> bytes | None:
+    """Return the body of an IPv6 address's entry on an interface, or on any, or None if it is absent. Raises OSError."""
+    try:
+        return get(
+            RTM_GETADDR, ADDRESS_HEADER.pack(socket.AF_INET6, 0, 0, 0, index) + pack_attribute(IFA_ADDRESS, packed_ip)
+        )
+    except OSError as error:
+        if error.errno in (errno.EADDRNOTAVAIL, errno.EOPNOTSUPP):  # The latter comes from a kernel without IPv6.
+            return None
+        raise
 
 
 def dump(kind: int, body: bytes) -> list[bytes]:
-    """Return the bodies of all entries of one of the kernel's tables. Raises OSError.
+    """Return the bodies of the entries of one of the kernel's tables. Raises OSError.
 
-    A dump that a change has interrupted may lack an entry that exists, so it is repeated.
+    The result never proves that an entry is absent. The kernel continues each datagram at a position in its list, so it
+    skips entries if earlier ones have just been deleted. It usually marks such a dump, which is then repeated. On a
+    busy machine all attempts are marked, and the result has what any of them has shown, with the latest last.
     """
-    for _ in range(_DUMP_ATTEMPTS):
-        bodies, is_consistent = _exchange(kind, _NLM_F_DUMP, body)
-        if is_consistent:
-            return bodies
-    raise OSError(errno.EAGAIN, os.strerror(errno.EAGAIN))
+    bodies: dict[bytes, None] = {}
+    with borrow_socket() as netlink:  # A socket's first datagram is small, so a repetition needs fewer.
+        for _ in range(_DUMP_ATTEMPTS):
+            replies = list(_request(netlink, kind, _NLM_F_DUMP, body))
+            if not any(flags & _NLM_F_DUMP_INTR for flags, _ in replies):
+                return [reply for _, reply in replies[:-1]]
+            for _, reply in replies[:-1]:
+                bodies.pop(reply, None)
+                bodies[reply] = None
+    return list(bodies)
 
 
 def keep_spare_socket() -> None:
@@ -90,7 +116,8 @@ def _open_socket() -> socket.socket:
 
 
 @contextlib.contextmanager
-def _borrow_socket() -> Iterator[socket.socket]:
+def borrow_socket() -> Iterator[socket.socket]:
+    """Yield a new rtnetlink socket, or else the spare one. Raises OSError."""
     try:
         netlink = _open_socket()
     except OSError:
@@ -98,6 +125,7 @@ def _borrow_socket() -> Iterator[socket.socket]:
             raise
     else:
         with netlink:
+            netlink.settimeout(_TIMEOUT_S)
             yield netlink
         return
     netlink = _spare_sockets.pop()
@@ -106,6 +134,7 @@ def _borrow_socket() -> Iterator[socket.socket]:
         with contextlib.suppress(BlockingIOError):  # Discard what an exchange that failed has left unread.
             while netlink.recv(DATAGRAM_BYTES_MAX):
                 pass
+        netlink.settimeout(_TIMEOUT_S)
         yield netlink
     finally:
         _spare_sockets.append(netlink)
@@ -118,14 +147,6 @@ def query_sockets(request: bytes, *, is_dump: bool, timeout_s: float = _TIMEOUT_
         for _, body in _request(netlink, _SOCK_DIAG_BY_FAMILY, _NLM_F_DUMP if is_dump else _NLM_F_ACK, request):
             if body:
                 yield body
-
-
-def _exchange(kind: int, flags: int, body: bytes) -> tuple[list[bytes], bool]:
-    with _borrow_socket() as netlink:
-        netlink.settimeout(_TIMEOUT_S)
-        replies = list(_request(netlink, kind, flags, body))
-    is_consistent = not any(reply_flags & _NLM_F_DUMP_INTR for reply_flags, _ in replies)
-    return [reply for _, reply in replies[:-1]], is_consistent
 
 
 def _request(netlink: socket.socket, kind: int, flags: int, body: bytes) -> Iterator[tuple[int, bytes]]:

@@ -10,6 +10,7 @@ switches that watch off. Otherwise it ends the manager, whose successor adopts t
 from __future__ import annotations
 
 import socket
+import time
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
@@ -26,7 +27,7 @@ from quorate.core.addresses.planner import AddressPlanner
 from quorate.core.addresses.table import AddressTable
 from quorate.core.manager import Manager
 from quorate.host import clock
-from quorate.host.addresses.local import AddressError, LocalAddresses, heartbeat_addresses
+from quorate.host.addresses.local import AddressError, KernelUnreadable, LocalAddresses, heartbeat_addresses
 from quorate.host.addresses.memory_file import MemoryFile
 from quorate.host.addresses.wire import PacketListener, PacketSender
 from quorate.host.agents.results import reason_fields
@@ -47,6 +48,7 @@ from .own_attributes import AttributePublisher
 
 GAP_MIN_NS = 20 * MILLISECOND  # between two plans, and between a tick and one that the kernel's notices cause
 _RETRY_NS = 100 * MILLISECOND  # after the kernel's addresses could not be read
+_GAP_PER_TICK_TIME = 4  # With thousands of entries that keep changing, the notices must not use up the manager's time.
 _DEAF_NS = 30 * SECOND  # how long the driver does without probes after it could not listen
 _NOTICES_PER_READ = 64
 
@@ -88,6 +90,7 @@ class _RunningAction(msgspec.Struct):
     started_ns: int
     timeout: Timer | None = None
     has_timed_out: bool = False
+    read_error: KernelUnreadable | None = None  # why it has not been passed to the table yet
 
 
 class AddressDriver:
@@ -120,6 +123,7 @@ class AddressDriver:
         self._tick_timer: Timer | None = None
         self._tick_timer_at: int | None = None
         self._planned_at = self._ticked_at = self._retry_at = self._deaf_until = 0
+        self._notice_gap_ns = GAP_MIN_NS
         self._noticed_tick_at: int | None = None
         self._is_essential = False  # the cluster has an `ocf:quorate:address`
         self._is_closed = False
@@ -135,7 +139,7 @@ class AddressDriver:
 
     def perform(self, effect: fx.RunAgent | fx.RunFenceAgent | fx.KillAgent | fx.LoadMetadata) -> None:
         if isinstance(effect, fx.KillAgent) and effect.key in self._actions:
-            self._enter(self._handle, io.ActionKilled(key=effect.key))
+            self._enter(self._kill, effect.key)
             return
         if (
             isinstance(effect, fx.RunAgent)
@@ -231,15 +235,19 @@ class AddressDriver:
     def _tick(self) -> None:
         try:
             self._observe_all()
-        except AddressError as error:
-            self._retry_at = clock.now() + _RETRY_NS
-            self._log_failure("addresses-unread", "", {"error": str(error)})
+        except KernelUnreadable as error:
+            self._on_unreadable(error)
 
-    def _observe_all(self) -> None:
-        """Pass the packets that have arrived, and then a tick. Raises AddressError."""
+    def _on_unreadable(self, error: KernelUnreadable) -> None:
+        self._retry_at = clock.now() + _RETRY_NS
+        self._log_failure("addresses-unread", "", {"error": str(error)})
+
+    def _observe_all(self, *wanted: AddressParameters) -> None:
+        """Pass the packets that have arrived, and then a tick. Raises KernelUnreadable."""
         assert self._table is not None
+        cpu_time_before_ns = time.thread_time_ns()
         self._read_notices()
-        self._addresses.refresh()
+        self._addresses.refresh(*self._table.watched_addresses.values(), *wanted)
         self._failures.pop(("addresses-unread", ""), None)
         # The time is taken first, so a round of probes never ends before its replies have been read.
         now = self._ticked_at = clock.now()
@@ -247,6 +255,7 @@ class AddressDriver:
         self._receive_packets()
         watched = self._table.watched_addresses
         self._handle(io.Tick(observations={resource: self._observe(watched[resource]) for resource in watched}), now)
+        self._notice_gap_ns = max(GAP_MIN_NS, _GAP_PER_TICK_TIME * (time.thread_time_ns() - cpu_time_before_ns))
 
     def _observe(self, parameters: AddressParameters) -> io.Observation:
         observation = self._addresses.observe(parameters, self._plans.link_ips)
@@ -305,7 +314,7 @@ class AddressDriver:
             for kind, _, body in notices:
                 if kind in (netlink.RTM_NEWLINK, netlink.RTM_DELLINK):
                     self._addresses.on_link_notice(body)
-            self._noticed_tick_at = self._ticked_at + GAP_MIN_NS
+            self._noticed_tick_at = self._ticked_at + self._notice_gap_ns
 
     def _listen(self) -> None:
         if self._table is None or clock.now() < self._deaf_until:
@@ -324,20 +333,35 @@ class AddressDriver:
     # Actions
 
     def _execute(self, action: fx.RunAgent) -> None:
-        assert self._table is not None
         running = self._actions[action.key] = _RunningAction(started_at=clock.wall(), started_ns=clock.now())
+        self._begin(action, running)
+        if action.key in self._actions:
+            running.timeout = self._loop.call_later(action.timeout_ms / 1000, self._enter, self._time_out, action.key)
+
+    def _begin(self, action: fx.RunAgent, running: _RunningAction) -> None:
+        """Pass an action to the table. While the kernel cannot be read, that is tried again until the action times out."""
+        assert self._table is not None
+        if self._actions.get(action.key) is not running:
+            return  # It was killed meanwhile, or has timed out.
+        if not self._table.executes(action):  # The resource was deleted meanwhile.
+            self._forget_action(action.key)
+            self._runner.perform(action)
+            return
         if action.operation == "start":
             self._addresses.forget_interfaces()  # The kernel may delay its notice of a lost carrier by a second.
         try:
             parameters = self._action_parameters(action, self._table.watched_addresses[action.resource])
-            self._observe_all()
-        except (AddressParameterError, AddressError) as error:
-            rc = OCF_NOT_CONFIGURED if isinstance(error, AddressParameterError) else OCF_ERROR
-            self._perform(ev.AgentExited(key=action.key, rc=rc, **reason_fields(error)))
+            self._observe_all(parameters)
+        except AddressParameterError as error:
+            self._perform(ev.AgentExited(key=action.key, rc=OCF_NOT_CONFIGURED, **reason_fields(error)))
             return
+        except KernelUnreadable as error:
+            running.read_error = error
+            self._on_unreadable(error)
+            self._loop.call_later(_RETRY_NS / SECOND, self._enter, self._begin, action, running)
+            return
+        running.read_error = None
         self._handle(io.ActionRequested(action=action, parameters=parameters, observation=self._observe(parameters)))
-        if action.key in self._actions:
-            running.timeout = self._loop.call_later(action.timeout_ms / 1000, self._enter, self._time_out, action.key)
 
     def _action_parameters(self, action: fx.RunAgent, known_parameters: AddressParameters) -> AddressParameters:
         """Return an action's parameters. If those of a stop are invalid, it removes the address as it was started."""
@@ -353,12 +377,22 @@ class AddressDriver:
     def _time_out(self, key: str) -> None:
         if key in self._actions:
             self._actions[key].has_timed_out = True
+            self._kill(key)
+
+    def _kill(self, key: str) -> None:
+        if (error := self._actions[key].read_error) is not None:
+            self._perform(ev.AgentExited(key=key, rc=OCF_ERROR, killed=True, **reason_fields(error)))
+        else:
             self._handle(io.ActionKilled(key=key))
 
-    def _finish_action(self, result: ev.AgentExited) -> None:
-        running = self._actions.pop(result.key)
+    def _forget_action(self, key: str) -> _RunningAction:
+        running = self._actions.pop(key)
         if running.timeout is not None:
             running.timeout.cancel()
+        return running
+
+    def _finish_action(self, result: ev.AgentExited) -> None:
+        running = self._forget_action(result.key)
         result = msgspec.structs.replace(
             result,
             started_at=running.started_at,

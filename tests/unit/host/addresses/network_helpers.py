@@ -7,7 +7,8 @@ import json
 import os
 import subprocess
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from typing import Any, TypeVar
 
 import pytest
@@ -62,11 +63,36 @@ class Machine:
         """Even without DAD, a kernel thread joins the multicast group of an IPv6 address and adds its route later."""
         until(lambda: f'"type":"local","dst":"{ip}"' in self.ip("route show table all"))
 
+    @contextmanager
+    def repeating(self, *commands: str) -> Iterator[None]:
+        """Run these commands of `ip` again and again in the background."""
+        script, argv = ("\n".join(commands) + "\n").encode(), ["ip", "-force", "-batch", "-"]
+        process = self.call(lambda: subprocess.Popen(argv, stdin=subprocess.PIPE, stderr=subprocess.DEVNULL, bufsize=0))
+
+        def feed() -> None:
+            with suppress(BrokenPipeError):
+                while True:
+                    process.stdin.write(script)
+
+        feeder = threading.Thread(target=feed)
+        feeder.start()
+        try:
+            yield
+        finally:
+            process.kill()
+            feeder.join()
+            process.communicate()
+
     def plug(self, switch: Machine, number: int) -> None:
-        """Connect eth0 to the port `pNUMBER` of the switch. Its MAC and its addresses end in the number."""
+        """Connect eth0 to the port `pNUMBER` of the switch. Its MAC and its addresses end in the number.
+
+        It is a macvlan, which filters multicast as a real NIC does. A veth would pass everything.
+        """
         switch.ip(
-            f"link add p{number} type veth peer name eth0 address {mac_of(number)} netns {self._thread.native_id}",
+            f"link add p{number} type veth peer name cable{number}",
             f"link set p{number} master br0 up",
+            f"link set cable{number} addrgenmode none up",
+            f"link add link cable{number} name eth0 address {mac_of(number)} netns {self._thread.native_id} type macvlan",
         )
         self.ip(
             "link set eth0 up",
@@ -82,6 +108,13 @@ class Machine:
         self._thread.join()
         self.loop.close()
         assert self.errors == []
+
+
+def churn_commands(ip: str, nic: str) -> list[str]:
+    """Return commands that add and delete more addresses of this IP version than a datagram of netlink holds."""
+    pattern = "2001:db8:97::{}:{}/128" if ":" in ip else "198.18.{}.{}/32"
+    ips = [pattern.format(*divmod(number, 250)) for number in range(600)]
+    return [f"address {verb} {other_ip} dev {nic}" for verb in ("add", "delete") for other_ip in ips]
 
 
 def mac_of(number: int) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import itertools
 import time
 from collections.abc import Iterator
@@ -14,6 +15,7 @@ from quorate.core import events as ev
 from quorate.core.addresses.interface import AddressPlan, ClusterNodes, ConfiguredAddress
 from quorate.host.addresses.local import LocalAddresses
 from quorate.host.event_loop.optional_parts import OptionalPartGuard
+from quorate.host.linux import netlink
 from quorate.host.manager.address_driver import AddressDriver
 from quorate.host.places import Places
 from quorate.model.addresses.parameters import parse_address_parameters
@@ -22,7 +24,7 @@ from quorate.model.ids import SECOND
 from quorate.model.state.addresses import parse_memories
 from tests.waiting import until
 
-from .network_helpers import NEEDS_ROOT, Machine, mac_of
+from .network_helpers import NEEDS_ROOT, Machine, churn_commands, mac_of
 
 pytestmark = NEEDS_ROOT
 FOREVER = 2**32 - 1
@@ -228,3 +230,45 @@ def test_an_error_in_the_watch_over_ipaddr2_switches_only_that_off(n1: Node, mon
     assert n1.faults == ["addresses"]
     n1.configure("192.0.2.101", probe="false")
     assert n1.run("start").rc == 0 and n1.lifetimes == [FOREVER]
+
+
+def test_an_address_is_untouched_while_others_come_and_go(n1: Node, vip: str) -> None:
+    n1.configure(vip, probe="false")
+    with n1.machine.repeating(*churn_commands(vip, "eth0")):
+        assert n1.run("start").rc == 0
+        assert {n1.run("monitor").rc for _ in range(30)} == {0}
+        assert n1.run("stop").rc == 0
+    assert n1.lifetimes == []
+
+
+def fail_dump(*_: object) -> None:
+    raise OSError(errno.ENOBUFS, "No buffer space available")
+
+
+@pytest.mark.parametrize(("operation", "lifetimes"), [("monitor", [FOREVER]), ("stop", [])])
+def test_an_action_waits_until_the_kernel_answers(
+    n1: Node, monkeypatch: pytest.MonkeyPatch, operation: str, lifetimes: list[int]
+) -> None:
+    n1.configure("192.0.2.100", probe="false")
+    assert n1.run("start").rc == 0
+    action = n1.action(operation)
+    with monkeypatch.context() as patch:
+        patch.setattr(netlink, "dump", fail_dump)
+        n1.machine.call(n1.driver.perform, action)
+        assert action.key not in n1.results and n1.logged == ["addresses-unread"]
+    assert until(lambda: n1.results.get(action.key)).rc == 0 and n1.lifetimes == lifetimes
+
+
+def test_an_action_that_waits_for_the_kernel_can_be_killed_or_time_out(
+    n1: Node, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    n1.configure("192.0.2.100", probe="false")
+    action = n1.action("start")
+    with monkeypatch.context() as patch:
+        patch.setattr(netlink, "dump", fail_dump)
+        result = n1.run("stop", timeout_ms=150)
+        assert (result.rc, result.timed_out, result.localized_reason.code) == (1, True, "addressing.kernel-unreadable")
+        n1.machine.call(lambda: (n1.driver.perform(action), n1.driver.perform(fx.KillAgent(key=action.key))))
+        assert n1.results[action.key].killed
+    time.sleep(0.25)
+    assert n1.lifetimes == []

@@ -23,20 +23,25 @@ def parameters(ip: str, **values: str) -> AddressParameters:
     return parse_address_parameters({"ip": ip, **values})
 
 
+def change(machine: Machine, addresses: LocalAddresses, method: str, address: AddressParameters) -> None:
+    machine.call(addresses.refresh, address)
+    machine.call(getattr(addresses, method), address)
+
+
 def observe(machine: Machine, addresses: LocalAddresses, address: AddressParameters) -> Observation:
     addresses.forget_interfaces()
-    machine.call(addresses.refresh)
+    machine.call(addresses.refresh, address)
     return addresses.observe(address)
 
 
 def test_an_address_is_permanent_and_its_removal_leaves_the_routes(first: Machine, vip: str) -> None:
     addresses, address = LocalAddresses(), parameters(vip)
     routes = first.ip("route show table all")
-    first.call(addresses.add, address)
+    change(first, addresses, "add", address)
     (entry,) = first.entries(vip)
     assert (entry["nic"], entry["prefixlen"]) == ("eth0", 64 if ":" in vip else 24) and "tentative" not in entry
     assert entry["valid_life_time"] == FOREVER and "dynamic" not in entry
-    first.call(addresses.remove, address)
+    change(first, addresses, "remove", address)
     assert first.entries(vip) == []
     networks = [route for route in json.loads(first.ip("route show table all")) if "/" in route["dst"]]
     assert networks == [route for route in json.loads(routes) if "/" in route["dst"]]
@@ -45,7 +50,7 @@ def test_an_address_is_permanent_and_its_removal_leaves_the_routes(first: Machin
 def test_an_address_gets_its_parameters(first: Machine) -> None:
     addresses = LocalAddresses()
     address = parameters("192.0.2.100", iflabel="web", cidr_netmask="255.255.255.128", broadcast="+", metric="77")
-    first.call(addresses.add, address)
+    change(first, addresses, "add", address)
     (entry,) = first.entries(address.ip)
     shown = [entry[name] for name in ("label", "prefixlen", "broadcast", "metric", "valid_life_time")]
     assert shown == ["eth0:web", 25, "192.0.2.127", 77, FOREVER]
@@ -74,7 +79,7 @@ def test_an_existing_entry_only_loses_its_lifetime(first: Machine, added: str) -
     addresses, address = LocalAddresses(), parameters(added.split()[0].partition("/")[0], cidr_netmask="24")
     first.ip(f"address add {added} dev eth0 valid_lft 600 {'' if 'preferred' in added else 'preferred_lft 600'}")
     (before,) = first.entries(address.ip)
-    first.call(addresses.add, address)
+    change(first, addresses, "add", address)
     (after,) = first.entries(address.ip)
     assert after["valid_life_time"] == FOREVER and "dynamic" not in after
     for name in ("prefixlen", "label", "metric", "address", "deprecated"):
@@ -83,7 +88,7 @@ def test_an_existing_entry_only_loses_its_lifetime(first: Machine, added: str) -
         route for route in json.loads(first.ip("route show table all")) if route["dst"] == "2001:db8::/64"
     )
     assert "expires" not in network_route
-    first.call(addresses.remove, address)
+    change(first, addresses, "remove", address)
     assert first.entries(address.ip) == [] and "2001:db8::/64" in first.ip("route show table all")
 
 
@@ -95,7 +100,7 @@ def test_the_first_address_of_a_network_does_not_take_the_others_with_it(first: 
 
     first.call(reset_promotion)
     first.ip("address add 198.51.100.1/24 dev eth0", "address add 198.51.100.2/24 dev eth0")
-    first.call(LocalAddresses().remove, parameters("198.51.100.1"))
+    change(first, LocalAddresses(), "remove", parameters("198.51.100.1"))
     until(lambda: not first.entries("198.51.100.1"))
     assert first.entries("198.51.100.2")
 
@@ -106,7 +111,7 @@ def test_a_heartbeat_address_and_an_entry_on_lo_are_left_alone(first: Machine) -
     for ip in ("192.0.2.1", "192.0.2.100"):
         seen = observe(first, addresses, parameters(ip))
         assert (seen.nic, seen.is_present) == ("eth0", False)
-        first.call(addresses.remove, parameters(ip))
+        change(first, addresses, "remove", parameters(ip))
         assert [entry["valid_life_time"] for entry in first.entries(ip)] == [FOREVER]
     with pytest.raises(AddressParameterError, match="heartbeat address"):
         first.call(run_action, "start", {"ip": "192.0.2.1"}, addresses)
@@ -139,7 +144,7 @@ def test_the_nic_has_the_longest_prefix_and_is_remembered_while_it_is_off(first:
 )
 def test_an_address_that_does_not_fit_the_machine_says_why(first: Machine, values: dict[str, str], reason: str) -> None:
     with pytest.raises(AddressError, match=reason):
-        first.call(LocalAddresses().add, parse_address_parameters(values))
+        change(first, LocalAddresses(), "add", parse_address_parameters(values))
 
 
 def test_the_program_adds_an_address_for_ever_and_updates_the_neighbours(
