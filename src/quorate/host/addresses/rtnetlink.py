@@ -27,7 +27,7 @@ _SETTABLE_FLAGS = IFA_F_NODAD | 0x10 | 0x100 | IFA_F_NOPREFIXROUTE  # with IFA_F
 _IFA_LABEL, _IFA_BROADCAST, _IFA_CACHEINFO, _IFA_FLAGS, _IFA_RT_PRIORITY, _IFA_PROTO = 3, 4, 6, 8, 9, 11
 _FOREVER = 0xFFFFFFFF
 _LINK_HEADER = struct.Struct("=BxHiII")  # struct ifinfomsg: family, hardware type, index, flags, changed flags
-_IFLA_ADDRESS, _IFLA_IFNAME, _IFLA_AF_SPEC, _IFLA_EXT_MASK = 1, 3, 26, 29
+_IFLA_ADDRESS, _IFLA_IFNAME, _IFLA_MTU, _IFLA_AF_SPEC, _IFLA_EXT_MASK = 1, 3, 4, 26, 29
 _IFLA_MASTER, _IFLA_EVENT, _IFLA_INET6_CONF = 10, 44, 2
 _PATH_EVENTS = (3, 4, 5)  # IFLA_EVENT_BONDING_FAILOVER, IFLA_EVENT_NOTIFY_PEERS and IFLA_EVENT_IGMP_RESEND
 _NEIGHBOUR_HEADER = struct.Struct("=BxxxiHxx")  # struct ndmsg: family, interface, state
@@ -50,6 +50,7 @@ class Interface(msgspec.Struct, frozen=True, kw_only=True):
     index: int
     name: str
     mac: bytes  # b"" unless it is an Ethernet interface
+    mtu: int
     is_up: bool
     has_carrier: bool
     is_loopback: bool
@@ -196,6 +197,7 @@ def _interface(body: bytes) -> Interface:
         index=index,
         name=kernel.decode_name(attributes[_IFLA_IFNAME].rstrip(b"\0")),
         mac=mac,
+        mtu=_UINT32.unpack(attributes[_IFLA_MTU])[0],
         is_up=bool(flags & _IFF_UP),
         has_carrier=flags & _CARRIER_FLAGS == _CARRIER_FLAGS,
         is_loopback=bool(flags & _IFF_LOOPBACK),

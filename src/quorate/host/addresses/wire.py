@@ -26,6 +26,7 @@ from quorate.host.event_loop.timers import Loop
 from quorate.model.addresses import network, packets
 
 from .local import LocalAddresses
+from .multicast import SolicitedNodeGroups
 from .rtnetlink import ARPHRD_ETHER
 
 _SOCKET_TYPE = socket.SOCK_RAW | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC
@@ -77,9 +78,12 @@ class PacketListener:
         self._listened: frozenset[tuple[str, str]] = frozenset()
         self._neighbours = _NO_NEIGHBOURS
         self._sockets: dict[int, socket.socket] = {}  # by EtherType
+        self._groups = SolicitedNodeGroups()
 
     def listen(self, listened: frozenset[tuple[str, str]], neighbours: NeighbourFilter = _NO_NEIGHBOURS) -> None:
-        """Listen for these pairs of NIC and IP address from now on. Raises OSError."""
+        """Listen for these pairs of NIC and IP address from now on. Call it again if a NIC changes. Raises OSError."""
+        ipv6_targets = ((self._addresses.interface(nic), ip) for nic, ip in listened if ":" in ip)
+        self._groups.join_only(frozenset((nic, ip) for nic, ip in ipv6_targets if nic is not None and nic.has_ipv6))
         if (listened, neighbours) == (self._listened, self._neighbours):
             return
         for ethertype in (network.ETHERTYPE_ARP, packets.ETHERTYPE_IPV6):
@@ -120,6 +124,7 @@ class PacketListener:
     def close(self) -> None:
         for ethertype in list(self._sockets):
             self._close_socket(ethertype)
+        self._groups.close()
         self._listened = frozenset()
 
     def _close_socket(self, ethertype: int) -> None:

@@ -180,6 +180,16 @@ def test_an_address_is_taken_from_a_node_on_which_only_the_kernel_answers(n1: No
     assert n1.lifetimes == n2.lifetimes == [FOREVER] and "address-holder-hangs" in n2.logged
 
 
+def test_an_address_is_not_taken_from_a_node_that_works(n1: Node, n2: Node, vip: str) -> None:
+    for node in (n1, n2):
+        node.configure(vip, arp_count="1")
+    assert [n2.run("start").rc, n2.run("stop").rc] == [0, 0]
+    n2.machine.ip("maddress add 33:33:00:00:00:77 dev eth0")  # A macvlan passes a group until the next one is added.
+    assert n1.run("start").rc == 0 and n2.run("start").is_refused
+    time.sleep(1.5)
+    assert n2.trouble is not None and n2.run("start").is_refused and n2.lifetimes == []
+
+
 def test_an_action_with_another_ip_leaves_no_address_behind(n1: Node) -> None:
     n1.configure("192.0.2.100")
     assert n1.run("start").rc == n1.run("start", ip="192.0.2.101").rc == 0
