@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable
+from functools import partial
 from unittest import mock
 
 import msgspec
@@ -29,7 +30,7 @@ from quorate.model.alerts import AlertQueued
 from quorate.model.cib import Cib
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
-from quorate.simulation.addresses.lan import network_of
+from quorate.simulation.addresses.lan import FOREIGN_MAC, ip_of, network_of
 from quorate.simulation.agent_runner import SimulatedAgentRunner
 from quorate.simulation.faults.lans import LanCut, NicRemoval
 from quorate.simulation.ground_truth import RunningService
@@ -560,6 +561,21 @@ def test_the_addresses_of_a_group_are_probed_together() -> None:
     cluster.nodes["n1"].power_off()
     cluster.wait(3)
     cluster.expect("n2", outage_s=1.4)
+
+
+def test_a_routers_requests_do_not_delay_the_addresses_of_a_group() -> None:
+    """A router's neighbour solicitation has a link-local source, and so looks like a probe."""
+    cluster = WebCluster("six addresses")
+    for command in ("standby", "online"):
+        crm(cluster, f"node {command} n1")
+    nic = cluster.lan.nics["n2"]
+    for ip in filter(None, map(ip_of, cluster.nodes["n1"].machine.services.values())):
+        for at_ms in range(0, 3000, 20):
+            cluster.world.after(at_ms * MILLISECOND, partial(nic.on_packet, ip, FOREIGN_MAC, "probe"))
+    cluster.start_measuring()
+    cluster.nodes["n1"].power_off()
+    cluster.wait(3)
+    cluster.expect("n2", outage_s=1.2)
 
 
 def test_the_addresses_of_a_group_move_together_and_the_server_waits_for_all() -> None:

@@ -182,6 +182,8 @@ class VirtualAddress:
         if packet.mac in self._seen.macs:
             return
         node = self.evidence.node_of(packet.mac, self._nodes)
+        if packet.kind == "probe" and not node:  # In IPv6, a router's request looks the same.
+            return
         if node and packet.kind in ("probe", "announcement") and node not in self._nodes.online + self._nodes.unproven:
             # It has booted without finding this node, and may start the address by itself.
             self._returned_nodes.add(node)
@@ -195,8 +197,7 @@ class VirtualAddress:
         if packet.kind == "probe":
             self.evidence.on_probe_heard(node, now)
             self._probe_heard_at[node] = now
-            if node:
-                self._answer_probe(now)
+            self._answer_probe(now)
         elif self.state is State.HELD and self._may_yield and node and self._is_out_of_touch(node):
             self._on_rival_heard(node, packet, now)
         elif self._round is not None and self._round.purpose in (Purpose.START, Purpose.WAIT):

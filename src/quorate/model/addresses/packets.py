@@ -116,7 +116,9 @@ def _classify_ndp(frame: bytes) -> list[AddressPacket]:
     destination = IPv6Address(frame[_IPV6_DESTINATION_AT:ICMPV6_AT])
     target, sender_mac = str(IPv6Address(message[8:24])), network.format_mac(frame[6:12])
     if message[0] == SOLICITATION:
-        packets = [AddressPacket(ip=target, mac=sender_mac, kind="probe")] if destination.is_multicast else []
+        # With a global source, it is a client's request.
+        is_probe = destination.is_multicast and (source.is_link_local or source.is_unspecified)
+        packets = [AddressPacket(ip=target, mac=sender_mac, kind="probe")] if is_probe else []
         return (
             packets
             if source.is_unspecified

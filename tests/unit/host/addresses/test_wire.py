@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import socket
+import subprocess
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -32,8 +33,12 @@ class Station:
         self.addresses = LocalAddresses()
         self.sender = PacketSender(self.addresses)
         self.listener = PacketListener(machine.loop, self.addresses, self._receive)
-        machine.call(self.addresses.refresh)
-        machine.call(self.listener.listen, frozenset({("eth0", ip)}))
+        self.listen()
+
+    def listen(self) -> None:
+        self.addresses.forget_interfaces()
+        self.machine.call(self.addresses.refresh)
+        self.machine.call(self.listener.listen, frozenset({("eth0", self.ip)}))
 
     def _receive(self) -> None:
         self.wakeup_count += 1
@@ -81,7 +86,7 @@ def test_a_holder_answers_a_probe_also_on_a_recreated_interface(switch, first, s
     second.hold(vip)
     asker.send("probe")
     until(lambda: asker.heard and holder.heard)
-    first.ip("link delete eth0")
+    switch.ip("link delete p1")
     asker.send("probe")
     first.plug(switch, 1)
     asker.send("probe")  # The link-local address is still tentative.
@@ -155,3 +160,48 @@ def test_an_announcement_has_the_router_flag_if_the_interface_forwards(first, se
     second.ip(f"neighbour add {ip} lladdr {mac_of(7)} dev eth0 nud stale {'' if forwards else 'router'}")
     station(first, ip).send("announcement")
     until(lambda: ("router" in second.ip(f"neighbour show {ip}")) is forwards)
+
+
+def test_a_standby_hears_probes_also_on_a_recreated_interface(switch, first, second, station, vip) -> None:
+    standby, holder = station(first, vip), station(second, vip)
+    holder.send("probe")
+    assert until(lambda: standby.heard) == [("probe", mac_of(2))]
+    switch.ip("link delete p1")
+    standby.listen()
+    first.plug(switch, 1)
+    standby.listen()
+    holder.send("probe")
+    until(lambda: len(standby.heard) == 2)
+
+
+def test_a_standby_hears_probes_after_the_interface_was_without_ipv6(first, second, station) -> None:
+    standby, holder = station(first, "2001:db8::100"), station(second, "2001:db8::100")
+    for mtu in (1000, 1500):  # Below 1280, the kernel forgets all of the interface's IPv6 state.
+        first.ip(f"link set eth0 mtu {mtu}")
+        standby.listen()
+    holder.send("probe")
+    until(lambda: standby.heard)
+
+
+def test_a_switch_that_snoops_mld_learns_where_to_send_the_probes(switch, first, station) -> None:
+    def has_entry() -> bool:
+        return "port p1 grp ff02::1:ff00:100 " in switch.call(subprocess.getoutput, "bridge mdb show")
+
+    switch.ip("link set br0 type bridge mcast_snooping 1")
+    standby = station(first, "2001:db8::100")
+    until(has_entry)
+    first.call(standby.listener.close)
+    assert "ff02::1:ff00:100" not in first.ip("maddress show")
+
+
+def test_a_standby_listens_for_more_addresses_than_one_socket_has_groups(first, station) -> None:
+    listener = station(first, "2001:db8::100").listener
+    first.call(listener.listen, frozenset(("eth0", f"2001:db8::1:{number:x}") for number in range(3000)))
+    assert first.ip("maddress show dev eth0").count("ff02::1:ff01:") == 3000
+
+
+def test_a_clients_request_for_the_address_is_no_probe(first, second, station, vip) -> None:
+    """A probe of another machine cancels the round that a standby has run ahead of its start."""
+    standby = station(first, vip)
+    send_frames(second, request_frame(raw_mac(2), vip, vip.replace("100", "2")), announcement_frame(raw_mac(2), vip))
+    assert until(lambda: standby.heard)[0] == ("announcement", mac_of(2))
