@@ -1,5 +1,8 @@
 """Observes what keepalived's state depends on. Most of it is read locally, so it is known without the cluster."""
 
+import array
+import errno
+import fcntl
 import os
 import re
 import socket
@@ -8,9 +11,11 @@ import struct
 from ocf_contract import Failure, Marker, run
 from user_scripts import SHORTAGE_ERRNOS
 
-# Source: rtnetlink(7).
-_NEW_ADDRESS, _GET_ADDRESS, _DUMP_REQUEST, _ADDRESS_ATTRIBUTE = 20, 22, 0x301, 1
+# Source: rtnetlink(7), netdevice(7).
+_NEW_ADDRESS, _GET_ADDRESS, _REQUEST, _ADDRESS_ATTRIBUTE = 20, 22, 0x1, 1
 _HEADER = struct.Struct("IHH8x")
+_SIOCGIFCONF = 0x8912
+_IFREQ = struct.Struct(f"20x4s{struct.calcsize('LLHBBB0L') - 8}x")  # struct ifreq, of which only the address is read
 
 
 class LocalNode:
@@ -66,17 +71,31 @@ def pack_address(ip):
 
 
 def has_address(ip):
-    """Return whether an interface has this address. A bind would always succeed with ip_nonlocal_bind."""
+    """Return True unless the kernel says that no interface has this address.
+
+    A bind would always succeed with ip_nonlocal_bind, and a netlink dump skips addresses while others are deleted.
+    """
     family, packed = pack_address(ip)
-    attribute = struct.pack("HH", 4 + len(packed), _ADDRESS_ATTRIBUTE) + packed
-    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as kernel:
-        kernel.send(_HEADER.pack(_HEADER.size + 8, _GET_ADDRESS, _DUMP_REQUEST) + struct.pack("B7x", family))
-        messages = b""
-        while True:
-            messages = messages or kernel.recv(65536)
-            length, kind, _ = _HEADER.unpack_from(messages)
-            if kind != _NEW_ADDRESS:
-                return False
-            if attribute in messages[_HEADER.size + 8 : length]:
-                return True
-            messages = messages[length:]
+    try:
+        with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as kernel:
+            return _has_ipv6_address(kernel, packed) if family == socket.AF_INET6 else _has_ipv4_address(kernel, packed)
+    except OSError:
+        return True
+
+
+def _has_ipv4_address(kernel, packed):
+    buffer = array.array("B", bytes(64 * _IFREQ.size))
+    while True:
+        request = struct.pack("iP", len(buffer), buffer.buffer_info()[0])
+        length, _ = struct.unpack("iP", fcntl.ioctl(kernel, _SIOCGIFCONF, request))
+        if length < len(buffer):
+            return (packed,) in _IFREQ.iter_unpack(buffer[:length])
+        buffer *= 4
+
+
+def _has_ipv6_address(kernel, packed):
+    body = struct.pack("B7xHH16s", socket.AF_INET6, 4 + len(packed), _ADDRESS_ATTRIBUTE, packed)
+    kernel.send(_HEADER.pack(_HEADER.size + len(body), _GET_ADDRESS, _REQUEST) + body)
+    reply = kernel.recv(65536)
+    is_found = _HEADER.unpack_from(reply)[1] == _NEW_ADDRESS
+    return is_found or struct.unpack_from("i", reply, _HEADER.size)[0] != -errno.EADDRNOTAVAIL

@@ -173,6 +173,7 @@ def test_a_start_waits_for_the_stop_of_the_former_agent_and_then_announces(
     state = agent.State(agent.Configuration())
     monkeypatch.setattr(agent, "State", lambda configuration: state)
     monkeypatch.setattr(agent, "holders", holders)
+    monkeypatch.setattr(agent, "list_labels", set)
     monkeypatch.setattr(agent, "run", run)
     monkeypatch.setattr(agent, "announce", lambda configuration, nic: events.append(f"announce {nic}"))
     with state.file:
