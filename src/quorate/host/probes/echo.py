@@ -89,7 +89,7 @@ class _Pinger:
             packet = network.echo_request(self.ip_version, self._identifier, self._sequence, self._payload)
             self._sent_requests[self._sequence] = (address, clock.now())
             try:
-                self.sock.sendto(packet, (address, 0))
+                self.sock.sendto(packet, _socket_address(address))
             except OSError as error:
                 self.results[address] = PingResult(address=address, send_error=str(error.strerror))
 
@@ -104,6 +104,14 @@ class _Pinger:
         if self.results[address].answered_us is None:
             self.results[address] = PingResult(address=address, answered_us=(clock.now() - sent_at) // 1000)
             self.reply_count += 1
+
+
+def _socket_address(address: str) -> tuple[str, int] | tuple[str, int, int, int]:
+    """Return the destination for `sendto`, which ignores the zone in a text such as `fe80::1%eth0`. Raises OSError."""
+    ip, _, zone = address.partition("%")
+    if not zone:
+        return ip, 0
+    return ip, 0, 0, int(zone) if zone.isdecimal() else socket.if_nametoindex(zone)
 
 
 def _open_icmp_socket(ip_version: int, interface: str) -> socket.socket:

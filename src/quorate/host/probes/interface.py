@@ -15,6 +15,7 @@ from ipaddress import ip_address
 
 import msgspec
 
+from quorate.base.shortages import is_shortage
 from quorate.host.linux.netlink import pack_attribute, split_attributes
 from quorate.host.probes import ProbeError
 from quorate.model.addresses import network
@@ -28,6 +29,10 @@ _REPLY_BYTES_MAX = 8192
 _CACHED_ADDRESSES_MAX = 64  # The engine asks about the same few addresses twice a second.
 _SIOCGIFFLAGS, _SIOCGIFHWADDR = 0x8913, 0x8927  # linux/sockios.h
 _IFF_UP, _IFF_RUNNING = 0x1, 0x40  # linux/if.h; RUNNING follows the carrier
+
+
+class NoRoute(ProbeError):
+    """The kernel has answered, and has no route to the address."""
 
 
 class Route(msgspec.Struct, frozen=True, kw_only=True):
@@ -62,7 +67,7 @@ def card_of(address: str) -> str:
     Raises ProbeError if the kernel cannot be queried.
     """
     reply = _query_route(address, _RTM_F_FIB_MATCH)
-    with suppress(ProbeError):
+    with suppress(NoRoute):
         entry = _parse_route(reply, address)
         return entry.interface if entry.is_local else ""
     return ""
@@ -116,7 +121,10 @@ def _parse_route(reply: bytes, address: str) -> Route:
     message_type = int.from_bytes(reply[4:6], "little" if struct.pack("=H", 1)[0] else "big")
     if message_type == _NLMSG_ERROR:
         code = -struct.unpack("=i", reply[16:20])[0]
-        raise ProbeError(f"no route to {address}: {os.strerror(code) if code in errno.errorcode else f'error {code}'}")
+        cause = os.strerror(code) if code in errno.errorcode else f"error {code}"
+        if is_shortage(OSError(code, cause)):
+            raise ProbeError(f"the kernel's routes cannot be read: {cause}")
+        raise NoRoute(f"no route to {address}: {cause}")
     if message_type != _RTM_NEWROUTE:
         raise ProbeError(f"no route to {address}")
     attributes = split_attributes(reply[28:])
@@ -131,8 +139,10 @@ def _parse_route(reply: bytes, address: str) -> Route:
     interface_index = struct.unpack("=I", attributes[_RTA_OIF])[0]
     try:
         interface = socket.if_indextoname(interface_index)
-    except OSError:
-        raise ProbeError(f"no route to {address}: interface {interface_index} has just disappeared") from None
+    except OSError as error:
+        if is_shortage(error):
+            raise ProbeError(f"the kernel cannot be queried: {error.strerror}") from None
+        raise NoRoute(f"no route to {address}: interface {interface_index} has just disappeared") from None
     return Route(
         interface=interface,
         source=_format_address(attributes[_RTA_PREFSRC]) if _RTA_PREFSRC in attributes else "",

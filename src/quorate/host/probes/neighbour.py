@@ -34,9 +34,11 @@ async def holders(
     """Return the MACs that claim `address`, excluding this machine's own.
 
     With `include_local`, only the MAC of the sending NIC is excluded. With `until_first`, return at the first reply.
+    A link-local address may name its interface, as in `fe80::1%eth0`.
     Raises ProbeError if the address is not on one of this machine's networks, or the socket cannot be opened.
     """
-    source_address = ""
+    address, _, zone = address.partition("%")
+    interface_name, source_address = interface_name or zone, ""
     if not interface_name:
         route = interface.route_to(address)
         if route.gateway:

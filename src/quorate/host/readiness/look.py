@@ -130,7 +130,6 @@ class _NodeFacts:
         self.nics = network.list_nics()
         self.sysctl_facts = tuple(machine.sysctl_facts())
         self.firewall_facts = tuple(permissions.firewall_facts())
-        self.default_route_facts = tuple(network.default_route_facts())
         self.packages = packages.list_installed_packages()
 
 
@@ -191,7 +190,7 @@ def _service_report(
         service_facts += machine.file_system_facts(parameters)
         service_facts += machine.unmanaged_mount_facts(parameters, candidate.is_active)
     service_facts += (
-        (*node_facts.firewall_facts, *node_facts.default_route_facts)
+        (*node_facts.firewall_facts, *network.default_route_facts(parameters.get("ip", "")))
         if candidate.agent in network.ADDRESS_AGENTS
         else ()
     )

@@ -15,10 +15,11 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.base.checks.programs import output
+from quorate.base.checks.programs import NotChecked, output
 from quorate.base.optional_files import read_text_or_empty
-from quorate.model.encoding.untrusted import decode_json
+from quorate.host.addresses.snapshot import KernelSnapshot
 from quorate.model.readiness import ReadinessFact
+from quorate.model.sentences import say
 
 _SOCKET_OWNER = re.compile(r'\("([^"]+)",pid=(\d+)')
 # An interpreter does not identify a service, because unrelated scripts that it runs may listen on ports too.
@@ -62,23 +63,21 @@ def listening_sockets() -> tuple[ListeningSocket, ...]:
 
 
 def list_nics() -> tuple[Nic, ...]:
+    """Return this machine's interfaces. Raises NotChecked."""
+    snapshot = KernelSnapshot()
     try:
-        entries = decode_json(output(["ip", "-j", "addr", "show"]) or "[]")
-    except ValueError:
-        return ()
-    interfaces = []
-    for interface in entries:
-        networks = tuple(
-            f"{address['local']}/{address['prefixlen']}"
-            for address in interface.get("addr_info", ())
-            if "local" in address
+        snapshot.refresh(())
+    except OSError as error:
+        raise NotChecked(say("addressing.kernel-unreadable", error=error.strerror or str(error))) from None
+    return tuple(
+        Nic(
+            interface.name,
+            interface.has_carrier,
+            tuple(f"{entry.ip}/{entry.prefix_length}" for entry in snapshot.entries_on(interface)),
+            interface.mtu,
         )
-        interfaces.append(
-            Nic(
-                interface.get("ifname", ""), "LOWER_UP" in interface.get("flags", ()), networks, interface.get("mtu", 0)
-            )
-        )
-    return tuple(interfaces)
+        for interface in snapshot.interfaces.values()
+    )
 
 
 def port_facts(
@@ -168,9 +167,9 @@ def address_facts(agent: str, parameters: Mapping[str, str], interfaces: Sequenc
         yield ReadinessFact("mtu-of", str(address), str(matches[0][0].mtu), "ip")
 
 
-def default_route_facts() -> Iterator[ReadinessFact]:
-    """Yield whether there is a default route, which clients in other networks need."""
-    routes = output(["ip", "-o", "route", "show", "default"]).strip()
+def default_route_facts(ip: str) -> Iterator[ReadinessFact]:
+    """Yield whether there is a default route of this address's IP version, which clients in other networks need."""
+    routes = output(["ip", "-6" if ":" in ip else "-4", "-o", "route", "show", "default"]).strip()
     # a "way-out" fact is about the default route
     yield ReadinessFact("way-out", "default", "present" if routes else "")
 

@@ -177,7 +177,7 @@ KIND_OPTIONS: dict[str, tuple[KindOption, ...]] = {
             name="addresses",
             value_format=OptionFormat.WORDS,
             required=True,
-            description="Addresses that should answer.",
+            description="Addresses that should answer. Give a link-local one its interface, as in fe80::1%eth0.",
         ),
         KindOption(
             name="method",

@@ -57,7 +57,7 @@ class Machine:
     def hold(self, ip: str) -> None:
         """Add an address to eth0, and wait until the kernel answers for it."""
         self.ip(f"address add {ip} dev eth0 {'nodad' if ':' in ip else ''}")
-        self._wait_until_local(ip)
+        self._wait_until_local(ip.partition("/")[0])
 
     def _wait_until_local(self, ip: str) -> None:
         """Even without DAD, a kernel thread joins the multicast group of an IPv6 address and adds its route later."""
