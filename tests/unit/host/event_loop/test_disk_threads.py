@@ -130,7 +130,7 @@ def test_addresses_are_read_and_a_carrier_is_unknown_without_a_descriptor(monkey
     netlink.keep_spare_socket()
     with netlink._spare_sockets[0]:
         monkeypatch.setattr("socket.socket", refuse)
-        assert rtnetlink.list_interfaces() and rtnetlink.list_addresses()
+        assert rtnetlink.list_interfaces() and rtnetlink.list_addresses(4) and rtnetlink.list_ipv4_labels()
         assert fault_of("127.0.0.1") == ""
 
 
