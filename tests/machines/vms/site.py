@@ -30,6 +30,10 @@ IMAGES = {
     "fencing-pacemaker": ("fence-agents", "watchdog", "pacemaker", "pacemaker-cli-utils", "corosync", "crmsh"),
     "postgresql": ("postgresql",),
     "keepalived": ("keepalived", "nginx-light"),
+    "units": (
+        *("pacemaker", "pacemaker-cli-utils", "corosync", "crmsh"),
+        *("postgresql", "samba", "smbclient", "podman", "crun", "busybox-static", "libnfs-utils"),
+    ),
 }
 STACK_IMAGES = {"quorate": "plain", "pacemaker": "pacemaker"}
 # The ledger has real-time priority, as a stand-in for the further CPUs that a real machine has.
@@ -53,18 +57,25 @@ def build_image(image: str) -> Path:
 
     Raise `Trouble` on failure.
     """
+    (package,) = shared_packages().glob("quorate_*.deb")
+    return add_package(build_base_image(image), package)
+
+
+def build_base_image(image: str) -> Path:
+    """Return the directory of one of `IMAGES`, without quorate. Build it if necessary. Raise `Trouble` on failure."""
     directory = built() if image == "plain" else built().with_name(f"{built().name}-{image}")
     with hold_image(directory, IMAGES[image]):
-        return _add_package(directory)
+        return directory
 
 
-def _add_package(directory: Path) -> Path:
-    (package,) = shared_packages().glob("quorate_*.deb")
+def add_package(directory: Path, package: Path) -> Path:
+    """Return the directory of a copy of the image in which the package is installed. Raise `Trouble` on failure."""
     with_package = directory / f"with-{hashlib.sha256(package.read_bytes()).hexdigest()[:12]}"
-    if not (with_package / "base.raw").exists():
-        for outdated in () if os.environ.get("KEEP") else directory.glob("with-*"):
-            shutil.rmtree(outdated)
-        _run_script([BUILD.with_name("add_package.sh"), directory, with_package, package])
+    with hold_image(directory):
+        if not (with_package / "base.raw").exists():
+            for outdated in () if os.environ.get("KEEP") else directory.glob("with-*"):
+                shutil.rmtree(outdated)
+            _run_script([BUILD.with_name("add_package.sh"), directory, with_package, package])
     return with_package
 
 
