@@ -44,7 +44,7 @@ from quorate.host.state import kept_settings
 from quorate.model import settings
 from quorate.model.self_fencing.promises import has_feeder
 
-from . import engine_switch, preloading
+from . import engine_switch, old_units, preloading
 from .engine_switch import module_command
 from .notify import Notifier
 
@@ -301,6 +301,8 @@ class SettingsWatcher:
             return None
         previous_settings, self._settings = self._settings, node_settings
         self._notifier.nodes = node_names(node_settings)
+        if node_settings.engine != previous_settings.engine:
+            old_units.update_ties(node_settings, self._log)
         if msgspec.structs.replace(previous_settings, source="") == msgspec.structs.replace(node_settings, source=""):
             return None
         return children_for_settings(node_settings, self._config)

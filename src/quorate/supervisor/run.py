@@ -25,7 +25,7 @@ from quorate.model import settings
 from quorate.model.files import authkey
 from quorate.model.words import in_words
 
-from . import engine_switch, preloading
+from . import engine_switch, old_units, preloading
 from .adoption import find_survivors
 from .children import SettingsWatcher, children_for_settings, node_names
 from .first_link import wait_for_first_link
@@ -147,11 +147,10 @@ def _supervise(node_settings: settings.Settings, config: Path, lock_fd: int, log
         current_settings = wait_for_first_link(node_settings, config, log, Notifier(os.environ.get("NOTIFY_SOCKET")))
     except (LinkError, places.PlaceError, settings.SettingsError) as error:
         return report_start_failure(error, log, node_settings)
-    return (
-        EXIT_LEFT_CLUSTER
-        if current_settings is None
-        else build_supervisor(current_settings, config, lock_fd, log).run()
-    )
+    if current_settings is None:
+        return EXIT_LEFT_CLUSTER
+    old_units.start_enabled_corosync(current_settings, log)
+    return build_supervisor(current_settings, config, lock_fd, log).run()
 
 
 def build_supervisor(
@@ -162,6 +161,7 @@ def build_supervisor(
     `lock_fd` is the file descriptor that holds the lock on the run directory. `inherited` is the state from the
     previous supervisor after a reload.
     """
+    old_units.update_ties(node_settings, log)
     switch = engine_switch.EngineSwitch(node_settings, config, log)
     notifier = Notifier.from_environment(node_names(node_settings))
     watcher = SettingsWatcher(node_settings, config, log, switch, notifier)

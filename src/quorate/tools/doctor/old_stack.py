@@ -39,7 +39,7 @@ def replaces_corosync(settings: Settings) -> bool:
     """Return whether Corosync belongs to the old stack. A node that was never imported may have it for a change of the
     engine.
     """
-    return _is_imported(settings) and settings.engine != "corosync"
+    return is_imported(settings) and settings.engine != "corosync"
 
 
 def old_unit_names(settings: Settings) -> list[str]:
@@ -53,17 +53,17 @@ def stand_in_names(settings: Settings, root: Path) -> list[str]:
         return []  # rpm disables the unit when it removes the package, which would disable quorate.
     is_retired = is_masked(root, "pacemaker") or has_stand_in(root, "pacemaker")
     has_alias = path_in_root(root, PACKAGE_UNIT_DIRS[-1] / PACEMAKER_UNIT_ALIAS).is_symlink()
-    return old_unit_names(settings) if is_retired or (_is_imported(settings) and not has_alias) else []
+    return old_unit_names(settings) if is_retired or (is_imported(settings) and not has_alias) else []
 
 
-def _is_imported(settings: Settings) -> bool:
+def is_imported(settings: Settings) -> bool:
     return os.path.exists(Path(settings.state_dir) / IMPORTED_CIB_FILE)
 
 
 def old_stack_problems(settings: Settings, root: Path = Path("/")) -> Iterator[MachineProblem]:
     """Yield a problem for commands that do not reach quorate, and one for units that do not."""
-    is_imported = _is_imported(settings)
-    if not is_imported and not (root / "run/systemd/system").is_dir():
+    was_imported = is_imported(settings)
+    if not was_imported and not (root / "run/systemd/system").is_dir():
         return  # a test cluster in namespaces sees the commands of its host
     with_corosync = replaces_corosync(settings)
     directory = path_in_root(root, SBIN)
@@ -81,7 +81,7 @@ def old_stack_problems(settings: Settings, root: Path = Path("/")) -> Iterator[M
             yield _problem(str(SBIN), problem, say("machine.remove-corosync"), "quorate setup")
         else:
             yield _problem(str(SBIN), problem, say("machine.remove-old-packages"), "quorate setup")
-    elif is_imported and not os.path.lexists(directory / "cibadmin"):
+    elif was_imported and not os.path.lexists(directory / "cibadmin"):
         yield _problem(str(SBIN), say("machine.no-commands"), say("machine.link-commands"), "quorate setup")
     if (root / "run/systemd/system").is_dir():
         yield from _unit_problems(settings, root)

@@ -1,6 +1,6 @@
 # shellcheck shell=sh
 # Forwards starts and stops from pacemaker.service and corosync.service to quorate.service.
-# Usage: start UNIT | stop UNIT | release UNIT...
+# Usage: start UNIT | stop UNIT | release UNIT... | follow UNIT
 
 state() { systemctl show --property=ActiveState --value quorate.service; }
 
@@ -69,9 +69,26 @@ start() {
     done
 }
 
+# Wait while the stop of a unit is queued behind other jobs. If none of them runs, they wait for the caller, the second unit.
+await_turn() {
+    idle_polls=0
+    while [ $idle_polls -lt 5 ] && jobs=$(systemctl list-jobs --no-legend --full); do
+        echo "$jobs" | grep -F " $1 " | grep -q ' stop  *waiting' || return 0
+        if echo "$jobs" | grep -vF " $2 " | grep -q ' running *$'; then idle_polls=0; else idle_polls=$((idle_polls + 1)); fi
+        sleep 0.2
+    done
+}
+
+# Let quorate's stop begin with that of the stand-in, so that what is ordered after the old unit stops first.
+follow() { await_turn "$unit" quorate.service; }
+
 stop() {
-    # A shutdown stops quorate in its own order.
-    [ "$(systemctl is-system-running)" != stopping ] || return 0
+    # A shutdown stops quorate itself. The stand-in lasts as long, for the units that are ordered before it.
+    if [ "$(systemctl is-system-running)" = stopping ]; then
+        await_turn quorate.service "$unit"
+        while [ "$(state)" = deactivating ]; do sleep 0.2; done
+        return 0
+    fi
     if is_up; then
         # A unit that only follows quorate's stop must not stop its next run. That run has replaced the unit's job.
         case $(job "$unit") in stop | restart) ;; *) return 0 ;; esac

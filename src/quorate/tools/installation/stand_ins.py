@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
 from quorate.base import directories
@@ -75,6 +75,7 @@ _QUORATE_DROP_IN = """\
 [Unit]
 Wants={units}
 [Service]
+ExecStop=-/bin/sh {script} follow pacemaker.service
 ExecStopPost=-/bin/sh {script} release {units}
 [Install]
 Also={units}
@@ -130,8 +131,17 @@ def install(root: Path, names: Sequence[str], manager_socket: Path) -> list[Path
             if not has_stand_in(root, name) and not link.is_symlink():
                 directories.make(link.parent, 0o755)
                 link.symlink_to(_unit_path(name))
+    return _write_changed(root, _files(root, names, manager_socket))
+
+
+def refresh(root: Path) -> list[Path]:
+    """Bring the stand-ins of an earlier release up to date, and return the files that changed. Raises OSError."""
+    return _write_changed(root, _shared_files(root, ())) if any(has_stand_in(root, name) for name in NAMES) else []
+
+
+def _write_changed(root: Path, files: Iterable[tuple[Path, str]]) -> list[Path]:
     changed_paths = []
-    for path, text in _files(root, names, manager_socket):
+    for path, text in files:
         file = path_in_root(root, path)
         if not is_own_file(file) or file.read_text(errors="replace") != _HEADER + text:
             write_atomically(file, _HEADER + text, 0o644)
@@ -178,11 +188,15 @@ def _drop_in_file(root: Path, name: str) -> Path:
     return path_in_root(root, LOCAL_UNIT_DIR / f"{name}.service.d" / _DROP_IN_NAME)
 
 
+def _shared_files(root: Path, new_names: Sequence[str]) -> Iterator[tuple[Path, str]]:
+    yield _SCRIPT, Path(__file__).with_name("stand_in.sh").read_text()
+    units = " ".join(f"{name}.service" for name in NAMES if name in new_names or has_stand_in(root, name))
+    yield _SCRIPT.with_name(_DROP_IN_NAME), _QUORATE_DROP_IN.format(script=_SCRIPT, units=units)
+
+
 def _files(root: Path, names: Sequence[str], manager_socket: Path) -> Iterator[tuple[Path, str]]:
     """Yield the path and text of each file. The unit files come last, so that a stand-in exists only as a whole."""
-    yield _SCRIPT, Path(__file__).with_name("stand_in.sh").read_text()
-    units = " ".join(f"{name}.service" for name in NAMES if name in names or has_stand_in(root, name))
-    yield _SCRIPT.with_name(_DROP_IN_NAME), _QUORATE_DROP_IN.format(script=_SCRIPT, units=units)
+    yield from _shared_files(root, names)
     for name in names:
         directory = f"{name}.service.d"
         text = _DROP_IN + (_PACEMAKER_LINES if name == "pacemaker" else "")

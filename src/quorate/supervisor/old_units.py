@@ -1,0 +1,75 @@
+"""Keeps quorate.service tied to the units of Corosync and Pacemaker, at each start, reload and change of the engine.
+
+systemd stops and restarts Pacemaker with Corosync's unit. On the Corosync engine it must do the same for quorate, or
+the other nodes would lose this one and fence it. The tie is a drop-in below /run that never starts that unit, so the
+built-in engine is not affected by one that is left over.
+
+The reasons are in docs/decisions/0972.
+"""
+
+from __future__ import annotations
+
+import subprocess
+from pathlib import Path
+
+from quorate.base import atomic_file, directories, locations
+from quorate.host.log import Log
+from quorate.migration.boot_start import is_disabled
+from quorate.model.settings import Settings
+from quorate.tools.doctor.old_stack import is_imported
+from quorate.tools.installation import stand_ins
+from quorate.tools.installation.layout import UNIT_NAME, is_unit_running, path_in_root
+
+COROSYNC_TIE = Path(f"/run/systemd/system/{UNIT_NAME}.d/corosync.conf")
+_COROSYNC_UNIT = "corosync.service"
+_TIE_TEXT = f"# Written by quorate while it runs on Corosync.\n[Unit]\nPartOf={_COROSYNC_UNIT}\n".encode()
+_START_TIMEOUT_SECONDS = 100
+
+
+def start_enabled_corosync(settings: Settings, log: Log, root: Path = Path("/")) -> None:
+    """Start Corosync's unit if it is enabled, as Pacemaker's unit does. Failing that, the supervisor runs Corosync."""
+    if not _may_use_corosync_unit(settings, root) or is_disabled(root, "corosync") or locations.is_corosync_running():
+        return
+    try:
+        subprocess.run(["systemctl", "start", _COROSYNC_UNIT], check=True, timeout=_START_TIMEOUT_SECONDS)
+    except (OSError, subprocess.SubprocessError) as error:
+        log.write(
+            "warning", "settings", {"advice": f"{_COROSYNC_UNIT} did not start, so quorate runs Corosync: {error}"}
+        )
+
+
+def update_ties(settings: Settings, log: Log, root: Path = Path("/")) -> None:
+    """Correct the tie to Corosync's unit and the stand-ins. systemd reads them in the background."""
+    if not is_unit_running(root):
+        return
+    for update in (lambda: _update_corosync_tie(settings, root), lambda: stand_ins.refresh(root)):
+        try:
+            if update():
+                subprocess.run(["sh", "-c", "systemctl daemon-reload &"], check=False)
+        except OSError as error:
+            advice = f"the drop-ins of {UNIT_NAME} cannot be updated: {error}; correct that, then run `quorate reload`"
+            log.write("warning", "settings", {"advice": advice})
+
+
+def _may_use_corosync_unit(settings: Settings, root: Path) -> bool:
+    """Return whether systemd can run this node's engine. A stand-in does not count, and stops quorate by itself."""
+    return settings.engine == "corosync" and is_unit_running(root) and stand_ins.can_start_old_unit(root, "corosync")
+
+
+def _update_corosync_tie(settings: Settings, root: Path) -> bool:
+    """Write or delete the tie, and return whether that was a change. Raises OSError.
+
+    Where quorate has always run Corosync itself, the manual says to stop that unit, which must then have no effect.
+    """
+    file = path_in_root(root, COROSYNC_TIE)
+    needs_tie = _may_use_corosync_unit(settings, root) and (
+        is_unit_running(root, _COROSYNC_UNIT) or is_imported(settings)
+    )
+    if needs_tie == file.exists():
+        return False
+    if needs_tie:
+        directories.make(file.parent, 0o755)
+        atomic_file.write(file, _TIE_TEXT, 0o644, durable=False)
+    else:
+        file.unlink()
+    return True

@@ -1,0 +1,86 @@
+"""Test when quorate.service is tied to Corosync's unit, and that an upgrade renews the stand-ins."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from quorate.supervisor import old_units
+from quorate.tools.installation import stand_ins
+from quorate.tools.installation.layout import path_in_root
+
+
+class Machine:
+    def __init__(self, root, monkeypatch):
+        self.root, self.commands, self.warnings = root, [], []
+        self.tie = path_in_root(root, old_units.COROSYNC_TIE)
+        self.log = SimpleNamespace(write=lambda *entry: self.warnings.append(entry))
+        self.create("usr/lib/systemd/system/corosync.service").touch()
+        self.start("quorate")
+        monkeypatch.setattr(old_units.subprocess, "run", lambda argv, **_: self.commands.append(" ".join(argv)))
+        monkeypatch.setattr(old_units.locations, "is_corosync_running", lambda: False)
+
+    def create(self, name):
+        (self.root / name).parent.mkdir(parents=True, exist_ok=True)
+        return self.root / name
+
+    def start(self, unit):
+        self.create(f"run/systemd/units/invocation:{unit}.service").symlink_to("1")
+
+    def settings(self, engine):
+        return SimpleNamespace(engine=engine, state_dir=str(self.root))
+
+    def update(self, engine):
+        """Return whether systemd is reloaded."""
+        self.commands.clear()
+        old_units.update_ties(self.settings(engine), self.log, self.root)
+        return bool(self.commands)
+
+
+@pytest.fixture
+def machine(tmp_path, monkeypatch):
+    return Machine(tmp_path, monkeypatch)
+
+
+def test_the_tie_follows_the_engine(machine):
+    machine.start("corosync")
+    assert not machine.update("heartbeat") and not machine.tie.exists()
+    assert machine.update("corosync") and "PartOf=corosync.service" in machine.tie.read_text()
+    assert not machine.update("corosync")
+    assert machine.update("heartbeat") and not machine.tie.exists()
+
+
+def test_an_idle_unit_is_tied_only_on_a_migrated_node(machine):
+    assert not machine.update("corosync")
+    machine.create("imported.xml").touch()
+    assert machine.update("corosync") and machine.tie.exists()
+
+
+def test_a_stand_in_is_not_tied_but_renewed(machine):
+    machine.start("corosync")
+    stand_ins.install(machine.root, stand_ins.NAMES, Path("/run/socket"))
+    assert not machine.update("corosync")
+    drop_in = machine.root / "etc/systemd/system/quorate.service.d/zz-stand-in.conf"
+    text = drop_in.read_text()
+    drop_in.write_text(text.replace("ExecStop=", "#"))
+    assert machine.update("corosync") and drop_in.read_text() == text and not machine.tie.exists()
+
+
+def test_a_tie_that_cannot_be_written_is_logged(machine):
+    machine.start("corosync")
+    machine.create(machine.tie.parent).touch()
+    assert not machine.update("corosync")
+    assert "quorate reload" in machine.warnings[0][2]["advice"]
+
+
+@pytest.mark.parametrize(
+    ("engine", "is_enabled", "is_started"),
+    [("corosync", True, True), ("corosync", False, False), ("heartbeat", True, False)],
+)
+def test_only_an_enabled_unit_is_started_for_the_corosync_engine(machine, engine, is_enabled, is_started):
+    if is_enabled:
+        machine.create("etc/systemd/system/multi-user.target.wants/corosync.service").touch()
+    old_units.start_enabled_corosync(machine.settings(engine), machine.log, machine.root)
+    assert machine.commands == ["systemctl start corosync.service"] * is_started
