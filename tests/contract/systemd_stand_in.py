@@ -51,6 +51,20 @@ class Daemon:
             self._process = None
 
 
+class Service(ServiceInterface):
+    def __init__(self) -> None:
+        super().__init__("org.freedesktop.systemd1.Service")
+        self.type = "notify"
+
+    @dbus_property(access=PropertyAccess.READ)
+    def Type(self) -> "s":
+        return self.type
+
+    @dbus_property(access=PropertyAccess.READ)
+    def Result(self) -> "s":
+        return "exit-code"
+
+
 class Unit(ServiceInterface):
     """A fake unit. `results` maps "start" and "stop" to the (unit state, job result) of each upcoming job."""
 
@@ -62,6 +76,35 @@ class Unit(ServiceInterface):
         self.job = 0
         self.outdated = False
         self.when_read: Callable[[], None] | None = None
+        self.service = Service()
+        self.job_type = "start"
+        self.parts: list[str] = []
+        self.wants: list[str] = []
+        self.wanted_by: list[str] = []
+        self.after: list[str] = []
+        self.stops_after: list[str] = []  # Its stop job waits for the jobs of these units.
+        self.stops_when_unneeded = self.refuses_stop = False
+        self.work_s: float | None = None  # This overrides the duration of each job.
+
+    @dbus_property(access=PropertyAccess.READ)
+    def ConsistsOf(self) -> "as":
+        return self.parts
+
+    @dbus_property(access=PropertyAccess.READ)
+    def Wants(self) -> "as":
+        return self.wants
+
+    @dbus_property(access=PropertyAccess.READ)
+    def WantedBy(self) -> "as":
+        return self.wanted_by
+
+    @dbus_property(access=PropertyAccess.READ)
+    def After(self) -> "as":
+        return self.after
+
+    @dbus_property(access=PropertyAccess.READ)
+    def StopWhenUnneeded(self) -> "b":
+        return self.stops_when_unneeded
 
     @dbus_property(access=PropertyAccess.READ)
     def ActiveState(self) -> "s":
@@ -92,6 +135,7 @@ class StandIn(ServiceInterface):
         self.address = address
         self.units: dict[str, Unit] = {}
         self.calls: list[str] = []
+        self.stopped_units: list[str] = []  # in the order in which their stop jobs have finished
         self.work_s = 0.05  # duration of each job
         self.answer_s = 0.0  # delay before each reply to LoadUnit
         self.eager = False
@@ -114,6 +158,7 @@ class StandIn(ServiceInterface):
         bus.export("/org/freedesktop/systemd1", self)
         for name, unit in self.units.items():
             bus.export(self.path(name), unit)
+            bus.export(self.path(name), unit.service)
         await bus.request_name(NAME)
         self._bus = bus
 
@@ -157,20 +202,61 @@ class StandIn(ServiceInterface):
     def StartUnit(self, name: "s", mode: "s") -> "o":
         if name in self.starts_refused:
             raise DBusError("org.freedesktop.systemd1.Failed", f"{name}: Start request repeated too quickly.")
-        return self._enqueue(self.units[name], "start")
+        self.calls.append(f"start {name}")
+        return self.enqueue(self.units[name], "start")
 
     @method()
     def StopUnit(self, name: "s", mode: "s") -> "o":
-        return self._enqueue(self.units[name], "stop")
+        unit = self.units[name]
+        if unit.refuses_stop:
+            raise DBusError("org.freedesktop.systemd1.OnlyByDependency", "Operation refused")
+        if mode == "ignore-dependencies":
+            self.calls.append(f"release {name}")
+            unit.stops_after = []
+            return f"/job/{unit.job}"
+        self.calls.append(f"stop {name}")
+        self._stop_parts(unit)
+        return self.enqueue(unit, "stop")
+
+    def _stop_parts(self, unit: Unit) -> None:
+        for part in map(self.units.__getitem__, unit.parts):
+            self._stop_parts(part)
+            if part.active == "active":
+                self.enqueue(part, "stop")
+
+    @method()
+    def ListJobs(self) -> "a(usssoo)":
+        return [self._describe_job(unit) for unit in self.units.values() if unit.job]
+
+    @method()
+    def GetJobBefore(self, number: "u") -> "a(usssoo)":
+        for unit in self.units.values():
+            if unit.job == number:
+                return [self._describe_job(blocker) for blocker in self._list_blockers(unit)]
+        raise DBusError("org.freedesktop.systemd1.NoSuchJob", f"Job {number} does not exist.")
+
+    def _describe_job(self, unit: Unit) -> list[object]:
+        state = "waiting" if self._list_blockers(unit) else "running"
+        return [unit.job, unit.unit, unit.job_type, state, f"/job/{unit.job}", self.path(unit.unit)]
+
+    def _list_blockers(self, unit: Unit) -> list[Unit]:
+        return [self.units[name] for name in unit.stops_after if self.units[name].job and unit.job_type == "stop"]
 
     @signal()
     def JobRemoved(self, number, path, unit, result) -> "uoss":  # type: ignore[no-untyped-def]
         return [number, path, unit, result]
 
-    def _enqueue(self, unit: Unit, what: str) -> str:
-        self.calls.append(f"{what} {unit.unit}")
+    def enqueue(self, unit: Unit, what: str) -> str:
         self._jobs += 1
         number = unit.job = self._jobs
+        unit.job_type = what
+        loop = asyncio.get_running_loop()
+
+        def begin() -> None:
+            if self._list_blockers(unit):
+                loop.call_later(0.01, begin)
+            else:
+                loop.call_later(self.work_s if unit.work_s is None else unit.work_s, end)
 
         def end() -> None:
             if unit.job != number:
@@ -178,10 +264,15 @@ class StandIn(ServiceInterface):
             unit.when_read, unit.job = None, 0
             results = unit.results[what]
             unit.active, result = results.pop(0) if len(results) > 1 else results[0]
+            if what == "stop":
+                self.stopped_units.append(unit.unit)
+                for wanted in map(self.units.__getitem__, unit.wants):
+                    if wanted.stops_when_unneeded and wanted.wanted_by == [unit.unit]:
+                        self.enqueue(wanted, "stop")
             if self.signals and self._bus is not None:
                 self.JobRemoved(number, f"/job/{number}", unit.unit, result)
 
         if self.eager:
             unit.when_read = end
-        asyncio.get_running_loop().call_later(self.work_s, end)
+        loop.call_soon(begin)
         return f"/job/{number}"

@@ -17,7 +17,7 @@ from tests import REPO_ROOT
 
 SOURCE = REPO_ROOT / "src/quorate"
 OTHERS = {  # these files create directories that are not the product's own
-    "host/agents/systemd.py": "systemd's directory for a unit",
+    "host/agents/unit_overrides.py": "systemd's directory for a unit",
     "storage/volume_export/system.py": "objects of the kernel",
     "host/process/builds.py": "copies of the installed package, which take the owners and modes of their source",
     "host/process/build_content.py": "the content of those copies",

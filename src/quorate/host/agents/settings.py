@@ -12,6 +12,7 @@ import msgspec
 
 from quorate.base.own_programs import command_directory, shipped_agents_directory
 from quorate.model.agents.programs import INIT_DIRECTORY, OCF_ROOT, AgentDirectories
+from quorate.model.cib.unit_context import UnitContext
 
 from .bundle_keys import KeyProvider
 
@@ -38,6 +39,7 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
     can_fail_over: Callable[[], bool] = lambda: False  # Returns whether the others could fence this node and go on.
     # Returns where the cluster mounts the file systems that a resource depends on.
     needed_directories: Callable[[str], Sequence[str]] = lambda resource: ()
+    unit_context: Callable[[str], UnitContext] = lambda resource: UnitContext()
     bundle_key_provider: KeyProvider | None = None  # Returns the key for the connection to a bundle's container.
     # Agents are searched for in a thread, as an event loop needs it. The search may then raise TryAgain.
     searches_in_thread: bool = False

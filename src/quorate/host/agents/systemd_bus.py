@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import OrderedDict
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from importlib import import_module
 from typing import Any
@@ -82,7 +82,7 @@ class SystemdBus:
         self._stop_callbacks: dict[str, Callable[[str], None]] = {}  # by the unit's object path
         self._had_job_at_stop: dict[str, bool] = {}  # for the watched units that are not active
 
-    async def call(self, path: str, interface: str, member: str, signature: str, arguments: list[str]) -> Any:
+    async def call(self, path: str, interface: str, member: str, signature: str, arguments: Sequence[str | int]) -> Any:
         """Call a method of systemd. Raises SystemdError or NoSystemdReply."""
         if self._bus is None:
             try:
@@ -98,7 +98,7 @@ class SystemdBus:
             interface=interface,
             member=member,
             signature=signature,
-            body=arguments,
+            body=list(arguments),
         )
         try:
             reply = await bus.call(message)

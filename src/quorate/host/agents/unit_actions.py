@@ -20,11 +20,14 @@ from quorate.model.return_codes import OCF_ERROR, OCF_NOT_RUNNING, OCF_OK
 
 from . import unit_journal
 from .failures.process_exits import describe_unit_exit, explain_unit_result, was_unit_killed
-from .systemd import SystemdClient, UnitOperation, UnitState
+from .systemd import SystemdClient, UnitOperation
 from .systemd_bus import SystemdError
+from .unit_queries import UnitState
 
 WATCH_S = 2.0  # A service that dies this soon has failed to start. Pacemaker 2 looks at a unit after the same time.
+PAUSE_SHARE = 0.1  # Pacemaker 2 looks sooner if this share of the start's timeout is less than `WATCH_S`.
 LAST_WORDS_S = 5.0  # What a running unit has logged this long before its end may be the cause.
+_EARLY_EXIT_REASON = "{unit} exited right after its start"
 
 _Step = Callable[[fx.RunAgent, UnitOperation, float], Coroutine[None, None, ev.AgentExited]]
 
@@ -62,7 +65,7 @@ class UnitActions:
 
     def _begin_task(self, effect: fx.RunAgent, run: _Step, on_begin: Callable[[], None]) -> None:
         start_time, started_at = time.clock_gettime(time.CLOCK_BOOTTIME), time.time()
-        operation = self._systemd.operation(effect.agent, effect.operation)
+        operation = UnitOperation(self._systemd, effect)
         on_begin()
 
         def on_task_done(task: asyncio.Task[ev.AgentExited]) -> None:
@@ -91,9 +94,13 @@ class UnitActions:
     async def _run(self, effect: fx.RunAgent, operation: UnitOperation, started_at: float) -> ev.AgentExited:
         if effect.operation == "monitor":
             await self._systemd.wait_for_reload()
+        has_paused = False
         try:
-            async with asyncio.timeout(effect.timeout_ms / 1000):
+            async with operation.timeout:
                 rc, reason, missing = await operation.run()
+                if effect.operation == "start" and rc == OCF_OK and await self._needs_pause(effect, operation):
+                    has_paused = True
+                    rc, reason = await self._pause_for_dependents(effect, operation)
         except TimeoutError:
             errors = await self._read_errors(operation, started_at) if effect.operation == "start" else ""
             return ev.AgentExited(
@@ -102,14 +109,14 @@ class UnitActions:
         except SystemdError as error:
             return ev.AgentExited(key=effect.key, rc=OCF_ERROR, reason=str(error))
         if effect.operation in ("start", "monitor") and rc == OCF_OK:
-            self._systemd.bus.watch(operation.path, partial(self._on_unit_stopping, effect.resource, operation.path))
+            self._watch_unit(effect.resource, operation)
             if effect.operation == "start" or not self._services.has_unit(effect.resource):
                 self._services.set_unit_cgroup(effect.resource, await operation.cgroup())
         elif effect.operation == "stop" and rc == OCF_OK:
             self._services.set_unit_cgroup(effect.resource, "")
             self._stop_signals.pop(effect.resource, None)
         result = ev.AgentExited(key=effect.key, rc=rc, is_not_installed=missing, reason=reason)
-        if effect.operation == "start" and (rc == OCF_OK or operation.has_died_after_start):
+        if effect.operation == "start" and ((rc == OCF_OK and not has_paused) or operation.has_died_after_start):
             is_watched = WATCH_START_META in effect.meta and operation.unit.endswith(SERVICE_SUFFIX)
             result = msgspec.structs.replace(result, is_watched=is_watched)
         if effect.operation == "start" and rc != OCF_OK and not missing:
@@ -120,12 +127,30 @@ class UnitActions:
         since = _find_start_of_last_words(operation, started_at - effect.interval_ms / 1000)
         return await self._add_cause(result, operation, await operation.query_service_properties(), since)
 
+    def _watch_unit(self, resource: str, operation: UnitOperation) -> None:
+        self._systemd.bus.watch(operation.path, partial(self._on_unit_stopping, resource, operation.path))
+
+    async def _needs_pause(self, effect: fx.RunAgent, operation: UnitOperation) -> bool:
+        assert operation.state is not None
+        has_dependents = self._systemd.settings.unit_context(effect.resource).has_dependents
+        return has_dependents and not await operation.is_ready_when_active(operation.state)
+
+    async def _pause_for_dependents(self, effect: fx.RunAgent, operation: UnitOperation) -> tuple[int, str]:
+        """Give an active unit the time to get ready that Pacemaker gives it, and return the start's code and reason."""
+        remaining_s = (operation.timeout.when() or 0) - asyncio.get_running_loop().time()
+        pause_s = min(WATCH_S, PAUSE_SHARE * effect.timeout_ms / 1000, remaining_s / 2)
+        self._watch_unit(effect.resource, operation)
+        if await self._wait_for_exit(effect.resource, operation, pause_s) is None:
+            return OCF_OK, ""
+        operation.has_died_after_start = True
+        return OCF_ERROR, _EARLY_EXIT_REASON.format(unit=operation.unit)
+
     async def _watch_start(self, effect: fx.RunAgent, operation: UnitOperation, started_at: float) -> ev.AgentExited:
         """Return a failure if the service dies by itself within `WATCH_S`. Anything else is for its monitor to judge."""
         success = ev.AgentExited(key=effect.key, rc=OCF_OK)
         try:
             async with asyncio.timeout(WATCH_S + effect.timeout_ms / 1000):
-                state = await self._wait_for_exit(effect.resource, operation)
+                state = await self._wait_for_exit(effect.resource, operation, WATCH_S)
         except (TimeoutError, SystemdError):
             return success
         if state is None or self._systemd.bus.was_stopped_on_request(operation.path):
@@ -133,13 +158,13 @@ class UnitActions:
         properties = await operation.query_service_properties()
         if was_unit_killed(properties):
             return success
-        failure = ev.AgentExited(key=effect.key, rc=OCF_ERROR, reason=f"{operation.unit} exited right after its start")
+        failure = ev.AgentExited(key=effect.key, rc=OCF_ERROR, reason=_EARLY_EXIT_REASON.format(unit=operation.unit))
         return await self._add_cause(failure, operation, properties, state.activated_at or started_at - WATCH_S)
 
-    async def _wait_for_exit(self, resource: str, operation: UnitOperation) -> UnitState | None:
-        """Return the unit's state if it exits within `WATCH_S`. systemd restarts it until it has read the override."""
+    async def _wait_for_exit(self, resource: str, operation: UnitOperation, seconds: float) -> UnitState | None:
+        """Return the unit's state if it exits within that time. systemd restarts it until it has read the override."""
         loop = asyncio.get_running_loop()
-        deadline = loop.time() + WATCH_S
+        deadline = loop.time() + seconds
         while True:
             stop_signal = self._stop_signals[resource] = asyncio.Event()
             state = await operation.wait_for_start()

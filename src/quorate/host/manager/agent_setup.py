@@ -14,6 +14,7 @@ from quorate.host.event_loop.optional_parts import OptionalPartGuards
 from quorate.host.log import Log
 from quorate.model import settings
 from quorate.model.cib.file_systems import find_needed_directories
+from quorate.model.cib.unit_context import find_unit_context
 
 from .address_driver import AddressDriver
 from .agent_times import AgentDurationRecorder, AgentRunnerProtocol
@@ -64,6 +65,7 @@ def agent_runner_factory(
         can_fail_over=manager.can_fail_over,
         dc=lambda: manager.situation.dc,
         needed_directories=lambda resource: find_needed_directories(manager.state.cib, resource, local_settings.node),
+        unit_context=lambda resource: find_unit_context(manager.state.cib, resource),
         bundle_key_provider=lambda container, node: remote_key.render(remote_key_of(local_settings, node)),
     )
 

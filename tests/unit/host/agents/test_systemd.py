@@ -23,8 +23,9 @@ from dbus_fast.service import ServiceInterface, dbus_property, method
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.host.agents import AgentRunner, AgentSettings, systemd
-from quorate.host.agents.systemd_bus import NoSystemdReply, SystemdBus, SystemdError
+from quorate.host.agents import AgentRunner, AgentSettings, unit_overrides, unit_queries
+from quorate.host.agents.systemd_bus import SERVICE_INTERFACE, NoSystemdReply, SystemdBus, SystemdError
+from quorate.model.cib.unit_context import UnitContext
 from tests.waiting import PATIENCE_SECONDS, growing
 
 from .conftest import agent
@@ -103,6 +104,10 @@ class FakeSystemd(ServiceInterface):
         return self.path(name)
 
     @method()
+    def ListJobs(self) -> "a(usssoo)":
+        return []
+
+    @method()
     def Reload(self) -> "":
         self.calls.append("Reload")
 
@@ -116,7 +121,7 @@ class FakeSystemd(ServiceInterface):
 
     def _change(self, what: str, name: str, mode: str) -> str:
         self.calls.append(f"{what} {name} {mode}")
-        self.units[name].states = list(self.after.get(f"{what} {mode}") or self.after[what])
+        self.units[name].states = list(self.after[what])
         self.units[name].job_number = 0  # The new job replaces a queued one.
         return "/job/1"
 
@@ -142,7 +147,10 @@ class SystemdRig:
             await served.request_name("org.freedesktop.systemd1")
             got: asyncio.Queue[Any] = asyncio.Queue()
             settings = AgentSettings(
-                run_directory=self.place / "run", system_bus=self.address, systemd_directory=self.place / "units"
+                run_directory=self.place / "run",
+                system_bus=self.address,
+                systemd_directory=self.place / "units",
+                unit_context=lambda _: UnitContext(has_dependents=False),
             )
             runner = AgentRunner(asyncio.get_running_loop(), got.put_nowait, settings)
             answers = []
@@ -188,7 +196,12 @@ def test_a_failed_unit_starts_again_without_waiting_for_a_reload(rig: SystemdRig
     """systemd does not respond while it reloads its units."""
     answers = rig.run("start", "monitor", fails, "monitor", "stop", "start", "monitor")
     assert [answer.rc for answer in answers] == [0, 0, 7, 0, 0, 0] and rig.override.exists()
-    assert rig.fake.calls == ["StartUnit web.service replace", "Reload", "StartUnit web.service replace"]
+    assert rig.fake.calls == [
+        "StartUnit web.service replace",
+        "Reload",
+        "StopUnit web.service replace",
+        "StartUnit web.service replace",
+    ]
 
 
 def test_the_override_of_a_failed_unit_goes_when_no_start_follows(
@@ -196,7 +209,7 @@ def test_the_override_of_a_failed_unit_goes_when_no_start_follows(
 ) -> None:
     rig.run("start", fails, "stop")
     assert not rig.override.exists(), "at the end of the manager"
-    monkeypatch.setattr(systemd, "RESTART_WINDOW_S", 0)
+    monkeypatch.setattr(unit_overrides, "RESTART_WINDOW_S", 0)
     seen: list[bool] = []
     rig.run("start", fails, "stop", "monitor", lambda fake: seen.append(rig.override.exists()))
     assert seen == [False]
@@ -215,19 +228,6 @@ def test_a_timer_override_has_no_service_section(rig: SystemdRig) -> None:
     rig.run(lambda fake: fake.add("nightly.timer"), unit("start", "nightly.timer"))
     text = (rig.place / "units/nightly.timer.d/50-quorate.conf").read_text()
     assert "[Unit]" in text and "[Service]" not in text
-
-
-@pytest.mark.parametrize("cluster", ["quorate.service", "quorate-remote.service"])
-def test_a_unit_stop_during_cluster_shutdown_does_not_deadlock(rig: SystemdRig, cluster: str) -> None:
-    """The override orders the unit's stop after that of the cluster's unit, which is waiting for it."""
-
-    def stop_the_cluster(fake: FakeSystemd) -> None:
-        fake.add(cluster).states = ["deactivating"]
-        fake.after["StopUnit replace"] = ["active"]
-
-    answers = rig.run("start", stop_the_cluster, "stop", "monitor")
-    assert [answer.rc for answer in answers] == [0, 0, 7]
-    assert rig.fake.calls[2:4] == ["StopUnit web.service replace", "StopUnit web.service ignore-dependencies"]
 
 
 @pytest.mark.parametrize(
@@ -421,11 +421,11 @@ def test_a_unit_is_not_stopped_while_its_processes_outlast_the_stop(rig, tmp_pat
 
     def give_up(fake: FakeSystemd) -> None:
         fails(fake)
-        fake.message_bus.export(fake.path("web.service"), Service(systemd.SERVICE_INTERFACE))
+        fake.message_bus.export(fake.path("web.service"), Service(SERVICE_INTERFACE))
         events.write_text("populated 1\n")
 
     events = tmp_path / "cgroup.events"
-    monkeypatch.setattr(systemd, "cgroup_directory", lambda _: tmp_path)
+    monkeypatch.setattr(unit_queries, "cgroup_directory", lambda _: tmp_path)
     stop = unit("stop", timeout_ms=300 if codes[0] else 60_000)
     steps = (give_up, stop, "monitor", lambda _: events.unlink(), "stop", "monitor")
     assert [answer.rc for answer in rig.run(*steps, after={"StopUnit": ["failed"]})] == codes
@@ -443,7 +443,7 @@ def test_the_stop_of_a_crashed_unit_needs_no_unrelated_property(rig: SystemdRig)
 
     def crash(fake: FakeSystemd) -> None:
         fails(fake)
-        fake.message_bus.export(fake.path("web.service"), Service(systemd.SERVICE_INTERFACE))
+        fake.message_bus.export(fake.path("web.service"), Service(SERVICE_INTERFACE))
 
     assert [answer.rc for answer in rig.run(crash, "monitor", "stop")] == [7, 0]
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.host.agents.systemd import OVERRIDE_NAME, OVERRIDE_TEMPLATE
+from quorate.host.agents.unit_overrides import OVERRIDE_NAME, OVERRIDE_TEMPLATE
 from quorate.lab import LabPlan
 from quorate.lab.stacks import VIRTUAL_IP
 from quorate.model.settings import Settings
