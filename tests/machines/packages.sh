@@ -93,6 +93,8 @@ need_all() { # Some of these tests have Debian's paths.
     need zsh zsh zsh zsh zsh
     need fish fish fish fish fish
     need groff groff-base groff-base groff groff
+    need mmdebstrap mmdebstrap - - -
+    need ssh-keygen openssh-client - - -
     need gpg gpg gnupg2 gpg2 gnupg
     need gpg-agent gpg-agent gnupg2 gpg2 gnupg
 }

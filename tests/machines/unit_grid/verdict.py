@@ -23,7 +23,7 @@ def list_failures(results: Mapping[str, Cells], peer_cells: Cells) -> list[str]:
 def format_verdict(results: Mapping[str, Cells], peer_cells: Cells) -> str:
     lines = list_failures(results, peer_cells)
     lines.append(f"{'':10} {'cells':>6} {'with a fault':>13} {LEFT_RUNNING:>13} {'failed':>7}")
-    for route, cells in {"pacemaker": peer_cells, **results}.items():
+    for route, cells in (({"pacemaker": peer_cells} if peer_cells else {}) | dict(results)).items():
         all_faults = [faults for faults_by_service in cells.values() for faults in faults_by_service.values()]
         left_count = sum(LEFT_RUNNING in faults for faults in all_faults)
         failed_count = len(list_failures({route: cells}, peer_cells)) if route in results else ""

@@ -12,10 +12,10 @@ from tests import REPO_ROOT
 
 MAKEFILE = """
 .venv/.ready .venv/.compiled manual: ;
-fuzz lint lowest test test-long test-again:
+fuzz lint unit-grid lowest test test-long test-again:
 \techo $@ >>calls; test ! -e $@.broken || { mkdir -p .pytest_cache/v/cache; cp $@.broken .pytest_cache/v/cache/lastfailed; false; }
 """
-STAGES = {"fuzz", "lint", "lowest", "test", "test-long"}
+STAGES = {"fuzz", "lint", "unit-grid", "lowest", "test", "test-long"}
 
 
 @pytest.fixture
@@ -48,7 +48,10 @@ def test_only_a_resumed_run_leaves_out_what_has_passed(checkout):
     assert run_ci(checkout) == (0, STAGES)
 
 
-@pytest.mark.parametrize("stage, rest", [("lint", STAGES - {"fuzz"}), ("test-long", {"lint", "test-long"})])
+@pytest.mark.parametrize(
+    "stage, rest",
+    [("lint", STAGES - {"fuzz"}), ("unit-grid", {"lint", "unit-grid"}), ("test-long", {"lint", "test-long"})],
+)
 def test_a_stage_that_failed_without_a_failed_test_is_repeated_whole(checkout, stage, rest):
     (checkout / f"{stage}.broken").touch()
     assert run_ci(checkout)[0] == 1

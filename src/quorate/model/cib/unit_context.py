@@ -40,7 +40,7 @@ def _has_dependents(cib: Cib, resource: ResolvedResource) -> bool:
             return True
     elif resource.parent is not None and any(map(is_true, resource.parent.possible_meta("ordered"))):
         return True
-    names = [resource.id, *filter(None, [resource.xml.get("template")])]
+    names = [resource.id] if resource.template is None else [resource.id, resource.template.get("id", "")]
     references = cib.references()
     tags = [element.getparent() for name in names for element in references.get(name, ()) if element.tag == "obj_ref"]
     names += [tag.get("id", "") for tag in tags if tag is not None]
