@@ -82,6 +82,7 @@ class Unit(ServiceInterface):
         self.wants: list[str] = []
         self.wanted_by: list[str] = []
         self.after: list[str] = []
+        self.before: list[str] = []
         self.stops_after: list[str] = []  # Its stop job waits for the jobs of these units.
         self.stops_when_unneeded = self.refuses_stop = False
         self.work_s: float | None = None  # This overrides the duration of each job.
@@ -101,6 +102,10 @@ class Unit(ServiceInterface):
     @dbus_property(access=PropertyAccess.READ)
     def After(self) -> "as":
         return self.after
+
+    @dbus_property(access=PropertyAccess.READ)
+    def Before(self) -> "as":
+        return self.before
 
     @dbus_property(access=PropertyAccess.READ)
     def StopWhenUnneeded(self) -> "b":

@@ -69,6 +69,19 @@ def test_a_part_that_does_not_stop_fails_the_stop_and_is_named(rig):
     rig.play(story)
 
 
+@pytest.mark.parametrize("is_helper", [False, True])
+def test_a_part_whose_stop_fails_is_not_taken_for_stopped(rig, is_helper):
+    add_running(rig, WEB, **{"wants" if is_helper else "parts": ["srv.mount"]})
+    mount = add_running(rig, "srv.mount", stops_when_unneeded=is_helper, wanted_by=[WEB])
+    mount.results["stop"] = [("active", "failed")] * 3 + [("inactive", "done")]
+
+    async def story(rig):
+        assert (await rig.run("stop")).rc == 0
+        assert mount.active == "inactive"
+
+    rig.play(story)
+
+
 def test_a_stop_waits_for_a_helper_that_only_it_needs_and_for_no_other_job(rig):
     add_running(rig, WEB, wants=[PART, "shared.service", "plain.service"])
     helper = add_running(rig, PART, stops_when_unneeded=True, wanted_by=[WEB], work_s=0.5)
@@ -102,7 +115,7 @@ def test_a_refused_stop_succeeds_only_if_nothing_runs(rig, main, part, rc):
     rig.play(story)
 
 
-@pytest.mark.parametrize("cluster", ["quorate.service", "quorate-remote.service"])
+@pytest.mark.parametrize("cluster", ["quorate.service", "quorate-remote.service", "pacemaker.service"])
 @pytest.mark.parametrize("is_part_first", [True, False])
 def test_a_service_stops_in_its_own_order_while_the_cluster_stops(rig, cluster, is_part_first):
     add_running(rig, cluster, work_s=FOREVER_S)
@@ -168,11 +181,12 @@ def test_a_unit_that_systemd_stops_first_is_waited_for(rig, is_resource):
     rig.play(story)
 
 
-def test_opposite_orders_of_systemd_and_the_cluster_do_not_fail_the_stop(rig, monkeypatch):
+@pytest.mark.parametrize("is_resource", [False, True], ids=["a slow unit", "a resource that the cluster stops later"])
+def test_a_unit_that_does_not_stop_first_in_time_does_not_fail_the_stop(rig, monkeypatch, is_resource):
     monkeypatch.setattr(unit_stops, "PATIENCE_SHARE", 0.005)
     add_running(rig, "quorate.service", work_s=FOREVER_S)
     add_running(rig, WEB, stops_after=["quorate.service", "user.service"])
-    add_running(rig, "user.service", stops_after=["quorate.service"])
+    add_running(rig, "user.service", work_s=FOREVER_S, stops_after=["quorate.service"] * is_resource)
     write_drop_in(rig, "user.service", "50-quorate.conf")
 
     async def story(rig):
@@ -225,6 +239,18 @@ def test_a_death_during_the_pause_fails_the_start_with_a_ban_that_can_yield(rig,
     rig.play(story)
 
 
+def test_a_slow_reload_during_the_pause_does_not_fail_the_start(rig):
+    set_context(rig, has_dependents=True)
+    rig.web.service.type = "simple"
+    rig.systemd.reload_s, rig.systemd.is_deaf = 60, True
+
+    async def story(rig):
+        await rig.run("monitor")  # This connects to the bus.
+        assert (await rig.run("start", timeout_ms=4000)).rc == 0
+
+    rig.play(story)
+
+
 @pytest.mark.parametrize(("state", "job", "rc"), [("activating", "start", 0), ("deactivating", "stop", 7)])
 def test_a_job_by_hand_may_take_as_long_as_the_clusters_own(rig, state, job, rc):
     set_context(rig, **{"start_timeout_ms": 1, "stop_timeout_ms": 1, f"{job}_timeout_ms": 60_000})
@@ -254,13 +280,15 @@ def test_a_start_by_hand_that_never_ends_fails_the_monitor(rig):
     [
         (True, "network.target", False, True),
         (False, "network.target", False, False),
-        (True, "multi-user.target", False, False),
+        (True, "report.service", False, False),
         (False, "quorate.service", True, True),
     ],
 )
 def test_a_unit_that_is_found_running_is_ordered_before_the_cluster(rig, is_managed, after, was_pacemakers, is_ordered):
     set_context(rig, is_managed=is_managed)
     add_running(rig, WEB, after=[after])
+    add_running(rig, "quorate.service", before=["multi-user.target"])
+    add_running(rig, "multi-user.target", before=["report.service"])
     directory = rig.place / f"units/{WEB}.d"
     if was_pacemakers:
         write_drop_in(rig, WEB, "50-pacemaker.conf")

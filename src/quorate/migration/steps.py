@@ -41,8 +41,8 @@ from quorate.model.words import in_words
 from quorate.tools.backends import open_backend
 from quorate.tools.doctor import old_stack
 from quorate.tools.doctor.gathering import gather_facts
-from quorate.tools.doctor.old_stack import IMPORTED_CIB_FILE
 from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.installation.layout import IMPORTED_CIB_FILE
 from quorate.tools.invocation import Invocation
 from quorate.tools.node.first_cib import INITIAL_POSITION, write_first_cib
 from quorate.tools.node.node_files import is_manager_running, read_settings, require_manager_access, write_atomically

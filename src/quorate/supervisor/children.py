@@ -302,7 +302,7 @@ class SettingsWatcher:
         previous_settings, self._settings = self._settings, node_settings
         self._notifier.nodes = node_names(node_settings)
         if node_settings.engine != previous_settings.engine:
-            old_units.update_ties(node_settings, self._log)
+            old_units.update_drop_ins(node_settings, self._log)
         if msgspec.structs.replace(previous_settings, source="") == msgspec.structs.replace(node_settings, source=""):
             return None
         return children_for_settings(node_settings, self._config)

@@ -1,7 +1,7 @@
 """Keeps quorate.service tied to the units of Corosync and Pacemaker, at each start, reload and change of the engine.
 
 systemd stops and restarts Pacemaker with Corosync's unit. On the Corosync engine it must do the same for quorate, or
-the other nodes would lose this one and fence it. The tie is a drop-in below /run that never starts that unit, so the
+the other nodes would lose this one and fence it. The dependency is a drop-in below /run that never starts that unit, so the
 built-in engine is not affected by one that is left over.
 
 The reasons are in docs/decisions/0972.
@@ -16,13 +16,12 @@ from quorate.base import atomic_file, directories, locations
 from quorate.host.log import Log
 from quorate.migration.boot_start import is_disabled
 from quorate.model.settings import Settings
-from quorate.tools.doctor.old_stack import is_imported
 from quorate.tools.installation import stand_ins
-from quorate.tools.installation.layout import UNIT_NAME, is_unit_running, path_in_root
+from quorate.tools.installation.layout import UNIT_NAME, is_imported, is_unit_running, path_in_root
 
-COROSYNC_TIE = Path(f"/run/systemd/system/{UNIT_NAME}.d/corosync.conf")
+COROSYNC_DROP_IN = Path(f"/run/systemd/system/{UNIT_NAME}.d/corosync.conf")
 _COROSYNC_UNIT = "corosync.service"
-_TIE_TEXT = f"# Written by quorate while it runs on Corosync.\n[Unit]\nPartOf={_COROSYNC_UNIT}\n".encode()
+_DROP_IN_TEXT = f"# Written by quorate while it runs on Corosync.\n[Unit]\nPartOf={_COROSYNC_UNIT}\n".encode()
 _START_TIMEOUT_SECONDS = 100
 
 
@@ -38,11 +37,11 @@ def start_enabled_corosync(settings: Settings, log: Log, root: Path = Path("/"))
         )
 
 
-def update_ties(settings: Settings, log: Log, root: Path = Path("/")) -> None:
-    """Correct the tie to Corosync's unit and the stand-ins. systemd reads them in the background."""
+def update_drop_ins(settings: Settings, log: Log, root: Path = Path("/")) -> None:
+    """Correct the dependency on Corosync's unit and the stand-ins. systemd reads them in the background."""
     if not is_unit_running(root):
         return
-    for update in (lambda: _update_corosync_tie(settings, root), lambda: stand_ins.refresh(root)):
+    for update in (lambda: _update_corosync_drop_in(settings, root), lambda: stand_ins.refresh(root)):
         try:
             if update():
                 subprocess.run(["sh", "-c", "systemctl daemon-reload &"], check=False)
@@ -56,20 +55,20 @@ def _may_use_corosync_unit(settings: Settings, root: Path) -> bool:
     return settings.engine == "corosync" and is_unit_running(root) and stand_ins.can_start_old_unit(root, "corosync")
 
 
-def _update_corosync_tie(settings: Settings, root: Path) -> bool:
-    """Write or delete the tie, and return whether that was a change. Raises OSError.
+def _update_corosync_drop_in(settings: Settings, root: Path) -> bool:
+    """Write or delete the dependency, and return whether that was a change. Raises OSError.
 
     Where quorate has always run Corosync itself, the manual says to stop that unit, which must then have no effect.
     """
-    file = path_in_root(root, COROSYNC_TIE)
-    needs_tie = _may_use_corosync_unit(settings, root) and (
+    file = path_in_root(root, COROSYNC_DROP_IN)
+    is_needed = _may_use_corosync_unit(settings, root) and (
         is_unit_running(root, _COROSYNC_UNIT) or is_imported(settings)
     )
-    if needs_tie == file.exists():
+    if is_needed == file.exists():
         return False
-    if needs_tie:
+    if is_needed:
         directories.make(file.parent, 0o755)
-        atomic_file.write(file, _TIE_TEXT, 0o644, durable=False)
+        atomic_file.write(file, _DROP_IN_TEXT, 0o644, durable=False)
     else:
         file.unlink()
     return True

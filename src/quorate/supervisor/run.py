@@ -161,7 +161,7 @@ def build_supervisor(
     `lock_fd` is the file descriptor that holds the lock on the run directory. `inherited` is the state from the
     previous supervisor after a reload.
     """
-    old_units.update_ties(node_settings, log)
+    old_units.update_drop_ins(node_settings, log)
     switch = engine_switch.EngineSwitch(node_settings, config, log)
     notifier = Notifier.from_environment(node_names(node_settings))
     watcher = SettingsWatcher(node_settings, config, log, switch, notifier)

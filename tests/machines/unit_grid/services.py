@@ -109,7 +109,7 @@ def _format_runtime_unit(unit: str, text: str) -> str:
     return f"cat >/run/systemd/system/{unit} <<'END'\n{text}END\nsystemctl daemon-reload; systemctl start {unit}"
 
 
-# These have units that a site has ordered against Pacemaker's unit.
+# These have units that a site has ordered against Pacemaker's unit, or after the service.
 _ORDERED = (
     _build_plain_service(
         "site-before",
@@ -122,6 +122,20 @@ _ORDERED = (
         "site-after",
         before_reboot=_format_runtime_unit(
             "report.service", f"[Unit]\nAfter=pacemaker.service\n{_format_user('site-after')}"
+        ),
+    ),
+    _build_plain_service(
+        "site-user",
+        before_reboot=_format_runtime_unit(
+            "user.service", f"[Unit]\nAfter=site-user.service\n{_format_user('site-user')}"
+        ),
+    ),
+    _build_plain_service(
+        "site-slow-user",
+        before_reboot=_format_runtime_unit(
+            "slow-user.service",
+            "[Unit]\nAfter=site-slow-user.service\n[Service]\nExecStart=/bin/sleep infinity\n"
+            f"ExecStop=/bin/sleep {STOP_TIMEOUT_SECONDS + 20}\n",
         ),
     ),
 )

@@ -15,7 +15,7 @@ from quorate.tools.installation.layout import path_in_root
 class Machine:
     def __init__(self, root, monkeypatch):
         self.root, self.commands, self.warnings = root, [], []
-        self.tie = path_in_root(root, old_units.COROSYNC_TIE)
+        self.drop_in = path_in_root(root, old_units.COROSYNC_DROP_IN)
         self.log = SimpleNamespace(write=lambda *entry: self.warnings.append(entry))
         self.create("usr/lib/systemd/system/corosync.service").touch()
         self.start("quorate")
@@ -35,7 +35,7 @@ class Machine:
     def update(self, engine):
         """Return whether systemd is reloaded."""
         self.commands.clear()
-        old_units.update_ties(self.settings(engine), self.log, self.root)
+        old_units.update_drop_ins(self.settings(engine), self.log, self.root)
         return bool(self.commands)
 
 
@@ -44,18 +44,18 @@ def machine(tmp_path, monkeypatch):
     return Machine(tmp_path, monkeypatch)
 
 
-def test_the_tie_follows_the_engine(machine):
+def test_the_dependency_follows_the_engine(machine):
     machine.start("corosync")
-    assert not machine.update("heartbeat") and not machine.tie.exists()
-    assert machine.update("corosync") and "PartOf=corosync.service" in machine.tie.read_text()
+    assert not machine.update("heartbeat") and not machine.drop_in.exists()
+    assert machine.update("corosync") and "PartOf=corosync.service" in machine.drop_in.read_text()
     assert not machine.update("corosync")
-    assert machine.update("heartbeat") and not machine.tie.exists()
+    assert machine.update("heartbeat") and not machine.drop_in.exists()
 
 
 def test_an_idle_unit_is_tied_only_on_a_migrated_node(machine):
     assert not machine.update("corosync")
     machine.create("imported.xml").touch()
-    assert machine.update("corosync") and machine.tie.exists()
+    assert machine.update("corosync") and machine.drop_in.exists()
 
 
 def test_a_stand_in_is_not_tied_but_renewed(machine):
@@ -65,12 +65,12 @@ def test_a_stand_in_is_not_tied_but_renewed(machine):
     drop_in = machine.root / "etc/systemd/system/quorate.service.d/zz-stand-in.conf"
     text = drop_in.read_text()
     drop_in.write_text(text.replace("ExecStop=", "#"))
-    assert machine.update("corosync") and drop_in.read_text() == text and not machine.tie.exists()
+    assert machine.update("corosync") and drop_in.read_text() == text and not machine.drop_in.exists()
 
 
-def test_a_tie_that_cannot_be_written_is_logged(machine):
+def test_a_drop_in_that_cannot_be_written_is_logged(machine):
     machine.start("corosync")
-    machine.create(machine.tie.parent).touch()
+    machine.create(machine.drop_in.parent).touch()
     assert not machine.update("corosync")
     assert "quorate reload" in machine.warnings[0][2]["advice"]
 

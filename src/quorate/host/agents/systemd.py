@@ -163,7 +163,7 @@ class UnitOperation(SystemdUnit):
         if state.is_stopped:
             return OCF_NOT_RUNNING, self._format_stop_reason(state), False
         context = partial(self._systemd.settings.unit_context, self._action.resource)
-        if self._systemd.overrides.write_for_running_unit(self.unit, state, lambda: context().is_managed):
+        if await self._systemd.overrides.write_for_running_unit(self, state, lambda: context().is_managed):
             self._systemd.reload_daemon_later(self)
         return OCF_OK, "", False
 

@@ -140,7 +140,13 @@ class UnitActions:
         remaining_s = (operation.timeout.when() or 0) - asyncio.get_running_loop().time()
         pause_s = min(WATCH_S, PAUSE_SHARE * effect.timeout_ms / 1000, remaining_s / 2)
         self._watch_unit(effect.resource, operation)
-        if await self._wait_for_exit(effect.resource, operation, pause_s) is None:
+        try:
+            # systemd answers nothing while it reads the unit's new drop-in, and that must not fail the start.
+            async with asyncio.timeout((pause_s + remaining_s) / 2):
+                state = await self._wait_for_exit(effect.resource, operation, pause_s)
+        except TimeoutError:
+            state = None
+        if state is None:
             return OCF_OK, ""
         operation.has_died_after_start = True
         return OCF_ERROR, _EARLY_EXIT_REASON.format(unit=operation.unit)

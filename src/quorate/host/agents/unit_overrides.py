@@ -14,7 +14,8 @@ from pathlib import Path
 
 from quorate.model.agents.programs import SERVICE_SUFFIX
 
-from .unit_queries import UnitState
+from .systemd_bus import SystemdBus, SystemdError
+from .unit_queries import SystemdUnit, UnitState
 
 RESTART_WINDOW_S = 10.0  # A failed unit's start is expected within this time after its stop.
 # The cluster's own unit on a cluster member and on a remote node, respectively.
@@ -36,8 +37,6 @@ _ORDER_ONLY = """\
 Before=quorate.service quorate-remote.service
 """
 _PACEMAKER_OVERRIDE_NAME = "50-pacemaker.conf"
-# To order a unit that starts after one of these before the cluster would close a cycle.
-_LATER_UNITS = frozenset({*CLUSTER_UNITS, "pacemaker.service", "multi-user.target", "graphical.target"})
 
 
 class UnitOverrides:
@@ -46,6 +45,7 @@ class UnitOverrides:
     def __init__(self, directory: Path) -> None:
         self._directory = directory
         self._unwritten_texts: dict[str, str] = {}  # by the started unit whose drop-in could not be written
+        self._later_units: set[str] = set()  # These were found running, but start after the cluster.
         self._scheduled_removals: dict[str, asyncio.TimerHandle] = {}
 
     def exists(self, unit: str) -> bool:
@@ -60,18 +60,26 @@ class UnitOverrides:
                 return False
         return self._write(unit, text)
 
-    def write_for_running_unit(self, unit: str, state: UnitState, is_managed: Callable[[], bool]) -> bool:
+    async def write_for_running_unit(self, unit: SystemdUnit, state: UnitState, is_managed: Callable[[], bool]) -> bool:
         """Write the drop-in that a running unit lacks, and return whether there is a new one.
 
-        A unit that the cluster has not started keeps its `Restart=`, as under Pacemaker.
+        A unit that the cluster has not started keeps its `Restart=`, as under Pacemaker. One that starts after the
+        cluster gets no order, because systemd would break that cycle by dropping a job, perhaps the cluster's own stop.
         """
-        if unit in self._unwritten_texts:
-            return self._write(unit, self._unwritten_texts[unit])
-        if self.exists(unit):
+        name = unit.unit
+        if name in self._unwritten_texts:
+            return self._write(name, self._unwritten_texts[name])
+        if name in self._later_units or self.exists(name):
             return False
-        was_ordered = os.path.exists(self._path(unit, _PACEMAKER_OVERRIDE_NAME))
-        needs_order = was_ordered or (_LATER_UNITS.isdisjoint(state.earlier_units) and is_managed())
-        return needs_order and self._write(unit, _ORDER_ONLY)
+        earlier_units = set(state.earlier_units)
+        if os.path.exists(self._path(name, _PACEMAKER_OVERRIDE_NAME)):
+            earlier_units -= {*CLUSTER_UNITS}  # That is Patroni's order, which a drop-in of the same name replaces.
+        elif not is_managed():
+            return False
+        if not earlier_units.isdisjoint(await _query_cluster_and_later_units(unit.bus)):
+            self._later_units.add(name)
+            return False
+        return self._write(name, _ORDER_ONLY)
 
     def remove(self, unit: str, on_removal: Callable[[], None], *, expects_start: bool) -> None:
         """Remove the drop-ins of a stopped unit, and call `on_removal` if there were any.
@@ -79,6 +87,7 @@ class UnitOverrides:
         After a crash, the cluster usually starts the unit again at once. `expects_start` spares that start the reload.
         """
         self._unwritten_texts.pop(unit, None)
+        self._later_units.discard(unit)
         self.cancel_removal(unit)
         if expects_start:
             self._scheduled_removals[unit] = asyncio.get_running_loop().call_later(
@@ -120,3 +129,18 @@ class UnitOverrides:
             with contextlib.suppress(OSError):  # The directory has other files.
                 self._path(unit).parent.rmdir()
         return has_deleted
+
+
+async def _query_cluster_and_later_units(bus: SystemdBus) -> set[str]:
+    units: set[str] = set()
+    pending_units = [*CLUSTER_UNITS, "pacemaker.service"]
+    while pending_units:
+        if (unit := pending_units.pop()) in units:
+            continue
+        units.add(unit)
+        try:
+            pending_units += (await SystemdUnit(bus, unit).query_state()).later_units
+        except SystemdError as error:
+            if not error.name.endswith(".NoSuchUnit"):
+                raise
+    return units

@@ -60,6 +60,7 @@ class UnitState(msgspec.Struct, frozen=True, kw_only=True):
     wanting_units: tuple[str, ...]  # All units that start it.
     followers: tuple[str, ...]  # The units to which systemd passes on a stop of this one.
     earlier_units: tuple[str, ...]  # The units that start before it.
+    later_units: tuple[str, ...]  # The units that start after it.
     stops_when_unneeded: bool
     activated_at: float  # The wall-clock time at which its last start began, or 0.
     deactivated_at: float  # The same for its last stop or crash.
@@ -177,6 +178,7 @@ class SystemdUnit:
                 wanting_units=_list_units(values, _WANTED_BY),
                 followers=_list_units(values, _FOLLOWERS),
                 earlier_units=_list_units(values, ("After",)),
+                later_units=_list_units(values, ("Before",)),
                 stops_when_unneeded=values.get("StopWhenUnneeded", False),
                 activated_at=values.get("InactiveExitTimestamp", 0) / 1e6,
                 deactivated_at=values.get("ActiveExitTimestamp", 0) / 1e6,

@@ -22,9 +22,10 @@ from .unit_queries import ABANDONED_REASON, POLL_S_FIRST, POLL_S_MAX, SystemdUni
 
 # While quorate stops, a job of the old stack's units waits for it: as its stand-in, or as its engine.
 _CLUSTER_NAMES = frozenset({*CLUSTER_UNITS, "pacemaker.service", "corosync.service"})
-# For this share of its timeout, a stop waits for a unit that comes first for systemd, but that only the cluster can stop.
-# The cluster's own order may be the opposite one.
-PATIENCE_SHARE = 0.5
+# For this share of its timeout, a stop waits for the other units that systemd stops first. The rest is for the stop
+# itself, because a timeout would get the node fenced.
+PATIENCE_SHARE = 0.75
+_PASSIVE_SUFFIXES = (".target", ".device")  # Such units run nothing.
 
 
 class Job(NamedTuple):
@@ -45,11 +46,12 @@ class UnitStop:
         self._patient_until = asyncio.get_running_loop().time() + PATIENCE_SHARE * timeout_s
         self._states: dict[str, UnitState] = {}  # the main unit and what it takes along
         self._unrelated_units: set[str] = set()  # wanted units that stop for another reason
+        self._unneeded_units: set[str] = set()  # Each try asks again whether they are unneeded.
 
     async def run(self) -> bool:
         """Stop the unit, and return whether it was running. Raises SystemdError if systemd refuses.
 
-        The stop is repeated if something else starts the unit meanwhile.
+        The stop is repeated until the unit and all that it takes along are seen stopped.
         """
         try:
             state = await self._main.query_state()
@@ -75,15 +77,19 @@ class UnitStop:
                 raise
         else:
             await self._add_with_followers(name)
-        state = await self._wait_for_jobs(name)
-        if not (state.is_stopped and state.is_settled):
-            self._main.wait_reason = f"{self._main.unit} is still {state.active_state}"
-            return False
-        for unit in (SystemdUnit(self._main.bus, unit_name) for unit_name in self._states):
-            if await unit.has_abandoned_processes(await unit.query_state()):
+        await self._wait_for_jobs(name)
+        for unit in (SystemdUnit(self._main.bus, unit_name) for unit_name in self._list_own_units(name)):
+            state = await unit.query_state()
+            if not (state.is_stopped and state.is_settled):
+                self._main.wait_reason = f"{unit.unit} is still {state.active_state}"
+                return False
+            if await unit.has_abandoned_processes(state):
                 self._main.wait_reason = ABANDONED_REASON.format(unit=unit.unit)
                 return False
         return True
+
+    def _list_own_units(self, name: str) -> list[str]:
+        return [unit for unit in self._states if unit == name or not unit.endswith(_PASSIVE_SUFFIXES)]
 
     async def _query(self, unit: str) -> UnitState:
         return await SystemdUnit(self._main.bus, unit).query_state()
@@ -106,6 +112,7 @@ class UnitStop:
                 return
             for unit in sorted(candidates):
                 if unit not in _CLUSTER_NAMES and await self._is_unneeded(unit):
+                    self._unneeded_units.add(unit)
                     await self._add_with_followers(unit)
                 else:
                     self._unrelated_units.add(unit)
@@ -117,27 +124,21 @@ class UnitStop:
         other_units = [other for other in state.wanting_units if other not in self._states]
         return all([(await self._query(other)).is_stopped for other in other_units])
 
-    async def _wait_for_jobs(self, name: str) -> UnitState:
-        """Wait until none of the units is stopping, and return the state of the main one."""
+    async def _wait_for_jobs(self, name: str) -> None:
+        """Wait until none of the units is stopping."""
         while True:
             finished_job_count = self._main.bus.finished_job_count
             jobs = [Job(*fields[:4]) for fields in await self._main.call_manager("ListJobs")]
-            await self._add_unneeded({job.unit for job in jobs if job.type == "stop"})
-            own_jobs = [
-                job
-                for job in jobs
-                if job.type == "stop" and job.unit in self._states
-                if job.unit == name or not job.unit.endswith(".target")  # A target has no process.
-            ]
-            if own_jobs:
+            await self._add_unneeded({job.unit for job in jobs if job.type == "stop"} | self._unneeded_units)
+            own_units = set(self._list_own_units(name))
+            if own_jobs := [job for job in jobs if job.type == "stop" and job.unit in own_units]:
                 job = min(own_jobs, key=lambda job: job.state != "running")
                 self._main.wait_reason = f"the stop of {job.unit} is still {job.state}"
+                await self._release_held_jobs(own_jobs)
             elif (state := await self._main.query_state()).active_state == "deactivating":
                 self._main.wait_reason = f"{self._main.unit} is deactivating ({state.sub_state})"
             else:
-                return state
-            if any(job.unit in CLUSTER_UNITS and job.type in ("stop", "restart") for job in jobs):
-                await self._release_held_jobs(own_jobs)
+                return
             await self._main.pause(finished_job_count)
 
     async def _release_held_jobs(self, own_jobs: Collection[Job]) -> None:
@@ -166,18 +167,18 @@ class UnitStop:
         return blockers
 
     def _needs_release(self, unit: str, own_units: set[str], blockers: dict[str, list[str]]) -> bool:
-        """Return whether the unit's job waits for the cluster's exit, and for nothing that should stop before it."""
-        awaited_units = _find_awaited(unit, blockers)
-        if awaited_units.isdisjoint(_CLUSTER_NAMES) or not awaited_units.isdisjoint(own_units):
+        """Return whether the unit's job is the next of its service, and has nothing left that is worth waiting for."""
+        if not blockers.get(unit) or not _find_awaited(unit, blockers).isdisjoint(own_units):
             return False
-        if asyncio.get_running_loop().time() < self._patient_until:
-            # The cluster will release the units that only its own drop-ins hold back.
-            blockers = {
-                other: [name for name in names if name not in _CLUSTER_NAMES or not self._is_cluster_controlled(other)]
-                for other, names in blockers.items()
-            }
+        if asyncio.get_running_loop().time() >= self._patient_until:
+            return True
+        # The cluster will release the units that only its own drop-ins hold back.
+        lasting_blockers = {
+            other: [name for name in names if name not in _CLUSTER_NAMES or not self._is_cluster_controlled(other)]
+            for other, names in blockers.items()
+        }
         return all(
-            blocker in _CLUSTER_NAMES or not _find_awaited(blocker, blockers).isdisjoint(_CLUSTER_NAMES)
+            blocker in _CLUSTER_NAMES or not _find_awaited(blocker, lasting_blockers).isdisjoint(_CLUSTER_NAMES)
             for blocker in blockers[unit]
         )
 

@@ -22,6 +22,7 @@ from ..installation.layout import (
     SBIN,
     has_packaged_unit,
     is_debian,
+    is_imported,
     is_installed_by_rpm,
     is_masked,
     path_in_root,
@@ -31,7 +32,6 @@ from ..invocation import COMPAT_COMMANDS
 
 CODE = "old-stack"
 UNIT_NAMES_CODE = "old-unit-names"
-IMPORTED_CIB_FILE = "imported.xml"  # Pacemaker's CIB as `quorate import` read it, in the state directory
 _REPAIR_COMMAND = "quorate import switch"
 
 
@@ -54,10 +54,6 @@ def stand_in_names(settings: Settings, root: Path) -> list[str]:
     is_retired = is_masked(root, "pacemaker") or has_stand_in(root, "pacemaker")
     has_alias = path_in_root(root, PACKAGE_UNIT_DIRS[-1] / PACEMAKER_UNIT_ALIAS).is_symlink()
     return old_unit_names(settings) if is_retired or (is_imported(settings) and not has_alias) else []
-
-
-def is_imported(settings: Settings) -> bool:
-    return os.path.exists(Path(settings.state_dir) / IMPORTED_CIB_FILE)
 
 
 def old_stack_problems(settings: Settings, root: Path = Path("/")) -> Iterator[MachineProblem]:

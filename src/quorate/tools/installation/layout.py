@@ -16,6 +16,8 @@ from pathlib import Path
 
 import msgspec
 
+from quorate.model.settings import Settings
+
 from ..invocation import COMPAT_COMMANDS, PACEMAKER_DAEMONS, PACEMAKERD
 
 OWN_COMMANDS = ("quorate", "quorate-arbiter", "quorate-witness")
@@ -29,6 +31,7 @@ LOCAL_UNIT_DIR = Path("/etc/systemd/system")
 NEEDRESTART_DIR = Path("/etc/needrestart/restart.d")
 # where packages install units; a unit of the same name in LOCAL_UNIT_DIR overrides them
 PACKAGE_UNIT_DIRS = (Path("/lib/systemd/system"), Path("/usr/lib/systemd/system"))
+IMPORTED_CIB_FILE = "imported.xml"  # Pacemaker's CIB as `quorate import` read it, in the state directory
 PACEMAKER_UNIT_ALIAS = "pacemaker.service"
 PATRONI_UNITS = ("patroni.service", "patroni@.service")
 # This is also the name of the drop-in that the cluster writes below /run for a unit that it manages. That one has the
@@ -243,6 +246,10 @@ def has_packaged_unit(root: Path, service: str) -> bool:
     """Return whether a package has installed this service's unit. quorate's alias is a link, and does not count."""
     paths = (path_in_root(root, directory / f"{service}.service") for directory in PACKAGE_UNIT_DIRS)
     return any(path.is_file() and not path.is_symlink() for path in paths)
+
+
+def is_imported(settings: Settings) -> bool:
+    return os.path.exists(Path(settings.state_dir) / IMPORTED_CIB_FILE)
 
 
 def is_masked(root: Path, service: str) -> bool:
