@@ -3,8 +3,8 @@
 An operation's result is the unit's state after its job has finished. `unit_stops` has the rules of a stop, and
 `unit_overrides` the drop-ins that keep systemd from restarting or stopping a unit on its own.
 
-A `daemon-reload` takes seconds on a busy machine, so a start waits for one only if the unit's own file has changed, and
-a stop never does.
+A `daemon-reload` takes seconds on a busy machine, so a unit's start waits for one only if its own file has changed, and
+its stop never does.
 
 Source: org.freedesktop.systemd1(5); Pacemaker's behaviour as described in Pacemaker Administration.
 """
@@ -103,6 +103,8 @@ class SystemdClient:
         """Wait for a daemon reload that this client has started. systemd answers nothing until then, and that must not
         fail a monitor.
         """
+        if self._reload_tasks:
+            await asyncio.wait(self._reload_tasks)
         async with self._reload_lock:
             pass
 

@@ -141,8 +141,9 @@ class UnitActions:
         pause_s = min(WATCH_S, PAUSE_SHARE * effect.timeout_ms / 1000, remaining_s / 2)
         self._watch_unit(effect.resource, operation)
         try:
-            # systemd answers nothing while it reads the unit's new drop-in, and that must not fail the start.
+            # While systemd reads the new drop-in, it starts none of the unit's parts. That must not fail the start.
             async with asyncio.timeout((pause_s + remaining_s) / 2):
+                await self._systemd.wait_for_reload()
                 state = await self._wait_for_exit(effect.resource, operation, pause_s)
         except TimeoutError:
             state = None
