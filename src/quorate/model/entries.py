@@ -194,7 +194,7 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     unstored_expiries: tuple[UnstoredExpiry, ...] | msgspec.UnsetType = msgspec.UNSET
     # Its configuration and lineages (zlib), if the last changes are provisional (`core/replication/provisional`).
     provisional_cib: bytes | msgspec.UnsetType = msgspec.UNSET
-    cores: int | msgspec.UnsetType = msgspec.UNSET  # The CPU cores that its agents may use.
+    cores: int | msgspec.UnsetType = msgspec.UNSET  # The online CPU cores of its machine.
     # Like `provisional_cib`, if a minority has committed changes that no majority has stored yet.
     minority_cib: bytes | msgspec.UnsetType = msgspec.UNSET
 

@@ -60,7 +60,7 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     network_links: tuple[str, ...] = ()  # the names of the heartbeat links that use a NIC
     pace_limit_ms: int = PACE_MS_MAX  # a slow serial line raises it
     has_store: bool = False  # The cluster has a key-value store, whose leader keys and claims need a single owner.
-    cores: int = 0  # The CPU cores that this node's agents may use, or 0 if that is unknown.
+    cores: int = 0  # The online CPU cores of this machine, or 0 if that is unknown.
 
     @classmethod
     def from_settings(cls, settings: Settings, version: str, cores: int = 0) -> ManagerConfiguration:

@@ -51,7 +51,8 @@ from .storage import StateStorage, StorageError
 
 
 def manager_configuration(local_settings: settings.Settings) -> ManagerConfiguration:
-    return ManagerConfiguration.from_settings(local_settings, FULL_VERSION, cores=len(os.sched_getaffinity(0)))
+    # The CPU affinity of this process does not count, because systemd units and containers do not inherit it.
+    return ManagerConfiguration.from_settings(local_settings, FULL_VERSION, cores=os.cpu_count() or 1)
 
 
 async def serve(manager: Manager, local_settings: settings.Settings, paths: places.Places, log: Log) -> int:
