@@ -29,6 +29,8 @@ Severity = Literal["error", "warning"]
 FactsByKey = dict[tuple[str, str], ReadinessFact]  # by (kind, name)
 FOLLOW_UP_FACTS_MAX = 400  # per node, because the follow-up questions travel in one message
 FOLLOW_UP_KINDS = ("path", "user", "group", "host", "locale")
+PEER_KIND = "peer"  # An item of this kind asks nothing. It is a name or an address of another node.
+_PEER_ADDRESSES_MAX = 16  # per node
 
 
 class _EqualityRule(msgspec.Struct, frozen=True):
@@ -88,9 +90,11 @@ def follow_up_requests(answers: Mapping[str, Readiness]) -> dict[str, dict[str, 
     """Return the facts to request in a second round, by node and service.
 
     The other nodes are asked about the paths, users and so on that only the reference has reported. The round also
-    fetches the line-by-line details of files that differ.
+    fetches the line-by-line details of files that differ. For these, each node is told the names and addresses of its
+    peers.
     """
     requests: dict[str, dict[str, dict[tuple[str, str], None]]] = {}
+    comparing_nodes: dict[str, str] = {}  # The nodes that compare lines, each with one service for which it does.
 
     def request_fact(node: str, service: str, *fact: str) -> None:
         node_requests = requests.setdefault(node, {})
@@ -116,6 +120,9 @@ def follow_up_requests(answers: Mapping[str, Readiness]) -> dict[str, dict[str, 
                 ):
                     request_fact(node, service, "path", name)
                     request_fact(reference, service, "path", name)
+                    comparing_nodes |= {node: service, reference: service}
+    for node, service in comparing_nodes.items():
+        requests[node].setdefault(service, {}).update({(PEER_KIND, word): None for word in _peer_words(answers, node)})
     return {
         node: {service: tuple(facts) for service, facts in facts_by_service.items()}
         for node, facts_by_service in requests.items()
@@ -160,6 +167,16 @@ def find_problems(
         for (node, message), (services, severity) in by_message.items()
     ]
     return tuple(sorted(problems, key=lambda problem: (problem.severity, problem.node)))
+
+
+def _peer_words(answers: Mapping[str, Readiness], node: str) -> Iterator[str]:
+    """Yield the names and addresses of the other nodes. An address that `node` has too identifies nobody."""
+    for peer, answer in sorted(answers.items()):
+        if peer != node:
+            yield from (peer, peer.partition(".")[0])
+            yield from [address for address in answer.addresses if address not in answers[node].addresses][
+                :_PEER_ADDRESSES_MAX
+            ]
 
 
 def _service_names(answers: Mapping[str, Readiness]) -> Sequence[str]:

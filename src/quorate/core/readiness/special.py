@@ -146,13 +146,15 @@ def _check_contents(comparison: ComparedService) -> Problems:
             line = _first_difference(
                 comparison.node_value("lines", fact.name), comparison.facts_on_reference.get(("lines", fact.name))
             )
+            if line is None:
+                continue
             location = say("drill.from-line", line=line) if line else ""
             yield "warning", say("drill.content", path=fact.name, where=location, reference=comparison.reference)
 
 
-def _first_difference(node_lines: str, reference_fact: ReadinessFact | None) -> int:
-    """Return the number of the first line of the node's file that differs from the reference's, or 0 if that is
-    unknown.
+def _first_difference(node_lines: str, reference_fact: ReadinessFact | None) -> int | None:
+    """Return the number of the first line of the node's file that differs from the reference's, 0 if that is unknown,
+    or None if the files differ only in the nodes that they name.
 
     Each file is given as a list of "line number:digest" entries.
     """
@@ -165,7 +167,7 @@ def _first_difference(node_lines: str, reference_fact: ReadinessFact | None) -> 
     for position, (number, _, digest) in enumerate(node_entries):
         if position >= len(reference_digests) or reference_digests[position] != digest:
             return int(number)
-    return int(node_entries[-1][0]) + 1
+    return None if len(node_entries) == len(reference_digests) else int(node_entries[-1][0]) + 1
 
 
 def check_packages(comparison: ComparedService) -> Problems:

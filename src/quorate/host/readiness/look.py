@@ -25,6 +25,7 @@ import msgspec
 
 from quorate.base import kernel
 from quorate.base.optional_files import read_text_or_empty
+from quorate.core.readiness import PEER_KIND
 from quorate.core.readiness.special import is_temporary_directory
 from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.readiness import FACTS_MAX, Candidate, Look, PrimitiveReport, Readiness, ReadinessFact
@@ -66,9 +67,12 @@ def collect_readiness(request: Look) -> Readiness:
     if request.trials:
         return Readiness(node=request.node, verdicts=judge_trials(request))
     started_at = time.clock_gettime(time.CLOCK_BOOTTIME)
-    # `marks` are the node's own names and addresses, which are expected to differ between nodes
-    digester = FileDigester(request.salt, request.marks)
     if request.also:
+        digester = FileDigester(
+            request.salt,
+            (*request.marks, *own_addresses(network.list_nics(), request.virtual_ips)),
+            [name for items in request.also.values() for kind, name in items if kind == PEER_KIND],
+        )
         reports = {
             name: PrimitiveReport(
                 facts=_encodable_facts(
@@ -78,7 +82,8 @@ def collect_readiness(request: Look) -> Readiness:
             for name, requested_items in request.also.items()
         }
         return Readiness(node=request.node, services=reports)
-    node_facts = _NodeFacts()
+    # `marks` are the node's own names and addresses, which are expected to differ between nodes
+    digester, node_facts = FileDigester(request.salt, request.marks), _NodeFacts()
     services = {
         candidate.id: _service_report(request, candidate, digester, node_facts) for candidate in request.candidates
     }

@@ -15,7 +15,7 @@ import pwd
 import re
 import stat
 from collections import deque
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import cache
 
 import msgspec
@@ -224,21 +224,23 @@ def file_type(path: str) -> str:
 
 
 class FileDigester:
-    """Computes salted digests with which nodes compare files. `node_specific_words` are words that naturally differ
-    between nodes, such as names and addresses.
+    """Computes salted digests with which nodes compare files.
+
+    `node_specific_words` are this node's names and addresses, which naturally differ between nodes. `peer_words` are
+    those of the other nodes.
     """
 
-    def __init__(self, salt: bytes, node_specific_words: Sequence[str]) -> None:
+    def __init__(self, salt: bytes, node_specific_words: Sequence[str], peer_words: Collection[str] = ()) -> None:
         self._salt = salt[:64]
+        self._peer_words = frozenset(peer_words)
+        self._any_node_pattern = _node_word_pattern({*node_specific_words, *peer_words})
         names = sorted({word for word in node_specific_words if len(word) > 1}, key=lambda word: (-len(word), word))
         self._node_specific_pattern = (
             re.compile("|".join(rf"(?<![\w.:]){re.escape(word)}(?![\w:]|\.\w)" for word in names)) if names else None
         )
 
     def _normalized_lines(self, text: str) -> Iterator[tuple[int, str]]:
-        """Yield (line number, normalized line) for the lines that are compared, without secrets and node-specific
-        words.
-        """
+        """Yield (line number, normalized line) for the lines that are compared, without secrets."""
         for number, line in enumerate(text.splitlines()[:_LINES_MAX], 1):
             normalized_line = " ".join(line.split())
             if (
@@ -252,12 +254,7 @@ class FileDigester:
             secret = next((match for match in _NAME.finditer(normalized_line) if names_a_secret(match[0])), None)
             if secret is not None:
                 normalized_line = normalized_line[: secret.end()]
-            yield (
-                number,
-                self._node_specific_pattern.sub("(own)", normalized_line)
-                if self._node_specific_pattern is not None
-                else normalized_line,
-            )
+            yield number, normalized_line
 
     def is_node_specific(self, name: str) -> bool:
         """Return whether `name` contains the name or an address of a node."""
@@ -269,11 +266,35 @@ class FileDigester:
         return blake2b(text.encode(), size, self._salt).hex()
 
     def digest(self, text: str) -> str:
-        return self._digest("\n".join(line for _, line in self._normalized_lines(text)), 16)
+        """Return the digest of a whole file. If the nodes agree on it, they do not compare its lines."""
+        normalized_text = "\n".join(line for _, line in self._normalized_lines(text))
+        if self._node_specific_pattern is not None:
+            normalized_text = self._node_specific_pattern.sub("(own)", normalized_text)
+        return self._digest(normalized_text, 16)
 
     def line_digests(self, text: str) -> str:
-        """Return `NUMBER:DIGEST` for each compared line, so that the first differing line can be found."""
-        return " ".join(f"{number}:{self._digest(line, 4)}" for number, line in self._normalized_lines(text))
+        """Return `NUMBER:DIGEST` for each compared line, so that the first differing line can be found.
+
+        A file that names only this node must name only the other node there. In a file that names a peer, such as a
+        list of members, it counts only how many names and addresses of nodes there are, and where they stand.
+        """
+        lines = dict(self._normalized_lines(text))
+        words = {word for line in lines.values() for word in self._any_node_pattern.findall(line)}
+        placeholder = f"(one of {len(words)})" if words & self._peer_words else "(own)"
+        return " ".join(
+            f"{number}:{self._digest(self._any_node_pattern.sub(placeholder, line), 4)}"
+            for number, line in lines.items()
+        )
+
+
+def _node_word_pattern(words: Iterable[str]) -> re.Pattern[str]:
+    """Return a pattern that finds these names and addresses, also before a domain or a port."""
+    alternatives = (
+        rf"(?<![\w.:]){re.escape(word)}(?![\w:])" if ":" in word else rf"(?<![\w.]){re.escape(word)}(?!\w|\.\d)"
+        for word in sorted(words, key=lambda word: (-len(word), word))
+        if len(word) > 1
+    )
+    return re.compile("|".join(alternatives) or "(?!)")
 
 
 def path_facts(

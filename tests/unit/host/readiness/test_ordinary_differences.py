@@ -1,0 +1,71 @@
+"""Correctly set-up nodes differ in many ways. None of these is reported, and each harmful neighbour still is."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from pathlib import Path
+
+import pytest
+
+from quorate.core.readiness import find_problems, follow_up_requests
+from quorate.host.readiness import look, network, paths
+from quorate.model.readiness import Look, PrimitiveReport, Readiness, ReadinessFact
+
+NOW = 1_800_000_000
+# The first address of each node is that of its heartbeat link.
+ADDRESSES = {"n1": ("10.0.0.1", "10.8.0.1", "fd00::1"), "n2": ("10.0.0.2", "10.8.0.2", "fd00::2")}
+
+
+def answer(node: str, facts: Iterable[ReadinessFact], installed: Iterable[str] = ()) -> Readiness:
+    report = PrimitiveReport(facts=tuple(facts), is_active=node == "n1")
+    return Readiness(
+        node=node, services={"web": report}, addresses=ADDRESSES[node], packages=dict.fromkeys(installed, "1")
+    )
+
+
+def codes(active: Iterable[ReadinessFact], standby: Iterable[ReadinessFact]) -> list[str]:
+    answers = {"n1": answer("n1", active), "n2": answer("n2", standby)}
+    return [problem.localized_message.code for problem in find_problems(answers, {}, NOW)]
+
+
+@pytest.mark.parametrize(
+    ("on_n1", "on_n2", "line"),
+    [
+        ("server n1 10.0.0.1:80\nserver n2 10.0.0.2:80", None, None),
+        ("on n1 { address 10.8.0.1:7789; }\non n2 { address 10.8.0.2:7789; }", None, None),
+        ("proxy_pass http://10.0.0.1:8080", None, None),
+        ("host replication all 10.0.0.2/32", "host replication all 10.0.0.1/32", None),
+        ("members 10.8.0.1,10.8.0.2\nown 10.8.0.1", "members 10.8.0.1,10.8.0.2\nown 10.8.0.2", None),
+        ("ServerName n1.example.org", "ServerName n2.example.org", None),
+        ("listen 10.8.0.1:81\nlisten [fd00::1]:81", "listen 10.8.0.2:81\nlisten [fd00::2]:81", None),
+        ("size 1\nname n1", None, 2),
+        ("size 1\npeer n2", None, 2),
+        ("server n1\nserver n2", "server n1\nserver n1", 1),
+        ("server n1\nserver n2\nsize 1", "server n1\nserver n2\nsize 2", 3),
+        ("server n1\nserver n2\nsize 1", "server n1\nserver n2", 3),
+        ("listen 10.8.0.1:81", "listen 10.8.0.2:82", 1),
+        ("allow 10.8.0.10", "allow 10.8.0.20", 1),
+        ("allow fd00::1:5", "allow fd00::2:5", 1),
+        ("ServerName n1.example.org", "ServerName n2.example.com", 1),
+    ],
+)
+def test_a_file_may_name_the_nodes(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, on_n1: str, on_n2: str | None, line: int | None
+) -> None:
+    """`on_n2` is None for an exact copy, and `line` is None if no difference is reported."""
+    file, texts = tmp_path / "web.conf", {"n1": on_n1, "n2": on_n2 or on_n1}
+    monkeypatch.setattr(paths, "is_below", lambda *_: False)  # The temporary directory may be below /var.
+    answers, details = {}, {}
+    for node, text in texts.items():
+        file.write_text(text)
+        digester = paths.FileDigester(b"salt", (node, ADDRESSES[node][0]))
+        answers[node] = answer(node, paths.path_facts(str(file), "", digester))
+    for node, also in follow_up_requests(answers).items():
+        file.write_text(texts[node])
+        monkeypatch.setattr(network, "list_nics", lambda node=node: (network.Nic("eth0", True, ADDRESSES[node]),))
+        details[node] = look.collect_readiness(
+            Look(node=node, candidates=(), salt=b"salt", marks=(node, ADDRESSES[node][0]), also=also)
+        )
+    assert [
+        problem.localized_message.fields["where"].fields["line"] for problem in find_problems(answers, details, NOW)
+    ] == ([line] if line else [])
