@@ -23,6 +23,7 @@ from quorate.model.readiness import Readiness, ReadinessFact
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.drills import ReadinessProblem
 
+from .node_names import is_name_of, is_same_host
 from .special import SPECIAL_CHECKS, ComparedService, is_created_at_runtime
 
 Severity = Literal["error", "warning"]
@@ -193,7 +194,7 @@ def _compare_service(comparison: ComparedService) -> Iterator[tuple[Severity, Se
     if comparison.node != comparison.reference:
         for (kind, name), fact in comparison.facts_on_reference.items():
             rule = _EQUALITY_RULES.get(kind)
-            if rule is not None and fact.value:
+            if rule is not None and fact.value and not _is_own_host_entry(comparison, fact):
                 yield from _compare_fact(comparison, rule, fact, comparison.facts.get((kind, name)))
         for (kind, name), fact in comparison.facts.items():
             if kind in _DEFECT_RULES and fact.value != getattr(
@@ -232,6 +233,19 @@ def _compare_fact(
                 by=fact.referenced_by,
             ),
         )
+
+
+def _is_own_host_entry(comparison: ComparedService, fact: ReadinessFact) -> bool:
+    """Return whether the nodes differ in a host name only because each has an entry for itself in /etc/hosts."""
+    if fact.kind != "host":
+        return False
+    if node_address := comparison.node_value("host", fact.name):
+        address_by_node = {comparison.reference: fact.value, comparison.node: node_address}
+        return is_same_host(fact.name, address_by_node, comparison.address_owners)
+    # A service that names only its own node names the other node there. One that names both needs both.
+    return is_name_of(fact.name, comparison.reference) and not any(
+        is_name_of(host.name, comparison.node) for host in comparison.reference_facts("host")
+    )
 
 
 def _needs_no_message(comparison: ComparedService, fact: ReadinessFact) -> bool:

@@ -21,6 +21,8 @@ from quorate.model.readiness import ReadinessFact
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.values import parse_digits
 
+from .node_names import first_unmatched_rule
+
 Problems = Iterator[tuple[Literal["error", "warning"], Sentence]]
 EXPIRY_WARNING_SECONDS = 21 * 86_400
 _WILDCARD_ADDRESSES = ("0.0.0.0", "*", "::", "")  # noqa: S104 - read, not bound
@@ -323,8 +325,9 @@ def _check_confinement_and_firewall(comparison: ComparedService) -> Problems:
             [rule for rule in firewall.value.splitlines() if not rule.endswith(_ACCEPT_POLICY)]
             for firewall in (node_fact, reference_fact)
         )
-        extra_rule = next((rule for rule in own_rules if rule not in reference_rules), "")
-        missing_rule = next((rule for rule in reference_rules if rule not in own_rules), "")
+        node, reference, owners = comparison.node, comparison.reference, comparison.address_owners
+        extra_rule = first_unmatched_rule(node, own_rules, reference, reference_rules, owners)
+        missing_rule = first_unmatched_rule(reference, reference_rules, node, own_rules, owners)
         if extra_rule or missing_rule:
             code = "drill.firewall-has" if extra_rule else "drill.firewall-lacks"
             yield "warning", say(code, rule=extra_rule or missing_rule, reference=comparison.reference)

@@ -29,6 +29,8 @@ _RULE_COUNTERS = re.compile(
     r"(?:(?<!\s)\s++)?counter packets \d+ bytes \d+|\[\d+:\d+\]\s*|(?:(?<!\s)\s++)?# handle \d+"
 )
 _RULES_MAX = 500
+# fail2ban adds its rules at the first ban, so they soon differ between nodes. They block only the banned clients.
+_FAIL2BAN_CHAIN = re.compile(r"\b(?:chain|jump|-j) f2b-")
 
 
 def firewall_facts() -> Iterator[ReadinessFact]:
@@ -42,18 +44,20 @@ def firewall_facts() -> Iterator[ReadinessFact]:
         rules = [_RULE_COUNTERS.sub("", line).strip() for line in lines if line.startswith((":INPUT", "-A INPUT"))]
     else:
         return
+    rules = [rule for rule in rules if not _FAIL2BAN_CHAIN.search(rule)]
     yield ReadinessFact("firewall", "input", "\n".join(rules[:_RULES_MAX]))
 
 
 def _nftables_input_rules(text: str) -> Iterator[str]:
-    """Yield the rules of all chains that are attached to the input hook."""
+    """Yield the rules of all chains that are attached to the input hook, except those of fail2ban."""
     chain: list[str] = []
+    is_fail2ban = False
     for line in text.splitlines():
         rule_text = _RULE_COUNTERS.sub("", line).strip()
         if rule_text.startswith("chain "):
-            chain = []
+            chain, is_fail2ban = [], _FAIL2BAN_CHAIN.match(rule_text) is not None
         elif rule_text == "}":
-            if any("hook input" in rule for rule in chain):
+            if not is_fail2ban and any("hook input" in rule for rule in chain):
                 yield from chain
             chain = []
         elif rule_text:

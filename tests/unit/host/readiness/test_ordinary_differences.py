@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from quorate.core.readiness import find_problems, follow_up_requests
-from quorate.host.readiness import look, network, paths
+from quorate.host.readiness import look, network, paths, permissions
 from quorate.model.readiness import Look, PrimitiveReport, Readiness, ReadinessFact
 
 NOW = 1_800_000_000
@@ -69,3 +69,50 @@ def test_a_file_may_name_the_nodes(
     assert [
         problem.localized_message.fields["where"].fields["line"] for problem in find_problems(answers, details, NOW)
     ] == ([line] if line else [])
+
+
+@pytest.mark.parametrize(
+    ("on_n1", "on_n2", "expected"),
+    [
+        ({"n1": "127.0.1.1", "n2": "10.0.0.2"}, {"n1": "10.0.0.1", "n2": "127.0.1.1"}, []),
+        ({"n1.example.org": "127.0.1.1"}, {"n1.example.org": ""}, []),
+        ({"n1": "10.0.0.1"}, {"n1": ""}, []),
+        ({"n1": "127.0.1.1", "n2": "10.0.0.2"}, {"n1": "", "n2": "127.0.1.1"}, ["drill.no-host"]),
+        ({"n1": "127.0.1.1"}, {"n1": "10.0.0.9"}, ["drill.other-host"]),
+        ({"n1": "127.0.1.1"}, {"n1": "10.0.0.2"}, ["drill.other-host"]),
+        ({"n1": "10.0.0.1"}, {"n1": "127.0.1.1"}, ["drill.other-host"]),
+        ({"n1": "10.0.0.1"}, {"n1": "10.8.0.1"}, ["drill.other-host"]),
+        ({"db": "127.0.1.1"}, {"db": "10.0.0.1"}, ["drill.other-host"]),
+        ({"db": "10.0.0.1"}, {"db": ""}, ["drill.no-host"]),
+    ],
+)
+def test_each_node_has_its_own_name_in_the_hosts_file(
+    on_n1: dict[str, str], on_n2: dict[str, str], expected: list[str]
+) -> None:
+    facts = ([ReadinessFact("host", *entry) for entry in hosts.items()] for hosts in (on_n1, on_n2))
+    assert codes(*facts) == expected
+
+
+def input_chain(rule: str, name: str = "input") -> str:
+    return f"table inet t {{\nchain {name} {{\ntype filter hook input priority filter; policy accept;\n{rule}\n}}\n}}\n"
+
+
+@pytest.mark.parametrize(
+    ("on_n1", "on_n2", "expected"),
+    [
+        (input_chain("ip saddr 10.0.0.2 accept"), input_chain("ip saddr 10.0.0.1 accept"), []),
+        (input_chain("ip saddr 10.0.0.1 accept"), input_chain("ip saddr 10.0.0.1 accept\nlog"), ["drill.firewall-has"]),
+        (input_chain("ip saddr 10.0.0.2 accept"), input_chain("ip saddr 10.0.0.9 accept"), ["drill.firewall-has"]),
+        (input_chain("ip daddr 10.0.0.1 accept"), input_chain("ip daddr 10.0.0.2 drop"), ["drill.firewall-has"]),
+        ("", input_chain("tcp dport 22 ip saddr @addr-set-sshd reject", "f2b-chain"), []),
+        (input_chain("tcp dport 22 counter packets 1 bytes 2 jump f2b-sshd"), "", []),
+        ("", input_chain("log", "f2b-chain") + input_chain("tcp dport 443 drop"), ["drill.firewall-has"]),
+    ],
+)
+def test_a_firewall_may_name_the_peer_and_ban_clients(
+    monkeypatch: pytest.MonkeyPatch, on_n1: str, on_n2: str, expected: list[str]
+) -> None:
+    rulesets = iter((on_n1, on_n2))
+    monkeypatch.setattr(permissions.shutil, "which", lambda name: name)
+    monkeypatch.setattr(permissions, "output", lambda _: next(rulesets))
+    assert codes(list(permissions.firewall_facts()), list(permissions.firewall_facts())) == expected

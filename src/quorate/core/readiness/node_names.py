@@ -1,0 +1,37 @@
+"""Recognizes host entries and firewall rules that differ only because each node names itself or its peer."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+
+# Debian and Ubuntu give a machine's own name this address in /etc/hosts. Source: Debian Reference, chapter 5.1.1.
+_OWN_NAME_ADDRESS = "127.0.1.1"
+_ADDRESS = re.compile(r"[\w.:]+")
+
+
+def is_same_host(name: str, address_by_node: Mapping[str, str], address_owners: Mapping[str, str]) -> bool:
+    """Return whether `name` is that of a node, and leads to that node in the /etc/hosts of each given node."""
+    owners = {
+        node if address == _OWN_NAME_ADDRESS else address_owners.get(address, "")
+        for node, address in address_by_node.items()
+    }
+    return _OWN_NAME_ADDRESS in address_by_node.values() and all(is_name_of(name, owner) for owner in owners)
+
+
+def is_name_of(name: str, node: str) -> bool:
+    """Return whether a host name, with or without a domain, is that of a node."""
+    return name.partition(".")[0] == node.partition(".")[0]
+
+
+def first_unmatched_rule(
+    node: str, rules: Iterable[str], other_node: str, other_rules: Iterable[str], address_owners: Mapping[str, str]
+) -> str:
+    """Return the first firewall rule of `node` that `other_node` has neither literally nor for its own peer, or ""."""
+
+    def with_roles(rule: str, own_node: str) -> str:
+        roles = {address: "(own)" if owner == own_node else "(peer)" for address, owner in address_owners.items()}
+        return _ADDRESS.sub(lambda match: roles.get(match[0], match[0]), rule)
+
+    other_forms = {form for rule in other_rules for form in (rule, with_roles(rule, other_node))}
+    return next((rule for rule in rules if other_forms.isdisjoint((rule, with_roles(rule, node)))), "")
