@@ -43,6 +43,9 @@ _UNSEARCHED_DIRECTORIES = (
     "/var/cache",
     "/boot",
 )
+_LOG_SUFFIXES = (".log", ".err")
+# The copies that editors, administrators and package managers leave beside a configuration file.
+_BACKUP_SUFFIX = re.compile(r"(?:~|\.(?:bak|backup|old|orig|save|sw[op]|(?:dpkg|ucf)-[a-z]+|rpm(?:new|orig|save)))$")
 _ABSOLUTE_PATH = re.compile(r"""(?<![\w./}$)*-])/[^\s"'`<>|;,(){}\[\]\\]*""")
 _RELATIVE_PATH = re.compile(r"""(?<![\w./$\\{*-])[\w*][\w.+@*?-]*(?:/[\w.+@*?-]+)*""")
 _ASSIGNMENT = re.compile(r"""^\s*(?:export\s+|Define\s+)?([A-Za-z_]\w*)(?:=|\s+)["']?([^\s"'$]+)""", re.MULTILINE)
@@ -131,17 +134,18 @@ class ServicePathFinder:
                 path = os.path.normpath(os.path.join(directory, word))
                 if "*" in word or "?" in word:
                     yield from self._expand_glob(path)
-                elif os.path.lexists(path):
+                # In /etc itself, a plain word such as "xml" would find the directory of an unrelated package.
+                elif os.path.lexists(path) and not (directory == "/etc" and word.isalnum() and os.path.isdir(path)):
                     yield path
 
     def _expand_glob(self, path: str) -> Iterator[str]:
         if "*" not in path and "?" not in path:
             yield path
             return
-        yield os.path.dirname(re.split(r"[*?]", path, maxsplit=1)[0] + "x")
         matches = sorted(glob.glob(path))
         if len(matches) <= DIRECTORY_ENTRIES_MAX and len(self.patterns) < PATHS_MAX:
             self.patterns[path] = matches
+        yield os.path.dirname(re.split(r"[*?]", path, maxsplit=1)[0] + "x")
         yield from matches[:DIRECTORY_ENTRIES_MAX]
 
     def _add_path(self, path: str, named_by: str, directories: tuple[str, ...], depth: int) -> None:
@@ -166,8 +170,8 @@ class ServicePathFinder:
         self._queue.append((stripped_text, path, tuple(dict.fromkeys((parent, *directories)))[:3], depth + 1))
 
     def _add_directory(self, path: str, directories: tuple[str, ...], depth: int) -> None:
-        """Add the entries of a configuration directory below /etc."""
-        if not path.startswith("/etc/"):
+        """Add the entries of a configuration directory below /etc, unless a pattern says which of them are read."""
+        if not path.startswith("/etc/") or path in map(os.path.dirname, self.patterns):
             return
         try:
             names = sorted(os.listdir(path))
@@ -177,7 +181,7 @@ class ServicePathFinder:
             return
         for name in names:
             entry_path = os.path.join(path, name)
-            if depth and os.path.isdir(entry_path):
+            if _BACKUP_SUFFIX.search(name) or (depth and os.path.isdir(entry_path)):
                 continue
             self._add_path(entry_path, path, directories, depth + 1)
 
@@ -393,7 +397,7 @@ def _has_files(directory: str, skipped_directories: Sequence[str]) -> bool | Non
 
 def configuration_text(path: str) -> str | None:
     """Return the text of a file without its comments and keys, or None if it is not a configuration file."""
-    text = None if is_below(path, _UNSEARCHED_DIRECTORIES) else read_text_file(path)
+    text = None if is_below(path, _UNSEARCHED_DIRECTORIES) or path.endswith(_LOG_SUFFIXES) else read_text_file(path)
     return None if text is None else _COMMENT.sub("", _PEM.sub("", text))
 
 

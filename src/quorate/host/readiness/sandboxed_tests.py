@@ -60,9 +60,12 @@ def _apache_test(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
 
 
 def _bind_test(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
-    """Return the test for the agent `named`, the BIND name server."""
+    """Return the test for the agent `named`, the BIND name server. A server in a chroot has none."""
     program = shutil.which("named-checkconf")
-    return (program, parameters.get("named_conf") or "/etc/named.conf") if program else None
+    if not program or parameters.get("named_rootdir", "").strip("/"):
+        return None
+    default_file = "/etc/bind/named.conf" if os.path.isdir("/etc/bind") else "/etc/named.conf"
+    return (program, parameters.get("named_config") or default_file)
 
 
 def _mysql_test(parameters: Mapping[str, str]) -> tuple[str, ...] | None:

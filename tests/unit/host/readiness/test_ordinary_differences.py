@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import os
+import subprocess
+import sys
 from collections.abc import Iterable
 from pathlib import Path
 
 import pytest
 
 from quorate.core.readiness import find_problems, follow_up_requests
-from quorate.host.readiness import look, network, paths, permissions
+from quorate.host.readiness import look, network, paths, permissions, sandboxed_tests
 from quorate.model.readiness import Look, PrimitiveReport, Readiness, ReadinessFact
 
 NOW = 1_800_000_000
@@ -116,3 +119,41 @@ def test_a_firewall_may_name_the_peer_and_ban_clients(
     monkeypatch.setattr(permissions.shutil, "which", lambda name: name)
     monkeypatch.setattr(permissions, "output", lambda _: next(rulesets))
     assert codes(list(permissions.firewall_facts()), list(permissions.firewall_facts())) == expected
+
+
+@pytest.mark.namespaces
+def test_only_the_files_that_a_service_reads_are_needed() -> None:
+    script = """
+        mount -t tmpfs tmpfs /etc; cd /etc; mkdir -p web/conf.d web/all.d web/sites xml
+        echo 'include conf.d/*.conf; include sites/*; directory /etc/web/all.d; types /etc/types; log /etc/web/a.log' >web/main
+        echo 'application/xml xml; include moretypes' >types
+        echo 'dumped the buffers to /srv/buffers' >web/a.log
+        touch moretypes web/conf.d/a.conf web/conf.d/a.conf.disabled web/sites/a.bak web/all.d/a web/all.d/a~ web/all.d/a.dpkg-old
+        exec "$0" -c "$1"
+    """
+    program = (
+        "from quorate.host.readiness.paths import ServicePathFinder; finder = ServicePathFinder(); "
+        "finder.follow_parameters({'config': '/etc/web/main'}); print(*finder.paths)"
+    )
+    argv = ["unshare", "--mount", "--propagation", "private", "sh", "-ec", script]
+    found = subprocess.run([*argv, sys.executable, program], capture_output=True, text=True, check=True).stdout
+    assert {path.removeprefix("/etc/") for path in found.split()} == {
+        *("web/main", "web/a.log", "types", "moretypes"),
+        *("web/conf.d", "web/conf.d/a.conf", "web/sites", "web/sites/a.bak", "web/all.d", "web/all.d/a"),
+    }
+
+
+@pytest.mark.parametrize(
+    ("parameters", "is_debian", "file"),
+    [
+        ({}, True, "/etc/bind/named.conf"),
+        ({}, False, "/etc/named.conf"),
+        ({"named_config": "/srv/named.conf"}, True, "/srv/named.conf"),
+    ],
+)
+def test_bind_is_tested_with_the_file_that_it_reads(
+    monkeypatch: pytest.MonkeyPatch, parameters: dict[str, str], is_debian: bool, file: str
+) -> None:
+    monkeypatch.setattr(sandboxed_tests.shutil, "which", lambda name: name)
+    monkeypatch.setattr(os.path, "isdir", lambda _: is_debian)
+    assert sandboxed_tests._bind_test(parameters) == ("named-checkconf", file)
