@@ -183,7 +183,12 @@ def check_packages(comparison: ComparedService) -> Problems:
     for fact in comparison.reference_facts("package") if comparison.packages else ():
         installed_version = comparison.packages.get(fact.name, "")
         if not installed_version:
-            yield "error", say("drill.no-package", name=fact.name, version=fact.value, reference=comparison.reference)
+            # The package manager ensures that the node has one of the alternatives in a dependency.
+            if ("alternative", fact.name) not in comparison.facts_on_reference:
+                yield (
+                    "error",
+                    say("drill.no-package", name=fact.name, version=fact.value, reference=comparison.reference),
+                )
         elif installed_version != fact.value and fact.name in direct_packages:
             yield (
                 "warning",
@@ -210,7 +215,8 @@ def _check_accounts(comparison: ComparedService) -> Problems:
     for kind, code in (("user-number", "drill.user-number"), ("group-number", "drill.group-number")):
         for fact in comparison.reference_facts(kind) if shared_disks else ():
             node_value = comparison.node_value(kind, fact.name)
-            if node_value and node_value != fact.value:
+            is_local = kind == "group-number" and ("local-group", fact.name) in comparison.facts_on_reference
+            if node_value and node_value != fact.value and not is_local:
                 yield (
                     "error",
                     say(

@@ -38,6 +38,7 @@ class Package(msgspec.Struct, frozen=True, kw_only=True):
     version: str
     state: str = "ii"  # dpkg's status abbreviation; "ii" if it is properly installed
     dependencies: tuple[str, ...] = ()
+    alternatives: tuple[str, ...] = ()  # The dependencies for which another package may stand in.
 
 
 def list_installed_packages() -> Mapping[str, Package]:
@@ -46,7 +47,12 @@ def list_installed_packages() -> Mapping[str, Package]:
         query_format = "${Package}\\t${db:Status-Abbrev}\\t${Version}\\t${Pre-Depends},${Depends}\\n"
         rows = (line.split("\t") for line in output(["dpkg-query", "-W", "-f", query_format]).splitlines())
         return {
-            row[0]: Package(version=row[2], state=row[1].strip(), dependencies=_dependency_names(row[3]))
+            row[0]: Package(
+                version=row[2],
+                state=row[1].strip(),
+                dependencies=_dependency_names(row[3]),
+                alternatives=_dependency_names(",".join(part for part in row[3].split(",") if "|" in part)),
+            )
             for row in rows
             if len(row) == 4 and row[1][1:2] not in ("n", "c")
         }
@@ -104,7 +110,9 @@ def _owners_by_rpm(paths: Iterable[str]) -> dict[str, str]:
     return owner_by_path
 
 
-def with_dependencies(names: Iterable[str], installed_packages: Mapping[str, Package]) -> tuple[str, ...]:
+def with_dependencies(
+    names: Iterable[str], installed_packages: Mapping[str, Package], *, has_alternatives: bool = True
+) -> tuple[str, ...]:
     """Return these packages and their dependencies."""
     package_names = dict.fromkeys(name for name in names if name in installed_packages)
     frontier = tuple(package_names)
@@ -113,7 +121,9 @@ def with_dependencies(names: Iterable[str], installed_packages: Mapping[str, Pac
             dependency
             for name in frontier
             for dependency in installed_packages[name].dependencies
-            if dependency in installed_packages and dependency not in package_names
+            if dependency in installed_packages
+            and dependency not in package_names
+            and (has_alternatives or dependency not in installed_packages[name].alternatives)
         )
         package_names |= dict.fromkeys(frontier)
     return tuple(package_names)
@@ -132,8 +142,11 @@ def package_facts(
     owner_by_path = owning_packages(dict.fromkeys((*programs, *files)))
     for path, name in owner_by_path.items():
         yield ReadinessFact("from", path, name)  # a "from" fact names the package that owns a path
+    required_names = with_dependencies(owner_by_path.values(), installed_packages, has_alternatives=False)
     for name in with_dependencies(owner_by_path.values(), installed_packages):
         yield ReadinessFact("package", name, installed_packages[name].version)
+        if name not in required_names:
+            yield ReadinessFact("alternative", name, "yes")
         if installed_packages[name].state[1:2] in _UNFINISHED_STATES:
             yield ReadinessFact("unfinished", name, installed_packages[name].state)
     program_packages = tuple(dict.fromkeys(owner_by_path[path] for path in programs if path in owner_by_path))[

@@ -8,6 +8,7 @@ service.
 
 from __future__ import annotations
 
+import contextlib
 import glob
 import grp
 import os
@@ -225,6 +226,13 @@ def file_type(path: str) -> str:
     except OSError:
         return ""
     return next((name for has_type, name in _FILE_TYPES if has_type(mode)), "")
+
+
+def group_ids(paths: Iterable[str]) -> Iterator[int]:
+    """Yield the group of each path that exists."""
+    for path in paths:
+        with contextlib.suppress(OSError):
+            yield os.stat(path).st_gid
 
 
 class FileDigester:

@@ -7,12 +7,13 @@ out whether a node could start a service.
 
 from __future__ import annotations
 
+import contextlib
 import os
 import pwd
 import re
 import shutil
 import time
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from pathlib import Path
 
 from quorate.base.checks.programs import output
@@ -146,6 +147,23 @@ def user_facts(names: Iterable[str], owners: Iterable[str]) -> Iterator[Readines
         yield ReadinessFact("groups-of", name, " ".join(group_names))
         if _has_account_expired(name):
             yield ReadinessFact("account-ended", name, "ended")  # the account has expired
+
+
+def local_group_facts(
+    names: Collection[str], owners: Collection[str], disk_gids: Iterable[int]
+) -> Iterator[ReadinessFact]:
+    """Yield the groups that only give access to local files, such as `ssl-cert`. Their IDs may differ between nodes.
+
+    `names` and `owners` are as in `user_facts`. `disk_gids` are the groups of its files on the cluster's disks.
+    """
+    groups = {owner.partition(":")[2] for owner in owners}.difference(names)
+    shared_gids = set(disk_gids)
+    for user in (*names, *(owner.partition(":")[0] for owner in owners)):
+        with contextlib.suppress(KeyError):  # The name is that of a group, or the owner has no account.
+            shared_gids.add(pwd.getpwnam(user).pw_gid)
+    yield from (
+        ReadinessFact("local-group", name, "yes") for name in sorted(groups) if group_id(name) not in shared_gids
+    )
 
 
 def _has_account_expired(name: str) -> bool:

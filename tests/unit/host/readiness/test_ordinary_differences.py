@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import pwd
 import subprocess
 import sys
 from collections.abc import Iterable
@@ -11,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from quorate.core.readiness import find_problems, follow_up_requests
-from quorate.host.readiness import look, network, paths, permissions, sandboxed_tests
+from quorate.host.readiness import look, network, packages, paths, permissions, sandboxed_tests
 from quorate.model.readiness import Look, PrimitiveReport, Readiness, ReadinessFact
 
 NOW = 1_800_000_000
@@ -157,3 +158,44 @@ def test_bind_is_tested_with_the_file_that_it_reads(
     monkeypatch.setattr(sandboxed_tests.shutil, "which", lambda name: name)
     monkeypatch.setattr(os.path, "isdir", lambda _: is_debian)
     assert sandboxed_tests._bind_test(parameters) == ("named-checkconf", file)
+
+
+@pytest.mark.parametrize(
+    ("names", "owner", "disk_gids", "expected"),
+    [
+        ((), "root:certs", (), []),
+        (("certs",), "root:certs", (), ["drill.group-number"]),
+        ((), "root:certs", (104,), ["drill.group-number"]),
+        ((), "db:certs", (), ["drill.group-number"]),
+    ],
+)
+def test_the_gid_of_a_group_with_only_local_files_may_differ(
+    monkeypatch: pytest.MonkeyPatch, names: tuple[str, ...], owner: str, disk_gids: tuple[int, ...], expected: list[str]
+) -> None:
+    """The group `certs` is the primary group of the user `db`."""
+    gid_by_user = {"root": 0, "db": 104}
+    monkeypatch.setattr(pwd, "getpwnam", lambda name: pwd.struct_passwd((name, "", 0, gid_by_user[name], "", "", "")))
+    monkeypatch.setattr(permissions, "group_id", {"certs": 104}.get)
+    active = (
+        ReadinessFact("on-disk", "/srv", "present"),
+        ReadinessFact("group-number", "certs", "104"),
+        *permissions.local_group_facts(names, (owner,), disk_gids),
+    )
+    assert codes(active, [ReadinessFact("group-number", "certs", "110")]) == expected
+
+
+@pytest.mark.parametrize(
+    ("missing", "is_reported"), [("locales-all", False), ("libc-l10n", False), ("libssl", True), ("server", True)]
+)
+def test_one_alternative_of_a_dependency_is_enough(
+    monkeypatch: pytest.MonkeyPatch, missing: str, is_reported: bool
+) -> None:
+    dependencies = {"server": "libssl (>= 3), locales | locales-all", "locales-all": "libc-l10n, libssl"}
+    names = ("server", "libssl", "locales", "locales-all", "libc-l10n")
+    listing = "".join(f"{name}\tii \t1\t,{dependencies.get(name, '')}\n" for name in names)
+    monkeypatch.setattr(packages.shutil, "which", lambda name: name)
+    monkeypatch.setattr(packages, "output", lambda argv: listing if "-W" in argv else "server: /opt/server")
+    facts = packages.package_facts(packages.list_installed_packages(), ("/opt/server",), ())
+    answers = {"n1": answer("n1", facts, names), "n2": answer("n2", (), set(names) - {missing})}
+    reported = [problem.localized_message.fields["name"] for problem in find_problems(answers, {}, NOW)]
+    assert reported == [missing] * is_reported
