@@ -54,6 +54,7 @@ from .unmounts import UnmountBegun, watch_for_unmounts
 _PROGRAMS_MAX = 20
 _REQUIRED_BINARY = re.compile(r"\b(?:check_binary|have_binary)\s+[\"']?(\$?\{?[\w./-]+\}?)")
 _SHELL_ASSIGNMENT = re.compile(r"""^\s*(?::\s*\$\{)?(\w+)(?::?=)["']?([\w./-]+)["']?\}?\s*$""", re.MULTILINE)
+_CREATES_MOUNT_POINT = re.compile(r"\bmkdir\b.*\bMOUNTPOINT\b")
 _PID = re.compile(r"\s*(\d+)\s*")
 _PROGRAM_DIRECTORIES = ("/usr/sbin", "/usr/bin", "/sbin", "/bin", "/usr/local/sbin", "/usr/local/bin")
 OCF_BINARIES_FILE = "/usr/lib/ocf/lib/heartbeat/ocf-binaries"
@@ -84,7 +85,7 @@ def collect_readiness(request: Look) -> Readiness:
         }
         return Readiness(node=request.node, services=reports)
     # `marks` are the node's own names and addresses, which are expected to differ between nodes
-    digester, node_facts = FileDigester(request.salt, request.marks), _NodeFacts()
+    digester, node_facts = FileDigester(request.salt, request.marks), _NodeFacts(request.candidates)
     services = {
         candidate.id: _service_report(request, candidate, digester, node_facts) for candidate in request.candidates
     }
@@ -131,7 +132,12 @@ def _requested_path_facts(request: Look, items: Iterable[tuple[str, str]]) -> It
 class _NodeFacts:
     """The facts about the whole node, collected once for all services."""
 
-    def __init__(self) -> None:
+    def __init__(self, candidates: Iterable[Candidate]) -> None:
+        self.created_mount_points = {
+            os.path.normpath(candidate.parameters.get("directory", ""))
+            for candidate in candidates
+            if candidate.agent == "Filesystem" and _CREATES_MOUNT_POINT.search(read_text_file(candidate.program) or "")
+        }
         self.sockets = network.listening_sockets()
         self.nics = network.list_nics()
         self.sysctl_facts = tuple(machine.sysctl_facts())
@@ -156,7 +162,7 @@ def _service_report(
     )
     if path_finder.is_truncated:
         skipped_checks.append(say("drill.too-many-paths", most=len(path_finder.paths)))
-    service_facts += service_path_facts(path_finder, disks, digester)
+    service_facts += service_path_facts(path_finder, disks, digester, node_facts.created_mount_points)
     service_facts += parent_directory_facts(path_finder, disks, digester)
     content_facts = list(directory_content_facts(path_finder.paths, disks))
     service_facts += content_facts

@@ -410,15 +410,20 @@ def configuration_text(path: str) -> str | None:
 
 
 def service_path_facts(
-    path_finder: ServicePathFinder, cluster_mount_points: Sequence[str], digester: FileDigester
+    path_finder: ServicePathFinder,
+    cluster_mount_points: Sequence[str],
+    digester: FileDigester,
+    created_mount_points: Collection[str],
 ) -> Iterator[ReadinessFact]:
     """Yield the facts about all paths that a service needs.
 
-    The content of the cluster's file systems moves with the service, so it is skipped.
+    The content of the cluster's file systems moves with the service, so it is skipped. `created_mount_points` are those
+    that their agent creates if nothing is in the way.
     """
     for path, origin in path_finder.paths.items():
         if path in cluster_mount_points:
-            yield ReadinessFact("mount-point", path, file_type(path), origin.named_by)
+            is_created = path in created_mount_points and _can_create_directory(path)
+            yield ReadinessFact("mount-point", path, "folder" if is_created else file_type(path), origin.named_by)
         elif not is_below(path, cluster_mount_points):
             yield from path_facts(path, origin.named_by, digester)
     for pattern, matches in path_finder.patterns.items():
@@ -426,6 +431,12 @@ def service_path_facts(
             yield ReadinessFact(
                 "pattern", pattern, "\n".join(match for match in matches if not digester.is_node_specific(match))
             )
+
+
+def _can_create_directory(path: str) -> bool:
+    while not os.path.lexists(path):
+        path = os.path.dirname(path)
+    return os.path.isdir(path) and os.access(path, os.W_OK)
 
 
 def parent_directory_facts(

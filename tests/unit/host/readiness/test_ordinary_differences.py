@@ -13,7 +13,7 @@ import pytest
 
 from quorate.core.readiness import find_problems, follow_up_requests
 from quorate.host.readiness import look, network, packages, paths, permissions, sandboxed_tests
-from quorate.model.readiness import Look, PrimitiveReport, Readiness, ReadinessFact
+from quorate.model.readiness import Candidate, Look, PrimitiveReport, Readiness, ReadinessFact
 
 NOW = 1_800_000_000
 # The first address of each node is that of its heartbeat link.
@@ -199,3 +199,26 @@ def test_one_alternative_of_a_dependency_is_enough(
     answers = {"n1": answer("n1", facts, names), "n2": answer("n2", (), set(names) - {missing})}
     reported = [problem.localized_message.fields["name"] for problem in find_problems(answers, {}, NOW)]
     assert reported == [missing] * is_reported
+
+
+@pytest.mark.parametrize(
+    ("agent_text", "directory", "expected"),
+    [
+        ('mkdir -p "$MOUNTPOINT"', "new/data", []),
+        ('mkdir -p "$MOUNTPOINT"', "Filesystem", ["drill.no-mount-point"]),
+        ('mkdir -p "$MOUNTPOINT"', "Filesystem/data", ["drill.no-mount-point"]),
+        ("mount", "new/data", ["drill.no-mount-point"]),
+    ],
+)
+def test_a_mount_point_may_be_missing_if_its_agent_creates_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, agent_text: str, directory: str, expected: list[str]
+) -> None:
+    agent, mount_point = tmp_path / "Filesystem", str(tmp_path / directory)
+    agent.write_text(agent_text)
+    monkeypatch.setattr(paths, "_IGNORED_DIRECTORIES", ())
+    candidate = Candidate(
+        id="web", standard="ocf", agent="Filesystem", program=str(agent), parameters={"directory": mount_point}
+    )
+    request = Look(node="n2", candidates=(candidate,), salt=b"", disks={mount_point: False}, with_agents=False)
+    standby = [fact for fact in look.collect_readiness(request).services["web"].facts if fact.kind == "mount-point"]
+    assert codes([ReadinessFact("mount-point", mount_point, "folder")], standby) == expected
