@@ -265,7 +265,10 @@ def _check_ports(comparison: ComparedService) -> Problems:
                 and port not in reported_ports
             ):
                 reported_ports.add(port)
-                yield "error", say("drill.port-taken", port=int(port), protocol=protocol, program=program)
+                if unit := comparison.node_value("activates", f"{protocol} {port}"):  # It passes the port on.
+                    yield "warning", say("readiness.socket-listens", unit=unit, port=int(port), node=comparison.node)
+                else:
+                    yield "error", say("drill.port-taken", port=int(port), protocol=protocol, program=program)
 
 
 def _check_bound_addresses(comparison: ComparedService) -> Problems:

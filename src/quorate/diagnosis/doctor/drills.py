@@ -22,6 +22,7 @@ _DAY_S = 86_400
 def findings(facts: DoctorFacts) -> Iterator[Finding]:
     yield from _readiness_findings(facts)
     yield from _same_program_findings(facts)
+    yield from _listening_socket_findings(facts)
     yield from _old_drill_findings(facts)
 
 
@@ -29,7 +30,7 @@ def _readiness_findings(facts: DoctorFacts) -> Iterator[Finding]:
     """Yield the first error and the first warning of each service on each node. The remedy lists them all."""
     first_problems: dict[tuple[str, tuple[str, ...], str], ReadinessProblem] = {}
     for problem in facts.readiness_problems:
-        if problem.localized_message.code != "drill.at-boot":
+        if problem.localized_message.code not in ("drill.at-boot", "readiness.socket-listens"):
             first_problems.setdefault((problem.node, problem.services, problem.severity), problem)
     for (node, names, severity), problem in first_problems.items():
         is_error = severity == "error"
@@ -56,6 +57,21 @@ def _same_program_findings(facts: DoctorFacts) -> Iterator[Finding]:
                 problem=say("boot.same-program", unit=unit, node=problem.node, names=problem.services),
                 location=say("doctor.services", names=problem.services),
                 remedy=say("boot.disable-if-same", node=problem.node, command=command),
+                remedy_lines=(command,),
+            )
+
+
+def _listening_socket_findings(facts: DoctorFacts) -> Iterator[Finding]:
+    """Yield a finding for each socket unit that would start a service now, on a node where it must not run."""
+    for problem in facts.readiness_problems:
+        if (message := problem.localized_message).code == "readiness.socket-listens":
+            command = shlex.join(("systemctl", "disable", "--now", str(message.fields["unit"])))
+            yield Finding(
+                code=ENABLED_CODE,
+                severity=Severity.WARNING,
+                problem=message,
+                location=say("doctor.services", names=problem.services),
+                remedy=say("boot.run-on", nodes=(problem.node,), command=command),
                 remedy_lines=(command,),
             )
 

@@ -217,6 +217,8 @@ def _service_report(
     service_facts += node_facts.sysctl_facts
     if candidate.standard in ("systemd", "service"):
         service_facts += machine.unit_facts(candidate.agent)
+        if any(socket.pid == 1 for socket in node_facts.sockets):
+            service_facts += machine.activating_socket_facts(candidate.agent)
     elif request.with_agents and candidate.standard == "ocf" and candidate.program:
         test_results += sandboxed_tests.validation_facts(request, candidate, path_finder, (*programs, *libraries))
     service_facts += (result for result in test_results if isinstance(result, ReadinessFact))

@@ -14,6 +14,7 @@ from pathlib import Path
 
 from quorate.base.checks.programs import output, run
 from quorate.base.optional_files import read_text_or_empty
+from quorate.model.agents.programs import unit_name
 from quorate.model.readiness import ReadinessFact
 
 # The few sysctl settings that can stop a service or change its behaviour.
@@ -43,6 +44,7 @@ UNIT_DIRECTORIES = (
 )
 _LOCALE = re.compile(r"\b[a-z]{2,3}_[A-Z]{2}(?:\.[\w-]+)?(?:@\w+)?\b")
 _LOW_SPACE_BYTES, _LOW_SPACE_FRACTION = 64 * 1024**2, 0.01
+_LISTEN_PROPERTY = re.compile(r"^Listen=[^/@]\S*:(\d+)(?:%\S+)? \((Stream|Datagram)\)$", re.MULTILINE)
 _DEVICE_TAG = re.compile(r"(?:(UUID|LABEL|PARTUUID|PARTLABEL)=|-([UL])\s*)(\S+)")
 
 
@@ -190,6 +192,15 @@ def unit_facts(name: str) -> Iterator[ReadinessFact]:
         yield ReadinessFact("unit", name, "masked")
     else:
         yield ReadinessFact("unit", name, "present" if files else "")
+
+
+def activating_socket_facts(name: str) -> Iterator[ReadinessFact]:
+    """Yield each port on which systemd listens in order to start a unit, with the socket unit that holds it."""
+    for trigger in output(["systemctl", "show", "--property=TriggeredBy", "--value", "--", unit_name(name)]).split():
+        properties = output(["systemctl", "show", "--property=ActiveState,Listen", "--", trigger])
+        if "ActiveState=active" in properties.splitlines():
+            for port, kind in _LISTEN_PROPERTY.findall(properties):
+                yield ReadinessFact("activates", f"{'tcp' if kind == 'Stream' else 'udp'} {port}", trigger)
 
 
 _INTERPRETER = re.compile(r"(?:ba|da|k|z)?sh|env|true|java|node|perl[\d.]*|php[\d.]*|python[\d.]*|ruby[\d.]*")

@@ -47,6 +47,13 @@ def test_a_unit_with_the_same_program_counts_only_if_systemd_starts_it() -> None
     assert codes(facts(readiness_problems=(guess,), boot_by_node={"n1": BootFacts()})) == []
 
 
+def test_a_listening_socket_is_a_warning_even_if_it_is_disabled() -> None:
+    message = say("readiness.socket-listens", unit="db.socket", port=3306, node="n1")
+    problem = replace(LACK, severity="warning", localized_message=message)
+    (finding,) = diagnosed(facts(readiness_problems=(problem,), boot_by_node={"n1": BootFacts()})).findings
+    assert (finding.code, finding.remedy_lines) == ("enabled-at-boot", ("systemctl disable --now db.socket",))
+
+
 def test_an_old_drill_is_reported() -> None:
     old = record(checked_at=0, drilled_at=NOW - 401 * DAY)
     assert codes(facts(drills=old)) == ["drill-old"]

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from quorate.core.readiness import find_problems, follow_up_requests
-from quorate.host.readiness import look, network, packages, paths, permissions, sandboxed_tests
+from quorate.host.readiness import look, machine, network, packages, paths, permissions, sandboxed_tests
 from quorate.model.readiness import Candidate, Look, PrimitiveReport, Readiness, ReadinessFact
 
 NOW = 1_800_000_000
@@ -222,3 +222,24 @@ def test_a_mount_point_may_be_missing_if_its_agent_creates_it(
     request = Look(node="n2", candidates=(candidate,), salt=b"", disks={mount_point: False}, with_agents=False)
     standby = [fact for fact in look.collect_readiness(request).services["web"].facts if fact.kind == "mount-point"]
     assert codes([ReadinessFact("mount-point", mount_point, "folder")], standby) == expected
+
+
+@pytest.mark.parametrize(
+    ("triggers", "properties", "expected"),
+    [
+        (
+            "db.socket",
+            "Listen=/run/db (Stream)\nListen=[::]:3306 (Stream)\nActiveState=active",
+            "readiness.socket-listens",
+        ),
+        ("db.socket", "Listen=[::]:3306 (Stream)\nActiveState=inactive", "drill.port-taken"),
+        ("db.socket", "Listen=[::]:3307 (Stream)\nActiveState=active", "drill.port-taken"),
+        ("", "", "drill.port-taken"),
+    ],
+)
+def test_the_socket_of_a_unit_does_not_take_its_port(
+    monkeypatch: pytest.MonkeyPatch, triggers: str, properties: str, expected: str
+) -> None:
+    monkeypatch.setattr(machine, "output", lambda argv: triggers if argv[-1] == "db.service" else properties)
+    standby = (ReadinessFact("taken", "tcp * 3306", "systemd"), *machine.activating_socket_facts("db"))
+    assert codes([ReadinessFact("serves", "tcp * 3306", "db")], standby) == [expected]
