@@ -29,6 +29,7 @@ from quorate.tools.cluster import drills
 from quorate.tools.cluster.peer_requests import ask_peers
 from quorate.tools.commands.boot_check import ask_boot_facts
 
+from .activated_devices import is_activated_by_cluster
 from .services import DrilledService, find_services
 
 INSPECT_TIMEOUT_S = 300.0
@@ -157,10 +158,17 @@ def compare_nodes(
             names = ", ".join(name for name, report in answer.services.items() if message in report.not_inspected)
             is_elsewhere = isinstance(message, Sentence) and message.code == ON_OTHER_NODE_CODE
             (notes if is_elsewhere else unchecked).append(f"{node}, {names}: {in_words(message)}")
+    problems = []
+    for problem in _without_guessed_units(find_problems(answers, follow_up_answers, now), cib):
+        if device := _inactive_device(problem, cib):
+            note = in_words(say("readiness.inactive-device", device=device))
+            notes.append(f"{problem.node}, {', '.join(problem.services)}: {note}")
+        else:
+            problems.append(problem)
     return ReadinessCheckResult(
         services=services,
         nodes=tuple(answers),
-        problems=tuple(_without_guessed_units(find_problems(answers, follow_up_answers, now), cib)),
+        problems=tuple(problems),
         unchecked=tuple(unchecked),
         at=now,
         took_s=_now() - started_at,
@@ -177,6 +185,13 @@ def _without_guessed_units(problems: tuple[ReadinessProblem, ...], cib: Cib) -> 
             yield problem
         elif services := tuple(name for name in problem.services if name.partition(":")[0] not in unit_ids):
             yield msgspec.structs.replace(problem, services=services)
+
+
+def _inactive_device(problem: ReadinessProblem, cib: Cib) -> str:
+    """Return the missing disk of a problem if the cluster would first activate it, or else ""."""
+    message = problem.localized_message
+    device = str(message.fields["name"]) if message.code == "drill.no-disk" else ""
+    return device if device and all(is_activated_by_cluster(cib, name, device) for name in problem.services) else ""
 
 
 def _listening_ports(answers: Mapping[str, Readiness]) -> Iterator[int]:

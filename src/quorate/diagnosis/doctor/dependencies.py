@@ -153,7 +153,7 @@ def find_early_starts(cib: Cib) -> tuple[StartBeforeMount, ...]:
         name = primitive.get("id", "")
         for path in _paths(cib, primitive):
             disks = _mounting_resources(mounts, path, name)
-            if disks and not any(name in _successors(successors_by_resource, disk) for disk in disks):
+            if disks and not any(name in all_successors(successors_by_resource, disk) for disk in disks):
                 early_starts.append(StartBeforeMount(service=name, mount_resource=disks[0], path=path))
                 break
     return tuple(early_starts)
@@ -179,7 +179,7 @@ def _mounting_resources(mounts: Mapping[str, list[str]], path: str, name: str) -
     return []
 
 
-def _successors(successors_by_resource: Mapping[str, set[str]], first: str) -> set[str]:
+def all_successors(successors_by_resource: Mapping[str, set[str]], first: str) -> set[str]:
     """Return all resources that are started after `first`, directly or indirectly."""
     successors: set[str] = set()
     pending = [first]

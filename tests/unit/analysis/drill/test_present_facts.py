@@ -11,7 +11,7 @@ from quorate.analysis.drill import check, text
 from quorate.analysis.drill.for_doctor import with_node_comparison
 from quorate.analysis.drill.services import find_services
 from quorate.diagnosis.doctor import RunningClusterFacts
-from quorate.model.readiness import Readiness
+from quorate.model.readiness import PrimitiveReport, Readiness, ReadinessFact
 from quorate.model.sentences import say
 from quorate.model.state.drills import DrillRecord, ReadinessProblem, ServiceReadinessCheck
 from quorate.tools.doctor.gathering import GatheredFacts
@@ -86,3 +86,33 @@ def test_the_doctor_starts_no_sandbox_beside_an_earlier_release():
     )
     gathered = with_node_comparison(GatheredFacts(facts=given, sources=""), {}, is_polled=False)
     assert not gathered.uninspected and "earlier release" in gathered.unchecked[0]
+
+
+@pytest.mark.parametrize(
+    ("agents", "device", "is_reported"),
+    [
+        (("LVM-activate", "Filesystem"), "/dev/shared/data", False),
+        (("Raid1", "Dummy", "Filesystem"), "/dev/disk/by-uuid/1234", False),
+        (("iscsi", "Filesystem"), "/dev/disk/by-id/scsi-1", False),
+        (("LVM-activate", "Filesystem"), "/dev/disk/by-id/scsi-1", True),
+        (("Filesystem", "LVM-activate"), "/dev/shared/data", True),
+        (("Dummy", "Filesystem"), "/dev/shared/data", True),
+    ],
+)
+def test_a_volume_may_be_missing_until_the_cluster_activates_it(
+    monkeypatch: pytest.MonkeyPatch, agents: tuple[str, ...], device: str, is_reported: bool
+) -> None:
+    def answer(node: str, value: str) -> Readiness:
+        report = PrimitiveReport(facts=(ReadinessFact("disk", device, value),), is_active=bool(value))
+        return Readiness(node=node, services={"Filesystem": report})
+
+    answers = {"n1": answer("n1", "present"), "n2": answer("n2", "")}
+    monkeypatch.setattr(check, "_ask_nodes", lambda _, requests, *__: answers if requests else {})
+    monkeypatch.setattr(check, "_without_banned_services", lambda answer, _: answer)
+    members = "".join(f'<primitive id="{agent}" class="ocf" provider="heartbeat" type="{agent}"/>' for agent in agents)
+    status = clusters.status()
+    status = replace(status, nodes=tuple(replace(node, supports_drills=True) for node in status.nodes))
+    cib = clusters.facts(configuration=clusters.pair_cib(f'<group id="data">{members}</group>')).cib
+    result = check.compare_nodes({}, status, cib, ())
+    assert [problem.localized_message.code for problem in result.problems] == ["drill.no-disk"] * is_reported
+    assert any(device in note for note in result.notes) != is_reported

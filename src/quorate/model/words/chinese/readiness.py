@@ -11,6 +11,7 @@ SENTENCES: Mapping[str, str] = {
     "cannot-start": "{node} 无法启动 {names:several}：{lack}",
     "may-fail": "{names:several} 在 {node} 上可能失败：{lack}",
     "unread-directory": "{path} 无法读取或子目录过多，因此不知道其中是否有文件",
+    "inactive-device": "未检查 {device}：只有集群在本节点上激活它之后，它才会出现",
     "socket-listens": "{unit} 正在监听 {node} 的端口 {port}，因此客户端可以在集群之外启动该服务",
     "empty-directory": "{path} 中没有文件，而在 {reference} 上有：请复制这些文件，或将其放到共享存储上",
 }

@@ -15,6 +15,7 @@ SENTENCES: Mapping[str, str] = {
     "cannot-start": "{node} could not start {names:several}: {lack}",
     "may-fail": "{names:several} may fail on {node}: {lack}",
     "unread-directory": "{path} is unreadable or has too many directories, so it is not known whether it has files",
+    "inactive-device": "{device} was not checked: it appears only when the cluster activates it on this node",
     "socket-listens": "{unit} listens on port {port} of {node}, so a client can start the service outside the cluster",
     "empty-directory": "{path} has no files, but it has on {reference}: copy them, or put them on shared storage",
 }

@@ -1,0 +1,28 @@
+"""Recognizes the block devices that exist only where the cluster has activated them, such as logical volumes."""
+
+from __future__ import annotations
+
+import re
+
+from quorate.diagnosis.doctor.dependencies import all_successors
+from quorate.model.agents.kinds import STORAGE_AGENTS
+from quorate.model.cib import Cib
+from quorate.model.cib.resolved import resolved
+from quorate.model.cib.start_order import start_successors
+
+_ACTIVATING_AGENTS = (STORAGE_AGENTS - {"Filesystem"}) | {"crypt", "rbd", "VolumeFront"}
+# Of these agents, only `iscsi` makes a disk with such a name appear.
+_PLAIN_DISK = re.compile(
+    r"/dev/(?:(?:sd|vd|xvd)[a-z]+\d*$|nvme\d|mapper/mpath|disk/by-path/"
+    r"|disk/by-id/(?:ata|nvme|scsi|virtio|wwn|dm-uuid-mpath)-)"
+)
+
+
+def is_activated_by_cluster(cib: Cib, resource_id: str, device: str) -> bool:
+    """Return whether a resource that starts before `resource_id` may create its device."""
+    agents = {"iscsi"} if _PLAIN_DISK.match(device) else _ACTIVATING_AGENTS
+    successors = start_successors(cib)
+    return any(
+        resource.agent_type in agents and resource_id in all_successors(successors, resource.id)
+        for resource in resolved(cib).primitives()
+    )
