@@ -103,10 +103,10 @@ ROUNDS = (  # the defects of a round are injected together; `nginx -t` reports o
         ),
         Defect("missing user", "sed -i /^shop:/d /etc/passwd", ("no user shop",), "/etc/passwd"),
         Defect(
-            "missing mount point",
-            "rmdir /var/lib/shop/mounted",
+            "file in place of the mount point",
+            "rmdir /var/lib/shop/mounted; touch /var/lib/shop/mounted",
             ("mount point /var/lib/shop/mounted",),
-            repair="mkdir /var/lib/shop/mounted",
+            repair="rm /var/lib/shop/mounted; mkdir /var/lib/shop/mounted",
         ),
         Defect(
             "mount at boot",
