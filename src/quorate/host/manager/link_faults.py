@@ -46,6 +46,7 @@ class NetworkProblemTracker:
             self._faults[code, peer, link] = (now, link_faults.fault_from_diagnosis(diagnosis, link, peer, fields))
         if code == "link-up":
             self._problems.pop(("cause", peer, link), None)
+            self._remove_problem(("wire-other-engine", peer, link))  # The peer has just been switched from Corosync.
             self._remove_problem((f"wire-{link_faults.FORWARDED}", peer, ""))
             self._remove_problem((f"wire-{link_faults.LINK_NOT_OPEN}", "", link))
         elif code == group.MTU_RESTORED:

@@ -90,3 +90,11 @@ def test_a_fault_is_published_and_withdrawn_at_once() -> None:
     report.check(2)
     fault = link_faults.KnownLinkFault("small-mtu", "net", "n2", 1200)
     assert [link_faults.decode_faults(event.request.value) for event in posted] == [(fault,), ()]
+
+
+def test_a_peer_whose_link_is_up_runs_no_other_engine() -> None:
+    tracker = NetworkProblemTracker()
+    for peer in ("n2", "n3"):
+        tracker.on_report("wire-other-engine", {"peer": peer, "link": "net", "source": "10.0.0.9"}, 0, 7)
+    tracker.on_report("link-up", {"peer": "n2", "link": "net"}, 0, 7)
+    assert [problem.peer for problem in tracker.current_problems(0)] == ["n3"]
