@@ -18,7 +18,7 @@ import os
 import re
 import sys
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
 import msgspec
@@ -78,7 +78,10 @@ def collect_readiness(request: Look) -> Readiness:
         reports = {
             name: PrimitiveReport(
                 facts=_encodable_facts(
-                    (*_requested_facts(requested_items, digester), *_requested_path_facts(request, requested_items))
+                    (
+                        *_requested_facts(requested_items, digester, tuple(request.disks)),
+                        *_requested_path_facts(request, requested_items),
+                    )
                 )
             )
             for name, requested_items in request.also.items()
@@ -100,11 +103,13 @@ def collect_readiness(request: Look) -> Readiness:
     )
 
 
-def _requested_facts(items: Iterable[tuple[str, str]], digester: FileDigester) -> Iterator[ReadinessFact]:
+def _requested_facts(
+    items: Iterable[tuple[str, str]], digester: FileDigester, disks: tuple[str, ...]
+) -> Iterator[ReadinessFact]:
     """Yield the facts for (kind, name) items. An item that does not exist gets a fact with an empty value."""
     for kind, name in items:
         if kind == "path":
-            yield from path_facts(name, "", digester, digest_per_line=True)
+            yield from path_facts(name, "", digester, disks, digest_per_line=True)
             continue
         item_facts: list[ReadinessFact] = []
         if kind in ("user", "group"):
@@ -132,7 +137,13 @@ def _requested_path_facts(request: Look, items: Iterable[tuple[str, str]]) -> It
 class _NodeFacts:
     """The facts about the whole node, collected once for all services."""
 
-    def __init__(self, candidates: Iterable[Candidate]) -> None:
+    def __init__(self, candidates: Sequence[Candidate]) -> None:
+        # The symbolic links that exist only where the cluster runs their resource.
+        self.cluster_links = [
+            os.path.normpath(candidate.parameters["link"])
+            for candidate in candidates
+            if candidate.agent == "symlink" and candidate.parameters.get("link")
+        ]
         self.created_mount_points = {
             os.path.normpath(candidate.parameters.get("directory", ""))
             for candidate in candidates
@@ -233,7 +244,7 @@ def _service_report(
     if any(is_below(path, unmounted_disks) and path not in unmounted_disks for path in path_finder.paths):
         skipped_checks.append(say("drill.on-other-node", places=tuple(unmounted_disks)))
     return PrimitiveReport(
-        facts=_encodable_facts(service_facts),
+        facts=_encodable_facts(fact for fact in service_facts if not is_below(fact.name, node_facts.cluster_links)),
         is_active=candidate.is_active,
         not_inspected=tuple(dict.fromkeys(skipped_checks)),
     )

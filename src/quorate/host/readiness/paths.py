@@ -310,9 +310,17 @@ def _node_word_pattern(words: Iterable[str]) -> re.Pattern[str]:
 
 
 def path_facts(
-    path: str, named_by: str, digester: FileDigester, *, digest_per_line: bool = False
+    path: str,
+    named_by: str,
+    digester: FileDigester,
+    cluster_mount_points: Sequence[str] = (),
+    *,
+    digest_per_line: bool = False,
 ) -> Iterator[ReadinessFact]:
-    """Yield the facts about one path."""
+    """Yield the facts about one path. If it leads to a cluster's file system, only that counts, on every node."""
+    if is_below(os.path.realpath(path), map(os.path.realpath, cluster_mount_points)):
+        yield ReadinessFact("path", path, "link to shared storage", named_by)
+        return
     kind = file_type(path)
     yield ReadinessFact("path", path, kind, named_by)
     if not kind:
@@ -425,7 +433,7 @@ def service_path_facts(
             is_created = path in created_mount_points and _can_create_directory(path)
             yield ReadinessFact("mount-point", path, "folder" if is_created else file_type(path), origin.named_by)
         elif not is_below(path, cluster_mount_points):
-            yield from path_facts(path, origin.named_by, digester)
+            yield from path_facts(path, origin.named_by, digester, cluster_mount_points)
     for pattern, matches in path_finder.patterns.items():
         if is_below(pattern, ("/etc",)) and not is_below(pattern, cluster_mount_points):
             yield ReadinessFact(
@@ -455,7 +463,7 @@ def parent_directory_facts(
         while parent.count("/") >= 2:
             if parent not in visited_paths:
                 visited_paths.add(parent)
-                yield from path_facts(parent, origin.named_by, digester)
+                yield from path_facts(parent, origin.named_by, digester, cluster_mount_points)
             if not file_type(path):
                 break
             parent = os.path.dirname(parent)

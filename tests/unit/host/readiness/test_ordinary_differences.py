@@ -243,3 +243,33 @@ def test_the_socket_of_a_unit_does_not_take_its_port(
     monkeypatch.setattr(machine, "output", lambda argv: triggers if argv[-1] == "db.service" else properties)
     standby = (ReadinessFact("taken", "tcp * 3306", "systemd"), *machine.activating_socket_facts("db"))
     assert codes([ReadinessFact("serves", "tcp * 3306", "db")], standby) == [expected]
+
+
+@pytest.mark.parametrize(
+    ("on_standby", "expected"), [("link", []), ("nothing", ["drill.no-path"]), ("file", ["drill.other-kind"])]
+)
+def test_a_link_to_shared_storage_may_dangle(tmp_path: Path, on_standby: str, expected: list[str]) -> None:
+    link, disk, digester = tmp_path / "web.conf", tmp_path / "disk", paths.FileDigester(b"", ())
+    disk.mkdir()
+    (disk / "web.conf").touch()
+    link.symlink_to(disk / "web.conf")
+
+    def facts() -> list[ReadinessFact]:
+        found = paths.path_facts(str(link), "", digester, (str(disk),))
+        return [ReadinessFact(fact.kind, "/etc/web.conf", fact.value) for fact in found]
+
+    active = facts()
+    (disk / "web.conf").unlink()
+    if on_standby != "link":
+        link.unlink()
+    if on_standby == "file":
+        link.touch()
+    assert codes(active, facts()) == expected
+
+
+def test_only_the_target_of_a_symlink_resource_is_needed() -> None:
+    parameters = {"link": "/etc/hosts", "target": "/etc/passwd"}
+    candidate = Candidate(id="web", standard="ocf", agent="symlink", parameters=parameters)
+    report = look.collect_readiness(Look(node="n1", candidates=(candidate,), salt=b"", with_agents=False))
+    needed_paths = {fact.name for fact in report.services["web"].facts if fact.kind == "path"}
+    assert "/etc/passwd" in needed_paths and "/etc/hosts" not in needed_paths
