@@ -23,12 +23,15 @@ from quorate.model.readiness import Readiness, ReadinessFact
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.drills import ReadinessProblem
 
+from .node_names import is_name_of, is_same_host
 from .special import SPECIAL_CHECKS, ComparedService, is_created_at_runtime
 
 Severity = Literal["error", "warning"]
 FactsByKey = dict[tuple[str, str], ReadinessFact]  # by (kind, name)
 FOLLOW_UP_FACTS_MAX = 400  # per node, because the follow-up questions travel in one message
 FOLLOW_UP_KINDS = ("path", "user", "group", "host", "locale")
+PEER_KIND = "peer"  # An item of this kind asks nothing. It is a name or an address of another node.
+_PEER_ADDRESSES_MAX = 16  # per node
 
 
 class _EqualityRule(msgspec.Struct, frozen=True):
@@ -88,9 +91,11 @@ def follow_up_requests(answers: Mapping[str, Readiness]) -> dict[str, dict[str, 
     """Return the facts to request in a second round, by node and service.
 
     The other nodes are asked about the paths, users and so on that only the reference has reported. The round also
-    fetches the line-by-line details of files that differ.
+    fetches the line-by-line details of files that differ. For these, each node is told the names and addresses of its
+    peers.
     """
     requests: dict[str, dict[str, dict[tuple[str, str], None]]] = {}
+    comparing_nodes: dict[str, str] = {}  # The nodes that compare lines, each with one service for which it does.
 
     def request_fact(node: str, service: str, *fact: str) -> None:
         node_requests = requests.setdefault(node, {})
@@ -116,6 +121,9 @@ def follow_up_requests(answers: Mapping[str, Readiness]) -> dict[str, dict[str, 
                 ):
                     request_fact(node, service, "path", name)
                     request_fact(reference, service, "path", name)
+                    comparing_nodes |= {node: service, reference: service}
+    for node, service in comparing_nodes.items():
+        requests[node].setdefault(service, {}).update({(PEER_KIND, word): None for word in _peer_words(answers, node)})
     return {
         node: {service: tuple(facts) for service, facts in facts_by_service.items()}
         for node, facts_by_service in requests.items()
@@ -162,6 +170,16 @@ def find_problems(
     return tuple(sorted(problems, key=lambda problem: (problem.severity, problem.node)))
 
 
+def _peer_words(answers: Mapping[str, Readiness], node: str) -> Iterator[str]:
+    """Yield the names and addresses of the other nodes. An address that `node` has too identifies nobody."""
+    for peer, answer in sorted(answers.items()):
+        if peer != node:
+            yield from (peer, peer.partition(".")[0])
+            yield from [address for address in answer.addresses if address not in answers[node].addresses][
+                :_PEER_ADDRESSES_MAX
+            ]
+
+
 def _service_names(answers: Mapping[str, Readiness]) -> Sequence[str]:
     return tuple(dict.fromkeys(service for _, answer in sorted(answers.items()) for service in answer.services))
 
@@ -176,7 +194,7 @@ def _compare_service(comparison: ComparedService) -> Iterator[tuple[Severity, Se
     if comparison.node != comparison.reference:
         for (kind, name), fact in comparison.facts_on_reference.items():
             rule = _EQUALITY_RULES.get(kind)
-            if rule is not None and fact.value:
+            if rule is not None and fact.value and not _is_own_host_entry(comparison, fact):
                 yield from _compare_fact(comparison, rule, fact, comparison.facts.get((kind, name)))
         for (kind, name), fact in comparison.facts.items():
             if kind in _DEFECT_RULES and fact.value != getattr(
@@ -215,6 +233,19 @@ def _compare_fact(
                 by=fact.referenced_by,
             ),
         )
+
+
+def _is_own_host_entry(comparison: ComparedService, fact: ReadinessFact) -> bool:
+    """Return whether the nodes differ in a host name only because each has an entry for itself in /etc/hosts."""
+    if fact.kind != "host":
+        return False
+    if node_address := comparison.node_value("host", fact.name):
+        address_by_node = {comparison.reference: fact.value, comparison.node: node_address}
+        return is_same_host(fact.name, address_by_node, comparison.address_owners)
+    # A service that names only its own node names the other node there. One that names both needs both.
+    return is_name_of(fact.name, comparison.reference) and not any(
+        is_name_of(host.name, comparison.node) for host in comparison.reference_facts("host")
+    )
 
 
 def _needs_no_message(comparison: ComparedService, fact: ReadinessFact) -> bool:

@@ -21,6 +21,8 @@ from quorate.model.readiness import ReadinessFact
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.values import parse_digits
 
+from .node_names import first_unmatched_rule
+
 Problems = Iterator[tuple[Literal["error", "warning"], Sentence]]
 EXPIRY_WARNING_SECONDS = 21 * 86_400
 _WILDCARD_ADDRESSES = ("0.0.0.0", "*", "::", "")  # noqa: S104 - read, not bound
@@ -146,13 +148,15 @@ def _check_contents(comparison: ComparedService) -> Problems:
             line = _first_difference(
                 comparison.node_value("lines", fact.name), comparison.facts_on_reference.get(("lines", fact.name))
             )
+            if line is None:
+                continue
             location = say("drill.from-line", line=line) if line else ""
             yield "warning", say("drill.content", path=fact.name, where=location, reference=comparison.reference)
 
 
-def _first_difference(node_lines: str, reference_fact: ReadinessFact | None) -> int:
-    """Return the number of the first line of the node's file that differs from the reference's, or 0 if that is
-    unknown.
+def _first_difference(node_lines: str, reference_fact: ReadinessFact | None) -> int | None:
+    """Return the number of the first line of the node's file that differs from the reference's, 0 if that is unknown,
+    or None if the files differ only in the nodes that they name.
 
     Each file is given as a list of "line number:digest" entries.
     """
@@ -165,7 +169,7 @@ def _first_difference(node_lines: str, reference_fact: ReadinessFact | None) -> 
     for position, (number, _, digest) in enumerate(node_entries):
         if position >= len(reference_digests) or reference_digests[position] != digest:
             return int(number)
-    return int(node_entries[-1][0]) + 1
+    return None if len(node_entries) == len(reference_digests) else int(node_entries[-1][0]) + 1
 
 
 def check_packages(comparison: ComparedService) -> Problems:
@@ -179,7 +183,12 @@ def check_packages(comparison: ComparedService) -> Problems:
     for fact in comparison.reference_facts("package") if comparison.packages else ():
         installed_version = comparison.packages.get(fact.name, "")
         if not installed_version:
-            yield "error", say("drill.no-package", name=fact.name, version=fact.value, reference=comparison.reference)
+            # The package manager ensures that the node has one of the alternatives in a dependency.
+            if ("alternative", fact.name) not in comparison.facts_on_reference:
+                yield (
+                    "error",
+                    say("drill.no-package", name=fact.name, version=fact.value, reference=comparison.reference),
+                )
         elif installed_version != fact.value and fact.name in direct_packages:
             yield (
                 "warning",
@@ -206,7 +215,8 @@ def _check_accounts(comparison: ComparedService) -> Problems:
     for kind, code in (("user-number", "drill.user-number"), ("group-number", "drill.group-number")):
         for fact in comparison.reference_facts(kind) if shared_disks else ():
             node_value = comparison.node_value(kind, fact.name)
-            if node_value and node_value != fact.value:
+            is_local = kind == "group-number" and ("local-group", fact.name) in comparison.facts_on_reference
+            if node_value and node_value != fact.value and not is_local:
                 yield (
                     "error",
                     say(
@@ -255,7 +265,10 @@ def _check_ports(comparison: ComparedService) -> Problems:
                 and port not in reported_ports
             ):
                 reported_ports.add(port)
-                yield "error", say("drill.port-taken", port=int(port), protocol=protocol, program=program)
+                if unit := comparison.node_value("activates", f"{protocol} {port}"):  # It passes the port on.
+                    yield "warning", say("readiness.socket-listens", unit=unit, port=int(port), node=comparison.node)
+                else:
+                    yield "error", say("drill.port-taken", port=int(port), protocol=protocol, program=program)
 
 
 def _check_bound_addresses(comparison: ComparedService) -> Problems:
@@ -321,8 +334,9 @@ def _check_confinement_and_firewall(comparison: ComparedService) -> Problems:
             [rule for rule in firewall.value.splitlines() if not rule.endswith(_ACCEPT_POLICY)]
             for firewall in (node_fact, reference_fact)
         )
-        extra_rule = next((rule for rule in own_rules if rule not in reference_rules), "")
-        missing_rule = next((rule for rule in reference_rules if rule not in own_rules), "")
+        node, reference, owners = comparison.node, comparison.reference, comparison.address_owners
+        extra_rule = first_unmatched_rule(node, own_rules, reference, reference_rules, owners)
+        missing_rule = first_unmatched_rule(reference, reference_rules, node, own_rules, owners)
         if extra_rule or missing_rule:
             code = "drill.firewall-has" if extra_rule else "drill.firewall-lacks"
             yield "warning", say(code, rule=extra_rule or missing_rule, reference=comparison.reference)

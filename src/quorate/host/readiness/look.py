@@ -18,13 +18,14 @@ import os
 import re
 import sys
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
 import msgspec
 
 from quorate.base import kernel
 from quorate.base.optional_files import read_text_or_empty
+from quorate.core.readiness import PEER_KIND
 from quorate.core.readiness.special import is_temporary_directory
 from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.readiness import FACTS_MAX, Candidate, Look, PrimitiveReport, Readiness, ReadinessFact
@@ -40,6 +41,7 @@ from .paths import (
     configuration_text,
     directory_content_facts,
     file_type,
+    group_ids,
     is_below,
     parent_directory_facts,
     path_facts,
@@ -52,6 +54,7 @@ from .unmounts import UnmountBegun, watch_for_unmounts
 _PROGRAMS_MAX = 20
 _REQUIRED_BINARY = re.compile(r"\b(?:check_binary|have_binary)\s+[\"']?(\$?\{?[\w./-]+\}?)")
 _SHELL_ASSIGNMENT = re.compile(r"""^\s*(?::\s*\$\{)?(\w+)(?::?=)["']?([\w./-]+)["']?\}?\s*$""", re.MULTILINE)
+_CREATES_MOUNT_POINT = re.compile(r"\bmkdir\b.*\bMOUNTPOINT\b")
 _PID = re.compile(r"\s*(\d+)\s*")
 _PROGRAM_DIRECTORIES = ("/usr/sbin", "/usr/bin", "/sbin", "/bin", "/usr/local/sbin", "/usr/local/bin")
 OCF_BINARIES_FILE = "/usr/lib/ocf/lib/heartbeat/ocf-binaries"
@@ -66,19 +69,26 @@ def collect_readiness(request: Look) -> Readiness:
     if request.trials:
         return Readiness(node=request.node, verdicts=judge_trials(request))
     started_at = time.clock_gettime(time.CLOCK_BOOTTIME)
-    # `marks` are the node's own names and addresses, which are expected to differ between nodes
-    digester = FileDigester(request.salt, request.marks)
     if request.also:
+        digester = FileDigester(
+            request.salt,
+            (*request.marks, *own_addresses(network.list_nics(), request.virtual_ips)),
+            [name for items in request.also.values() for kind, name in items if kind == PEER_KIND],
+        )
         reports = {
             name: PrimitiveReport(
                 facts=_encodable_facts(
-                    (*_requested_facts(requested_items, digester), *_requested_path_facts(request, requested_items))
+                    (
+                        *_requested_facts(requested_items, digester, tuple(request.disks)),
+                        *_requested_path_facts(request, requested_items),
+                    )
                 )
             )
             for name, requested_items in request.also.items()
         }
         return Readiness(node=request.node, services=reports)
-    node_facts = _NodeFacts()
+    # `marks` are the node's own names and addresses, which are expected to differ between nodes
+    digester, node_facts = FileDigester(request.salt, request.marks), _NodeFacts(request.candidates)
     services = {
         candidate.id: _service_report(request, candidate, digester, node_facts) for candidate in request.candidates
     }
@@ -93,11 +103,13 @@ def collect_readiness(request: Look) -> Readiness:
     )
 
 
-def _requested_facts(items: Iterable[tuple[str, str]], digester: FileDigester) -> Iterator[ReadinessFact]:
+def _requested_facts(
+    items: Iterable[tuple[str, str]], digester: FileDigester, disks: tuple[str, ...]
+) -> Iterator[ReadinessFact]:
     """Yield the facts for (kind, name) items. An item that does not exist gets a fact with an empty value."""
     for kind, name in items:
         if kind == "path":
-            yield from path_facts(name, "", digester, digest_per_line=True)
+            yield from path_facts(name, "", digester, disks, digest_per_line=True)
             continue
         item_facts: list[ReadinessFact] = []
         if kind in ("user", "group"):
@@ -125,7 +137,18 @@ def _requested_path_facts(request: Look, items: Iterable[tuple[str, str]]) -> It
 class _NodeFacts:
     """The facts about the whole node, collected once for all services."""
 
-    def __init__(self) -> None:
+    def __init__(self, candidates: Sequence[Candidate]) -> None:
+        # The symbolic links that exist only where the cluster runs their resource.
+        self.cluster_links = [
+            os.path.normpath(candidate.parameters["link"])
+            for candidate in candidates
+            if candidate.agent == "symlink" and candidate.parameters.get("link")
+        ]
+        self.created_mount_points = {
+            os.path.normpath(candidate.parameters.get("directory", ""))
+            for candidate in candidates
+            if candidate.agent == "Filesystem" and _CREATES_MOUNT_POINT.search(read_text_file(candidate.program) or "")
+        }
         self.sockets = network.listening_sockets()
         self.nics = network.list_nics()
         self.sysctl_facts = tuple(machine.sysctl_facts())
@@ -149,7 +172,7 @@ def _service_report(
     )
     if path_finder.is_truncated:
         skipped_checks.append(say("drill.too-many-paths", most=len(path_finder.paths)))
-    service_facts += service_path_facts(path_finder, disks, digester)
+    service_facts += service_path_facts(path_finder, disks, digester, node_facts.created_mount_points)
     service_facts += parent_directory_facts(path_finder, disks, digester)
     content_facts = list(directory_content_facts(path_finder.paths, disks))
     service_facts += content_facts
@@ -175,6 +198,9 @@ def _service_report(
     owners = dict.fromkeys(fact.value for fact in service_facts if fact.kind == "owner")
     users = permissions.named_users(parameters, texts)
     service_facts += permissions.user_facts(users, owners)
+    if candidate.is_active:  # Only this node sees the files on the cluster's disks.
+        disk_gids = group_ids(path for path in path_finder.paths if is_below(path, disks))
+        service_facts += permissions.local_group_facts(users, owners, disk_gids)
     service_facts += permissions.limit_facts(users)
     service_facts += permissions.confinement_facts(programs)
     service_facts += _network_facts(candidate, path_finder, pids, programs, node_facts, texts)
@@ -201,6 +227,8 @@ def _service_report(
     service_facts += node_facts.sysctl_facts
     if candidate.standard in ("systemd", "service"):
         service_facts += machine.unit_facts(candidate.agent)
+        if any(socket.pid == 1 for socket in node_facts.sockets):
+            service_facts += machine.activating_socket_facts(candidate.agent)
     elif request.with_agents and candidate.standard == "ocf" and candidate.program:
         test_results += sandboxed_tests.validation_facts(request, candidate, path_finder, (*programs, *libraries))
     service_facts += (result for result in test_results if isinstance(result, ReadinessFact))
@@ -215,7 +243,7 @@ def _service_report(
     if any(is_below(path, unmounted_disks) and path not in unmounted_disks for path in path_finder.paths):
         skipped_checks.append(say("drill.on-other-node", places=tuple(unmounted_disks)))
     return PrimitiveReport(
-        facts=_encodable_facts(service_facts),
+        facts=_encodable_facts(fact for fact in service_facts if not is_below(fact.name, node_facts.cluster_links)),
         is_active=candidate.is_active,
         not_inspected=tuple(dict.fromkeys(skipped_checks)),
     )

@@ -8,6 +8,7 @@ service.
 
 from __future__ import annotations
 
+import contextlib
 import glob
 import grp
 import os
@@ -15,7 +16,7 @@ import pwd
 import re
 import stat
 from collections import deque
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import cache
 
 import msgspec
@@ -43,6 +44,9 @@ _UNSEARCHED_DIRECTORIES = (
     "/var/cache",
     "/boot",
 )
+_LOG_SUFFIXES = (".log", ".err")
+# The copies that editors, administrators and package managers leave beside a configuration file.
+_BACKUP_SUFFIX = re.compile(r"(?:~|\.(?:bak|backup|old|orig|save|sw[op]|(?:dpkg|ucf)-[a-z]+|rpm(?:new|orig|save)))$")
 _ABSOLUTE_PATH = re.compile(r"""(?<![\w./}$)*-])/[^\s"'`<>|;,(){}\[\]\\]*""")
 _RELATIVE_PATH = re.compile(r"""(?<![\w./$\\{*-])[\w*][\w.+@*?-]*(?:/[\w.+@*?-]+)*""")
 _ASSIGNMENT = re.compile(r"""^\s*(?:export\s+|Define\s+)?([A-Za-z_]\w*)(?:=|\s+)["']?([^\s"'$]+)""", re.MULTILINE)
@@ -131,17 +135,18 @@ class ServicePathFinder:
                 path = os.path.normpath(os.path.join(directory, word))
                 if "*" in word or "?" in word:
                     yield from self._expand_glob(path)
-                elif os.path.lexists(path):
+                # In /etc itself, a plain word such as "xml" would find the directory of an unrelated package.
+                elif os.path.lexists(path) and not (directory == "/etc" and word.isalnum() and os.path.isdir(path)):
                     yield path
 
     def _expand_glob(self, path: str) -> Iterator[str]:
         if "*" not in path and "?" not in path:
             yield path
             return
-        yield os.path.dirname(re.split(r"[*?]", path, maxsplit=1)[0] + "x")
         matches = sorted(glob.glob(path))
         if len(matches) <= DIRECTORY_ENTRIES_MAX and len(self.patterns) < PATHS_MAX:
             self.patterns[path] = matches
+        yield os.path.dirname(re.split(r"[*?]", path, maxsplit=1)[0] + "x")
         yield from matches[:DIRECTORY_ENTRIES_MAX]
 
     def _add_path(self, path: str, named_by: str, directories: tuple[str, ...], depth: int) -> None:
@@ -166,8 +171,8 @@ class ServicePathFinder:
         self._queue.append((stripped_text, path, tuple(dict.fromkeys((parent, *directories)))[:3], depth + 1))
 
     def _add_directory(self, path: str, directories: tuple[str, ...], depth: int) -> None:
-        """Add the entries of a configuration directory below /etc."""
-        if not path.startswith("/etc/"):
+        """Add the entries of a configuration directory below /etc, unless a pattern says which of them are read."""
+        if not path.startswith("/etc/") or path in map(os.path.dirname, self.patterns):
             return
         try:
             names = sorted(os.listdir(path))
@@ -177,7 +182,7 @@ class ServicePathFinder:
             return
         for name in names:
             entry_path = os.path.join(path, name)
-            if depth and os.path.isdir(entry_path):
+            if _BACKUP_SUFFIX.search(name) or (depth and os.path.isdir(entry_path)):
                 continue
             self._add_path(entry_path, path, directories, depth + 1)
 
@@ -223,22 +228,31 @@ def file_type(path: str) -> str:
     return next((name for has_type, name in _FILE_TYPES if has_type(mode)), "")
 
 
+def group_ids(paths: Iterable[str]) -> Iterator[int]:
+    """Yield the group of each path that exists."""
+    for path in paths:
+        with contextlib.suppress(OSError):
+            yield os.stat(path).st_gid
+
+
 class FileDigester:
-    """Computes salted digests with which nodes compare files. `node_specific_words` are words that naturally differ
-    between nodes, such as names and addresses.
+    """Computes salted digests with which nodes compare files.
+
+    `node_specific_words` are this node's names and addresses, which naturally differ between nodes. `peer_words` are
+    those of the other nodes.
     """
 
-    def __init__(self, salt: bytes, node_specific_words: Sequence[str]) -> None:
+    def __init__(self, salt: bytes, node_specific_words: Sequence[str], peer_words: Collection[str] = ()) -> None:
         self._salt = salt[:64]
+        self._peer_words = frozenset(peer_words)
+        self._any_node_pattern = _node_word_pattern({*node_specific_words, *peer_words})
         names = sorted({word for word in node_specific_words if len(word) > 1}, key=lambda word: (-len(word), word))
         self._node_specific_pattern = (
             re.compile("|".join(rf"(?<![\w.:]){re.escape(word)}(?![\w:]|\.\w)" for word in names)) if names else None
         )
 
     def _normalized_lines(self, text: str) -> Iterator[tuple[int, str]]:
-        """Yield (line number, normalized line) for the lines that are compared, without secrets and node-specific
-        words.
-        """
+        """Yield (line number, normalized line) for the lines that are compared, without secrets."""
         for number, line in enumerate(text.splitlines()[:_LINES_MAX], 1):
             normalized_line = " ".join(line.split())
             if (
@@ -252,12 +266,7 @@ class FileDigester:
             secret = next((match for match in _NAME.finditer(normalized_line) if names_a_secret(match[0])), None)
             if secret is not None:
                 normalized_line = normalized_line[: secret.end()]
-            yield (
-                number,
-                self._node_specific_pattern.sub("(own)", normalized_line)
-                if self._node_specific_pattern is not None
-                else normalized_line,
-            )
+            yield number, normalized_line
 
     def is_node_specific(self, name: str) -> bool:
         """Return whether `name` contains the name or an address of a node."""
@@ -269,17 +278,49 @@ class FileDigester:
         return blake2b(text.encode(), size, self._salt).hex()
 
     def digest(self, text: str) -> str:
-        return self._digest("\n".join(line for _, line in self._normalized_lines(text)), 16)
+        """Return the digest of a whole file. If the nodes agree on it, they do not compare its lines."""
+        normalized_text = "\n".join(line for _, line in self._normalized_lines(text))
+        if self._node_specific_pattern is not None:
+            normalized_text = self._node_specific_pattern.sub("(own)", normalized_text)
+        return self._digest(normalized_text, 16)
 
     def line_digests(self, text: str) -> str:
-        """Return `NUMBER:DIGEST` for each compared line, so that the first differing line can be found."""
-        return " ".join(f"{number}:{self._digest(line, 4)}" for number, line in self._normalized_lines(text))
+        """Return `NUMBER:DIGEST` for each compared line, so that the first differing line can be found.
+
+        A file that names only this node must name only the other node there. In a file that names a peer, such as a
+        list of members, it counts only how many names and addresses of nodes there are, and where they stand.
+        """
+        lines = dict(self._normalized_lines(text))
+        words = {word for line in lines.values() for word in self._any_node_pattern.findall(line)}
+        placeholder = f"(one of {len(words)})" if words & self._peer_words else "(own)"
+        return " ".join(
+            f"{number}:{self._digest(self._any_node_pattern.sub(placeholder, line), 4)}"
+            for number, line in lines.items()
+        )
+
+
+def _node_word_pattern(words: Iterable[str]) -> re.Pattern[str]:
+    """Return a pattern that finds these names and addresses, also before a domain or a port."""
+    alternatives = (
+        rf"(?<![\w.:]){re.escape(word)}(?![\w:])" if ":" in word else rf"(?<![\w.]){re.escape(word)}(?!\w|\.\d)"
+        for word in sorted(words, key=lambda word: (-len(word), word))
+        if len(word) > 1
+    )
+    return re.compile("|".join(alternatives) or "(?!)")
 
 
 def path_facts(
-    path: str, named_by: str, digester: FileDigester, *, digest_per_line: bool = False
+    path: str,
+    named_by: str,
+    digester: FileDigester,
+    cluster_mount_points: Sequence[str] = (),
+    *,
+    digest_per_line: bool = False,
 ) -> Iterator[ReadinessFact]:
-    """Yield the facts about one path."""
+    """Yield the facts about one path. If it leads to a cluster's file system, only that counts, on every node."""
+    if is_below(os.path.realpath(path), map(os.path.realpath, cluster_mount_points)):
+        yield ReadinessFact("path", path, "link to shared storage", named_by)
+        return
     kind = file_type(path)
     yield ReadinessFact("path", path, kind, named_by)
     if not kind:
@@ -372,27 +413,38 @@ def _has_files(directory: str, skipped_directories: Sequence[str]) -> bool | Non
 
 def configuration_text(path: str) -> str | None:
     """Return the text of a file without its comments and keys, or None if it is not a configuration file."""
-    text = None if is_below(path, _UNSEARCHED_DIRECTORIES) else read_text_file(path)
+    text = None if is_below(path, _UNSEARCHED_DIRECTORIES) or path.endswith(_LOG_SUFFIXES) else read_text_file(path)
     return None if text is None else _COMMENT.sub("", _PEM.sub("", text))
 
 
 def service_path_facts(
-    path_finder: ServicePathFinder, cluster_mount_points: Sequence[str], digester: FileDigester
+    path_finder: ServicePathFinder,
+    cluster_mount_points: Sequence[str],
+    digester: FileDigester,
+    created_mount_points: Collection[str],
 ) -> Iterator[ReadinessFact]:
     """Yield the facts about all paths that a service needs.
 
-    The content of the cluster's file systems moves with the service, so it is skipped.
+    The content of the cluster's file systems moves with the service, so it is skipped. `created_mount_points` are those
+    that their agent creates if nothing is in the way.
     """
     for path, origin in path_finder.paths.items():
         if path in cluster_mount_points:
-            yield ReadinessFact("mount-point", path, file_type(path), origin.named_by)
+            is_created = path in created_mount_points and _can_create_directory(path)
+            yield ReadinessFact("mount-point", path, "folder" if is_created else file_type(path), origin.named_by)
         elif not is_below(path, cluster_mount_points):
-            yield from path_facts(path, origin.named_by, digester)
+            yield from path_facts(path, origin.named_by, digester, cluster_mount_points)
     for pattern, matches in path_finder.patterns.items():
         if is_below(pattern, ("/etc",)) and not is_below(pattern, cluster_mount_points):
             yield ReadinessFact(
                 "pattern", pattern, "\n".join(match for match in matches if not digester.is_node_specific(match))
             )
+
+
+def _can_create_directory(path: str) -> bool:
+    while not os.path.lexists(path):
+        path = os.path.dirname(path)
+    return os.path.isdir(path) and os.access(path, os.W_OK)
 
 
 def parent_directory_facts(
@@ -411,7 +463,7 @@ def parent_directory_facts(
         while parent.count("/") >= 2:
             if parent not in visited_paths:
                 visited_paths.add(parent)
-                yield from path_facts(parent, origin.named_by, digester)
+                yield from path_facts(parent, origin.named_by, digester, cluster_mount_points)
             if not file_type(path):
                 break
             parent = os.path.dirname(parent)

@@ -7,12 +7,13 @@ out whether a node could start a service.
 
 from __future__ import annotations
 
+import contextlib
 import os
 import pwd
 import re
 import shutil
 import time
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from pathlib import Path
 
 from quorate.base.checks.programs import output
@@ -29,6 +30,8 @@ _RULE_COUNTERS = re.compile(
     r"(?:(?<!\s)\s++)?counter packets \d+ bytes \d+|\[\d+:\d+\]\s*|(?:(?<!\s)\s++)?# handle \d+"
 )
 _RULES_MAX = 500
+# fail2ban adds its rules at the first ban, so they soon differ between nodes. They block only the banned clients.
+_FAIL2BAN_CHAIN = re.compile(r"\b(?:chain|jump|-j) f2b-")
 
 
 def firewall_facts() -> Iterator[ReadinessFact]:
@@ -42,18 +45,20 @@ def firewall_facts() -> Iterator[ReadinessFact]:
         rules = [_RULE_COUNTERS.sub("", line).strip() for line in lines if line.startswith((":INPUT", "-A INPUT"))]
     else:
         return
+    rules = [rule for rule in rules if not _FAIL2BAN_CHAIN.search(rule)]
     yield ReadinessFact("firewall", "input", "\n".join(rules[:_RULES_MAX]))
 
 
 def _nftables_input_rules(text: str) -> Iterator[str]:
-    """Yield the rules of all chains that are attached to the input hook."""
+    """Yield the rules of all chains that are attached to the input hook, except those of fail2ban."""
     chain: list[str] = []
+    is_fail2ban = False
     for line in text.splitlines():
         rule_text = _RULE_COUNTERS.sub("", line).strip()
         if rule_text.startswith("chain "):
-            chain = []
+            chain, is_fail2ban = [], _FAIL2BAN_CHAIN.match(rule_text) is not None
         elif rule_text == "}":
-            if any("hook input" in rule for rule in chain):
+            if not is_fail2ban and any("hook input" in rule for rule in chain):
                 yield from chain
             chain = []
         elif rule_text:
@@ -142,6 +147,23 @@ def user_facts(names: Iterable[str], owners: Iterable[str]) -> Iterator[Readines
         yield ReadinessFact("groups-of", name, " ".join(group_names))
         if _has_account_expired(name):
             yield ReadinessFact("account-ended", name, "ended")  # the account has expired
+
+
+def local_group_facts(
+    names: Collection[str], owners: Collection[str], disk_gids: Iterable[int]
+) -> Iterator[ReadinessFact]:
+    """Yield the groups that only give access to local files, such as `ssl-cert`. Their IDs may differ between nodes.
+
+    `names` and `owners` are as in `user_facts`. `disk_gids` are the groups of its files on the cluster's disks.
+    """
+    groups = {owner.partition(":")[2] for owner in owners}.difference(names)
+    shared_gids = set(disk_gids)
+    for user in (*names, *(owner.partition(":")[0] for owner in owners)):
+        with contextlib.suppress(KeyError):  # The name is that of a group, or the owner has no account.
+            shared_gids.add(pwd.getpwnam(user).pw_gid)
+    yield from (
+        ReadinessFact("local-group", name, "yes") for name in sorted(groups) if group_id(name) not in shared_gids
+    )
 
 
 def _has_account_expired(name: str) -> bool:
