@@ -88,6 +88,7 @@ def run_route(name: str, route: Route, package: Path) -> Cells:
 
     def record(event: str, faults: dict[str, list[str]]) -> None:
         cells[event] = faults
+        (RESULTS / f"{name}.json").write_text(json.dumps(cells, indent=1))
         say(f"{name}: {event}: {sum(map(bool, faults.values()))} of {len(faults)} cells have faults")
 
     with open_site(name, route, package) as site:
@@ -133,7 +134,6 @@ def main() -> int:
             route = replace(route, services=options.services or route.services, events=options.events or route.events)
             label = f"{name}-{options.release}" if options.release else name
             cells = run_route(label, route, package)
-            (RESULTS / f"{label}.json").write_text(json.dumps(cells, indent=1))
             if route.engine:
                 results[name] = cells
             else:

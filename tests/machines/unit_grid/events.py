@@ -14,6 +14,7 @@ from .site import Site
 LEFT_RUNNING = "left-running"  # A process has outlived its disk, so the other node can start a second one.
 _SLOW_START_SECONDS = 35  # This is longer than the monitor's timeout and interval together.
 _MONITOR_SECONDS = 12
+_QUIET_SECONDS = 45  # A service that has not come up after so long without any progress is down.
 _START_UNRELATED_STOP = "systemctl start unrelated; systemctl --no-block stop unrelated"
 
 
@@ -27,8 +28,8 @@ class Event:
     harmless_notes: tuple[str, ...] = ("client-stopped",)
 
 
-def _wait_until_served(site: Site, node: str, services: Sequence[Service], seconds: float = 150) -> None:
-    site.wait_until_served(node, [service.name for service in services], seconds)
+def _wait_until_served(site: Site, node: str, services: Sequence[Service]) -> None:
+    site.wait_until_served(node, [service.name for service in services], _QUIET_SECONDS)
     site.settle(node)
 
 
@@ -40,7 +41,7 @@ def _move(site: Site, services: Sequence[Service]) -> None:
 
 
 def _crash(site: Site, services: Sequence[Service], *, moves: bool) -> None:
-    site.run(site.active, f"crm_attribute -t rsc_defaults -n migration-threshold -v {int(moves)}")
+    site.run(site.active, f"crm_attribute -t rsc_defaults -n migration-threshold -v {1 if moves else 'INFINITY'}")
     site.settle(site.active)
     site.run(site.active, "\n".join(service.crash for service in services))
     time.sleep(_MONITOR_SECONDS)
@@ -48,25 +49,24 @@ def _crash(site: Site, services: Sequence[Service], *, moves: bool) -> None:
     site.run(site.active, "crm_attribute -t rsc_defaults -n migration-threshold --delete")
 
 
-def _restart_by_hand(site: Site, services: Sequence[Service], start_seconds: str, patience_seconds: int) -> None:
+def _restart_by_hand(site: Site, services: Sequence[Service], start_seconds: str, quiet_seconds: int) -> None:
     delays = "".join(f"echo {start_seconds} >/run/grid/{service.name}.delay\n" for service in services)
     site.run(site.active, f"{delays}systemctl --no-block restart {' '.join(service.unit for service in services)}")
     time.sleep(_MONITOR_SECONDS)
-    site.wait_until_served(site.active, [service.name for service in services], patience_seconds)
+    site.wait_until_served(site.active, [service.name for service in services], quiet_seconds)
     time.sleep(_MONITOR_SECONDS)
 
 
 def _stop_cluster(site: Site, services: Sequence[Service], command: str) -> None:
     site.machines.ask(site.active, f"{_START_UNRELATED_STOP}; systemctl {command}")  # The node may be fenced meanwhile.
-    _wait_until_served(site, site.passive, services, seconds=60 if command.startswith("restart") else 150)
+    _wait_until_served(site, site.passive, services)
     site.wait(site.active, f"systemctl start corosync {site.unit}")
 
 
 def _reboot(site: Site, services: Sequence[Service]) -> None:
     preparations = "\n".join(service.before_reboot for service in services)
-    site.run(site.active, f"{preparations}\nsystemctl start unrelated; touch /run/same-boot; sleep 2")
-    site.machines.ask(site.active, "systemctl reboot")
-    site.wait(site.active, "[ ! -e /run/same-boot ] && systemctl is-active laboratory")
+    site.run(site.active, f"{preparations}\nsystemctl start unrelated; sleep 2")
+    site.reboot(site.active)
     _wait_until_served(site, site.passive, services)
 
 
@@ -98,7 +98,7 @@ EVENTS = {
         harmless_notes=_AFTER_FAILURE,
     ),
     "slow-restart": Event(
-        act=lambda site, services: _restart_by_hand(site, services, str(_SLOW_START_SECONDS), 150),
+        act=lambda site, services: _restart_by_hand(site, services, str(_SLOW_START_SECONDS), _QUIET_SECONDS),
         applies_to=lambda service: service.unit,
         moves=False,
         harmless_notes=(),
@@ -107,7 +107,7 @@ EVENTS = {
     "power-cut": Event(act=_cut_power, harmless_notes=("fenced",)),
     # This comes last, because Pacemaker 2 never recovers from it.
     "endless-restart": Event(
-        act=lambda site, services: _restart_by_hand(site, services, "infinity", START_TIMEOUT_SECONDS + 90),
+        act=lambda site, services: _restart_by_hand(site, services, "infinity", START_TIMEOUT_SECONDS + _QUIET_SECONDS),
         applies_to=lambda service: service.unit,
         moves=False,
         harmless_notes=_AFTER_FAILURE,

@@ -23,6 +23,7 @@ class Service:
     units: Mapping[str, str] = field(default_factory=dict)  # the text of each unit file
     install: str = ""
     before_reboot: str = ""
+    help_pacemaker: str = ""  # With this, Pacemaker can start the service ahead of an event.
     unit: str = ""  # the unit that an administrator would restart, if its start can be slowed down
     crash: str = ""  # This is empty if no monitor would notice a crash.
 
@@ -143,7 +144,7 @@ _PODMAN_OPTIONS = "--network=host --pids-limit=-1 --stop-signal=KILL"
 _PODMAN_IMAGE = """printf '%s\\n' '[storage]' 'driver = "vfs"' 'runroot = "/run/containers"' \\
     'graphroot = "/var/lib/containers"' >/etc/containers/storage.conf
 if ! podman image exists localhost/web; then
-    mkdir -p web/bin; cp /bin/busybox web/bin; ln -s busybox web/bin/sh; echo hello >web/index.html
+    mkdir -p web/bin; cp /bin/busybox web/bin; ln -s busybox web/bin/true; echo hello >web/index.html
     tar -C web -c . | podman import -q - localhost/web
 fi
 """
@@ -162,6 +163,8 @@ _PACKAGED = (
     Service(
         name="postgresql",
         agent="systemd:postgresql",
+        # Pacemaker 2 fails a start whose job is still queued after 2 s, as the wrapper's often is.
+        help_pacemaker="systemctl start postgresql@$(ls /etc/postgresql)-main",
         install="rm /etc/systemd/system-generators/postgresql-generator",  # The lab's image masks it.
         runs="has_process '^/usr/lib/postgresql/.*/postgres '",
         ready="setpriv --reuid=postgres --regid=postgres --clear-groups psql -c 'SELECT 1'",

@@ -8,11 +8,11 @@ import time
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Protocol
 from xml.etree import ElementTree
 
 from quorate.lab.kernel import boottime_ns
-from tests.machines.storage.machines import CONTROLLERS, Trouble, other_than
+from tests.machines.installation.containers import Containers
+from tests.machines.storage.machines import CONTROLLERS, Machines, Trouble, other_than
 from tests.machines.storage.stack import until
 
 from .services import SERVER, Service, format_group
@@ -21,6 +21,7 @@ PATIENCE_SECONDS = 400
 _GUEST = Path(__file__).with_name("guest")
 _NOTES = "/var/log/grid-notes"
 _ENABLED_SERVERS = "smbd nmbd samba-ad-dc podman podman-restart podman-auto-update"
+_HAS_BOOTED_AGAIN = "[ ! -e /run/same-boot ] && systemctl is-active laboratory"
 _GUEST_FILES = {
     SERVER: "server",
     "/usr/local/lib/grid-functions": "functions",
@@ -75,16 +76,10 @@ crm_attribute -t op_defaults -n timeout -v 60s
 """
 
 
-class Machines(Protocol):
-    def order(self, *words: str) -> None: ...
-
-    def ask(self, machine: str, script: str, *, seconds: float = ...) -> tuple[int, str]: ...
-
-
 class Site:
     """A cluster whose services run on the node `active` between two events. Every method raises `Trouble`."""
 
-    def __init__(self, machines: Machines, services: Sequence[Service]) -> None:
+    def __init__(self, machines: Containers | Machines, services: Sequence[Service]) -> None:
         self.machines, self.services = machines, services
         self.active = CONTROLLERS[0]
         self.unit = "pacemaker"  # the cluster's own unit
@@ -112,6 +107,24 @@ class Site:
         for node in CONTROLLERS:
             self.wait(node, "systemctl is-active laboratory")
 
+    def reboot(self, node: str) -> None:
+        machines = self.machines
+        self.run(node, "touch /run/same-boot")
+        if isinstance(machines, Containers):
+            machines.ask(node, "systemctl reboot")
+        else:  # After `reboot`, a virtual machine has no network.
+            machines.ask(node, "systemctl poweroff")
+            self._wait_until_off_or_fenced(machines, node)
+            machines.order("on", node)
+        self.wait(node, _HAS_BOOTED_AGAIN)
+
+    def _wait_until_off_or_fenced(self, machines: Machines, node: str) -> None:
+        until(
+            f"{node} is off",
+            lambda: machines.power_state(node) == "off" or not machines.ask(node, _HAS_BOOTED_AGAIN)[0],
+            PATIENCE_SECONDS,
+        )
+
     def install_package(self, path: str) -> None:
         self.run_on_both(f"dpkg --force-unsafe-io -i {path}")
 
@@ -138,10 +151,15 @@ class Site:
         resources = f"<resources>{_FENCE_DEVICE}{''.join(map(format_group, self.services))}</resources>"
         self._write_files({"/root/resources.xml": resources}, "644")
         self.set_standby(self.passive, True)
+        self._help_pacemaker()
         self.run(self.active, f"{_OPTIONS}cibadmin --replace --scope resources --xml-file /root/resources.xml")
         self.settle(self.active)
         self.set_standby(self.passive, False)
         self.settle(self.active)
+
+    def _help_pacemaker(self) -> None:
+        if self.unit == "pacemaker":
+            self.run(self.active, "\n".join(service.help_pacemaker for service in self.services))
 
     def _write_files(self, files: Mapping[str, str], mode: str) -> None:
         self.run_on_both(
@@ -175,8 +193,9 @@ class Site:
         """Bring all services to this node, without failures and without what an event has left on the other one."""
         self.wait_until_online()
         self.active = node
-        self.run(node, "crm_resource --cleanup")
+        self._help_pacemaker()
         self.set_standby(self.passive, True)
+        self.run(node, "crm_resource --cleanup")
         self.settle(node)
         self.set_standby(self.passive, False)
         units = " ".join(unit for service in self.services for unit in service.units)
@@ -194,11 +213,13 @@ class Site:
         lines = self.run(node, "set +e; . /usr/local/lib/grid-functions; survey; true").splitlines()
         return dict(line.split() for line in lines)
 
-    def wait_until_served(self, node: str, names: Sequence[str], seconds: float = PATIENCE_SECONDS) -> None:
-        """Wait until the services answer on this node, or the time is up. The judge finds those that do not."""
-        deadline = boottime_ns() + seconds * 1e9
-        while boottime_ns() < deadline:
-            states = self.survey(node)
+    def wait_until_served(self, node: str, names: Sequence[str], quiet_seconds: float) -> None:
+        """Wait until the services answer on this node, or nothing has changed there for that time."""
+        states: dict[str, str] = {}
+        changed_at = boottime_ns()
+        while boottime_ns() < changed_at + quiet_seconds * 1e9:
+            if states != (states := self.survey(node)):
+                changed_at = boottime_ns()
             if all(states.get(name) == "ready" for name in names):
                 return
             time.sleep(2)
