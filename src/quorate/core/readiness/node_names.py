@@ -1,7 +1,9 @@
-"""Recognizes host entries and firewall rules that differ only because each node names itself or its peer."""
+"""Recognizes files, host entries and firewall rules that differ only because each node names itself or its peer."""
 
 from __future__ import annotations
 
+import contextlib
+import ipaddress
 import re
 from collections.abc import Iterable, Mapping
 
@@ -22,6 +24,24 @@ def is_same_host(name: str, address_by_node: Mapping[str, str], address_owners: 
 def is_name_of(name: str, node: str) -> bool:
     """Return whether a host name, with or without a domain, is that of a node."""
     return name.partition(".")[0] == node.partition(".")[0]
+
+
+def shared_networks(words: Iterable[str], other_words: Iterable[str]) -> dict[str, str]:
+    """Return the network of each address among the words of two nodes, if both nodes have an address in it.
+
+    Nodes do not exchange prefix lengths, so a network is assumed to be a /24 (IPv6: /64).
+    """
+    networks, other_networks = _networks(words), _networks(other_words)
+    shared = {*networks.values()} & {*other_networks.values()}
+    return {address: network for address, network in (networks | other_networks).items() if network in shared}
+
+
+def _networks(words: Iterable[str]) -> dict[str, str]:
+    networks = {}
+    for word in words:
+        with contextlib.suppress(ValueError):  # The word is a name.
+            networks[word] = str(ipaddress.ip_network((word, 64 if ":" in word else 24), strict=False))
+    return networks
 
 
 def first_unmatched_rule(

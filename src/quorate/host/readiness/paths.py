@@ -21,6 +21,7 @@ from functools import cache
 
 import msgspec
 
+from quorate.core.readiness.node_names import shared_networks
 from quorate.model.encoding.blake2 import blake2b
 from quorate.model.readiness import PATHS_MAX, ReadinessFact
 from quorate.model.secrets import names_a_secret
@@ -192,6 +193,8 @@ _CERTIFICATES_MAX = 8  # per file; a file with more is a CA bundle
 _NODE_SPECIFIC_LINE = re.compile(r"^\W*(?:server|node|broker)[-_. ]?id\b|^\W*report[-_]host\b", re.IGNORECASE)
 _URL_CREDENTIALS = re.compile(r"://[^/@\s]*@")
 _NAME = re.compile(r"[\w.-]+")
+# The name of the setting in a line. It ends before a number, so that `server.1` and `server.2` are one setting.
+_SETTING = re.compile(r"\W*(?:(?:export|set|define|environment)\W+)?([a-z_.-]*)", re.IGNORECASE)
 _CERTIFICATE_MARKER = b"-----BEGIN CERTIFICATE-----"
 _FILE_TYPES = (
     (stat.S_ISREG, "file"),
@@ -245,6 +248,7 @@ class FileDigester:
     def __init__(self, salt: bytes, node_specific_words: Sequence[str], peer_words: Collection[str] = ()) -> None:
         self._salt = salt[:64]
         self._peer_words = frozenset(peer_words)
+        self._networks = shared_networks(node_specific_words, peer_words)
         self._any_node_pattern = _node_word_pattern({*node_specific_words, *peer_words})
         names = sorted({word for word in node_specific_words if len(word) > 1}, key=lambda word: (-len(word), word))
         self._node_specific_pattern = (
@@ -287,16 +291,32 @@ class FileDigester:
     def line_digests(self, text: str) -> str:
         """Return `NUMBER:DIGEST` for each compared line, so that the first differing line can be found.
 
-        A file that names only this node must name only the other node there. In a file that names a peer, such as a
-        list of members, it counts only how many names and addresses of nodes there are, and where they stand.
+        A setting that names this node must name the other node there, and one that names a peer must name a peer. In a
+        setting that names both, such as a list of members, it counts only how many names and addresses there are, and
+        where they stand. An address must be in the same network on both nodes.
         """
         lines = dict(self._normalized_lines(text))
-        words = {word for line in lines.values() for word in self._any_node_pattern.findall(line)}
-        placeholder = f"(one of {len(words)})" if words & self._peer_words else "(own)"
+        words_by_setting: dict[str, set[str]] = {}
+        for line in lines.values():
+            words_by_setting.setdefault(self._setting(line), set()).update(self._any_node_pattern.findall(line))
+        roles = {setting: self._role(words) for setting, words in words_by_setting.items()}
         return " ".join(
-            f"{number}:{self._digest(self._any_node_pattern.sub(placeholder, line), 4)}"
+            f"{number}:{self._digest(self._with_role(line, roles[self._setting(line)]), 4)}"
             for number, line in lines.items()
         )
+
+    def _setting(self, line: str) -> str:
+        match = _SETTING.match(self._any_node_pattern.sub("0", line))
+        return match[1] if match else ""
+
+    def _role(self, words: set[str]) -> str:
+        """Return whom a setting names with these names and addresses."""
+        if words.isdisjoint(self._peer_words):
+            return "own"
+        return f"peer, one of {len(words)}" if words <= self._peer_words else f"member, one of {len(words)}"
+
+    def _with_role(self, line: str, role: str) -> str:
+        return self._any_node_pattern.sub(lambda match: f"({role}){self._networks.get(match[0], '')}", line)
 
 
 def _node_word_pattern(words: Iterable[str]) -> re.Pattern[str]:
