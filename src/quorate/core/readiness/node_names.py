@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import ipaddress
 import re
+from collections import Counter
 from collections.abc import Iterable, Mapping
 
 # Debian and Ubuntu give a machine's own name this address in /etc/hosts. Source: Debian Reference, chapter 5.1.1.
@@ -47,11 +48,32 @@ def _networks(words: Iterable[str]) -> dict[str, str]:
 def first_unmatched_rule(
     node: str, rules: Iterable[str], other_node: str, other_rules: Iterable[str], address_owners: Mapping[str, str]
 ) -> str:
-    """Return the first firewall rule of `node` that `other_node` has neither literally nor for its own peer, or ""."""
+    """Return the first firewall rule of `node` that `other_node` has neither literally nor for its own peer, or "".
+
+    Each rule of `other_node` stands in for only one rule, so that a rule for one peer does not count for all peers.
+    """
+    networks = shared_networks(
+        (address for address, owner in address_owners.items() if owner == node),
+        (address for address, owner in address_owners.items() if owner == other_node),
+    )
+    network_by_address = {
+        address: network for address, network in _networks(address_owners).items() if network in networks.values()
+    }
 
     def with_roles(rule: str, own_node: str) -> str:
-        roles = {address: "(own)" if owner == own_node else "(peer)" for address, owner in address_owners.items()}
-        return _ADDRESS.sub(lambda match: roles.get(match[0], match[0]), rule)
+        def role(match: re.Match[str]) -> str:
+            if (owner := address_owners.get(match[0])) is None:
+                return match[0]
+            return f"({'own' if owner == own_node else 'peer'}){network_by_address.get(match[0], '')}"
 
-    other_forms = {form for rule in other_rules for form in (rule, with_roles(rule, other_node))}
-    return next((rule for rule in rules if other_forms.isdisjoint((rule, with_roles(rule, node)))), "")
+        return _ADDRESS.sub(role, rule)
+
+    own_rules, peer_rules = dict.fromkeys(rules), set(other_rules)
+    unused_forms = Counter(with_roles(rule, other_node) for rule in peer_rules.difference(own_rules))
+    for rule in own_rules:
+        if rule not in peer_rules:
+            form = with_roles(rule, node)
+            if not unused_forms[form]:
+                return rule
+            unused_forms[form] -= 1
+    return ""

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from quorate.core.readiness import find_problems, follow_up_requests
+from quorate.core.readiness.node_names import first_unmatched_rule
 from quorate.host.readiness import look, machine, network, packages, paths, permissions, sandboxed_tests
 from quorate.model.readiness import Candidate, Look, PrimitiveReport, Readiness, ReadinessFact
 
@@ -117,6 +118,7 @@ def input_chain(rule: str, name: str = "input") -> str:
         (input_chain("ip saddr 10.0.0.1 accept"), input_chain("ip saddr 10.0.0.1 accept\nlog"), ["drill.firewall-has"]),
         (input_chain("ip saddr 10.0.0.2 accept"), input_chain("ip saddr 10.0.0.9 accept"), ["drill.firewall-has"]),
         (input_chain("ip daddr 10.0.0.1 accept"), input_chain("ip daddr 10.0.0.2 drop"), ["drill.firewall-has"]),
+        (input_chain("ip saddr 10.0.0.2 accept"), input_chain("ip saddr 10.8.0.1 accept"), ["drill.firewall-has"]),
         ("", input_chain("tcp dport 22 ip saddr @addr-set-sshd reject", "f2b-chain"), []),
         (input_chain("tcp dport 22 counter packets 1 bytes 2 jump f2b-sshd"), "", []),
         ("", input_chain("log", "f2b-chain") + input_chain("tcp dport 443 drop"), ["drill.firewall-has"]),
@@ -129,6 +131,13 @@ def test_a_firewall_may_name_the_peer_and_ban_clients(
     monkeypatch.setattr(permissions.shutil, "which", lambda name: name)
     monkeypatch.setattr(permissions, "output", lambda _: next(rulesets))
     assert codes(list(permissions.firewall_facts()), list(permissions.firewall_facts())) == expected
+
+
+@pytest.mark.parametrize(("admitted", "missing"), [((1, 3), ""), ((1,), "10.0.0.3"), ((3,), "10.0.0.2")])
+def test_a_firewall_must_admit_every_peer(admitted: tuple[int, ...], missing: str) -> None:
+    owners = {f"10.0.0.{number}": f"n{number}" for number in (1, 2, 3)}
+    on_n2 = [f"10.0.0.{number}" for number in admitted]
+    assert first_unmatched_rule("n1", ["10.0.0.2", "10.0.0.3"], "n2", on_n2, owners) == missing
 
 
 @pytest.mark.namespaces
