@@ -242,9 +242,11 @@ def _is_own_host_entry(comparison: ComparedService, fact: ReadinessFact) -> bool
     if node_address := comparison.node_value("host", fact.name):
         address_by_node = {comparison.reference: fact.value, comparison.node: node_address}
         return is_same_host(fact.name, address_by_node, comparison.address_owners)
-    # A service that names only its own node names the other node there. One that names both needs both.
-    return is_name_of(fact.name, comparison.reference) and not any(
-        is_name_of(host.name, comparison.node) for host in comparison.reference_facts("host")
+    # The name is not needed if the service names only the node that it is on, on both nodes.
+    return (
+        is_name_of(fact.name, comparison.reference)
+        and any(is_name_of(host.name, comparison.node) for host in comparison.node_facts("host"))
+        and not any(is_name_of(host.name, comparison.node) for host in comparison.reference_facts("host"))
     )
 
 

@@ -130,6 +130,7 @@ def _requested_path_facts(request: Look, items: Iterable[tuple[str, str]]) -> It
     texts = {path: text for path in paths if (text := configuration_text(path)) is not None}
     node_addresses = own_addresses(network.list_nics(), request.virtual_ips)
     yield from bound_address_facts(texts, node_addresses, request.virtual_ips)
+    yield from network.host_name_facts(texts.values())
     yield from machine.started_at_boot_facts(os.path.realpath(path) for path in paths if _is_installed_program(path))
     yield from directory_content_facts(paths, tuple(request.disks))
 

@@ -89,8 +89,13 @@ def test_a_file_may_name_the_nodes(
     ("on_n1", "on_n2", "expected"),
     [
         ({"n1": "127.0.1.1", "n2": "10.0.0.2"}, {"n1": "10.0.0.1", "n2": "127.0.1.1"}, []),
-        ({"n1.example.org": "127.0.1.1"}, {"n1.example.org": ""}, []),
-        ({"n1": "10.0.0.1"}, {"n1": ""}, []),
+        ({"n1.example.org": "127.0.1.1"}, {"n1.example.org": "", "n2.example.org": "127.0.1.1"}, []),
+        ({"n1": "10.0.0.1"}, {"n1": "", "n2": "10.0.0.2"}, []),
+        (
+            {"n1": "127.0.1.1"},
+            {"n1": ""},
+            ["drill.no-host"],
+        ),  # The files of n2 name n1, as in `proxy_pass http://n1:81`.
         ({"n1": "127.0.1.1", "n2": "10.0.0.2"}, {"n1": "", "n2": "127.0.1.1"}, ["drill.no-host"]),
         ({"n1": "127.0.1.1"}, {"n1": "10.0.0.9"}, ["drill.other-host"]),
         ({"n1": "127.0.1.1"}, {"n1": "10.0.0.2"}, ["drill.other-host"]),
@@ -105,6 +110,14 @@ def test_each_node_has_its_own_name_in_the_hosts_file(
 ) -> None:
     facts = ([ReadinessFact("host", *entry) for entry in hosts.items()] for hosts in (on_n1, on_n2))
     assert codes(*facts) == expected
+
+
+def test_a_follow_up_reports_the_hosts_that_its_files_name(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "web.conf").write_text("ServerName n2")
+    monkeypatch.setattr(paths, "_UNSEARCHED_DIRECTORIES", ())
+    monkeypatch.setattr(network, "hosts_file_addresses", lambda: {"n2": "127.0.1.1"})
+    request = Look(node="n2", candidates=(), salt=b"", also={"web": (("path", str(tmp_path / "web.conf")),)})
+    assert "n2" in [fact.name for fact in look.collect_readiness(request).services["web"].facts if fact.kind == "host"]
 
 
 def input_chain(rule: str, name: str = "input") -> str:
