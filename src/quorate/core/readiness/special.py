@@ -66,6 +66,12 @@ def _format_named_by(fact: ReadinessFact) -> LocalizedText:
     )
 
 
+def _leads_to_same_disk(comparison: ComparedService, path: str) -> bool:
+    """Return whether a link leads to the same cluster file system on both nodes. It dangles where that is unmounted."""
+    fact = comparison.facts_on_reference.get(("leads-to-disk", path))
+    return fact is not None and fact.value == comparison.node_value("leads-to-disk", path)
+
+
 def _check_paths(comparison: ComparedService) -> Problems:
     """Report paths that differ. A missing directory is reported instead of its contents, and a missing package instead
     of its files.
@@ -77,6 +83,7 @@ def _check_paths(comparison: ComparedService) -> Problems:
             is_created_at_runtime(fact.name, fact.value)
             or node_value == fact.value
             or ("path", fact.name) not in comparison.facts
+            or _leads_to_same_disk(comparison, fact.name)
         ):
             continue
         if node_value:
@@ -128,6 +135,8 @@ def check_patterns(comparison: ComparedService) -> Problems:
 def _check_permissions(comparison: ComparedService) -> Problems:
     for kind, code in (("mode", "drill.mode"), ("owner", "drill.owner")):
         for fact in comparison.reference_facts(kind):
+            if _leads_to_same_disk(comparison, fact.name):
+                continue
             node_value = comparison.node_value(kind, fact.name)
             path_fact = comparison.facts_on_reference.get(("path", fact.name))
             if (
@@ -144,7 +153,7 @@ def _check_permissions(comparison: ComparedService) -> Problems:
 def _check_contents(comparison: ComparedService) -> Problems:
     for fact in comparison.reference_facts("content"):
         node_value = comparison.node_value("content", fact.name)
-        if node_value and node_value != fact.value:
+        if node_value and node_value != fact.value and not _leads_to_same_disk(comparison, fact.name):
             line = _first_difference(
                 comparison.node_value("lines", fact.name), comparison.facts_on_reference.get(("lines", fact.name))
             )

@@ -245,7 +245,12 @@ def _service_report(
     if any(is_below(path, unmounted_disks) and path not in unmounted_disks for path in path_finder.paths):
         skipped_checks.append(say("drill.on-other-node", places=tuple(unmounted_disks)))
     return PrimitiveReport(
-        facts=_encodable_facts(fact for fact in service_facts if not is_below(fact.name, node_facts.cluster_links)),
+        facts=_encodable_facts(
+            fact
+            for fact in service_facts
+            if not is_below(fact.name, node_facts.cluster_links)
+            or (candidate.is_active and fact.kind in ("certificate", "certificate-from"))  # They need no comparison.
+        ),
         is_active=candidate.is_active,
         not_inspected=tuple(dict.fromkeys(skipped_checks)),
     )

@@ -337,10 +337,12 @@ def path_facts(
     *,
     digest_per_line: bool = False,
 ) -> Iterator[ReadinessFact]:
-    """Yield the facts about one path. If it leads to a cluster's file system, only that counts, on every node."""
-    if is_below(os.path.realpath(path), map(os.path.realpath, cluster_mount_points)):
-        yield ReadinessFact("path", path, "link to shared storage", named_by)
-        return
+    """Yield the facts about one path. A "leads-to-disk" fact names the cluster's file system to which a link leads."""
+    real_path = os.path.realpath(path)
+    for mount_point in sorted(cluster_mount_points):
+        if is_below(real_path, (os.path.realpath(mount_point),)):
+            yield ReadinessFact("leads-to-disk", path, mount_point, named_by)
+            break
     kind = file_type(path)
     yield ReadinessFact("path", path, kind, named_by)
     if not kind:

@@ -277,7 +277,7 @@ def test_the_socket_of_a_unit_does_not_take_its_port(
 
 
 @pytest.mark.parametrize(
-    ("on_standby", "expected"), [("link", []), ("nothing", ["drill.no-path"]), ("file", ["drill.other-kind"])]
+    ("on_standby", "expected"), [("link", []), ("nothing", ["drill.no-path"]), ("file", ["drill.mode"])]
 )
 def test_a_link_to_shared_storage_may_dangle(tmp_path: Path, on_standby: str, expected: list[str]) -> None:
     link, disk, digester = tmp_path / "web.conf", tmp_path / "disk", paths.FileDigester(b"", ())
@@ -294,8 +294,29 @@ def test_a_link_to_shared_storage_may_dangle(tmp_path: Path, on_standby: str, ex
     if on_standby != "link":
         link.unlink()
     if on_standby == "file":
-        link.touch()
+        link.touch(0o400)
     assert codes(active, facts()) == expected
+
+
+def test_a_link_to_mounted_shared_storage_has_the_facts_of_an_earlier_release(tmp_path: Path) -> None:
+    """Release 0.4.0 does not treat such links specially, like `path_facts` without mount points."""
+    link, disk, digester = tmp_path / "web.conf", tmp_path / "disk", paths.FileDigester(b"", ())
+    disk.mkdir()
+    (disk / "web.conf").touch()
+    link.symlink_to(disk / "web.conf")
+    assert {*paths.path_facts(str(link), "", digester)} <= {*paths.path_facts(str(link), "", digester, (str(disk),))}
+
+
+@pytest.mark.parametrize("agent", ["symlink", "Dummy"])
+def test_a_certificate_behind_a_link_is_checked(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, agent: str) -> None:
+    link, disk = tmp_path / "web.pem", tmp_path / "disk"
+    disk.mkdir()
+    (disk / "web.pem").write_text("-----BEGIN CERTIFICATE-----\ndamaged\n-----END CERTIFICATE-----\n")
+    link.symlink_to(disk / "web.pem")
+    monkeypatch.setattr(paths, "_IGNORED_DIRECTORIES", ())
+    candidate = Candidate(id="web", standard="", agent=agent, parameters={"link": str(link)}, is_active=True)
+    request = Look(node="n1", candidates=(candidate,), salt=b"", disks={str(disk): True}, with_agents=False)
+    assert "drill.certificate-damaged" in codes(look.collect_readiness(request).services["web"].facts, ())
 
 
 def test_only_the_target_of_a_symlink_resource_is_needed() -> None:
