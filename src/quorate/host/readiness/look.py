@@ -40,8 +40,8 @@ from .paths import (
     ServicePathFinder,
     configuration_text,
     directory_content_facts,
+    disk_group_ids,
     file_type,
-    group_ids,
     is_below,
     parent_directory_facts,
     path_facts,
@@ -201,8 +201,7 @@ def _service_report(
     users = permissions.named_users(parameters, texts)
     service_facts += permissions.user_facts(users, owners)
     if candidate.is_active:  # Only this node sees the files on the cluster's disks.
-        disk_gids = group_ids(path for path in path_finder.paths if is_below(path, disks))
-        service_facts += permissions.local_group_facts(users, owners, disk_gids)
+        service_facts += permissions.local_group_facts(users, owners, disk_group_ids(path_finder.paths, disks))
     service_facts += permissions.limit_facts(users)
     service_facts += permissions.confinement_facts(programs)
     service_facts += _network_facts(candidate, path_finder, pids, programs, node_facts, texts)

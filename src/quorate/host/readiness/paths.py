@@ -18,6 +18,8 @@ import stat
 from collections import deque
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import cache
+from itertools import islice
+from pathlib import PurePath
 
 import msgspec
 
@@ -231,11 +233,29 @@ def file_type(path: str) -> str:
     return next((name for has_type, name in _FILE_TYPES if has_type(mode)), "")
 
 
-def group_ids(paths: Iterable[str]) -> Iterator[int]:
-    """Yield the group of each path that exists."""
-    for path in paths:
+def disk_group_ids(paths: Iterable[str], cluster_mount_points: Iterable[str]) -> set[int]:
+    """Return the groups of those paths that lead to a cluster's file system, of their parents there, and of their
+    contents. Of the contents, only the `_SEARCHED_ENTRIES_MAX` entries nearest to the top count.
+    """
+    mount_points = [os.path.realpath(mount_point) for mount_point in cluster_mount_points]
+    disk_paths = [path for path in dict.fromkeys(map(os.path.realpath, paths)) if is_below(path, mount_points)]
+    parents = {str(parent) for path in disk_paths for parent in PurePath(path).parents}
+    gids: set[int] = set()
+    for parent in parents:
+        if is_below(parent, mount_points):
+            with contextlib.suppress(OSError):
+                gids.add(os.stat(parent).st_gid)
+    pending_paths, remaining_count = deque(disk_paths), _SEARCHED_ENTRIES_MAX
+    while pending_paths:
         with contextlib.suppress(OSError):
-            yield os.stat(path).st_gid
+            status = os.lstat(path := pending_paths.popleft())
+            gids.add(status.st_gid)
+            if remaining_count and stat.S_ISDIR(status.st_mode):
+                with os.scandir(path) as entries:  # It is closed at once, because it keeps the file system busy.
+                    children = [entry.path for entry in islice(entries, remaining_count)]
+                pending_paths += children
+                remaining_count -= len(children)
+    return gids
 
 
 class FileDigester:

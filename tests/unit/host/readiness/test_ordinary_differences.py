@@ -215,6 +215,28 @@ def test_the_gid_of_a_group_with_only_local_files_may_differ(
     assert codes(active, [ReadinessFact("group-number", "certs", "110")]) == expected
 
 
+@pytest.mark.parametrize("owned_path", ["disk", "disk/site", "disk/site/uploads/new", "disk/key", ""])
+def test_a_group_with_a_file_on_the_shared_disk_is_not_local(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, owned_path: str
+) -> None:
+    """The service names the directory `disk/site/uploads`, and a link to `disk/key`."""
+    (tmp_path / "disk/site/uploads/new").mkdir(parents=True)
+    (tmp_path / "disk/key").touch()
+    (tmp_path / "key").symlink_to(tmp_path / "disk/key")
+    try:
+        os.chown(tmp_path / owned_path, -1, 4321)
+    except OSError:
+        pytest.skip("The group of a file cannot be changed here.")
+    disk_gids: list[int] = []
+    monkeypatch.setattr(paths, "_IGNORED_DIRECTORIES", ())
+    monkeypatch.setattr(permissions, "local_group_facts", lambda _names, _owners, gids: disk_gids.extend(gids) or ())
+    parameters = {"root": f"{tmp_path}/disk/site/uploads", "file": f"{tmp_path}/key"}
+    candidate = Candidate(id="web", standard="", agent="web", parameters=parameters, is_active=True)
+    disks = {f"{tmp_path}/disk": True}
+    look.collect_readiness(Look(node="n1", candidates=(candidate,), salt=b"", disks=disks, with_agents=False))
+    assert (4321 in disk_gids) == bool(owned_path)
+
+
 @pytest.mark.parametrize(
     ("missing", "is_reported"), [("locales-all", False), ("libc-l10n", False), ("libssl", True), ("server", True)]
 )
