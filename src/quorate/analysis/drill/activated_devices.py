@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 
 from quorate.diagnosis.doctor.dependencies import all_successors
 from quorate.model.agents.kinds import STORAGE_AGENTS
@@ -23,6 +24,23 @@ def is_activated_by_cluster(cib: Cib, resource_id: str, device: str) -> bool:
     agents = {"iscsi"} if _PLAIN_DISK.match(device) else _ACTIVATING_AGENTS
     successors = start_successors(cib)
     return any(
-        resource.agent_type in agents and resource_id in all_successors(successors, resource.id)
+        resource.agent_type in agents
+        and _may_create(resource.agent_type, resource.parameters(), device)
+        and resource_id in all_successors(successors, resource.id)
         for resource in resolved(cib).primitives()
     )
+
+
+def _may_create(agent: str, parameters: Mapping[str, str], device: str) -> bool:
+    """Return False if the name of a device shows that it is not a volume of this resource."""
+    if device.startswith(("/dev/disk/", "/dev/dm-")):
+        return True
+    if agent == "drbd":
+        return device.startswith("/dev/drbd")
+    if agent in ("LVM", "LVM-activate") and (group := parameters.get("vgname") or parameters.get("volgrpname")):
+        # The device mapper doubles each hyphen in the name of a volume group.
+        return (
+            re.match(rf"/dev/(?:{re.escape(group)}/|mapper/{re.escape(group.replace('-', '--'))}-(?!-))", device)
+            is not None
+        )
+    return True

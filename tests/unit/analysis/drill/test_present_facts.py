@@ -97,6 +97,13 @@ def test_the_doctor_starts_no_sandbox_beside_an_earlier_release():
         (("LVM-activate", "Filesystem"), "/dev/disk/by-id/scsi-1", True),
         (("Filesystem", "LVM-activate"), "/dev/shared/data", True),
         (("Dummy", "Filesystem"), "/dev/shared/data", True),
+        (("LVM-activate", "Filesystem"), "/dev/mapper/shared-data", False),
+        (("LVM-activate", "Filesystem"), "/dev/disk/by-label/data", False),
+        (("drbd", "Filesystem"), "/dev/drbd/by-res/data/0", False),
+        (("LVM-activate", "Filesystem"), "/dev/other/data", True),
+        (("LVM-activate", "Filesystem"), "/dev/mapper/shared--2-data", True),
+        (("LVM-activate", "Filesystem"), "/dev/md0", True),
+        (("drbd", "Filesystem"), "/dev/shared/data", True),
     ],
 )
 def test_a_volume_may_be_missing_until_the_cluster_activates_it(
@@ -109,7 +116,13 @@ def test_a_volume_may_be_missing_until_the_cluster_activates_it(
     answers = {"n1": answer("n1", "present"), "n2": answer("n2", "")}
     monkeypatch.setattr(check, "_ask_nodes", lambda _, requests, *__: answers if requests else {})
     monkeypatch.setattr(check, "_without_banned_services", lambda answer, _: answer)
-    members = "".join(f'<primitive id="{agent}" class="ocf" provider="heartbeat" type="{agent}"/>' for agent in agents)
+    parameters = {
+        "LVM-activate": '<instance_attributes id="a"><nvpair id="b" name="vgname" value="shared"/></instance_attributes>'
+    }
+    members = "".join(
+        f'<primitive id="{agent}" class="ocf" provider="heartbeat" type="{agent}">{parameters.get(agent, "")}</primitive>'
+        for agent in agents
+    )
     status = clusters.status()
     status = replace(status, nodes=tuple(replace(node, supports_drills=True) for node in status.nodes))
     cib = clusters.facts(configuration=clusters.pair_cib(f'<group id="data">{members}</group>')).cib
