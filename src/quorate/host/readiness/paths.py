@@ -97,6 +97,7 @@ class ServicePathFinder:
         self.patterns: dict[str, list[str]] = {}  # the matches of each glob pattern
         self.is_truncated = False
         self._variables: dict[str, str] = {}
+        self._pattern_directories: set[str] = set()  # The directories that only a pattern has named so far.
         # text, its origin, base directories, depth
         self._queue: deque[tuple[str, str, tuple[str, ...], int]] = deque()
 
@@ -144,11 +145,16 @@ class ServicePathFinder:
 
     def _expand_glob(self, path: str) -> Iterator[str]:
         if "*" not in path and "?" not in path:
+            if path in self._pattern_directories:  # It is needed as a whole after all, so add it again.
+                self._pattern_directories.remove(path)
+                self.paths.pop(path, None)
             yield path
             return
         matches = sorted(glob.glob(path))
         if len(matches) <= DIRECTORY_ENTRIES_MAX and len(self.patterns) < PATHS_MAX:
             self.patterns[path] = matches
+            if os.path.dirname(path) not in self.paths:
+                self._pattern_directories.add(os.path.dirname(path))
         yield os.path.dirname(re.split(r"[*?]", path, maxsplit=1)[0] + "x")
         yield from matches[:DIRECTORY_ENTRIES_MAX]
 
@@ -175,7 +181,7 @@ class ServicePathFinder:
 
     def _add_directory(self, path: str, directories: tuple[str, ...], depth: int) -> None:
         """Add the entries of a configuration directory below /etc, unless a pattern says which of them are read."""
-        if not path.startswith("/etc/") or path in map(os.path.dirname, self.patterns):
+        if not path.startswith("/etc/") or path in self._pattern_directories:
             return
         try:
             names = sorted(os.listdir(path))

@@ -161,6 +161,7 @@ def test_only_the_files_that_a_service_reads_are_needed() -> None:
         echo 'application/xml xml; include moretypes' >types
         echo 'dumped the buffers to /srv/buffers' >web/a.log
         touch moretypes web/conf.d/a.conf web/conf.d/a.conf.disabled web/sites/a.bak web/all.d/a web/all.d/a~ web/all.d/a.dpkg-old
+        mkdir web/keys; touch web/keys/a.pem web/keys/index; echo 'load /etc/web/keys/*.pem; store /etc/web/keys' >>web/main
         exec "$0" -c "$1"
     """
     program = (
@@ -171,6 +172,7 @@ def test_only_the_files_that_a_service_reads_are_needed() -> None:
     found = subprocess.run([*argv, sys.executable, program], capture_output=True, text=True, check=True).stdout
     assert {path.removeprefix("/etc/") for path in found.split()} == {
         *("web/main", "web/a.log", "types", "moretypes"),
+        *("web/keys", "web/keys/a.pem", "web/keys/index"),
         *("web/conf.d", "web/conf.d/a.conf", "web/sites", "web/sites/a.bak", "web/all.d", "web/all.d/a"),
     }
 
