@@ -40,8 +40,8 @@ from .paths import (
     ServicePathFinder,
     configuration_text,
     directory_content_facts,
+    disk_group_ids,
     file_type,
-    group_ids,
     is_below,
     parent_directory_facts,
     path_facts,
@@ -130,6 +130,7 @@ def _requested_path_facts(request: Look, items: Iterable[tuple[str, str]]) -> It
     texts = {path: text for path in paths if (text := configuration_text(path)) is not None}
     node_addresses = own_addresses(network.list_nics(), request.virtual_ips)
     yield from bound_address_facts(texts, node_addresses, request.virtual_ips)
+    yield from network.host_name_facts(texts.values())
     yield from machine.started_at_boot_facts(os.path.realpath(path) for path in paths if _is_installed_program(path))
     yield from directory_content_facts(paths, tuple(request.disks))
 
@@ -199,8 +200,7 @@ def _service_report(
     users = permissions.named_users(parameters, texts)
     service_facts += permissions.user_facts(users, owners)
     if candidate.is_active:  # Only this node sees the files on the cluster's disks.
-        disk_gids = group_ids(path for path in path_finder.paths if is_below(path, disks))
-        service_facts += permissions.local_group_facts(users, owners, disk_gids)
+        service_facts += permissions.local_group_facts(users, owners, disk_group_ids(path_finder.paths, disks))
     service_facts += permissions.limit_facts(users)
     service_facts += permissions.confinement_facts(programs)
     service_facts += _network_facts(candidate, path_finder, pids, programs, node_facts, texts)
@@ -243,7 +243,12 @@ def _service_report(
     if any(is_below(path, unmounted_disks) and path not in unmounted_disks for path in path_finder.paths):
         skipped_checks.append(say("drill.on-other-node", places=tuple(unmounted_disks)))
     return PrimitiveReport(
-        facts=_encodable_facts(fact for fact in service_facts if not is_below(fact.name, node_facts.cluster_links)),
+        facts=_encodable_facts(
+            fact
+            for fact in service_facts
+            if not is_below(fact.name, node_facts.cluster_links)
+            or (candidate.is_active and fact.kind in ("certificate", "certificate-from"))  # They need no comparison.
+        ),
         is_active=candidate.is_active,
         not_inspected=tuple(dict.fromkeys(skipped_checks)),
     )

@@ -18,9 +18,12 @@ import stat
 from collections import deque
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import cache
+from itertools import islice
+from pathlib import PurePath
 
 import msgspec
 
+from quorate.core.readiness.node_names import shared_networks
 from quorate.model.encoding.blake2 import blake2b
 from quorate.model.readiness import PATHS_MAX, ReadinessFact
 from quorate.model.secrets import names_a_secret
@@ -94,6 +97,7 @@ class ServicePathFinder:
         self.patterns: dict[str, list[str]] = {}  # the matches of each glob pattern
         self.is_truncated = False
         self._variables: dict[str, str] = {}
+        self._pattern_directories: set[str] = set()  # The directories that only a pattern has named so far.
         # text, its origin, base directories, depth
         self._queue: deque[tuple[str, str, tuple[str, ...], int]] = deque()
 
@@ -141,11 +145,16 @@ class ServicePathFinder:
 
     def _expand_glob(self, path: str) -> Iterator[str]:
         if "*" not in path and "?" not in path:
+            if path in self._pattern_directories:  # It is needed as a whole after all, so add it again.
+                self._pattern_directories.remove(path)
+                self.paths.pop(path, None)
             yield path
             return
         matches = sorted(glob.glob(path))
         if len(matches) <= DIRECTORY_ENTRIES_MAX and len(self.patterns) < PATHS_MAX:
             self.patterns[path] = matches
+            if os.path.dirname(path) not in self.paths:
+                self._pattern_directories.add(os.path.dirname(path))
         yield os.path.dirname(re.split(r"[*?]", path, maxsplit=1)[0] + "x")
         yield from matches[:DIRECTORY_ENTRIES_MAX]
 
@@ -172,7 +181,7 @@ class ServicePathFinder:
 
     def _add_directory(self, path: str, directories: tuple[str, ...], depth: int) -> None:
         """Add the entries of a configuration directory below /etc, unless a pattern says which of them are read."""
-        if not path.startswith("/etc/") or path in map(os.path.dirname, self.patterns):
+        if not path.startswith("/etc/") or path in self._pattern_directories:
             return
         try:
             names = sorted(os.listdir(path))
@@ -192,6 +201,8 @@ _CERTIFICATES_MAX = 8  # per file; a file with more is a CA bundle
 _NODE_SPECIFIC_LINE = re.compile(r"^\W*(?:server|node|broker)[-_. ]?id\b|^\W*report[-_]host\b", re.IGNORECASE)
 _URL_CREDENTIALS = re.compile(r"://[^/@\s]*@")
 _NAME = re.compile(r"[\w.-]+")
+# The name of the setting in a line. It ends before a number, so that `server.1` and `server.2` are one setting.
+_SETTING = re.compile(r"\W*(?:(?:export|set|define|environment)\W+)?([a-z_.-]*)", re.IGNORECASE)
 _CERTIFICATE_MARKER = b"-----BEGIN CERTIFICATE-----"
 _FILE_TYPES = (
     (stat.S_ISREG, "file"),
@@ -228,11 +239,29 @@ def file_type(path: str) -> str:
     return next((name for has_type, name in _FILE_TYPES if has_type(mode)), "")
 
 
-def group_ids(paths: Iterable[str]) -> Iterator[int]:
-    """Yield the group of each path that exists."""
-    for path in paths:
+def disk_group_ids(paths: Iterable[str], cluster_mount_points: Iterable[str]) -> set[int]:
+    """Return the groups of those paths that lead to a cluster's file system, of their parents there, and of their
+    contents. Of the contents, only the `_SEARCHED_ENTRIES_MAX` entries nearest to the top count.
+    """
+    mount_points = [os.path.realpath(mount_point) for mount_point in cluster_mount_points]
+    disk_paths = [path for path in dict.fromkeys(map(os.path.realpath, paths)) if is_below(path, mount_points)]
+    parents = {str(parent) for path in disk_paths for parent in PurePath(path).parents}
+    gids: set[int] = set()
+    for parent in parents:
+        if is_below(parent, mount_points):
+            with contextlib.suppress(OSError):
+                gids.add(os.stat(parent).st_gid)
+    pending_paths, remaining_count = deque(disk_paths), _SEARCHED_ENTRIES_MAX
+    while pending_paths:
         with contextlib.suppress(OSError):
-            yield os.stat(path).st_gid
+            status = os.lstat(path := pending_paths.popleft())
+            gids.add(status.st_gid)
+            if remaining_count and stat.S_ISDIR(status.st_mode):
+                with os.scandir(path) as entries:  # It is closed at once, because it keeps the file system busy.
+                    children = [entry.path for entry in islice(entries, remaining_count)]
+                pending_paths += children
+                remaining_count -= len(children)
+    return gids
 
 
 class FileDigester:
@@ -245,6 +274,7 @@ class FileDigester:
     def __init__(self, salt: bytes, node_specific_words: Sequence[str], peer_words: Collection[str] = ()) -> None:
         self._salt = salt[:64]
         self._peer_words = frozenset(peer_words)
+        self._networks = shared_networks(node_specific_words, peer_words)
         self._any_node_pattern = _node_word_pattern({*node_specific_words, *peer_words})
         names = sorted({word for word in node_specific_words if len(word) > 1}, key=lambda word: (-len(word), word))
         self._node_specific_pattern = (
@@ -287,16 +317,32 @@ class FileDigester:
     def line_digests(self, text: str) -> str:
         """Return `NUMBER:DIGEST` for each compared line, so that the first differing line can be found.
 
-        A file that names only this node must name only the other node there. In a file that names a peer, such as a
-        list of members, it counts only how many names and addresses of nodes there are, and where they stand.
+        A setting that names this node must name the other node there, and one that names a peer must name a peer. In a
+        setting that names both, such as a list of members, it counts only how many names and addresses there are, and
+        where they stand. An address must be in the same network on both nodes.
         """
         lines = dict(self._normalized_lines(text))
-        words = {word for line in lines.values() for word in self._any_node_pattern.findall(line)}
-        placeholder = f"(one of {len(words)})" if words & self._peer_words else "(own)"
+        words_by_setting: dict[str, set[str]] = {}
+        for line in lines.values():
+            words_by_setting.setdefault(self._setting(line), set()).update(self._any_node_pattern.findall(line))
+        roles = {setting: self._role(words) for setting, words in words_by_setting.items()}
         return " ".join(
-            f"{number}:{self._digest(self._any_node_pattern.sub(placeholder, line), 4)}"
+            f"{number}:{self._digest(self._with_role(line, roles[self._setting(line)]), 4)}"
             for number, line in lines.items()
         )
+
+    def _setting(self, line: str) -> str:
+        match = _SETTING.match(self._any_node_pattern.sub("0", line))
+        return match[1] if match else ""
+
+    def _role(self, words: set[str]) -> str:
+        """Return whom a setting names with these names and addresses."""
+        if words.isdisjoint(self._peer_words):
+            return "own"
+        return f"peer, one of {len(words)}" if words <= self._peer_words else f"member, one of {len(words)}"
+
+    def _with_role(self, line: str, role: str) -> str:
+        return self._any_node_pattern.sub(lambda match: f"({role}){self._networks.get(match[0], '')}", line)
 
 
 def _node_word_pattern(words: Iterable[str]) -> re.Pattern[str]:
@@ -317,10 +363,12 @@ def path_facts(
     *,
     digest_per_line: bool = False,
 ) -> Iterator[ReadinessFact]:
-    """Yield the facts about one path. If it leads to a cluster's file system, only that counts, on every node."""
-    if is_below(os.path.realpath(path), map(os.path.realpath, cluster_mount_points)):
-        yield ReadinessFact("path", path, "link to shared storage", named_by)
-        return
+    """Yield the facts about one path. A "leads-to-disk" fact names the cluster's file system to which a link leads."""
+    real_path = os.path.realpath(path)
+    for mount_point in sorted(cluster_mount_points):
+        if is_below(real_path, (os.path.realpath(mount_point),)):
+            yield ReadinessFact("leads-to-disk", path, mount_point, named_by)
+            break
     kind = file_type(path)
     yield ReadinessFact("path", path, kind, named_by)
     if not kind:

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from quorate.core.readiness import find_problems, follow_up_requests
+from quorate.core.readiness.node_names import first_unmatched_rule
 from quorate.host.readiness import look, machine, network, packages, paths, permissions, sandboxed_tests
 from quorate.model.readiness import Candidate, Look, PrimitiveReport, Readiness, ReadinessFact
 
@@ -42,6 +43,15 @@ def codes(active: Iterable[ReadinessFact], standby: Iterable[ReadinessFact]) -> 
         ("members 10.8.0.1,10.8.0.2\nown 10.8.0.1", "members 10.8.0.1,10.8.0.2\nown 10.8.0.2", None),
         ("ServerName n1.example.org", "ServerName n2.example.org", None),
         ("listen 10.8.0.1:81\nlisten [fd00::1]:81", "listen 10.8.0.2:81\nlisten [fd00::2]:81", None),
+        ("server.1=n1:2888\nserver.2=n2:2888", None, None),
+        ("10.0.0.1 n1\n10.0.0.2 n2", None, None),
+        ("source 10.0.0.1\npeer 10.0.0.2", "source 10.0.0.2\npeer 10.0.0.1", None),
+        ("source 10.0.0.1\npeer 10.0.0.2", None, 1),
+        ("export SELF=n1\nexport PEER=n2", None, 1),
+        ("wsrep_cluster_address=gcomm://10.0.0.1,10.0.0.2\nwsrep_node_address=10.0.0.1", None, 2),
+        ("name n1\nprimary n2", "name n2\nprimary 10.0.0.2", 2),
+        ("listen 10.0.0.1", "listen 10.8.0.2", 1),
+        ("allow 10.0.0.2", "allow 10.8.0.1", 1),
         ("size 1\nname n1", None, 2),
         ("size 1\npeer n2", None, 2),
         ("server n1\nserver n2", "server n1\nserver n1", 1),
@@ -79,8 +89,13 @@ def test_a_file_may_name_the_nodes(
     ("on_n1", "on_n2", "expected"),
     [
         ({"n1": "127.0.1.1", "n2": "10.0.0.2"}, {"n1": "10.0.0.1", "n2": "127.0.1.1"}, []),
-        ({"n1.example.org": "127.0.1.1"}, {"n1.example.org": ""}, []),
-        ({"n1": "10.0.0.1"}, {"n1": ""}, []),
+        ({"n1.example.org": "127.0.1.1"}, {"n1.example.org": "", "n2.example.org": "127.0.1.1"}, []),
+        ({"n1": "10.0.0.1"}, {"n1": "", "n2": "10.0.0.2"}, []),
+        (
+            {"n1": "127.0.1.1"},
+            {"n1": ""},
+            ["drill.no-host"],
+        ),  # The files of n2 name n1, as in `proxy_pass http://n1:81`.
         ({"n1": "127.0.1.1", "n2": "10.0.0.2"}, {"n1": "", "n2": "127.0.1.1"}, ["drill.no-host"]),
         ({"n1": "127.0.1.1"}, {"n1": "10.0.0.9"}, ["drill.other-host"]),
         ({"n1": "127.0.1.1"}, {"n1": "10.0.0.2"}, ["drill.other-host"]),
@@ -97,6 +112,14 @@ def test_each_node_has_its_own_name_in_the_hosts_file(
     assert codes(*facts) == expected
 
 
+def test_a_follow_up_reports_the_hosts_that_its_files_name(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "web.conf").write_text("ServerName n2")
+    monkeypatch.setattr(paths, "_UNSEARCHED_DIRECTORIES", ())
+    monkeypatch.setattr(network, "hosts_file_addresses", lambda: {"n2": "127.0.1.1"})
+    request = Look(node="n2", candidates=(), salt=b"", also={"web": (("path", str(tmp_path / "web.conf")),)})
+    assert "n2" in [fact.name for fact in look.collect_readiness(request).services["web"].facts if fact.kind == "host"]
+
+
 def input_chain(rule: str, name: str = "input") -> str:
     return f"table inet t {{\nchain {name} {{\ntype filter hook input priority filter; policy accept;\n{rule}\n}}\n}}\n"
 
@@ -108,6 +131,7 @@ def input_chain(rule: str, name: str = "input") -> str:
         (input_chain("ip saddr 10.0.0.1 accept"), input_chain("ip saddr 10.0.0.1 accept\nlog"), ["drill.firewall-has"]),
         (input_chain("ip saddr 10.0.0.2 accept"), input_chain("ip saddr 10.0.0.9 accept"), ["drill.firewall-has"]),
         (input_chain("ip daddr 10.0.0.1 accept"), input_chain("ip daddr 10.0.0.2 drop"), ["drill.firewall-has"]),
+        (input_chain("ip saddr 10.0.0.2 accept"), input_chain("ip saddr 10.8.0.1 accept"), ["drill.firewall-has"]),
         ("", input_chain("tcp dport 22 ip saddr @addr-set-sshd reject", "f2b-chain"), []),
         (input_chain("tcp dport 22 counter packets 1 bytes 2 jump f2b-sshd"), "", []),
         ("", input_chain("log", "f2b-chain") + input_chain("tcp dport 443 drop"), ["drill.firewall-has"]),
@@ -122,6 +146,13 @@ def test_a_firewall_may_name_the_peer_and_ban_clients(
     assert codes(list(permissions.firewall_facts()), list(permissions.firewall_facts())) == expected
 
 
+@pytest.mark.parametrize(("admitted", "missing"), [((1, 3), ""), ((1,), "10.0.0.3"), ((3,), "10.0.0.2")])
+def test_a_firewall_must_admit_every_peer(admitted: tuple[int, ...], missing: str) -> None:
+    owners = {f"10.0.0.{number}": f"n{number}" for number in (1, 2, 3)}
+    on_n2 = [f"10.0.0.{number}" for number in admitted]
+    assert first_unmatched_rule("n1", ["10.0.0.2", "10.0.0.3"], "n2", on_n2, owners) == missing
+
+
 @pytest.mark.namespaces
 def test_only_the_files_that_a_service_reads_are_needed() -> None:
     script = """
@@ -130,6 +161,7 @@ def test_only_the_files_that_a_service_reads_are_needed() -> None:
         echo 'application/xml xml; include moretypes' >types
         echo 'dumped the buffers to /srv/buffers' >web/a.log
         touch moretypes web/conf.d/a.conf web/conf.d/a.conf.disabled web/sites/a.bak web/all.d/a web/all.d/a~ web/all.d/a.dpkg-old
+        mkdir web/keys; touch web/keys/a.pem web/keys/index; echo 'load /etc/web/keys/*.pem; store /etc/web/keys' >>web/main
         exec "$0" -c "$1"
     """
     program = (
@@ -140,6 +172,7 @@ def test_only_the_files_that_a_service_reads_are_needed() -> None:
     found = subprocess.run([*argv, sys.executable, program], capture_output=True, text=True, check=True).stdout
     assert {path.removeprefix("/etc/") for path in found.split()} == {
         *("web/main", "web/a.log", "types", "moretypes"),
+        *("web/keys", "web/keys/a.pem", "web/keys/index"),
         *("web/conf.d", "web/conf.d/a.conf", "web/sites", "web/sites/a.bak", "web/all.d", "web/all.d/a"),
     }
 
@@ -182,6 +215,28 @@ def test_the_gid_of_a_group_with_only_local_files_may_differ(
         *permissions.local_group_facts(names, (owner,), disk_gids),
     )
     assert codes(active, [ReadinessFact("group-number", "certs", "110")]) == expected
+
+
+@pytest.mark.parametrize("owned_path", ["disk", "disk/site", "disk/site/uploads/new", "disk/key", ""])
+def test_a_group_with_a_file_on_the_shared_disk_is_not_local(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, owned_path: str
+) -> None:
+    """The service names the directory `disk/site/uploads`, and a link to `disk/key`."""
+    (tmp_path / "disk/site/uploads/new").mkdir(parents=True)
+    (tmp_path / "disk/key").touch()
+    (tmp_path / "key").symlink_to(tmp_path / "disk/key")
+    try:
+        os.chown(tmp_path / owned_path, -1, 4321)
+    except OSError:
+        pytest.skip("The group of a file cannot be changed here.")
+    disk_gids: list[int] = []
+    monkeypatch.setattr(paths, "_IGNORED_DIRECTORIES", ())
+    monkeypatch.setattr(permissions, "local_group_facts", lambda _names, _owners, gids: disk_gids.extend(gids) or ())
+    parameters = {"root": f"{tmp_path}/disk/site/uploads", "file": f"{tmp_path}/key"}
+    candidate = Candidate(id="web", standard="", agent="web", parameters=parameters, is_active=True)
+    disks = {f"{tmp_path}/disk": True}
+    look.collect_readiness(Look(node="n1", candidates=(candidate,), salt=b"", disks=disks, with_agents=False))
+    assert (4321 in disk_gids) == bool(owned_path)
 
 
 @pytest.mark.parametrize(
@@ -246,7 +301,7 @@ def test_the_socket_of_a_unit_does_not_take_its_port(
 
 
 @pytest.mark.parametrize(
-    ("on_standby", "expected"), [("link", []), ("nothing", ["drill.no-path"]), ("file", ["drill.other-kind"])]
+    ("on_standby", "expected"), [("link", []), ("nothing", ["drill.no-path"]), ("file", ["drill.mode"])]
 )
 def test_a_link_to_shared_storage_may_dangle(tmp_path: Path, on_standby: str, expected: list[str]) -> None:
     link, disk, digester = tmp_path / "web.conf", tmp_path / "disk", paths.FileDigester(b"", ())
@@ -263,8 +318,29 @@ def test_a_link_to_shared_storage_may_dangle(tmp_path: Path, on_standby: str, ex
     if on_standby != "link":
         link.unlink()
     if on_standby == "file":
-        link.touch()
+        link.touch(0o400)
     assert codes(active, facts()) == expected
+
+
+def test_a_link_to_mounted_shared_storage_has_the_facts_of_an_earlier_release(tmp_path: Path) -> None:
+    """Release 0.4.0 does not treat such links specially, like `path_facts` without mount points."""
+    link, disk, digester = tmp_path / "web.conf", tmp_path / "disk", paths.FileDigester(b"", ())
+    disk.mkdir()
+    (disk / "web.conf").touch()
+    link.symlink_to(disk / "web.conf")
+    assert {*paths.path_facts(str(link), "", digester)} <= {*paths.path_facts(str(link), "", digester, (str(disk),))}
+
+
+@pytest.mark.parametrize("agent", ["symlink", "Dummy"])
+def test_a_certificate_behind_a_link_is_checked(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, agent: str) -> None:
+    link, disk = tmp_path / "web.pem", tmp_path / "disk"
+    disk.mkdir()
+    (disk / "web.pem").write_text("-----BEGIN CERTIFICATE-----\ndamaged\n-----END CERTIFICATE-----\n")
+    link.symlink_to(disk / "web.pem")
+    monkeypatch.setattr(paths, "_IGNORED_DIRECTORIES", ())
+    candidate = Candidate(id="web", standard="", agent=agent, parameters={"link": str(link)}, is_active=True)
+    request = Look(node="n1", candidates=(candidate,), salt=b"", disks={str(disk): True}, with_agents=False)
+    assert "drill.certificate-damaged" in codes(look.collect_readiness(request).services["web"].facts, ())
 
 
 def test_only_the_target_of_a_symlink_resource_is_needed() -> None:
