@@ -129,7 +129,7 @@ def _parse_route(reply: bytes, address: str) -> Route:
         raise ProbeError(f"no route to {address}")
     attributes = split_attributes(reply[28:])
     if len(attributes.get(_RTA_OIF, b"")) != 4:
-        raise ProbeError(f"no route to {address}: the kernel names no interface")
+        raise NoRoute(f"no route to {address}: the kernel names no interface")  # as for a multipath route
     if any(
         len(attributes[attribute_type]) not in (4, 16)
         for attribute_type in (_RTA_PREFSRC, _RTA_GATEWAY)

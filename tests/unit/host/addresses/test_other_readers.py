@@ -97,3 +97,8 @@ def test_the_readiness_check_wants_a_default_route_of_the_addresss_ip_version(fi
     assert values() == [""]
     first.ip(f"route add default via {gateways[1]}")
     assert values() == ["present"]
+
+
+def test_a_lost_heartbeat_address_is_noticed_behind_a_multipath_route(first: Machine) -> None:
+    first.ip("route add default nexthop via 192.0.2.8 nexthop via 192.0.2.9")
+    assert "no interface has" in first.call(fault_of, "198.51.100.1")
