@@ -57,8 +57,8 @@ class KernelSnapshot:
         indexes = {self._interfaces_by_name[nic].index} if nic in self._interfaces_by_name else self.addressed_indexes
         for entry in (first_entry, *(rtnetlink.find_ipv6_entry(ip, index) for index in sorted(indexes))):
             if entry is not None and all(known.index != entry.index for known in self._by_ip.get(ip, ())):
-                self._refresh_interfaces({entry.index}, set())
-                if entry.index in self.interfaces:
+                if (interface := self.interfaces.get(entry.index) or rtnetlink.find_interface(entry.index)) is not None:
+                    self.interfaces[interface.index] = self._interfaces_by_name[interface.name] = interface
                     self.add(entry)
 
     def add(self, entry: AddressEntry) -> None:

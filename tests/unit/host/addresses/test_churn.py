@@ -115,3 +115,13 @@ def test_the_spare_socket_is_enough_to_move_an_address(first: Machine, vip: str,
     with netlink._spare_sockets[0], monkeypatch.context() as patch:
         patch.setattr(socket, "socket", refuse)
         assert [run(first, action, vip) for action in ("monitor", "stop", "monitor")] == [0, 0, 7]
+
+
+def test_a_search_forgets_no_interface_that_still_has_entries(first: Machine) -> None:
+    addresses, parameters = LocalAddresses(), parse_address_parameters({"ip": "2001:db8::100"})
+    first.ip("link add pod up type veth peer name pod1", "address add 198.18.0.1/24 dev pod")
+    first.call(addresses.refresh, parameters)
+    first.ip("link delete pod", "address add 2001:db8::100 dev lo nodad")
+    addresses.forget_interfaces()  # They also expire by themselves.
+    first.call(addresses.remove, parameters)
+    assert not addresses.observe(parameters).is_present
