@@ -82,7 +82,7 @@ def main(directory: Path, address: str) -> None:
         daemon.check_can_start(startup)
         addresses.park_while_starting(nics, lambda: daemon.start(startup))
         assert addresses.wait_for_election(nics, ()) == []
-        assert [found.nic for found in addresses.machine_addresses() if found.ip == ip] == ["net0"]
+        assert [found.nic for found in addresses.machine_addresses(nics) if found.ip == ip] == ["net0"]
         time.sleep(0.3)
         print(client.communicate("\n")[0])
     subprocess.run(["kill", (directory / "pid").read_text().strip()], check=True)

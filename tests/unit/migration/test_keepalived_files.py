@@ -155,7 +155,7 @@ def test_a_script_whose_user_is_missing_is_reported(tmp_path: Path, text: str) -
 
 @pytest.fixture
 def command(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Command:
-    monkeypatch.setattr(addresses, "machine_addresses", list)
+    monkeypatch.setattr(addresses, "machine_addresses", lambda _: [])
     return Command(tmp_path)
 
 
@@ -192,7 +192,7 @@ def test_a_virtual_ip_that_is_the_machines_own_address_needs_force(
     tmp_path: Path, command: Command, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     own = addresses.MachineAddress(ip=IP, prefix_length=24, nic="eth0")
-    monkeypatch.setattr(addresses, "machine_addresses", lambda: [own])
+    monkeypatch.setattr(addresses, "machine_addresses", lambda _: [own])
     write_pair(tmp_path, instance(255, address=IP), instance(90, address=IP))
     nodes = ("--node", "n1=198.51.100.1", "--peer", "n2=198.51.100.2")
     assert command(*nodes)[0] == Exit.UNSAFE and not (tmp_path / "quorate.toml").exists()

@@ -22,7 +22,7 @@ from .keepalived_pairs import IP, NODES, Command, instance, plan_of, write_pair
 
 @pytest.fixture(autouse=True)
 def without_addresses(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(addresses, "machine_addresses", list)
+    monkeypatch.setattr(addresses, "machine_addresses", lambda _: [])
 
 
 def test_three_nodes_get_their_addresses_from_the_files_and_the_cib_from_the_invitation(tmp_path: Path) -> None:

@@ -34,7 +34,7 @@ class Node:
         monkeypatch.setattr(daemon, "environment_of", lambda _: dict.fromkeys(("TOKEN", "HOME", "PWD", "LANG"), "x"))
         monkeypatch.setattr(daemon, "has_systemd", lambda: False)
         monkeypatch.setattr(daemon, "list_firewall", lambda: ([], []))
-        monkeypatch.setattr(addresses, "machine_addresses", list)
+        monkeypatch.setattr(addresses, "machine_addresses", lambda _: [])
         monkeypatch.setattr(dump, "query_dump", self._query_dump)
         monkeypatch.setattr(inspection, "INTERFACES", directory)
         monkeypatch.setattr(inspection, "IPV6_SETTINGS", directory)

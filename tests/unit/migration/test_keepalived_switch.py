@@ -62,7 +62,7 @@ class Machine:
             trials: {"try_script": lambda *_, may_run: trials.Trial(can_start=True, failure="")},
             dump: {"query_dump": lambda *_: ""},
             addresses: {
-                "machine_addresses": lambda: self.held if self.holds else [],
+                "machine_addresses": lambda _: self.held if self.holds else [],
                 "park_while_starting": lambda _, start, seconds: start(),
             },
             daemon: {
@@ -348,7 +348,7 @@ def test_only_the_address_on_its_interface_makes_a_master(
 def test_the_way_back_leaves_the_copies_of_a_real_server_alone(monkeypatch: pytest.MonkeyPatch) -> None:
     entries = [addresses.MachineAddress(ip=IP, prefix_length=32, nic=nic) for nic in ("lo", "tunl0", "eth0")]
     commands: list[str] = []
-    monkeypatch.setattr(addresses, "machine_addresses", lambda: entries)
+    monkeypatch.setattr(addresses, "machine_addresses", lambda _: entries)
     monkeypatch.setattr(addresses, "run_command", lambda words, _: commands.append(" ".join(words)))
     addresses.park_while_starting({IP: "eth0"}, entries.pop)
     assert addresses.wait_for_election({IP: "eth0"}, [IP], 0) == [IP]

@@ -9,16 +9,17 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Callable, Collection, Iterable, Mapping
-from ipaddress import ip_address
+from collections.abc import Callable, Iterable, Mapping
 
 import msgspec
 
+from quorate.base.shortages import RETRY_SECONDS, is_shortage
+from quorate.host.addresses.snapshot import KernelSnapshot
 from quorate.migration.old_cluster import COMMAND_TIMEOUT_SECONDS
+from quorate.model.addresses.parameters import parse_stock_parameters
 from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.cib import Cib
 from quorate.model.cib.resolved import resolved
-from quorate.model.encoding.untrusted import decode_json
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.installation.programs import run_command
 
@@ -26,6 +27,7 @@ START_SECONDS = 30  # What keepalived may take to start, and to see its checks p
 _DEFAULT_SILENCE_MS = 3000
 _POLL_SECONDS = 0.1
 _LOOPBACK = "lo"
+_READ_ATTEMPTS = 20
 
 
 class MachineAddress(msgspec.Struct, frozen=True, kw_only=True):
@@ -42,21 +44,22 @@ def election_seconds(token_ms: int) -> int:
     return math.ceil(max(token_ms, _DEFAULT_SILENCE_MS) * 4 / 3000) + 1
 
 
-def machine_addresses() -> list[MachineAddress]:
+def machine_addresses(nics: Mapping[str, str]) -> list[MachineAddress]:
     """Return the addresses of this machine. Raises CommandFailed.
 
+    The virtual IPs in `nics` are never skipped, on their interface or on `lo`. Others may be, while addresses change.
     Binding a socket would not tell, because load balancers often run with `ip_nonlocal_bind`.
     """
+    snapshot = _read_snapshot(nics)
     return [
         MachineAddress(
-            ip=str(ip_address(entry["local"])),
-            prefix_length=entry["prefixlen"],
-            nic=link["ifname"],
-            is_parked=link["ifname"] == _LOOPBACK and entry.get("dynamic", False),
+            ip=str(entry.ip),
+            prefix_length=entry.prefix_length,
+            nic=interface.name,
+            is_parked=interface.name == _LOOPBACK and entry.lifetime_s is not None,
         )
-        for link in decode_json(_run_ip("-json", "address", "show"))
-        for entry in link.get("addr_info", ())
-        if "local" in entry
+        for interface in snapshot.interfaces.values()
+        for entry in snapshot.entries_on(interface)
     ]
 
 
@@ -73,7 +76,7 @@ def held_addresses(nics: Mapping[str, str]) -> list[MachineAddress]:
     """
     return [
         address
-        for address in machine_addresses()
+        for address in machine_addresses(nics)
         if address.ip in nics and (address.nic == nics[address.ip] if nics[address.ip] else address.nic != _LOOPBACK)
     ]
 
@@ -102,7 +105,9 @@ def park_while_starting(
     The kernel removes a parked address after twice `seconds`, even if this process is killed.
     """
     held = held_addresses(nics)
-    loopback_ips = {address.ip for address in machine_addresses() if address.nic == _LOOPBACK and not address.is_parked}
+    loopback_ips = {
+        address.ip for address in machine_addresses(nics) if address.nic == _LOOPBACK and not address.is_parked
+    }
     lifetimes = ("valid_lft", str(2 * seconds), "preferred_lft", "0")
     try:
         for address in held:
@@ -123,7 +128,7 @@ def wait_for_election(nics: Mapping[str, str], former_ips: Iterable[str], second
     deadline = time.clock_gettime(time.CLOCK_BOOTTIME) + seconds
     awaited = {
         *former_ips,
-        *(address.ip for address in machine_addresses() if address.is_parked and address.ip in nics),
+        *(address.ip for address in machine_addresses(nics) if address.is_parked and address.ip in nics),
     }
     while (missing := awaited - {address.ip for address in held_addresses(nics)}) and time.clock_gettime(
         time.CLOCK_BOOTTIME
@@ -138,9 +143,25 @@ def _parameters_by_ip(cib: Cib, node: str) -> dict[str, Mapping[str, str]]:
     return {parameters.get("ip", ""): parameters for parameters in parameter_sets}
 
 
-def _unpark(ips: Collection[str]) -> None:
-    for address in machine_addresses():
-        if address.is_parked and address.ip in ips:
+def _read_snapshot(nics: Mapping[str, str]) -> KernelSnapshot:
+    places = ({"ip": ip, "nic": name} for ip, nic in nics.items() for name in (nic, _LOOPBACK))
+    wanted = [parameters for parameters in map(parse_stock_parameters, places) if parameters is not None]
+    snapshot, attempts_left = KernelSnapshot(), _READ_ATTEMPTS
+    while True:
+        attempts_left -= 1
+        try:
+            snapshot.refresh(wanted)
+            return snapshot
+        except OSError as error:
+            if not (attempts_left and is_shortage(error)):
+                cause = error.strerror or str(error)
+                raise CommandFailed(Exit.ERROR, f"the kernel's addresses cannot be read: {cause}") from None
+        time.sleep(RETRY_SECONDS)
+
+
+def _unpark(nics: Mapping[str, str]) -> None:
+    for address in machine_addresses(nics):
+        if address.is_parked and address.ip in nics:
             _run_ip("address", "delete", f"{address.ip}/{address.prefix_length}", "dev", _LOOPBACK)
 
 

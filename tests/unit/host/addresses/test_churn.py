@@ -13,7 +13,9 @@ import pytest
 from quorate.host.addresses.local import AddressError, LocalAddresses
 from quorate.host.addresses.program import run_action
 from quorate.host.linux import netlink
+from quorate.migration.keepalived import addresses as keepalived_addresses
 from quorate.model.addresses.parameters import parse_address_parameters
+from quorate.tools.failure import CommandFailed
 
 from .network_helpers import NEEDS_ROOT, Machine, churn_commands
 
@@ -125,3 +127,23 @@ def test_a_search_forgets_no_interface_that_still_has_entries(first: Machine) ->
     addresses.forget_interfaces()  # They also expire by themselves.
     first.call(addresses.remove, parameters)
     assert not addresses.observe(parameters).is_present
+
+
+def test_the_keepalived_import_sees_an_address_while_others_come_and_go(
+    first: Machine, vip: str, skip_in_dumps
+) -> None:
+    def nics_of_copies() -> list[tuple[str, bool]]:
+        found = first.call(keepalived_addresses.machine_addresses, {vip: "eth0"})
+        return sorted((address.nic, address.is_parked) for address in found if address.ip == vip)
+
+    first.hold(f"{vip}/{64 if ':' in vip else 24}")
+    first.ip(f"address add {vip} dev lo valid_lft 600 preferred_lft 0")
+    with first.repeating(*churn_commands(vip, "eth0")):
+        assert all(first.call(keepalived_addresses.held_addresses, {vip: "eth0"}) for _ in range(20))
+    assert nics_of_copies() == [("eth0", False), ("lo", True)]
+    skip_in_dumps(ip_address(vip).packed)
+    if ":" in vip:
+        assert nics_of_copies() == [("eth0", False), ("lo", True)]
+    else:
+        with pytest.raises(CommandFailed, match="cannot be read"):
+            nics_of_copies()
