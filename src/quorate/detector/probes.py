@@ -204,11 +204,9 @@ class Prober:
             service.name for service in node.services if service.address and ip_address(service.address) in virtual_ips
         }
         node_service_results = {truth for name, truth in services.items() if name not in services_on_virtual_ips}
-        is_local = echo.is_own(node.address)
+        is_local = _probe_own(node.address) is ProbeAnswer.YES
         if is_local:
-            held_addresses = {
-                entry.address: ProbeAnswer.YES if echo.is_own(entry.address) else ProbeAnswer.NO for entry in addresses
-            }
+            held_addresses = {entry.address: _probe_own(entry.address) for entry in addresses}
         has_answered = ping_results is not None and ping_results[node.address].answered_us is not None
         if (
             is_local
@@ -243,7 +241,7 @@ class Prober:
         return ProbeAnswer.UNKNOWN if result is None else ProbeAnswer.YES if result[0] else ProbeAnswer.NO
 
     async def _probe_macs(self, node: detector_file.WatchedNode) -> _MacProbeResult:
-        if echo.is_own(node.address):
+        if _probe_own(node.address) is ProbeAnswer.YES:
             return _MacProbeResult(macs=frozenset(node.macs), was_probed=False, has_responded=False)
         try:
             macs = await neighbour.holders(node.address, self._timeout_s, until_first=bool(node.macs))
@@ -306,7 +304,7 @@ class Prober:
     async def _probe_address(
         self, virtual_ip: detector_file.WatchedAddress, failures: list[ProbeFailure]
     ) -> AddressObservation:
-        address, is_local = virtual_ip.address, echo.is_own(virtual_ip.address)
+        address, is_local = virtual_ip.address, _probe_own(virtual_ip.address) is ProbeAnswer.YES
         try:
             interface_name = virtual_ip.interface or (self._interface_of_nodes() if is_local else "")
             macs = await neighbour.holders(address, self._timeout_s, interface_name=interface_name)
@@ -368,9 +366,17 @@ class _MacProbeResult(msgspec.Struct, frozen=True, kw_only=True):
     has_responded: bool = msgspec.field(name="answered")  # whether the node responded
 
 
+def _probe_own(address: str) -> ProbeAnswer:
+    """Return whether this machine holds the address."""
+    try:
+        return ProbeAnswer.YES if echo.is_own(address) else ProbeAnswer.NO
+    except ProbeError:
+        return ProbeAnswer.UNKNOWN
+
+
 def _reports_own_addresses(node: detector_file.WatchedNode) -> bool:
     """Return whether the node itself can tell which addresses it holds."""
-    return echo.is_own(node.address) or any(command.what == "addresses" for command in node.commands)
+    return _probe_own(node.address) is ProbeAnswer.YES or any(command.what == "addresses" for command in node.commands)
 
 
 async def _await_or_record(probe: Awaitable[_T], subject: str, failures: list[ProbeFailure]) -> _T | None:

@@ -8,7 +8,8 @@ Options: `addresses` (IPv4 and IPv6, separated by commas); `need` (how many must
 `arp` for ARP and Neighbour Discovery, or `either`; default icmp); `interface` (probe only through this interface).
 
 If too few addresses respond, the verdict is OBJECTS (a veto). If no probe could be sent (no socket, no permission), it
-is SILENT (no answer). An address that this node holds itself proves nothing, and never counts as responding.
+is SILENT (no answer). An address that this node holds itself proves nothing, and never counts as responding. So the
+verdict is also SILENT while the kernel cannot say whether it does.
 """
 
 from __future__ import annotations
@@ -75,10 +76,9 @@ class Driver:
 
     async def ask(self, question: Question) -> ArbiterAnswer:
         options = self._options
-        local_addresses = [address for address in options.addresses if echo.is_own(address)]
-        targets = [address for address in options.addresses if address not in local_addresses]
         try:
-            responders = await self._probe(targets)
+            local_addresses = [address for address in options.addresses if echo.is_own(address)]
+            responders = await self._probe([address for address in options.addresses if address not in local_addresses])
         except ProbeError as error:
             return silent_answer(question, str(error))
         verdict = Verdict.CLEAR if len(responders) >= options.required_responses else Verdict.OBJECTS

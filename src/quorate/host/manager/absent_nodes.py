@@ -11,6 +11,7 @@ also reports any packets that it receives from that node. All signs are publishe
 from __future__ import annotations
 
 import asyncio
+import contextlib
 from collections.abc import Awaitable, Callable, Collection, Iterator
 
 from quorate.core import events
@@ -178,6 +179,7 @@ class AbsentNodeWatch:
             for collected_sign in signs
             if collected_sign.address and collected_sign.link in self._links
         }:
-            if await asyncio.to_thread(echo.is_own, address):
-                local_addresses.add(address)
+            with contextlib.suppress(ProbeError):  # In doubt the sign counts, which is the safe side.
+                if await asyncio.to_thread(echo.is_own, address):
+                    local_addresses.add(address)
         return iter([collected_sign for collected_sign in signs if collected_sign.address not in local_addresses])

@@ -18,7 +18,7 @@ import msgspec
 from quorate.host import clock
 from quorate.host.probes import ProbeError
 from quorate.host.probes.asking import ICMP_BY_IP_VERSION, ask_until, open_raw_icmp_socket
-from quorate.host.probes.interface import route_to
+from quorate.host.probes.interface import NoRoute, route_to
 from quorate.model.addresses import network
 
 _PACKET_BYTES_MAX = 2048
@@ -39,10 +39,12 @@ def is_own(address: str) -> bool:
 
     This asks the routing table instead of trying to bind. With `ip_nonlocal_bind`, which is common with a proxy or
     keepalived, a socket can be bound to any address.
+
+    Raises ProbeError if the kernel cannot be queried.
     """
     try:
         return route_to(address).is_local
-    except ProbeError:
+    except NoRoute:
         return False
 
 

@@ -13,6 +13,9 @@ from types import SimpleNamespace
 
 import pytest
 
+from quorate.detector.core import ProbeAnswer
+from quorate.detector.core.config import DetectorFile, WatchedAddress, WatchedNode
+from quorate.detector.probes import Prober
 from quorate.host.agents.resident_program import load_agent
 from quorate.host.arbiters import reference
 from quorate.host.engine.carrier import fault_of
@@ -97,6 +100,35 @@ def test_the_readiness_check_wants_a_default_route_of_the_addresss_ip_version(fi
     assert values() == [""]
     first.ip(f"route add default via {gateways[1]}")
     assert values() == ["present"]
+
+
+@pytest.fixture
+def unreadable_routes(monkeypatch: pytest.MonkeyPatch) -> set[bytes]:
+    """Return a set of packed addresses for whose routes the kernel is short of memory."""
+    packed_ips, send = set[bytes](), socket.socket.send
+
+    def send_or_fail(sock: socket.socket, data: bytes) -> int:
+        if sock.family == socket.AF_NETLINK and data.endswith(tuple(packed_ips)):
+            raise OSError(errno.ENOBUFS, os.strerror(errno.ENOBUFS))
+        return send(sock, data)
+
+    monkeypatch.setattr(socket.socket, "send", send_or_fail)
+    return packed_ips
+
+
+def test_a_node_is_not_its_own_reference_during_a_shortage(first: Machine, tmp_path: Path, unreadable_routes) -> None:
+    driver = reference.Driver(arbiter("reference", addresses="192.0.2.1"), surroundings(tmp_path))
+    unreadable_routes.add(socket.inet_aton("192.0.2.1"))
+    assert asyncio.run_coroutine_threadsafe(driver.ask(look()), first.loop).result().verdict is Verdict.SILENT
+
+
+def test_the_detector_does_not_deny_its_own_address_during_a_shortage(first: Machine, unreadable_routes) -> None:
+    nodes, addresses = (WatchedNode(name="n1", address="192.0.2.1"),), (WatchedAddress(address="192.0.2.100"),)
+    prober = Prober(DetectorFile(nodes=nodes, addresses=addresses, timeout_ms=100))
+    first.hold("192.0.2.100")
+    unreadable_routes.add(socket.inet_aton("192.0.2.100"))
+    observation = asyncio.run_coroutine_threadsafe(prober.run_round(), first.loop).result().observation
+    assert observation.nodes[0].held_addresses == {"192.0.2.100": ProbeAnswer.UNKNOWN}
 
 
 def test_a_lost_heartbeat_address_is_noticed_behind_a_multipath_route(first: Machine) -> None:
