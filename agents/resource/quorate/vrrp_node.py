@@ -98,4 +98,5 @@ def _has_ipv6_address(kernel, packed):
     kernel.send(_HEADER.pack(_HEADER.size + len(body), _GET_ADDRESS, _REQUEST) + body)
     reply = kernel.recv(65536)
     is_found = _HEADER.unpack_from(reply)[1] == _NEW_ADDRESS
-    return is_found or struct.unpack_from("i", reply, _HEADER.size)[0] != -errno.EADDRNOTAVAIL
+    # EOPNOTSUPP comes from a kernel without IPv6.
+    return is_found or -struct.unpack_from("i", reply, _HEADER.size)[0] not in (errno.EADDRNOTAVAIL, errno.EOPNOTSUPP)

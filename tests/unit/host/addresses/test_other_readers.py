@@ -131,6 +131,12 @@ def test_the_detector_does_not_deny_its_own_address_during_a_shortage(first: Mac
     assert observation.nodes[0].held_addresses == {"192.0.2.100": ProbeAnswer.UNKNOWN}
 
 
+def test_the_notifier_finds_no_ipv6_address_in_a_kernel_without_ipv6(monkeypatch: pytest.MonkeyPatch) -> None:
+    load_agent(str(AGENTS / "notifier"))
+    monkeypatch.setattr(socket.socket, "recv", lambda *_: struct.pack("=IHHIIi16x", 36, 2, 0, 1, 0, -errno.EOPNOTSUPP))
+    assert not sys.modules["vrrp_node"].has_address("2001:db8::100")
+
+
 def test_a_lost_heartbeat_address_is_noticed_behind_a_multipath_route(first: Machine) -> None:
     first.ip("route add default nexthop via 192.0.2.8 nexthop via 192.0.2.9")
     assert "no interface has" in first.call(fault_of, "198.51.100.1")
