@@ -30,6 +30,7 @@ class Port:
     def __init__(self, agent: ModuleType, monkeypatch: pytest.MonkeyPatch) -> None:
         self.agent, self._patch = agent, monkeypatch
         self.links, self.told, self.now = [True], list[str](), 100.0
+        self.real_has_link = agent.has_link
         monkeypatch.setattr(
             agent, "has_link", lambda interface: self.links.pop(0) if len(self.links) > 1 else self.links[0]
         )
@@ -172,3 +173,34 @@ def test_metadata_lists_the_actions_and_others_are_unimplemented(
         "validate-all",
     }
     assert port("nonsense") == 3
+
+
+@pytest.mark.parametrize("path_part", ["/carrier", "/NetworkPort-"])
+def test_a_shortage_is_neither_a_lost_link_nor_a_failure(
+    port: Port, monkeypatch: pytest.MonkeyPatch, path_part: str
+) -> None:
+    def open_or_fail(path: str, mode: str = "r") -> TextIO:
+        if path_part in path:
+            raise OSError(errno.ENFILE, os.strerror(errno.ENFILE))
+        return open(path, mode)
+
+    port("start")
+    port.news()
+    monkeypatch.setenv("OCF_RESKEY_CRM_meta_interval", "1000")
+    monkeypatch.setattr(port.agent, "has_link", port.real_has_link)
+    monkeypatch.setattr(port.agent, "open", open_or_fail, raising=False)
+    for _ in range(2):
+        port.now += 5
+        assert port("monitor") == 0 and port.news() == []
+
+
+def test_a_start_waits_for_the_end_of_a_shortage(port: Port, monkeypatch: pytest.MonkeyPatch) -> None:
+    errors = [OSError(errno.ENOMEM, os.strerror(errno.ENOMEM))]
+
+    def has_link(_: str) -> bool:
+        if errors:
+            raise errors.pop()
+        return True
+
+    monkeypatch.setattr(port.agent, "has_link", has_link)
+    assert port("start") == 0 and port.news() == ["port-lo --update 1"]
