@@ -12,10 +12,12 @@ from quorate.host.services.clearing import CleanupResult, format_processes
 from quorate.model.masking.agent_output import mask_agent_output, mask_known_values
 from quorate.model.return_codes import OCF_ERROR, OCF_NOT_INSTALLED, OCF_PERMISSION
 from quorate.model.sentences import Sentence, say
-from quorate.model.words import LocalizedError
+from quorate.model.words import LocalizedError, table
 
 from .plans import AgentCommand
 from .process import Exit, SpawnError
+
+table("english", "reasons")  # It could not be loaded when the reason is a lack of descriptors.
 
 _POWER_ACTIONS = frozenset({b"action=on", b"action=off", b"action=reboot"})
 
@@ -69,12 +71,13 @@ def with_leftover_processes(exit_event: ev.AgentExited, cleanup_result: CleanupR
         killed_leftovers=format_processes(cleanup_result.killed),
         running_leftovers=format_processes(cleanup_result.left_running),
     )
-    if not cleanup_result.surviving:
+    if cleanup_result.read_error:
+        reason = say("reasons.stop-unchecked", error=cleanup_result.read_error)
+    elif cleanup_result.surviving:
+        reason = say("reasons.not-stopped", processes=format_processes(cleanup_result.surviving))
+    else:
         return exit_event
-    fields = reason_fields(
-        LocalizedError(say("reasons.not-stopped", processes=format_processes(cleanup_result.surviving)))
-    )
-    return msgspec.structs.replace(exit_event, rc=OCF_ERROR, exit_code=None, **fields)
+    return msgspec.structs.replace(exit_event, rc=OCF_ERROR, exit_code=None, **reason_fields(LocalizedError(reason)))
 
 
 def fail_if_running(exit_event: ev.AgentExited, processes: tuple[str, ...]) -> ev.AgentExited:

@@ -15,6 +15,7 @@ from collections.abc import Callable, Collection
 
 import msgspec
 
+from quorate.base.shortages import RETRY_SECONDS, TryAgain, require_descriptors
 from quorate.core.leftovers import ServiceProcess, service_pids
 from quorate.host import clock
 from quorate.model.ids import SECOND
@@ -33,6 +34,7 @@ POLL_INTERVAL_MAX_S = 0.5
 TIME_LIMIT_MIN_S = 1.0
 WAIT_AFTER_SIGKILL_S = 0.3  # minimum time between sending SIGKILL to all and failing the stop
 LISTED_PROCESSES_MAX = 10
+_DESCRIPTORS_PER_POLL = 2  # A signal needs a pidfd and the process's stat file.
 
 
 class CleanupResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -41,6 +43,7 @@ class CleanupResult(msgspec.Struct, frozen=True, kw_only=True):
     killed: tuple[Process, ...] = ()
     surviving: tuple[Process, ...] = ()  # they belong to the service and have survived SIGKILL
     left_running: tuple[Process, ...] = ()  # left running on purpose
+    read_error: str = ""  # why the processes could not be listed; any of them may still run
 
 
 class ProcessCleanup:
@@ -85,7 +88,14 @@ class ProcessCleanup:
         """Signal what is left of the service, and poll again until it is gone. Each round also finds what was forked
         meanwhile.
         """
-        live_processes = self._find_processes((*self._processes_to_kill.values(), *self._processes_to_leave.values()))
+        try:
+            live_processes = self._survey()
+        except TryAgain as cause:
+            if clock.now() - self._started_at < self._time_limit_s * SECOND:
+                self._call_later(RETRY_SECONDS, self.poll)
+            else:
+                self._on_done(CleanupResult(read_error=str(cause)))
+            return
         elapsed_s = (clock.now() - self._started_at) / SECOND
         if live_processes and self._first_classified_at is None:
             if elapsed_s < EXIT_GRACE_S or (
@@ -122,6 +132,13 @@ class ProcessCleanup:
                 ),
             )
         )
+
+    def _survey(self) -> Survey:
+        """Return the live processes. Raises TryAgain without descriptors, because all would then seem to have exited."""
+        require_descriptors(_DESCRIPTORS_PER_POLL)
+        live_processes = self._find_processes((*self._processes_to_kill.values(), *self._processes_to_leave.values()))
+        require_descriptors(_DESCRIPTORS_PER_POLL)  # The shortage may have begun meanwhile.
+        return live_processes
 
     def _is_main_exit_possibly_pending(self, live_processes: Survey) -> bool:
         """Return whether a main process may be about to exit.

@@ -188,9 +188,10 @@ class ServiceTracker:
         """
 
         def on_cleared(result: CleanupResult) -> None:
-            if not result.surviving:
-                self._forget(service)
-            self.left_running.record(service, result.left_running)
+            if not result.read_error:
+                if not result.surviving:
+                    self._forget(service)
+                self.left_running.record(service, result.left_running)
             on_done(result)
 
         if not definition.kills_leftovers:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import itertools
 import os
+import resource
 import shutil
 import signal
 import sys
@@ -280,3 +282,27 @@ def test_agents_run_while_the_standard_library_is_being_replaced(
     rig.ocf("echo $1; exit 6")
     exited = rig.exited(agent("start"))
     assert (exited.rc, exited.output.strip()) == (6, "start")
+
+
+@needs_groups
+@pytest.mark.parametrize("does_pass", [True, False])
+def test_a_stop_does_not_overlook_leftovers_for_lack_of_descriptors(
+    daemon: AgentRig, monkeypatch: pytest.MonkeyPatch, does_pass: bool
+) -> None:
+    limits, poll, poll_numbers = resource.getrlimit(resource.RLIMIT_NOFILE), ProcessCleanup.poll, itertools.count()
+
+    def poll_without_descriptors(cleanup: ProcessCleanup) -> None:
+        if next(poll_numbers) < 3 or not does_pass:
+            resource.setrlimit(resource.RLIMIT_NOFILE, (0, limits[1]))
+        try:
+            poll(cleanup)
+        finally:
+            resource.setrlimit(resource.RLIMIT_NOFILE, limits)
+
+    first, *workers = started(daemon, how="stubborn")
+    os.kill(first, signal.SIGKILL)
+    until(lambda: is_gone(first))
+    monkeypatch.setattr(ProcessCleanup, "poll", poll_without_descriptors)
+    stopped = daemon.exited(agent("stop", timeout_ms=3000))
+    assert (stopped.rc, all(map(is_gone, workers))) == ((0, True) if does_pass else (1, False))
+    assert does_pass or "Too many open files" in stopped.reason

@@ -88,6 +88,7 @@ SENTENCES: Mapping[str, str] = {
     "no-ledger": "无法写入 {place}：{error}；没有该记录就不会开始任何操作",
     "still-running": "资源代理报告未在运行，但它的以下进程仍在运行：{processes:row}",
     "not-stopped": "资源代理报告已停止，但以下进程无法结束：{processes:row}",
+    "stop-unchecked": "资源代理报告已停止，但无法列出它的进程：{error}",
     "agent-late": "资源代理没有在 {time} 内完成",
     "agent-stays": "资源代理没有在 {time} 内完成，也无法终止：不知道它在做什么",
     "fence-agent-late-option": "隔离代理没有在 {time} 内完成；{option} 可以延长时间",

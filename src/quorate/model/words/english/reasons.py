@@ -100,6 +100,7 @@ SENTENCES: Mapping[str, str] = {
     "no-ledger": "cannot write {place}: {error}; without the ledger no action is begun",
     "still-running": "the agent says that it is not running, but its processes are: {processes:row}",
     "not-stopped": "the agent says that it is stopped, but these could not be ended: {processes:row}",
+    "stop-unchecked": "the agent says that it is stopped, but its processes cannot be listed: {error}",
     "agent-late": "Resource agent did not complete within {time}",
     # the agent could not be killed
     "agent-stays": "Resource agent did not complete within {time}, and could not be ended: what it does is unknown",
