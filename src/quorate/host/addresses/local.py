@@ -55,6 +55,7 @@ class LocalAddresses:
         self.protected_ips = protected_ips
         self.virtual_ips: frozenset[str] = frozenset()
         self._path_change_counts: dict[int, int] = {}  # by interface index
+        self._assumed_path_change_count = 0
         self._snapshot = KernelSnapshot()
         self._last_nics: dict[str, str] = {}  # by virtual IP
 
@@ -69,6 +70,11 @@ class LocalAddresses:
             put_bounded(
                 self._path_change_counts, index, self._path_change_counts.get(index, 0) + 1, _REMEMBERED_NICS_MAX
             )
+
+    def on_notices_lost(self) -> None:
+        """Assume that every interface has changed, and has moved to another switch port."""
+        self.forget_interfaces()
+        self._assumed_path_change_count += 1
 
     def refresh(self, *wanted: AddressParameters) -> None:
         """Read the kernel's state, and make sure of the `wanted` addresses. Raises KernelUnreadable."""
@@ -134,7 +140,7 @@ class LocalAddresses:
             is_expiring=any(entry.lifetime_s is not None for entry in entries),
             can_add=self._can_add(parameters, interface),
             own_ip=self.own_ip(interface, parameters.ip),
-            path_change_count=self._path_change_counts.get(interface.index, 0),
+            path_change_count=self._path_change_counts.get(interface.index, 0) + self._assumed_path_change_count,
         )
 
     def _lack_carrier(self, ips: tuple[str, ...]) -> bool:

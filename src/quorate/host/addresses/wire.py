@@ -41,6 +41,10 @@ _DROP: _Instruction = (_RETURN, 0, 0, 0)
 _NO_NEIGHBOURS = NeighbourFilter()
 
 
+class GroupNotJoined(OSError):
+    """The listener works, but may not hear other nodes' probes for an IPv6 address that this node does not hold."""
+
+
 class PacketSender:
     """Sends probes, requests and announcements. Its socket is opened for the first one, and receives nothing."""
 
@@ -81,9 +85,18 @@ class PacketListener:
         self._groups = SolicitedNodeGroups()
 
     def listen(self, listened: frozenset[tuple[str, str]], neighbours: NeighbourFilter = _NO_NEIGHBOURS) -> None:
-        """Listen for these pairs of NIC and IP address from now on. Call it again if a NIC changes. Raises OSError."""
+        """Listen for these pairs of NIC and IP address from now on. Call it again if a NIC changes.
+
+        Raises GroupNotJoined, or another OSError if it cannot listen at all.
+        """
+        self._set_filters(listened, neighbours)
         ipv6_targets = ((self._addresses.interface(nic), ip) for nic, ip in listened if ":" in ip)
-        self._groups.join_only(frozenset((nic, ip) for nic, ip in ipv6_targets if nic is not None and nic.has_ipv6))
+        try:
+            self._groups.join_only(frozenset((nic, ip) for nic, ip in ipv6_targets if nic is not None and nic.has_ipv6))
+        except OSError as error:
+            raise GroupNotJoined(error.errno, error.strerror) from error
+
+    def _set_filters(self, listened: frozenset[tuple[str, str]], neighbours: NeighbourFilter) -> None:
         if (listened, neighbours) == (self._listened, self._neighbours):
             return
         for ethertype in (network.ETHERTYPE_ARP, packets.ETHERTYPE_IPV6):

@@ -29,7 +29,7 @@ from quorate.core.manager import Manager
 from quorate.host import clock
 from quorate.host.addresses.local import AddressError, KernelUnreadable, LocalAddresses, heartbeat_addresses
 from quorate.host.addresses.memory_file import MemoryFile
-from quorate.host.addresses.wire import PacketListener, PacketSender
+from quorate.host.addresses.wire import GroupNotJoined, PacketListener, PacketSender
 from quorate.host.agents.results import reason_fields
 from quorate.host.engine.carrier import open_netlink_monitor
 from quorate.host.event_loop.optional_parts import OptionalPartGuard
@@ -51,6 +51,8 @@ _RETRY_NS = 100 * MILLISECOND  # after the kernel's addresses could not be read
 _GAP_PER_TICK_TIME = 4  # With thousands of entries that keep changing, the notices must not use up the manager's time.
 _DEAF_NS = 30 * SECOND  # how long the driver does without probes after it could not listen
 _NOTICES_PER_READ = 64
+_DRAIN_NS = 100 * MILLISECOND  # After an overflow, the kernel drops notices until the socket has been emptied.
+_ASSUMED_MOVE_GAP_NS = 5 * SECOND  # so that constant overflows do not flood the network with announcements
 
 _LOGGED_FAILURES_MAX = 4096
 
@@ -125,6 +127,8 @@ class AddressDriver:
         self._planned_at = self._ticked_at = self._retry_at = self._deaf_until = 0
         self._notice_gap_ns = GAP_MIN_NS
         self._noticed_tick_at: int | None = None
+        self._assume_move_at: int | None = None  # set if the notice of a bond's failover may have been lost
+        self._next_assumed_move_at = 0
         self._is_essential = False  # the cluster has an `ocf:quorate:address`
         self._is_closed = False
 
@@ -247,6 +251,9 @@ class AddressDriver:
         assert self._table is not None
         cpu_time_before_ns = time.thread_time_ns()
         self._read_notices()
+        if self._assume_move_at is not None and clock.now() >= self._assume_move_at:
+            self._assume_move_at, self._next_assumed_move_at = None, clock.now() + _ASSUMED_MOVE_GAP_NS
+            self._addresses.on_notices_lost()
         self._addresses.refresh(*self._table.watched_addresses.values(), *wanted)
         self._failures.pop(("addresses-unread", ""), None)
         # The time is taken first, so a round of probes never ends before its replies have been read.
@@ -265,7 +272,7 @@ class AddressDriver:
     def _next_tick_at(self) -> int | None:
         if self._table is None:
             return None
-        times = [at for at in (self._table.deadline, self._noticed_tick_at) if at is not None]
+        times = [at for at in (self._table.deadline, self._noticed_tick_at, self._assume_move_at) if at is not None]
         return max(min(times), self._retry_at) if times else None
 
     def _set_tick_timer(self) -> None:
@@ -311,6 +318,8 @@ class AddressDriver:
                 return
             except OSError:  # The socket has overflowed, so anything may have changed.
                 notices = [(netlink.RTM_NEWLINK, 0, b"")]
+                if self._assume_move_at is None:
+                    self._assume_move_at = max(clock.now() + _DRAIN_NS, self._next_assumed_move_at)
             for kind, _, body in notices:
                 if kind in (netlink.RTM_NEWLINK, netlink.RTM_DELLINK):
                     self._addresses.on_link_notice(body)
@@ -321,6 +330,8 @@ class AddressDriver:
             return
         try:
             self._listener.listen(self._table.listened_addresses, self._table.neighbour_filter)
+        except GroupNotJoined as error:  # Replies are still heard, so probing goes on. The next step tries again.
+            self._log_failure("address-group-unjoined", "", {"error": str(error.strerror)})
         except OSError as error:  # Silence would look like a free address, so the table is told that it cannot probe.
             self._listener.close()
             self._deaf_until = clock.now() + _DEAF_NS

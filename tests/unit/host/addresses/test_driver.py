@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import itertools
+import subprocess
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -13,7 +14,9 @@ import pytest
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.addresses.interface import AddressPlan, ClusterNodes, ConfiguredAddress
+from quorate.host.addresses import multicast
 from quorate.host.addresses.local import LocalAddresses
+from quorate.host.addresses.wire import PacketSender
 from quorate.host.event_loop.optional_parts import OptionalPartGuard
 from quorate.host.linux import netlink
 from quorate.host.manager.address_driver import AddressDriver
@@ -282,3 +285,31 @@ def test_an_action_that_waits_for_the_kernel_can_be_killed_or_time_out(
         assert n1.results[action.key].killed
     time.sleep(0.25)
     assert n1.lifetimes == []
+
+
+def test_an_overflow_of_the_notices_counts_as_a_bonds_failover(n1: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    def overflow() -> None:  # This blocks the loop, so that nothing is read meanwhile.
+        script = "\n".join(churn_commands(n1.ip, "lo")) + "\n"
+        subprocess.run(["ip", "-batch", "-"], input=script, text=True, check=True)
+
+    kinds: list[str] = []
+    monkeypatch.setattr(PacketSender, "send", lambda _, packet: kinds.append(packet.kind))
+    monkeypatch.setattr("quorate.host.manager.address_driver._ASSUMED_MOVE_GAP_NS", 3600 * SECOND)
+    n1.configure("192.0.2.100", probe="false", arp_count="1", arp_repeat_delay="0")
+    assert n1.run("start").rc == 0 and kinds == ["announcement"]
+    n1.machine.call(overflow)
+    until(lambda: len(kinds) == 2)
+    n1.machine.call(overflow)
+    time.sleep(0.5)
+    assert kinds == ["announcement"] * 2
+
+
+def test_a_node_that_cannot_join_a_group_still_probes(n1: Node, n2: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    n1.configure("2001:db8::100", arp_count="1")
+    assert n1.run("start").rc == 0
+    with monkeypatch.context() as patch:
+        patch.setattr(multicast, "_open_member_socket", fail_dump)
+        n2.configure("2001:db8::100")
+        assert n2.run("start").is_refused and n2.lifetimes == []
+    until(lambda: "ff02::1:ff00:100" in n2.machine.ip("maddress show dev eth0"))
+    assert n2.logged == ["address-group-unjoined"]

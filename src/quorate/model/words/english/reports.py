@@ -59,6 +59,9 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     ),
     "address-not-renewed": ("Cannot set the lifetime of {resource}: {error}",),
     "addresses-may-expire": ("The supervisor cannot renew the virtual IPs while the manager hangs: {error}",),
+    "address-group-unjoined": (
+        "Cannot join the multicast group of a virtual IP, so its holder may seem to hang during a split: {error}",
+    ),
     "address-packet-unsent": ("Cannot probe or announce a virtual IP on {nic}: {error}",),
     "address-packets-unheard": ("Cannot listen for ARP and NDP, so virtual IPs are not probed or announced: {error}",),
     "addresses-unread": ("The virtual IPs are not watched: {error}",),
