@@ -13,7 +13,9 @@ import pytest
 from quorate.host.addresses.local import AddressError, LocalAddresses
 from quorate.host.addresses.program import run_action
 from quorate.host.linux import netlink
+from quorate.migration.keepalived import addresses as keepalived_addresses
 from quorate.model.addresses.parameters import parse_address_parameters
+from quorate.tools.failure import CommandFailed
 
 from .network_helpers import NEEDS_ROOT, Machine, churn_commands
 
@@ -115,3 +117,33 @@ def test_the_spare_socket_is_enough_to_move_an_address(first: Machine, vip: str,
     with netlink._spare_sockets[0], monkeypatch.context() as patch:
         patch.setattr(socket, "socket", refuse)
         assert [run(first, action, vip) for action in ("monitor", "stop", "monitor")] == [0, 0, 7]
+
+
+def test_a_search_forgets_no_interface_that_still_has_entries(first: Machine) -> None:
+    addresses, parameters = LocalAddresses(), parse_address_parameters({"ip": "2001:db8::100"})
+    first.ip("link add pod up type veth peer name pod1", "address add 198.18.0.1/24 dev pod")
+    first.call(addresses.refresh, parameters)
+    first.ip("link delete pod", "address add 2001:db8::100 dev lo nodad")
+    addresses.forget_interfaces()  # They also expire by themselves.
+    first.call(addresses.remove, parameters)
+    assert not addresses.observe(parameters).is_present
+
+
+def test_the_keepalived_import_sees_an_address_while_others_come_and_go(
+    first: Machine, vip: str, skip_in_dumps
+) -> None:
+    def nics_of_copies() -> list[tuple[str, bool]]:
+        found = first.call(keepalived_addresses.machine_addresses, {vip: "eth0"})
+        return sorted((address.nic, address.is_parked) for address in found if address.ip == vip)
+
+    first.hold(f"{vip}/{64 if ':' in vip else 24}")
+    first.ip(f"address add {vip} dev lo valid_lft 600 preferred_lft 0")
+    with first.repeating(*churn_commands(vip, "eth0")):
+        assert all(first.call(keepalived_addresses.held_addresses, {vip: "eth0"}) for _ in range(20))
+    assert nics_of_copies() == [("eth0", False), ("lo", True)]
+    skip_in_dumps(ip_address(vip).packed)
+    if ":" in vip:
+        assert nics_of_copies() == [("eth0", False), ("lo", True)]
+    else:
+        with pytest.raises(CommandFailed, match="cannot be read"):
+            nics_of_copies()
