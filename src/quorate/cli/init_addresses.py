@@ -12,6 +12,7 @@ from collections.abc import Iterator, Sequence
 from ipaddress import IPv4Interface, IPv6Interface, ip_address, ip_interface
 
 from quorate import __version__
+from quorate.base.checks.programs import NotChecked
 from quorate.core.manager.configuration import ManagerConfiguration
 from quorate.core.manager.initial_cib import initial_cib
 from quorate.host.probes import ProbeError, neighbour
@@ -49,7 +50,10 @@ def check_addresses(texts: Sequence[str], settings: Settings) -> list[VirtualIp]
     """Return the addresses with their prefix lengths, if this machine can serve them all. Raises CommandFailed."""
     if len(texts) > ADDRESSES_MAX:
         raise CommandFailed(Exit.USAGE, f"give at most {ADDRESSES_MAX} virtual IPs; add others with `crm configure`")
-    nics = list_nics()
+    try:
+        nics = list_nics()
+    except NotChecked as error:
+        raise CommandFailed(Exit.ERROR, f"{error}; nothing was written, so run this again") from None
     nic_by_address: dict[VirtualIp, str] = {}
     for text in texts:
         address, nic = _locate_address(text, settings, nics)
