@@ -84,7 +84,7 @@ class Unit(ServiceInterface):
         self.after: list[str] = []
         self.before: list[str] = []
         self.stops_after: list[str] = []  # Its stop job waits for the jobs of these units.
-        self.stops_when_unneeded = self.refuses_stop = False
+        self.stops_when_unneeded = self.refuses_stop = self.is_in_cycle = False
         self.work_s: float | None = None  # This overrides the duration of each job.
 
     @dbus_property(access=PropertyAccess.READ)
@@ -215,6 +215,8 @@ class StandIn(ServiceInterface):
         unit = self.units[name]
         if unit.refuses_stop:
             raise DBusError("org.freedesktop.systemd1.OnlyByDependency", "Operation refused")
+        if unit.is_in_cycle and "Reload" not in self.calls:
+            raise DBusError("org.freedesktop.systemd1.TransactionOrderIsCyclic", "Transaction order is cyclic.")
         if mode == "ignore-dependencies":
             self.calls.append(f"release {name}")
             unit.stops_after = []

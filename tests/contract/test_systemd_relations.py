@@ -82,6 +82,31 @@ def test_a_part_whose_stop_fails_is_not_taken_for_stopped(rig, is_helper):
     rig.play(story)
 
 
+def test_a_part_that_the_cluster_has_recovered_meanwhile_is_not_stopped_again(rig):
+    add_running(rig, WEB, parts=[PART], work_s=0.5)
+    part = add_running(rig, PART)
+    part.results["stop"] = [("active", "done"), ("inactive", "done")]
+    write_drop_in(rig, PART, "50-quorate.conf")
+
+    async def story(rig):
+        assert (await rig.run("stop")).rc == 0
+        assert part.active == "active"
+
+    rig.play(story)
+
+
+@pytest.mark.parametrize("name", ["50-quorate.conf", "50-pacemaker.conf"])
+def test_a_drop_in_that_closes_a_cycle_is_removed_ahead_of_the_stop(rig, name):
+    add_running(rig, WEB, is_in_cycle=True)
+    write_drop_in(rig, WEB, name)
+
+    async def story(rig):
+        assert (await rig.run("stop")).rc == 0
+        assert rig.systemd.calls == ["Reload", f"stop {WEB}"]
+
+    rig.play(story)
+
+
 def test_a_stop_waits_for_a_helper_that_only_it_needs_and_for_no_other_job(rig):
     add_running(rig, WEB, wants=[PART, "shared.service", "plain.service"])
     helper = add_running(rig, PART, stops_when_unneeded=True, wanted_by=[WEB], work_s=0.5)

@@ -209,6 +209,7 @@ def _switch_back(settings: Settings, disks: DiskHandover) -> list[str]:
     if paths := diversions.restore(ROOT):
         lines.append(f"Done: {len(paths)} names, such as {paths[0]}, are the old stack's again")
     unit_ties.remove_ties(ROOT)
+    unit_ties.hand_over_overrides(ROOT)
     lines.append(_systemctl("unmask", *units))
     sbd_marker = Path(settings.state_dir) / _SBD_MARKER
     if sbd_marker.exists():

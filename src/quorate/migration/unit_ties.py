@@ -13,6 +13,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.migration.core import BehaviourDifference
+from quorate.model.agents.programs import OVERRIDE_NAME, PACEMAKER_OVERRIDE_NAME
 from quorate.model.sentences import say
 from quorate.model.text.patterns import lazy_pattern
 from quorate.tools.installation.layout import (
@@ -29,6 +30,7 @@ from .small_files import load_small_text
 
 DROP_IN = LOCAL_UNIT_DIR / f"{UNIT_NAME}.d" / "from-pacemaker.conf"
 ENVIRONMENT_FILE = Path("/etc/quorate/pacemaker.env")  # readable only by root, because a variable may hold a password
+_RUNTIME_UNIT_DIR = Path("/run/systemd/system")
 _ORDER_DROP_IN_NAME = "order-with-quorate.conf"
 _HEADER = "# Written by `quorate import switch`; `quorate import switch --undo` deletes it.\n"
 _PACEMAKER_ENVIRONMENT_FILES = (Path("/etc/default/pacemaker"), Path("/etc/sysconfig/pacemaker"))
@@ -193,3 +195,15 @@ def remove_ties(root: Path) -> None:
     """Delete what `write_ties` wrote. Raises OSError."""
     for path in (DROP_IN, ENVIRONMENT_FILE, *_find(root, LOCAL_UNIT_DIR, f"*.d/{_ORDER_DROP_IN_NAME}")):
         path_in_root(root, path).unlink(missing_ok=True)
+
+
+def hand_over_overrides(root: Path) -> None:
+    """Turn the drop-ins of the units that quorate has run into Pacemaker's, which it removes at their stop.
+
+    Raises OSError.
+    """
+    for path in _find(root, _RUNTIME_UNIT_DIR, f"*.d/{OVERRIDE_NAME}"):
+        text = _read_text(root, path).replace(UNIT_NAME, PACEMAKER_UNIT_ALIAS)
+        if not (file := path_in_root(root, path.with_name(PACEMAKER_OVERRIDE_NAME))).exists():
+            write_atomically(file, text, 0o644)
+        path_in_root(root, path).unlink()

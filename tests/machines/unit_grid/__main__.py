@@ -22,7 +22,7 @@ from tests.machines.storage.machines import CONTROLLERS, TOP, Machines, Trouble,
 from tests.machines.vms.site import add_package, build_base_image
 
 from .events import EVENTS, find_faults
-from .services import CONTAINER_SERVICES, QUICK_SERVICES, SERVICES, VM_SERVICES
+from .services import CONTAINER_SERVICES, CYCLIC_SERVICE, QUICK_SERVICES, SERVICES, VM_SERVICES
 from .site import Site
 from .verdict import Cells, format_verdict, list_failures
 
@@ -38,6 +38,7 @@ class Route:
 
     engine: str = ""  # the engine to which it migrates; without one, it stays with Pacemaker
     is_upgraded: bool = False  # The last release migrates it.
+    returns: bool = False  # It goes back to Pacemaker with services that quorate has started.
     services: Sequence[str] = CONTAINER_SERVICES
     events: Sequence[str] = tuple(EVENTS)
 
@@ -47,6 +48,8 @@ ROUTES = {
     "heartbeat": Route(engine="heartbeat"),
     "corosync": Route(engine="corosync", services=QUICK_SERVICES, events=_COROSYNC_EVENTS),
     "upgraded": Route(engine="corosync", is_upgraded=True, services=QUICK_SERVICES, events=_COROSYNC_EVENTS[:2]),
+    "returned": Route(engine="heartbeat", returns=True, services=("simple-alone",), events=("first-reboot",)),
+    "cyclic": Route(engine="corosync", services=(CYCLIC_SERVICE.name,), events=("stop-corosync", "stop-old-name")),
     "vm-pacemaker": Route(services=VM_SERVICES, events=_VM_EVENTS),
     "vm": Route(engine="heartbeat", services=VM_SERVICES, events=_VM_EVENTS),
 }
@@ -100,6 +103,9 @@ def run_route(name: str, route: Route, package: Path) -> Cells:
                 site.install_package(f"{PACKAGES}/new.deb")
                 site.settle(site.active)
             record("migration", find_faults(site, site.services, ()))
+        if route.returns:
+            site.gather_services(site.passive)
+            site.return_to_pacemaker()
         for event_name in route.events:
             event = EVENTS[event_name]
             services = list(filter(event.applies_to, site.services))

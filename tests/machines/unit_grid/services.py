@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 SERVER = "/usr/local/bin/grid-server"
@@ -208,9 +208,15 @@ _WITH_KERNEL = (
         install="mkdir -p /srv/share; echo '/srv/share 127.0.0.1(ro,insecure,no_subtree_check,fsid=1)' >/etc/exports",
     ),
 )
-SERVICES = {service.name: service for service in (*_cross(), *_ORDERED, *_PACKAGED, *_WITH_KERNEL)}
+# Its order closes a cycle with either stack's drop-in. systemd may then drop any job, so it runs in a cluster of its own.
+CYCLIC_SERVICE = replace(
+    _build_plain_service("cyclic", before_reboot=""),
+    units={"cyclic.service": f"[Unit]\nAfter=pacemaker.service\n[Service]\nExecStart={SERVER} cyclic serve\n"},
+)
+_IN_CONTAINERS = (*_cross(), *_ORDERED, *_PACKAGED)
+SERVICES = {service.name: service for service in (*_IN_CONTAINERS, CYCLIC_SERVICE, *_WITH_KERNEL)}
 VM_SERVICES = tuple(service.name for service in _WITH_KERNEL)
-CONTAINER_SERVICES = tuple(name for name in SERVICES if name not in VM_SERVICES)
+CONTAINER_SERVICES = tuple(service.name for service in _IN_CONTAINERS)
 # Each of these has had a fault, or guards a gain over Pacemaker.
 QUICK_SERVICES = (
     *("simple-alone", "simple-early", "notify-part-before", "wrapper-part-before", "exec-bound", "forking-part-early"),

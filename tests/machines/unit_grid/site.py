@@ -179,6 +179,14 @@ class Site:
         self.settle(self.active)
         self.unit = "quorate"
 
+    def return_to_pacemaker(self) -> None:
+        self.run(self.active, "quorate import manage --undo")
+        self.run_on_both("quorate import switch --undo")
+        self.wait_until_online()
+        self.run(self.active, "quorate import hold --undo")
+        self.settle(self.active)
+        self.unit = "pacemaker"
+
     def set_standby(self, node: str, is_on: bool) -> None:
         self.run(self.active, f"crm_attribute -N {node} -n standby -l forever -v {'on' if is_on else 'off'}")
 

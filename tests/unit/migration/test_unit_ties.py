@@ -54,3 +54,13 @@ def test_a_packaged_unit_that_requires_pacemaker_is_named(tmp_path: Path) -> Non
         "/usr/lib/systemd/system/report.service",
         "migration.tie-of-other-unit",
     )
+
+
+def test_the_way_back_leaves_pacemaker_the_drop_ins_of_running_units(tmp_path):
+    directory = tmp_path / "run/systemd/system/web.service.d"
+    directory.mkdir(parents=True)
+    (directory / "50-quorate.conf").write_text("[Unit]\nBefore=quorate.service\n")
+    unit_ties.hand_over_overrides(tmp_path)
+    assert {file.name: file.read_text() for file in directory.iterdir()} == {
+        "50-pacemaker.conf": "[Unit]\nBefore=pacemaker.service\n"
+    }

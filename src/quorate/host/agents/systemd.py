@@ -4,7 +4,7 @@ An operation's result is the unit's state after its job has finished. `unit_stop
 `unit_overrides` the drop-ins that keep systemd from restarting or stopping a unit on its own.
 
 A `daemon-reload` takes seconds on a busy machine, so a unit's start waits for one only if its own file has changed, and
-its stop never does.
+its stop only if the drop-in closes a cycle.
 
 Source: org.freedesktop.systemd1(5); Pacemaker's behaviour as described in Pacemaker Administration.
 """
@@ -225,7 +225,15 @@ class UnitOperation(SystemdUnit):
 
     async def _stop(self) -> UnitResult:
         overrides = self._systemd.overrides
-        was_running = await UnitStop(self, overrides.exists, self._action.timeout_ms / 1000).run()
+        stop = UnitStop(self, overrides.exists, self._action.timeout_ms / 1000)
+        try:
+            was_running = await stop.run()
+        except SystemdError as error:
+            # A unit that is ordered after the cluster is ordered before it too, by its drop-in.
+            if not (error.name.endswith(".TransactionOrderIsCyclic") and overrides.delete(self.unit)):
+                raise
+            await self._systemd.reload_daemon(self)
+            was_running = await stop.run()
         overrides.remove(self.unit, partial(self._systemd.reload_daemon_later, self), expects_start=not was_running)
         return OCF_OK, "", False
 

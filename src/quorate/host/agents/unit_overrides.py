@@ -1,7 +1,6 @@
 """Writes and removes the drop-ins of the units that the cluster runs. The callers reload systemd.
 
-systemd must not restart such a unit on its own, and at a shutdown it must leave the unit's stop to the cluster. A
-drop-in also names Pacemaker's units, so that the order holds after a return to Pacemaker.
+systemd must not restart such a unit on its own, and at a shutdown it must leave the unit's stop to the cluster.
 """
 
 from __future__ import annotations
@@ -12,7 +11,7 @@ import os
 from collections.abc import Callable
 from pathlib import Path
 
-from quorate.model.agents.programs import SERVICE_SUFFIX
+from quorate.model.agents.programs import OVERRIDE_NAME, PACEMAKER_OVERRIDE_NAME, SERVICE_SUFFIX
 
 from .systemd_bus import SystemdBus, SystemdError
 from .unit_queries import SystemdUnit, UnitState
@@ -20,12 +19,11 @@ from .unit_queries import SystemdUnit, UnitState
 RESTART_WINDOW_S = 10.0  # A failed unit's start is expected within this time after its stop.
 # The cluster's own unit on a cluster member and on a remote node, respectively.
 CLUSTER_UNITS = ("quorate.service", "quorate-remote.service")
-OVERRIDE_NAME = "50-quorate.conf"
 OVERRIDE_TEMPLATE = """\
 # While the cluster runs this unit: only the cluster stops and restarts it. At shutdown, systemd waits for the cluster.
 [Unit]
 Description=Cluster Controlled {agent}
-Before=quorate.service quorate-remote.service pacemaker.service pacemaker_remote.service
+Before=quorate.service quorate-remote.service
 """
 _SERVICE_SECTION = """
 [Service]
@@ -36,7 +34,6 @@ _ORDER_ONLY = """\
 [Unit]
 Before=quorate.service quorate-remote.service
 """
-_PACEMAKER_OVERRIDE_NAME = "50-pacemaker.conf"
 
 
 class UnitOverrides:
@@ -72,7 +69,7 @@ class UnitOverrides:
         if name in self._later_units or self.exists(name):
             return False
         earlier_units = set(state.earlier_units)
-        if os.path.exists(self._path(name, _PACEMAKER_OVERRIDE_NAME)):
+        if os.path.exists(self._path(name, PACEMAKER_OVERRIDE_NAME)):
             earlier_units -= {*CLUSTER_UNITS}  # That is Patroni's order, which a drop-in of the same name replaces.
         elif not is_managed():
             return False
@@ -93,8 +90,20 @@ class UnitOverrides:
             self._scheduled_removals[unit] = asyncio.get_running_loop().call_later(
                 RESTART_WINDOW_S, lambda: self.remove(unit, on_removal, expects_start=False)
             )
-        elif self._delete(unit):
+        elif self.delete(unit):
             on_removal()
+
+    def delete(self, unit: str) -> bool:
+        """Delete our drop-in, and the one that Pacemaker has left at a migration. Return False if there was none."""
+        has_deleted = False
+        for name in (OVERRIDE_NAME, PACEMAKER_OVERRIDE_NAME):
+            with contextlib.suppress(OSError):
+                self._path(unit, name).unlink()
+                has_deleted = True
+        if has_deleted:
+            with contextlib.suppress(OSError):  # The directory has other files.
+                self._path(unit).parent.rmdir()
+        return has_deleted
 
     def cancel_removal(self, unit: str) -> None:
         if (removal := self._scheduled_removals.pop(unit, None)) is not None:
@@ -103,7 +112,7 @@ class UnitOverrides:
     def close(self) -> None:
         for unit in list(self._scheduled_removals):
             self.cancel_removal(unit)
-            self._delete(unit)
+            self.delete(unit)
 
     def _path(self, unit: str, name: str = OVERRIDE_NAME) -> Path:
         return self._directory / f"{unit}.d" / name
@@ -117,18 +126,6 @@ class UnitOverrides:
             return False
         self._unwritten_texts.pop(unit, None)
         return True
-
-    def _delete(self, unit: str) -> bool:
-        """Delete our drop-in, and the one that Pacemaker has left at a migration. Return False if there was none."""
-        has_deleted = False
-        for name in (OVERRIDE_NAME, _PACEMAKER_OVERRIDE_NAME):
-            with contextlib.suppress(OSError):
-                self._path(unit, name).unlink()
-                has_deleted = True
-        if has_deleted:
-            with contextlib.suppress(OSError):  # The directory has other files.
-                self._path(unit).parent.rmdir()
-        return has_deleted
 
 
 async def _query_cluster_and_later_units(bus: SystemdBus) -> set[str]:

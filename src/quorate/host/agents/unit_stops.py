@@ -78,7 +78,11 @@ class UnitStop:
         else:
             await self._add_with_followers(name)
         await self._wait_for_jobs(name)
-        for unit in (SystemdUnit(self._main.bus, unit_name) for unit_name in self._list_own_units(name)):
+        # A follower that is a resource too has its own monitor, and the cluster may have recovered it by now.
+        names = [
+            other for other in self._list_own_units(name) if other == name or not self._is_cluster_controlled(other)
+        ]
+        for unit in (SystemdUnit(self._main.bus, other) for other in names):
             state = await unit.query_state()
             if not (state.is_stopped and state.is_settled):
                 self._main.wait_reason = f"{unit.unit} is still {state.active_state}"

@@ -155,6 +155,8 @@ UNIT_DIRECTORIES = (  # From systemd.unit(5), "Unit File Load Path". The first f
     "/run/systemd/generator.late",
 )
 SERVICE_SUFFIX = ".service"
+# The names of the drop-in that each stack gives a unit while it runs it.
+OVERRIDE_NAME, PACEMAKER_OVERRIDE_NAME = "50-quorate.conf", "50-pacemaker.conf"
 UNIT_SUFFIXES = (
     SERVICE_SUFFIX,
     ".socket",

@@ -9,9 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from quorate.host.agents.unit_overrides import OVERRIDE_NAME, OVERRIDE_TEMPLATE
+from quorate.host.agents.unit_overrides import OVERRIDE_TEMPLATE
 from quorate.lab import LabPlan
 from quorate.lab.stacks import VIRTUAL_IP
+from quorate.model.agents.programs import OVERRIDE_NAME
 from quorate.model.settings import Settings
 from quorate.tools.installation.layout import path_in_root
 from quorate.tools.store.patroni import format_config
