@@ -82,6 +82,7 @@ class Unit(ServiceInterface):
         self.wants: list[str] = []
         self.wanted_by: list[str] = []
         self.after: list[str] = []
+        self.activated_at_us = 0
         self.before: list[str] = []
         self.stops_after: list[str] = []  # Its stop job waits for the jobs of these units.
         self.stops_when_unneeded = self.refuses_stop = self.is_in_cycle = False
@@ -106,6 +107,10 @@ class Unit(ServiceInterface):
     @dbus_property(access=PropertyAccess.READ)
     def Before(self) -> "as":
         return self.before
+
+    @dbus_property(access=PropertyAccess.READ)
+    def InactiveExitTimestamp(self) -> "t":
+        return self.activated_at_us
 
     @dbus_property(access=PropertyAccess.READ)
     def StopWhenUnneeded(self) -> "b":
@@ -140,6 +145,7 @@ class StandIn(ServiceInterface):
         self.address = address
         self.units: dict[str, Unit] = {}
         self.calls: list[str] = []
+        self.queries: set[str] = set()
         self.stopped_units: list[str] = []  # in the order in which their stop jobs have finished
         self.work_s = 0.05  # duration of each job
         self.answer_s = 0.0  # delay before each reply to LoadUnit
@@ -233,6 +239,7 @@ class StandIn(ServiceInterface):
 
     @method()
     def ListJobs(self) -> "a(usssoo)":
+        self.queries.add("ListJobs")
         return [self._describe_job(unit) for unit in self.units.values() if unit.job]
 
     @method()

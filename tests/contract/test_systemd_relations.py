@@ -69,8 +69,10 @@ def test_a_part_that_does_not_stop_fails_the_stop_and_is_named(rig):
     rig.play(story)
 
 
-@pytest.mark.parametrize("is_helper", [False, True])
-def test_a_part_whose_stop_fails_is_not_taken_for_stopped(rig, is_helper):
+@pytest.mark.parametrize(("is_helper", "is_resource"), [(False, False), (True, False), (False, True)])
+def test_a_part_whose_stop_fails_is_not_taken_for_stopped(rig, is_helper, is_resource):
+    if is_resource:
+        write_drop_in(rig, "srv.mount", "50-quorate.conf")
     add_running(rig, WEB, **{"wants" if is_helper else "parts": ["srv.mount"]})
     mount = add_running(rig, "srv.mount", stops_when_unneeded=is_helper, wanted_by=[WEB])
     mount.results["stop"] = [("active", "failed")] * 3 + [("inactive", "done")]
@@ -82,23 +84,50 @@ def test_a_part_whose_stop_fails_is_not_taken_for_stopped(rig, is_helper):
     rig.play(story)
 
 
-def test_a_part_that_the_cluster_has_recovered_meanwhile_is_not_stopped_again(rig):
-    add_running(rig, WEB, parts=[PART], work_s=0.5)
-    part = add_running(rig, PART)
-    part.results["stop"] = [("active", "done"), ("inactive", "done")]
-    write_drop_in(rig, PART, "50-quorate.conf")
+@pytest.mark.parametrize("is_resource", [False, True])
+def test_only_a_part_that_the_cluster_has_recovered_meanwhile_is_not_stopped_again(rig, is_resource):
+    web = add_running(rig, WEB, parts=[PART], work_s=FOREVER_S)
+    parts = [
+        add_running(rig, PART, parts=["server.service"], wants=["server.service"]),
+        add_running(rig, "server.service"),
+    ]
+    if is_resource:
+        write_drop_in(rig, PART, "50-quorate.conf")
 
     async def story(rig):
-        assert (await rig.run("stop")).rc == 0
-        assert part.active == "active"
+        rig.begin("stop")
+        await async_until(lambda: len(rig.systemd.stopped_units) == 2 and "ListJobs" in rig.systemd.queries)
+        for part in parts:
+            part.active, part.activated_at_us = "active", 1
+        web.work_s = 0
+        rig.systemd.enqueue(web, "stop")
+        assert (await rig.end()).rc == 0
+        assert {part.active for part in parts} == {"active" if is_resource else "inactive"}
 
     rig.play(story)
 
 
-@pytest.mark.parametrize("name", ["50-quorate.conf", "50-pacemaker.conf"])
-def test_a_drop_in_that_closes_a_cycle_is_removed_ahead_of_the_stop(rig, name):
-    add_running(rig, WEB, is_in_cycle=True)
-    write_drop_in(rig, WEB, name)
+def test_a_part_that_refuses_its_release_is_waited_for(rig, monkeypatch):
+    monkeypatch.setattr(unit_stops, "PATIENCE_SHARE", 0)
+    add_running(rig, WEB, parts=[PART])
+    part = add_running(rig, PART, refuses_stop=True, stops_after=["user.service"])
+    user = add_running(rig, "user.service", work_s=1)
+
+    async def story(rig):
+        rig.systemd.enqueue(user, "stop")
+        assert (await rig.run("stop")).rc == 0
+        assert part.active == "inactive"
+
+    rig.play(story)
+
+
+@pytest.mark.parametrize(
+    ("unit", "name"), [(WEB, "50-quorate.conf"), (WEB, "50-pacemaker.conf"), (PART, "50-quorate.conf")]
+)
+def test_a_drop_in_that_closes_a_cycle_is_removed_ahead_of_the_stop(rig, unit, name):
+    add_running(rig, WEB, is_in_cycle=True, parts=[PART])
+    add_running(rig, PART)
+    write_drop_in(rig, unit, name)
 
     async def story(rig):
         assert (await rig.run("stop")).rc == 0

@@ -200,10 +200,12 @@ def remove_ties(root: Path) -> None:
 def hand_over_overrides(root: Path) -> None:
     """Turn the drop-ins of the units that quorate has run into Pacemaker's, which it removes at their stop.
 
-    Raises OSError.
+    Pacemaker 2 finds a drop-in only if the agent is named like a service without its suffix. Any other would stay, and
+    deadlock its shutdown, so it is only deleted. Raises OSError.
     """
     for path in _find(root, _RUNTIME_UNIT_DIR, f"*.d/{OVERRIDE_NAME}"):
-        text = _read_text(root, path).replace(UNIT_NAME, PACEMAKER_UNIT_ALIAS)
-        if not (file := path_in_root(root, path.with_name(PACEMAKER_OVERRIDE_NAME))).exists():
-            write_atomically(file, text, 0o644)
+        agent = dict(load_assignments(root, path)).get("Description", "").rpartition(" ")[2]
+        file = path_in_root(root, path.with_name(PACEMAKER_OVERRIDE_NAME))
+        if path.parent.name == f"{agent}.service.d" and not file.exists():
+            write_atomically(file, _read_text(root, path).replace(UNIT_NAME, PACEMAKER_UNIT_ALIAS), 0o644)
         path_in_root(root, path).unlink()

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
+from quorate.host.agents.unit_overrides import OVERRIDE_TEMPLATE
 from quorate.migration import unit_ties
 
 BEFORE = "[Unit]\nBefore=shutdown.target pacemaker.service\n"
@@ -56,11 +59,14 @@ def test_a_packaged_unit_that_requires_pacemaker_is_named(tmp_path: Path) -> Non
     )
 
 
-def test_the_way_back_leaves_pacemaker_the_drop_ins_of_running_units(tmp_path):
-    directory = tmp_path / "run/systemd/system/web.service.d"
+@pytest.mark.parametrize(
+    ("unit", "agent", "is_handed_over"),
+    [("web.service", "web", True), ("web.service", "web.service", False), ("web.timer", "web.timer", False)],
+)
+def test_the_way_back_leaves_pacemaker_only_the_drop_ins_that_it_removes(tmp_path, unit, agent, is_handed_over):
+    directory = tmp_path / f"run/systemd/system/{unit}.d"
     directory.mkdir(parents=True)
-    (directory / "50-quorate.conf").write_text("[Unit]\nBefore=quorate.service\n")
+    (directory / "50-quorate.conf").write_text(OVERRIDE_TEMPLATE.format(agent=agent))
     unit_ties.hand_over_overrides(tmp_path)
-    assert {file.name: file.read_text() for file in directory.iterdir()} == {
-        "50-pacemaker.conf": "[Unit]\nBefore=pacemaker.service\n"
-    }
+    assert [file.name for file in directory.iterdir()] == ["50-pacemaker.conf"] * is_handed_over
+    assert all("Before=pacemaker.service" in file.read_text() for file in directory.iterdir())

@@ -225,12 +225,13 @@ class UnitOperation(SystemdUnit):
 
     async def _stop(self) -> UnitResult:
         overrides = self._systemd.overrides
-        stop = UnitStop(self, overrides.exists, self._action.timeout_ms / 1000)
+        stop = UnitStop(self, overrides.is_in_use, self._action.timeout_ms / 1000)
         try:
             was_running = await stop.run()
         except SystemdError as error:
             # A unit that is ordered after the cluster is ordered before it too, by its drop-in.
-            if not (error.name.endswith(".TransactionOrderIsCyclic") and overrides.delete(self.unit)):
+            is_cyclic = error.name.endswith(".TransactionOrderIsCyclic")
+            if not (is_cyclic and any([overrides.delete(unit) for unit in {self.unit, *stop.units}])):
                 raise
             await self._systemd.reload_daemon(self)
             was_running = await stop.run()

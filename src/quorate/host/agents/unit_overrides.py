@@ -48,6 +48,10 @@ class UnitOverrides:
     def exists(self, unit: str) -> bool:
         return os.path.exists(self._path(unit))
 
+    def is_in_use(self, unit: str) -> bool:
+        """Return whether the unit has a drop-in, and the cluster has not stopped it since."""
+        return self.exists(unit) and unit not in self._scheduled_removals
+
     def write_for_start(self, unit: str, agent: str) -> bool:
         """Write the drop-in of a unit that the cluster starts. Return False if it exists already or cannot be written."""
         # systemd would complain about a [Service] section in a timer.

@@ -13,7 +13,7 @@ The reasons are in docs/decisions/0973. Source: org.freedesktop.systemd1(5), sys
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from typing import NamedTuple
 
 from .systemd_bus import SystemdError
@@ -38,7 +38,7 @@ class Job(NamedTuple):
 
 
 class UnitStop:
-    """One stop. `is_cluster_controlled` returns whether a unit has the cluster's drop-in."""
+    """One stop. `is_cluster_controlled` returns whether the cluster runs a unit as a resource."""
 
     def __init__(self, main: SystemdUnit, is_cluster_controlled: Callable[[str], bool], timeout_s: float) -> None:
         self._main = main
@@ -47,6 +47,11 @@ class UnitStop:
         self._states: dict[str, UnitState] = {}  # the main unit and what it takes along
         self._unrelated_units: set[str] = set()  # wanted units that stop for another reason
         self._unneeded_units: set[str] = set()  # Each try asks again whether they are unneeded.
+
+    @property
+    def units(self) -> Collection[str]:
+        """The main unit and what the last try has found to go along with it."""
+        return self._states.keys()
 
     async def run(self) -> bool:
         """Stop the unit, and return whether it was running. Raises SystemdError if systemd refuses.
@@ -78,19 +83,32 @@ class UnitStop:
         else:
             await self._add_with_followers(name)
         await self._wait_for_jobs(name)
-        # A follower that is a resource too has its own monitor, and the cluster may have recovered it by now.
-        names = [
-            other for other in self._list_own_units(name) if other == name or not self._is_cluster_controlled(other)
-        ]
-        for unit in (SystemdUnit(self._main.bus, other) for other in names):
-            state = await unit.query_state()
-            if not (state.is_stopped and state.is_settled):
-                self._main.wait_reason = f"{unit.unit} is still {state.active_state}"
+        units = {other: SystemdUnit(self._main.bus, other) for other in self._list_own_units(name)}
+        states = {other: await unit.query_state() for other, unit in units.items()}
+        recovered_units = self._find_recovered_units(name, states)
+        for other, state in states.items():
+            if other not in recovered_units and not (state.is_stopped and state.is_settled):
+                self._main.wait_reason = f"{other} is still {state.active_state}"
                 return False
-            if await unit.has_abandoned_processes(state):
-                self._main.wait_reason = ABANDONED_REASON.format(unit=unit.unit)
+            if await units[other].has_abandoned_processes(state):
+                self._main.wait_reason = ABANDONED_REASON.format(unit=other)
                 return False
         return True
+
+    def _find_recovered_units(self, name: str, states: Mapping[str, UnitState]) -> set[str]:
+        """Return the followers that are resources too and have been started again since the stop, with their own parts."""
+        recovered_units: set[str] = set()
+        pending_units = [
+            unit
+            for unit, state in states.items()
+            if self._is_cluster_controlled(unit)
+            if state.job_id or (not state.is_stopped and state.activated_at != self._states[unit].activated_at)
+        ]
+        while pending_units:
+            if (unit := pending_units.pop()) != name and unit in self._states and unit not in recovered_units:
+                recovered_units.add(unit)
+                pending_units += self._states[unit].wanted_units
+        return recovered_units
 
     def _list_own_units(self, name: str) -> list[str]:
         return [unit for unit in self._states if unit == name or not unit.endswith(_PASSIVE_SUFFIXES)]
@@ -149,8 +167,12 @@ class UnitStop:
         blockers = await self._query_blockers(own_jobs)
         for job in own_jobs:
             if self._needs_release(job.unit, {job.unit for job in own_jobs}, blockers):
-                # This adds no job. It makes the queued one ignore its order.
-                await self._main.call_manager("StopUnit", job.unit, "ignore-dependencies")
+                try:  # This adds no job. It makes the queued one ignore its order.
+                    await self._main.call_manager("StopUnit", job.unit, "ignore-dependencies")
+                except SystemdError as error:
+                    if not error.name.endswith(".OnlyByDependency"):
+                        raise
+                    self._main.wait_reason = f"the stop of {job.unit} is still waiting, and it has RefuseManualStop="
 
     async def _query_blockers(self, jobs: Collection[Job]) -> dict[str, list[str]]:
         """Map the units of these jobs, and of all jobs that they wait for, to the units whose jobs must finish first."""
