@@ -140,11 +140,12 @@ _ORDERED = (
         ),
     ),
 )
-_PODMAN_OPTIONS = "--network=host --pids-limit=-1 --stop-signal=KILL"
+_PODMAN_OPTIONS = "--network=host --pids-limit=-1"
 _PODMAN_IMAGE = """printf '%s\\n' '[storage]' 'driver = "vfs"' 'runroot = "/run/containers"' \\
     'graphroot = "/var/lib/containers"' >/etc/containers/storage.conf
 if ! podman image exists localhost/web; then
     mkdir -p web/bin; cp /bin/busybox web/bin; ln -s busybox web/bin/true; echo hello >web/index.html
+    echo 'trap exit TERM; /bin/busybox httpd -f -p $1 & wait' >web/serve
     tar -C web -c . | podman import -q - localhost/web
 fi
 """
@@ -184,7 +185,7 @@ _WITH_KERNEL = (
         8081,
         agent="systemd:container-web",
         install=f"{_PODMAN_IMAGE}podman create --name web {_PODMAN_OPTIONS} localhost/web "
-        "/bin/busybox httpd -f -p 8081\n"
+        "/bin/busybox sh /serve 8081\n"
         "podman generate systemd --new --name web >/etc/systemd/system/container-web.service; podman rm web",
         crash="podman kill web",
     ),
@@ -196,7 +197,7 @@ _WITH_KERNEL = (
         parameters={
             "image": "localhost/web",
             "run_opts": _PODMAN_OPTIONS,
-            "run_cmd": "/bin/busybox httpd -f -p 8082",
+            "run_cmd": "/bin/busybox sh /serve 8082",
             "drop_in_dependency": "true",
         },
     ),

@@ -59,6 +59,7 @@ NO_CHECKS = {
     ),
     "administers the machine with the system's programs": (
         "base/package_managers/runner.py",
+        "supervisor/old_units.py",
         "supervisor/unsupervised.py",
         "storage/volume_export/system.py",
         "tools/confinement/policy.py",
