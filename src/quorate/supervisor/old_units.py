@@ -16,6 +16,7 @@ from quorate.base import atomic_file, directories, locations
 from quorate.host.log import Log
 from quorate.migration.boot_start import is_disabled
 from quorate.model.settings import Settings
+from quorate.tools.client import SOCKET_NAME
 from quorate.tools.installation import stand_ins
 from quorate.tools.installation.layout import UNIT_NAME, is_imported, is_unit_running, path_in_root
 
@@ -41,7 +42,8 @@ def update_drop_ins(settings: Settings, log: Log, root: Path = Path("/")) -> Non
     """Correct the dependency on Corosync's unit and the stand-ins. systemd reads them in the background."""
     if not is_unit_running(root):
         return
-    for update in (lambda: _update_corosync_drop_in(settings, root), lambda: stand_ins.refresh(root)):
+    manager_socket = Path(settings.run_dir, SOCKET_NAME)
+    for update in (lambda: _update_corosync_drop_in(settings, root), lambda: stand_ins.refresh(root, manager_socket)):
         try:
             if update():
                 subprocess.run(["sh", "-c", "systemctl daemon-reload &"], check=False)

@@ -140,6 +140,12 @@ _ORDERED = (
         ),
     ),
 )
+_DAEMON = replace(
+    _build_plain_service("daemon", before_reboot=""),
+    agent="ocf:grid:daemon",
+    parameters={"service": "daemon"},
+    units={},
+)
 _PODMAN_OPTIONS = "--network=host --pids-limit=-1"
 _PODMAN_IMAGE = """printf '%s\\n' '[storage]' 'driver = "vfs"' 'runroot = "/run/containers"' \\
     'graphroot = "/var/lib/containers"' >/etc/containers/storage.conf
@@ -214,14 +220,14 @@ CYCLIC_SERVICE = replace(
     _build_plain_service("cyclic", before_reboot=""),
     units={"cyclic.service": f"[Unit]\nAfter=pacemaker.service\n[Service]\nExecStart={SERVER} cyclic serve\n"},
 )
-_IN_CONTAINERS = (*_cross(), *_ORDERED, *_PACKAGED)
+_IN_CONTAINERS = (*_cross(), *_ORDERED, _DAEMON, *_PACKAGED)
 SERVICES = {service.name: service for service in (*_IN_CONTAINERS, CYCLIC_SERVICE, *_WITH_KERNEL)}
 VM_SERVICES = tuple(service.name for service in _WITH_KERNEL)
 CONTAINER_SERVICES = tuple(service.name for service in _IN_CONTAINERS)
 # Each of these has had a fault, or guards a gain over Pacemaker.
 QUICK_SERVICES = (
     *("simple-alone", "simple-early", "notify-part-before", "wrapper-part-before", "exec-bound", "forking-part-early"),
-    *("site-before", "site-after", "postgresql"),
+    *("site-before", "site-after", "daemon", "postgresql"),
 )
 
 

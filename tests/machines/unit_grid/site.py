@@ -27,6 +27,7 @@ _GUEST_FILES = {
     "/usr/local/lib/grid-functions": "functions",
     "/usr/lib/ocf/resource.d/grid/disk": "agent",
     "/usr/lib/ocf/resource.d/grid/client": "agent",
+    "/usr/lib/ocf/resource.d/grid/daemon": "agent",
     "/usr/sbin/fence_grid": "fence",
 }
 # The long token lets a busy host stall a machine.

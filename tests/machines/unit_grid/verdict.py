@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from .events import LEFT_RUNNING
 
 Cells = dict[str, dict[str, list[str]]]  # the faults, by event and service
+_REBOOTS = ("first-reboot", "reboot")
 
 
 def list_failures(results: Mapping[str, Cells], peer_cells: Cells) -> list[str]:
@@ -16,8 +17,14 @@ def list_failures(results: Mapping[str, Cells], peer_cells: Cells) -> list[str]:
         for route, cells in results.items()
         for event, faults_by_service in cells.items()
         for service, faults in faults_by_service.items()
-        if LEFT_RUNNING in faults or set(faults).difference(peer_cells.get(event, {}).get(service, ()))
+        if LEFT_RUNNING in faults or set(faults).difference(_list_peer_faults(peer_cells, event, service))
     ]
+
+
+def _list_peer_faults(peer_cells: Cells, event: str, service: str) -> list[str]:
+    """Pacemaker has no migration, so its two reboots are samples of one event. Some of their faults are races."""
+    events = _REBOOTS if event in _REBOOTS else (event,)
+    return [fault for name in events for fault in peer_cells.get(name, {}).get(service, ())]
 
 
 def format_verdict(results: Mapping[str, Cells], peer_cells: Cells) -> str:

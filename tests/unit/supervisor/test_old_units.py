@@ -30,7 +30,7 @@ class Machine:
         self.create(f"run/systemd/units/invocation:{unit}.service").symlink_to("1")
 
     def settings(self, engine):
-        return SimpleNamespace(engine=engine, state_dir=str(self.root))
+        return SimpleNamespace(engine=engine, state_dir=str(self.root), run_dir="/run/quorate")
 
     def update(self, engine):
         """Return whether systemd is reloaded."""
@@ -58,13 +58,14 @@ def test_an_idle_unit_is_tied_only_on_a_migrated_node(machine):
     assert machine.update("corosync") and machine.drop_in.exists()
 
 
-def test_a_stand_in_is_not_tied_but_renewed(machine):
+@pytest.mark.parametrize(("unit", "line"), [("quorate", "ExecStop="), ("pacemaker", "KillMode=process")])
+def test_a_stand_in_is_not_tied_but_renewed(machine, unit, line):
     machine.start("corosync")
-    stand_ins.install(machine.root, stand_ins.NAMES, Path("/run/socket"))
+    stand_ins.install(machine.root, stand_ins.NAMES, Path("/run/quorate", old_units.SOCKET_NAME))
     assert not machine.update("corosync")
-    drop_in = machine.root / "etc/systemd/system/quorate.service.d/zz-stand-in.conf"
+    drop_in = machine.root / f"etc/systemd/system/{unit}.service.d/zz-stand-in.conf"
     text = drop_in.read_text()
-    drop_in.write_text(text.replace("ExecStop=", "#"))
+    drop_in.write_text(text.replace(line, "#"))
     assert machine.update("corosync") and drop_in.read_text() == text and not machine.drop_in.exists()
 
 

@@ -45,13 +45,17 @@ StopWhenUnneeded=yes
 StartLimitIntervalSec=0
 """
 # The empty values undo drop-ins that are added later. [Install] is not in the unit file, where deb-systemd-helper would
-# read it, and would disable quorate when the old package is purged.
+# read it, and would disable quorate when the old package is purged. The daemons that Pacemaker's agents have started are
+# still in the unit's cgroup, so the stand-in must neither kill nor limit them.
 _DROP_IN = """\
 [Service]
 Type=oneshot
 RemainAfterExit=yes
 Restart=no
 TimeoutSec=infinity
+KillMode=process
+TasksMax=infinity
+OOMPolicy=continue
 SuccessExitStatus=SIGTERM
 ExecStartPre=
 ExecStart=
@@ -134,9 +138,10 @@ def install(root: Path, names: Sequence[str], manager_socket: Path) -> list[Path
     return _write_changed(root, _files(root, names, manager_socket))
 
 
-def refresh(root: Path) -> list[Path]:
+def refresh(root: Path, manager_socket: Path) -> list[Path]:
     """Bring the stand-ins of an earlier release up to date, and return the files that changed. Raises OSError."""
-    return _write_changed(root, _shared_files(root, ())) if any(has_stand_in(root, name) for name in NAMES) else []
+    names = [name for name in NAMES if has_stand_in(root, name)]
+    return _write_changed(root, _commands(root, names, manager_socket)) if names else []
 
 
 def _write_changed(root: Path, files: Iterable[tuple[Path, str]]) -> list[Path]:
@@ -188,19 +193,21 @@ def _drop_in_file(root: Path, name: str) -> Path:
     return path_in_root(root, LOCAL_UNIT_DIR / f"{name}.service.d" / _DROP_IN_NAME)
 
 
-def _shared_files(root: Path, new_names: Sequence[str]) -> Iterator[tuple[Path, str]]:
+def _commands(root: Path, names: Sequence[str], manager_socket: Path) -> Iterator[tuple[Path, str]]:
+    """Yield the path and text of the script, and of the drop-ins that call it."""
     yield _SCRIPT, Path(__file__).with_name("stand_in.sh").read_text()
-    units = " ".join(f"{name}.service" for name in NAMES if name in new_names or has_stand_in(root, name))
+    units = " ".join(f"{name}.service" for name in NAMES if name in names or has_stand_in(root, name))
     yield _SCRIPT.with_name(_DROP_IN_NAME), _QUORATE_DROP_IN.format(script=_SCRIPT, units=units)
+    for name in names:
+        text = _DROP_IN + (_PACEMAKER_LINES if name == "pacemaker" else "")
+        yield LOCAL_UNIT_DIR / f"{name}.service.d" / _DROP_IN_NAME, text.format(script=_SCRIPT, socket=manager_socket)
 
 
 def _files(root: Path, names: Sequence[str], manager_socket: Path) -> Iterator[tuple[Path, str]]:
     """Yield the path and text of each file. The unit files come last, so that a stand-in exists only as a whole."""
-    yield from _shared_files(root, names)
+    yield from _commands(root, names, manager_socket)
     for name in names:
         directory = f"{name}.service.d"
-        text = _DROP_IN + (_PACEMAKER_LINES if name == "pacemaker" else "")
-        yield LOCAL_UNIT_DIR / directory / _DROP_IN_NAME, text.format(script=_SCRIPT, socket=manager_socket)
         for parent in (LOCAL_UNIT_DIR, *PACKAGE_UNIT_DIRS):
             for file in sorted(path_in_root(root, parent / directory).glob("*.conf")):
                 if file.name != _DROP_IN_NAME:
