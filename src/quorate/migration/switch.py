@@ -203,6 +203,8 @@ def _switch_back(settings: Settings, disks: DiskHandover) -> list[str]:
         return [*disks.restore(), *_manual_steps(["quorate"], units)]
     if not rpm_swap.prepare(settings, ROOT, undo=True):
         _check_old_stack_is_installed(units)
+    if stand_ins.refresh(ROOT, Path(settings.run_dir, SOCKET_NAME)):  # The stop of one of 0.4.0 would kill daemons.
+        _systemctl("daemon-reload")
     lines = [*disks.restore(), _systemctl("disable", "--now", "quorate")]
     _remove_stand_ins(units)
     lines += rpm_swap.swap(settings, ROOT, undo=True)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -85,3 +86,15 @@ def test_only_an_enabled_unit_is_started_for_the_corosync_engine(machine, engine
         machine.create("etc/systemd/system/multi-user.target.wants/corosync.service").touch()
     old_units.start_enabled_corosync(machine.settings(engine), machine.log, machine.root)
     assert machine.commands == ["systemctl start corosync.service"] * is_started
+
+
+@pytest.mark.parametrize("own_hook", ["", "#!/bin/sh\nlogger restart\n"])
+def test_needrestart_leaves_the_stand_in_alone_unless_the_site_has_a_hook(machine, own_hook):
+    stand_ins.install(machine.root, stand_ins.NAMES, Path("/run/quorate", old_units.SOCKET_NAME))
+    hook = machine.create("etc/needrestart/restart.d/pacemaker.service")
+    if own_hook:
+        hook.write_text(own_hook)
+    machine.update("heartbeat")
+    assert hook.read_text() == own_hook if own_hook else os.access(hook, os.X_OK)
+    stand_ins.remove(machine.root)
+    assert hook.exists() == bool(own_hook)

@@ -1,6 +1,6 @@
 """Writes and removes the stand-ins: units with the old stack's names that start, stop and report quorate.service.
 
-A stand-in is a unit of its own without a process, so it can be added while quorate runs, and needrestart ignores it. It
+A stand-in is a unit of its own without a process, so it can be added while quorate runs. It
 overrides the packaged unit, which `systemctl unmask` does not change. `stand_in.sh` forwards its starts and stops.
 Decision 0972 says why systemd's dependencies cannot do that. The callers reload systemd.
 """
@@ -17,6 +17,7 @@ from quorate.base import directories
 from ..node.node_files import write_atomically
 from .layout import (
     LOCAL_UNIT_DIR,
+    NEEDRESTART_DIR,
     PACKAGE_UNIT_DIRS,
     UNIT_NAME,
     has_packaged_unit,
@@ -34,6 +35,8 @@ _HEADER = (
 _SCRIPT = LOCAL_UNIT_DIR / f"{UNIT_NAME}.d/stand-in.sh"
 _DROP_IN_NAME = "zz-stand-in.conf"  # The last drop-in wins.
 _OVERRIDING_DIR = Path("/etc/systemd/system.control")  # A drop-in here hides all others of its name.
+# needrestart runs this instead of a restart, which it wants for the daemons that Pacemaker has left in the unit's cgroup.
+_NEEDRESTART_HOOK = NEEDRESTART_DIR / "pacemaker.service"
 # Once enabled, sbd would start with a stand-in. The others would start a stand-in, and so quorate, at boot.
 _COMPANIONS = {"pacemaker": ("sbd",), "corosync": ("corosync-qdevice", "corosync-notifyd")}
 
@@ -149,7 +152,7 @@ def _write_changed(root: Path, files: Iterable[tuple[Path, str]]) -> list[Path]:
     for path, text in files:
         file = path_in_root(root, path)
         if not is_own_file(file) or file.read_text(errors="replace") != _HEADER + text:
-            write_atomically(file, _HEADER + text, 0o644)
+            write_atomically(file, _HEADER + text, 0o755 if path == _NEEDRESTART_HOOK else 0o644)
             changed_paths.append(path)
     return changed_paths
 
@@ -175,6 +178,8 @@ def remove(root: Path) -> list[Path]:
             file.symlink_to(os.devnull)
         if file.parent.suffix == ".d" and not any(file.parent.iterdir()):
             file.parent.rmdir()
+    if is_own_file(hook := path_in_root(root, _NEEDRESTART_HOOK)):
+        hook.unlink()
     return [Path("/") / file.relative_to(root) for file in files]
 
 
@@ -198,6 +203,9 @@ def _commands(root: Path, names: Sequence[str], manager_socket: Path) -> Iterato
     yield _SCRIPT, Path(__file__).with_name("stand_in.sh").read_text()
     units = " ".join(f"{name}.service" for name in NAMES if name in names or has_stand_in(root, name))
     yield _SCRIPT.with_name(_DROP_IN_NAME), _QUORATE_DROP_IN.format(script=_SCRIPT, units=units)
+    hook = path_in_root(root, _NEEDRESTART_HOOK)
+    if hook.parent.is_dir() and (is_own_file(hook) or not os.path.lexists(hook)):
+        yield _NEEDRESTART_HOOK, "exit 0\n"
     for name in names:
         text = _DROP_IN + (_PACEMAKER_LINES if name == "pacemaker" else "")
         yield LOCAL_UNIT_DIR / f"{name}.service.d" / _DROP_IN_NAME, text.format(script=_SCRIPT, socket=manager_socket)
