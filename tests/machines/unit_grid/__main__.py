@@ -48,6 +48,8 @@ ROUTES = {
     "heartbeat": Route(engine="heartbeat"),
     "corosync": Route(engine="corosync", services=QUICK_SERVICES, events=_COROSYNC_EVENTS),
     "upgraded": Route(engine="corosync", is_upgraded=True, services=QUICK_SERVICES, events=_COROSYNC_EVENTS[:2]),
+    # Elsewhere, the slow stop of `site-after` holds up the stand-in, which can hide a lost order.
+    "first-shutdown": Route(engine="heartbeat", services=("simple-alone", "site-before"), events=("first-reboot",)),
     "returned": Route(engine="heartbeat", returns=True, services=("simple-alone",), events=("first-reboot",)),
     "cyclic": Route(engine="corosync", services=(CYCLIC_SERVICE.name,), events=("stop-corosync", "stop-old-name")),
     "vm-pacemaker": Route(services=VM_SERVICES, events=_VM_EVENTS),
@@ -109,6 +111,8 @@ def run_route(name: str, route: Route, package: Path) -> Cells:
         for event_name in route.events:
             event = EVENTS[event_name]
             services = list(filter(event.applies_to, site.services))
+            if not services:
+                continue
             event.act(site, services)
             record(event_name, find_faults(site, services, event.harmless_notes))
             if event_name != route.events[-1]:

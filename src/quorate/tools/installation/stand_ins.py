@@ -200,7 +200,7 @@ def _drop_in_file(root: Path, name: str) -> Path:
 
 def _commands(root: Path, names: Sequence[str], manager_socket: Path) -> Iterator[tuple[Path, str]]:
     """Yield the path and text of the script, and of the drop-ins that call it."""
-    yield _SCRIPT, Path(__file__).with_name("stand_in.sh").read_text()
+    yield _SCRIPT, Path(__file__).with_name("stand_in.sh").read_text(errors="strict")
     units = " ".join(f"{name}.service" for name in NAMES if name in names or has_stand_in(root, name))
     yield _SCRIPT.with_name(_DROP_IN_NAME), _QUORATE_DROP_IN.format(script=_SCRIPT, units=units)
     hook = path_in_root(root, _NEEDRESTART_HOOK)
