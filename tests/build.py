@@ -75,7 +75,7 @@ def monitored(id: str, inside: str = "", agent: str = DUMMY) -> str:
     return primitive(id, inside + operations(op(id)), agent)
 
 
-def device(id: str, agent: str = "fence_test", inside: str = "", **values: object) -> str:
+def device(id: str, agent: str = "fence_sim", inside: str = "", **values: object) -> str:
     """Build a fence device with the given parameters."""
     return primitive(id, parameters(id, **values) + inside, f"stonith:{agent}")
 

@@ -19,7 +19,7 @@ _RESOURCES = f"""<group id="web"><primitive id="vip" {_ADDRESS_AGENT}>
 <instance_attributes id="vip-i"><nvpair id="vip-ip" name="ip" value="{ADDRESS}"/></instance_attributes></primitive>
 <primitive id="server" class="ocf" provider="pacemaker" type="Dummy"><operations>
 <op id="server-stop" name="stop" interval="0" on-fail="block"/></operations></primitive></group>
-<primitive id="power" class="stonith" type="fence_test"/>"""
+<primitive id="power" class="stonith" type="fence_sim"/>"""
 _VIP = history("vip", recorded("vip", "start", AT - 300), agent=_ADDRESS_AGENT)
 _START = recorded("server", "start", AT - 299)
 _RUNNING = _VIP + history("server", _START)

@@ -36,7 +36,7 @@ rngs = st.randoms(use_true_random=True)
 
 def configuration(speller: Speller) -> Cib:
     resources = (
-        speller.resource("power", "stonith:fence_test", LOGIN, {"priority": "3"}, MONITOR),
+        speller.resource("power", "stonith:fence_sim", LOGIN, {"priority": "3"}, MONITOR),
         speller.resource("spare", "stonith:fence_apc", {"pcmk_host_list": "n1"}, {"target-role": "Stopped"}, {}),
         speller.resource("data", "ocf:heartbeat:Filesystem", MOUNT, STICKY, MONITOR | {("stop", "0"): "300s"}),
         speller.resource("vip", "ocf:heartbeat:IPaddr2", {"ip": "192.0.2.1"}, {"requires": "nothing"}, {}),
@@ -94,7 +94,7 @@ def test_the_plain_spelling_means_what_it_says() -> None:
     assert all(plain.values())
     assert plain["stops"] == (300_000, 20_000, 300_000)
     assert plain["rights"] == (True, False, True)
-    assert plain["stonith_admin"] == ("fence_test", LOGIN)
+    assert plain["stonith_admin"] == ("fence_sim", LOGIN)
     assert fence_call(Speller(itemgetter(0)))[1].items() >= {("password", "sesame"), ("port", "7")}
 
 

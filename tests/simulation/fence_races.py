@@ -50,7 +50,7 @@ class Device:
     target: str
     power_off: float
     parameters: dict = field(default_factory=dict)
-    agent: str = "fence_test"
+    agent: str = "fence_sim"
     works_from: float = 0
     fails_after: float = 0.3
 

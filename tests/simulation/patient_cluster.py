@@ -60,7 +60,7 @@ class PatientCluster(Observer):
         if arbiter not in ("", REFERENCE):
             text = text.replace("two_node = true", "")
         configuration = cib_xml(
-            service + device("bmc", "fence_test", pcmk_host_list=" ".join(names)) * has_device,
+            service + device("bmc", "fence_sim", pcmk_host_list=" ".join(names)) * has_device,
             '<rsc_location id="home" rsc="web" node="n1" score="50"/>',
             options={"stonith-enabled": "true", "stonith-action": "off"},
         )

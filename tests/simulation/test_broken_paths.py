@@ -27,7 +27,7 @@ class TwoLinkCluster(PatientCluster):
         text = format_settings(Path("/unused"), names, token_ms=LONG_TOKEN_MS)
         text += f'[[links]]\nname = "net1"\nkind = "udp"\naddresses = {{ {addresses} }}\n'
         configuration = cib_xml(
-            SERVICE + device("bmc", "fence_test", pcmk_host_list=" ".join(names)),
+            SERVICE + device("bmc", "fence_sim", pcmk_host_list=" ".join(names)),
             f'<rsc_location id="home" rsc="web" node="{active}" score="50"/>',
             options={"stonith-enabled": "true"},
         )

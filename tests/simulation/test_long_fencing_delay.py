@@ -26,7 +26,7 @@ from .pair_race import NODES
 KDUMP = {f"dump-{node}": Device(node, 0, {"timeout": 60}, agent="fence_kdump") for node in NODES}
 
 
-def level(name="bmc", power_off=2, agent="fence_test", **parameters):
+def level(name="bmc", power_off=2, agent="fence_sim", **parameters):
     return {f"{name}-{node}": Device(node, power_off, parameters, agent=agent) for node in NODES}
 
 

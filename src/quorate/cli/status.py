@@ -11,6 +11,7 @@ from quorate.model.messages import protocol
 from quorate.tools.command_line.terminal import BOLD_RED, GREEN, RED, YELLOW, colourize, make_colour_rule
 from quorate.tools.failure import CommandFailed
 from quorate.tools.invocation import invocation_from_process
+from quorate.tools.monitor.headlines import doubted_device_lines
 from quorate.tools.monitor.overview import assess_health, format_json, format_status, query_status
 
 COLOURS = (
@@ -46,4 +47,5 @@ def status(as_data: bool) -> None:
     reply = fetch_status(cib=True)
     health = assess_health(reply)
     click.echo(format_json(reply, health) if as_data else colour_if_enabled(format_status(reply, health)), nl=False)
-    sys.exit(0 if reply.quorate and all(link.up for link in reply.links) and not health.is_service_down else 1)
+    is_ready = reply.quorate and all(link.up for link in reply.links) and not doubted_device_lines(reply)
+    sys.exit(0 if is_ready and not health.is_service_down else 1)

@@ -119,8 +119,9 @@ CRASH_LOOPS = 21  # The status section counts crashes, and a start may fail afte
 MINORITY_OFFERS = 21  # A majority that has changed nothing takes the changes that a minority has committed.
 WHOLE_DENIALS = 21  # An ACL denial covers whole elements, even if it or a grant names an attribute.
 FAILED_MIGRATIONS = 21  # A failed migration shows no monitor as running, and its cleanup is followed by a probe.
+MACHINE_KINDS = 22  # The status section records whether each node is a physical or a virtual machine.
 # The newest rule version that this release supports. Each shared setting has a rule version too.
-RULES = max(STACK_NAME, *(key.rules for key in SHARED_KEYS.values()))
+RULES = max(MACHINE_KINDS, *(key.rules for key in SHARED_KEYS.values()))
 
 
 # A node that was taken for off in a view which no majority had stored: (term, node, digest of the view's members).
@@ -195,6 +196,7 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     # Its configuration and lineages (zlib), if the last changes are provisional (`core/replication/provisional`).
     provisional_cib: bytes | msgspec.UnsetType = msgspec.UNSET
     cores: int | msgspec.UnsetType = msgspec.UNSET  # The online CPU cores of its machine.
+    machine_kind: str | msgspec.UnsetType = msgspec.UNSET  # "physical" or "virtual", if it knows.
     # Like `provisional_cib`, if a minority has committed changes that no majority has stored yet.
     minority_cib: bytes | msgspec.UnsetType = msgspec.UNSET
 

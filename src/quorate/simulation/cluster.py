@@ -22,6 +22,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core.manager import ManagerConfiguration
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Question
+from quorate.model.cib.machine_kinds import PHYSICAL
 from quorate.model.entries import Position
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
 from quorate.model.messages import protocol
@@ -68,7 +69,9 @@ class FenceDevice(msgspec.Struct):
 def manager_configurations(settings: Settings) -> list[ManagerConfiguration]:
     """Return the configuration of each node's manager, from one quorate.toml."""
     return [
-        ManagerConfiguration.from_settings(msgspec.structs.replace(settings, node=node.name), "simulated")
+        ManagerConfiguration.from_settings(
+            msgspec.structs.replace(settings, node=node.name), "simulated", machine_kind=PHYSICAL
+        )
         for node in settings.nodes
     ]
 
@@ -203,7 +206,8 @@ class SimulatedCluster:
         plug = effect.parameters.get("port") or effect.parameters.get("nodename") or ""
         target = self.outlets.get(plug) or canonical_name(plug, self.all_nodes)  # The device ignores case.
         if action not in ("off", "reboot", "on"):
-            is_off = action == "status" and target in self.all_nodes and not self.all_nodes[target].machine.is_on
+            machine = self.all_nodes[target].machine if target in self.all_nodes else None
+            is_off = action == "status" and machine is not None and (machine.is_suspended or not machine.is_on)
             # Exit code 2 of "status" means that the target is off.
             self.world.after(20 * MILLISECOND, lambda: on_exit(2 if is_off else 0))
             return
@@ -227,7 +231,10 @@ class SimulatedCluster:
                 "device",
                 f"{action} {target} for {requester}{' (nothing happens)' if device.always_lies or lies else ''}",
             )
-            self._switch_power(requester, node, action, requested_at, lies=device.always_lies or lies)
+            # An agent that is killed in a reboot has sent its `off`, and never sends its `on`.
+            is_killed = requester in self.nodes and effect.key not in self.nodes[requester].fence_commands
+            sent_action = "off" if is_killed and action == "reboot" else action
+            self._switch_power(requester, node, sent_action, requested_at, lies=device.always_lies or lies)
             on_exit(0)
 
         self.world.after(self.random_between(*device.duration_range_ns), execute)
@@ -239,6 +246,10 @@ class SimulatedCluster:
         self.notify(lambda observer: observer.on_fence_executed(requesting_node, node.name))
         if lies:
             node.machine.is_falsely_fenced = True
+            return
+        if node.machine.is_suspended:  # As in the real agents, it is "already off".
+            if action != "off" and isinstance(node, SimulatedNode):
+                node.resume()
             return
         if action != "on":
             self.notify(lambda observer: observer.on_fence_power_off(requesting_node, node.name, requested_at))

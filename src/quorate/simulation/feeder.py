@@ -114,6 +114,12 @@ class SimulatedFeeder:
         if self._is_running:
             self._schedule_iteration(0)
 
+    def thaw(self) -> None:
+        """End a freeze early."""
+        self._stopped_until = 0
+        if self._is_running:
+            self._schedule_iteration(0)
+
     def _schedule_iteration(self, delay: int) -> None:
         self._iteration = iteration = self._iteration + 1
         self._world.after(

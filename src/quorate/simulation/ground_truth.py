@@ -113,6 +113,7 @@ class SimulatedMachine(msgspec.Struct):
     )
     is_falsely_fenced: bool = False  # a fence device falsely reported this boot as powered off
     paused_until: int = 0
+    is_suspended: bool = False  # Its hypervisor has saved its memory, and calls it off.
     clock_lag: int = 0  # how far BOOTTIME lags behind simulation time after the last pause
     clock_stopped_until: int = 0  # the machine's clock is stopped until this simulation time
 
@@ -125,7 +126,7 @@ class SimulatedMachine(msgspec.Struct):
         return f"{self.name}-boot{self.boot_count}"
 
     def power_off(self, now: int) -> None:
-        self.is_on = False
+        self.is_on = self.is_suspended = False
         self.services.clear()
         self.addresses.clear()
         self.running_actions.clear()

@@ -52,6 +52,7 @@ from .supervisor import SimulatedSupervisor, SupervisorEnvironment
 NO_CLIENT = -1  # the client id of a request whose reply is not awaited
 WALL_EPOCH = 1_700_000_000  # the wall clock time at which the simulation begins, in seconds since 1970
 REBOOT_NS = 8 * SECOND
+SUSPENSION_NS = 10**6 * SECOND  # longer than any run
 DiskWrite = fx.SaveState | fx.SavePromisedEpoch | fx.SaveSelfFencePromises | fx.AppendJournal
 AGENT_CLIENT = 2  # the client id of the connection over which agents talk to their manager
 SCHEDULER_RUN_RANGE_NS = (5 * MILLISECOND, 60 * MILLISECOND)
@@ -92,6 +93,7 @@ class SimulatedNode(SimulatedSupervisor):
         super().__init__(machine, environment, manager)
         self.make_manager: Callable[[ManagerConfiguration], Manager] = Manager
         self.runner = environment.runner_for(self)
+        self.fence_commands: set[str] = set()  # the keys of the agents that switch a device and have not been killed
         self._incarnation_count = 0
         self._stalled_writes: list[tuple[DiskWrite, bytes, int, int]] = []
         self._failed_run: int | None = None  # The run of the manager that may write nothing but a full copy.
@@ -151,6 +153,22 @@ class SimulatedNode(SimulatedSupervisor):
             machine.clock_stopped_until = machine.paused_until
         self.feeder.freeze(duration, with_watchdog=with_watchdog)
         self.stop_process("both", duration)
+
+    def suspend(self) -> None:
+        """Pause the virtual machine until `resume` is called."""
+        self.machine.is_suspended = True
+        self.machine.paused_until = self.environment.world.now + SUSPENSION_NS
+        self.feeder.freeze(SUSPENSION_NS, with_watchdog=False)
+        self.stop_process("both", SUSPENSION_NS)
+
+    def resume(self) -> None:
+        """Let a suspended machine continue, with its old memory."""
+        self.environment.world.note(self.name, "resumes")
+        self.machine.is_suspended, self.machine.paused_until = False, self.environment.world.now
+        self.feeder.thaw()
+        for process in self.processes.values():
+            process.stopped_until = min(process.stopped_until, self.environment.world.now)
+            self.resume_process(process)
 
     def _start_manager(self, boot: int) -> None:
         machine = self.machine
@@ -331,6 +349,9 @@ class SimulatedNode(SimulatedSupervisor):
             case fx.KillAgent() if self.address_driver is not None and self.address_driver.is_running(effect.key):
                 self.address_driver.kill(effect.key)
             case fx.KillAgent():
+                if effect.key in self.fence_commands:
+                    self.fence_commands.remove(effect.key)
+                    self.deliver_later(MILLISECOND, ev.AgentExited(key=effect.key, rc=1, killed=True))
                 self.runner.kill(effect.key)
             case fx.LoadMetadata():
                 xml = self.environment.agents.metadata(effect.agent)
@@ -494,8 +515,12 @@ class SimulatedNode(SimulatedSupervisor):
     def _run_fence_agent(self, effect: fx.RunFenceAgent) -> None:
         run = self.manager_process.run_id
 
+        is_command = effect.action in ("off", "on", "reboot")
+
         def on_exit(rc: int) -> None:
-            if self.manager_process.run_id == run:
+            is_killed = is_command and effect.key not in self.fence_commands
+            self.fence_commands.discard(effect.key)
+            if self.manager_process.run_id == run and not is_killed:
                 timed_out, output = (
                     rc == 124,  # the exit code of a timeout
                     self.environment.fence_list_output(effect.device) if effect.action == "list" else "",
@@ -513,6 +538,8 @@ class SimulatedNode(SimulatedSupervisor):
         if effect.start_by and self.now > effect.start_by:
             self.deliver(ev.AgentExited(key=effect.key, rc=1, is_refused=True))
             return
+        if is_command:
+            self.fence_commands.add(effect.key)
         self.environment.fence(self.name, effect, on_exit)
 
     def set_promotion_score(self, effect: fx.RunAgent, score: str | None) -> None:

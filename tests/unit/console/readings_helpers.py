@@ -33,7 +33,7 @@ def node(number: int, *histories: str, state: str = MEMBER) -> str:
 
 RESOURCES = """<group id="web"><primitive id="ip" class="ocf" provider="pacemaker" type="Dummy"/>
 <primitive id="server" class="ocf" provider="pacemaker" type="Dummy"/></group>
-<primitive id="power" class="stonith" type="fence_test"/>"""
+<primitive id="power" class="stonith" type="fence_sim"/>"""
 
 
 def reply(
@@ -66,7 +66,7 @@ def read(given: protocol.StatusReply, at: int = AT + 60) -> Status:
     return build_console_status(build_snapshot(given, LocalTime(at, UTC)), {})
 
 
-POWER = history("power", recorded("power", "start", AT - 500), agent='type="fence_test" class="stonith"')
+POWER = history("power", recorded("power", "start", AT - 500), agent='type="fence_sim" class="stonith"')
 FENCED = protocol.FenceRecord(
     id="f1",
     target="n2",

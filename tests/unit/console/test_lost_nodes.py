@@ -40,7 +40,7 @@ def test_a_lost_node_is_never_said_to_run_nothing() -> None:
 
 
 def test_the_safe_remedy_is_the_first_button() -> None:
-    device = Resource(id="power", kind="primitive", agent="stonith:fence_test", state="disabled")
+    device = Resource(id="power", kind="primitive", agent="stonith:fence_sim", state="disabled")
     status = replace(
         samples.LOST, resources=(device,), verdict=Text(text="db1 is lost", command="crm resource start power")
     )

@@ -204,7 +204,7 @@ def test_a_lost_node_cannot_be_stopped(manager: Manager) -> None:
 
 def test_fencing_the_node_of_a_primary_warns(manager: Manager) -> None:
     manager.won = (("node1", WonKeysReport(claims=1)), ("node2", WonKeysReport(won_keys=1)))
-    assert run(manager, "crm", "-F", "configure", "primitive", "power", "stonith:fence_test")[0] == 0
+    assert run(manager, "crm", "-F", "configure", "primitive", "power", "stonith:fence_sim")[0] == 0
     code, _, err = run(manager, "crm", "node", "fence", "node2")
     assert code == 1 and has_message(err, "prediction.primary-lost", node="node2")
     assert not has_message(run(manager, "crm", "node", "fence", "node1")[2], "prediction.primary-lost")
@@ -278,6 +278,6 @@ def test_a_failed_prediction_does_not_prevent_a_forced_stop(
     code, _, err = run(manager, "crm", "node", "standby", "node1")
     assert code == 0 and has_message(err, "prediction.failed")
     manager.won = (("node2", WonKeysReport(won_keys=1)),)
-    assert run(manager, "crm", "-F", "configure", "primitive", "power", "stonith:fence_test")[0] == 0
+    assert run(manager, "crm", "-F", "configure", "primitive", "power", "stonith:fence_sim")[0] == 0
     err = run(manager, "crm", "node", "fence", "node2")[2]
     assert has_message(err, "prediction.failed") and "crm -F node fence node2" in err

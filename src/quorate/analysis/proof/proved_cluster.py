@@ -25,6 +25,7 @@ from quorate.diagnosis.doctor.facts import planned_promises
 from quorate.model.arbiters import Nature, Verdict
 from quorate.model.cib import Cib, options_at
 from quorate.model.cib.cores import recorded_cores
+from quorate.model.cib.machine_kinds import machine_kind_of
 from quorate.model.cib.overlap import has_only_harmless_services
 from quorate.model.cib.private import without_private_attributes
 from quorate.model.cib.remotes import remote_nodes
@@ -95,7 +96,14 @@ class SimulatedUserCluster(SimulatedCluster):
     ) -> SimulatedUserCluster:
         """Create the cluster from the settings and a CIB with its status. Neither is modified."""
         cores = recorded_cores(cib)
-        managers = [replace(manager, cores=cores.get(manager.node, 0)) for manager in manager_configurations(settings)]
+        managers = [
+            replace(
+                manager,
+                cores=cores.get(manager.node, 0),
+                machine_kind=machine_kind_of(cib, manager.node) or manager.machine_kind,
+            )
+            for manager in manager_configurations(settings)
+        ]
         cluster = cls(world, managers, initial_cib(cib, settings), [link.name for link in settings.links])
         cluster.prepare(settings, cib, recorded_durations)
         return cluster

@@ -1,4 +1,4 @@
-"""Remembers what trusted devices have said about running nodes.
+"""Remembers what devices have answered while their nodes were running.
 
 After a change of hardware, a device may still control the former machine. It then says "off" whatever the node does.
 
@@ -6,6 +6,8 @@ Source: docs/decisions/0770-patient-with-silence-quick-with-evidence.md.
 """
 
 from __future__ import annotations
+
+from collections.abc import Callable
 
 import msgspec
 
@@ -18,9 +20,10 @@ class DeviceAnswers(msgspec.Struct):
     device: FenceDevice
     boot_id: str
     checked_at: int = 0  # When its last check of this boot ended, or 0.
-    was_on: bool = False  # It has reported this boot as on.
+    was_on: bool = False  # It has reported this boot as on or, if it is not trusted, has passed its monitor.
     is_wrong: bool = False  # It has reported the running node as off, and not as on since.
     is_in_doubt: bool = False  # A check has not got the answer "on", and asks once more.
+    failure: str = ""  # Why its last check has failed, if that got no answer.
 
 
 class AnswerRegistry:
@@ -28,6 +31,15 @@ class AnswerRegistry:
 
     def __init__(self) -> None:
         self._answers: dict[tuple[str, str], DeviceAnswers] = {}  # By device and node.
+
+    def make_due(self, is_chosen: Callable[[str], bool]) -> bool:
+        """Let the failed checks of the devices with these ids be repeated, and return whether there are any."""
+        failed = [
+            item for item in self._answers.values() if (item.failure or item.is_wrong) and is_chosen(item.device.id)
+        ]
+        for answers in failed:
+            answers.checked_at = 0
+        return bool(failed)
 
     def get(self, device: FenceDevice, node: str, boot_id: str) -> DeviceAnswers:
         answers = self._answers.get((device.id, node))

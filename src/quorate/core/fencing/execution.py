@@ -11,7 +11,7 @@ It is *online* only once it has also synchronized the replicated state, and so r
 
 A job continues only while the request is open, this node is permitted to fence, and the target has not rebooted. This
 is checked again before each agent run, also after a delay. While the situation is not synced, the job waits. A running
-agent is never interrupted, because half a reboot is worse than a whole one.
+agent is interrupted only if the lost node that it fences has rejoined (`withdrawal`).
 
 In a *fence race*, both partitions may fence each other. An agent then starts only in one of this partition's *turns*.
 
@@ -32,6 +32,7 @@ from quorate.core.replication.refuted import distrusted_devices_for
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import options_at
+from quorate.model.cib.machine_kinds import PHYSICAL, VIRTUAL, machine_kind_of
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.fencing.devices import (
     CHECK_TIMEOUT_MS,
@@ -69,11 +70,12 @@ from .plan import (
 )
 from .race import node_id, yields_to_earlier_request
 from .race_delays import AnyTurns, first_active_devices, has_room_for_retry, order_after_failure
-from .reboots import choose_reboot_split
+from .reboots import choose_reboot_split, mark_resuming_steps, resumption_notice_ms
 from .turns import AgentRun, Turns
 from .unfencing import is_followed_by_off, refencing_steps, unfencing_obstacle
 from .wall import WallTime
 from .watchdog_fencing import RESET_ORDER, SelfFenceWaits, no_reset_reason, self_fence_waits
+from .withdrawal import REQUEST_WAIT_NS, command_lifetime_ns, has_lost_target, is_unwanted, power_on_steps
 
 JOB_TIMER = "fencing-job:"
 _STEP_MESSAGES = {"off": "reasons.step-off", "on": "reasons.step-on", "reboot": "reasons.step-reboot"}
@@ -90,9 +92,15 @@ class FenceExecution:
     """
 
     def __init__(
-        self, node: str, agent_capabilities: Mapping[str, AgentCapabilities], wall: WallTime, outputs: fx.Effects
+        self,
+        node: str,
+        agent_capabilities: Mapping[str, AgentCapabilities],
+        wall: WallTime,
+        outputs: fx.Effects,
+        engine: str,
     ) -> None:
         self.node = node
+        self._engine = engine
         self.jobs: dict[str, FenceJob] = {}
         self.unapplied_results: dict[str, entries.FenceResult] = {}
         # For the successes among `unapplied_results`: how long the devices took, also if the target was off already.
@@ -114,6 +122,7 @@ class FenceExecution:
     def set_token_timeout(self, token_ms: int) -> None:
         self._leave_view_ns = LEAVE_VIEW_NS + LEAVE_VIEW_TOKENS * token_ms * MILLISECOND
         self._notice_ns = (token_ms + pace_ms(token_ms)) * MILLISECOND  # From a power-off until the next view.
+        self._resumption_notice_ns = resumption_notice_ms(token_ms, self._engine) * MILLISECOND
 
     def unfinished_requests(self) -> tuple[str, ...]:
         """Return the ids of the requests that this node has accepted and whose result is not in the log yet."""
@@ -176,6 +185,10 @@ class FenceExecution:
     def _requires_off(self, job: FenceJob) -> bool:
         return job.is_for_lost_node and job.request.target == self.unmet_peer
 
+    def assumed_kind(self, target: str) -> str:
+        """Return the kind of a machine that has not stated one. The mark of a last survivor vouches for its peer."""
+        return PHYSICAL if target == self.unmet_peer else ""
+
     def off_devices(self, target: str, boot_id: str, now: int) -> tuple[FenceDevice, ...] | None:
         """Return the trusted devices that have just reported this boot of the target as off, if there are any."""
         reported_boot_id, devices, at = self.off_reports.get(target, (None, None, 0))
@@ -200,6 +213,11 @@ class FenceExecution:
         """Let no job use the turns against a node that is in the view again, even if the cut returns at once."""
         for job in self.jobs.values():
             job.has_met_target |= job.request.target == target and target in self.turns_by_target
+
+    def on_link_changed(self, peer: str, link: str, *, is_up: bool) -> None:
+        for job in self.jobs.values():
+            if job.request.target == peer:
+                (job.heard_links.add if is_up else job.heard_links.discard)(link)
 
     def on_metadata_loaded(self, agent: str, now: int, state: ReplicatedState) -> None:
         for job in list(self.jobs.values()):
@@ -232,6 +250,10 @@ class FenceExecution:
             else:
                 self._outputs.log(result)
         for job in list(self.jobs.values()):
+            if is_unwanted(job, state):
+                job.rejoined_boot_id = state.boot_ids[job.request.target]
+                self._report("notice", "fencing-withdrawn", job, device=job.running_device)
+                self._outputs.append(fx.KillAgent(key=job.agent_key))
             if job.is_irrevocable and job.is_missing_from_state(state):
                 context = {"cause": job.request.cause, "attempt": str(job.request.attempt)}
                 self._report("notice", "fencing-requested", job, executor=self.node, **context)
@@ -249,6 +271,7 @@ class FenceExecution:
                     job.stop_reason(self._situation, now, state)
                     or job.must_restart_wait()
                     or self._ends_earlier(job, state)
+                    or job.is_withdrawn
                 )
             ):
                 self._continue_job(job, now, state)
@@ -307,13 +330,20 @@ class FenceExecution:
         job = self.jobs.get(event.key.split(":")[1]) if event.key.count(":") == 2 else None
         if job is None or event.key != job.agent_key:
             return
+        succeeded = event.rc == 0 and not event.timed_out
+        if job.is_withdrawn and not succeeded:
+            job.agent_key = job.running_device = ""
+            job.command_expires_at = now + command_lifetime_ns(job, state)
+            self._continue_withdrawn(job, now, state)
+            self._start_queued(now, state)
+            return
+        job.rejoined_boot_id = ""  # If the job was withdrawn, the device was faster.
         if event.is_refused:  # The turn closed before the agent could start, or the monitor had the device's session.
             job.agent_key = job.running_device = ""
             job.begins_try = True
             self._drop_job(job) if job.is_result_submitted else self._await_turn(job, now, now)
             self._start_queued(now, state)
             return
-        succeeded = event.rc == 0 and not event.timed_out
         context = {"device": job.running_device, "step": job.action, "target": job.request.target}
         self._outputs += fx.agent_reports(event.errors, failed=not succeeded, **context)
         job.agent_key = job.running_device = ""
@@ -326,7 +356,9 @@ class FenceExecution:
 
     def _continue_job(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
         """Resume a job from the point at which it was waiting."""
-        if job.successful_device:
+        if job.is_withdrawn:
+            self._continue_withdrawn(job, now, state)
+        elif job.successful_device:
             self._verify_success(job, now, state)
         elif job.queued_run is not None:
             if not self._stop_if_needed(job, now, state):
@@ -335,6 +367,22 @@ class FenceExecution:
             self._start_next_level(job, now, state)
         else:
             self._run_step(job, now, state)
+
+    def _continue_withdrawn(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
+        """Take a job whose agent was killed through the two phases of `withdrawal`."""
+        if not job.is_result_submitted:
+            if now < job.command_expires_at and not has_lost_target(job, state):
+                self._wait(job, job.command_expires_at)
+                return
+            reason = say("reasons.withdrawn", node=job.request.target)
+            self._submit_result(job, now, confirmed=False, device="", reason=reason, is_obsolete=True)
+        noticed_at = job.command_expires_at + self._notice_ns + REQUEST_WAIT_NS
+        if now < noticed_at or self._situation is None or not self._situation.synced:
+            self._wait(job, max(noticed_at, now + SECOND))
+            return
+        job.steps = power_on_steps(job, state, self._agent_capabilities)
+        job.rejoined_boot_id, job.step_index, job.step_tries, job.step_began_at = "", 0, 0, 0
+        self._restore_power(job, now, state)
 
     def _start_next_level(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
         """Begin the next fencing level, or fail the job if none is left. One that reports "off" goes first, at once."""
@@ -377,8 +425,10 @@ class FenceExecution:
             self._agent_capabilities,
             choose_reboot_split(request.target, state, has_node=self._has_target(job)),
         )
+        if not job.was_off:
+            job.steps = mark_resuming_steps(job.steps, request, state)
         job.step_index, job.step_tries, job.virtual_wait_until, job.step_began_at = 0, 0, 0, 0
-        job.begins_try, job.power_off_watch = True, PowerOffWatch()
+        job.begins_try, job.power_off_watch, job.listens_until = True, PowerOffWatch(), 0
         self._run_step(job, now, state)
 
     def _has_target(self, job: FenceJob) -> bool:
@@ -442,6 +492,7 @@ class FenceExecution:
             distrusted=distrusted_devices,
             executor=self.node,
             wall_time=self._wall.local_time,
+            assumed_kind=self.assumed_kind(request.target),
         )
         return tuple(
             level
@@ -604,7 +655,7 @@ class FenceExecution:
             self._report("info", "fencing-queued", job, device=device.id, limit=str(device.action_limit))
             return
         turns, start_by, is_check = self._turns_of(job), 0, job.checked_device is not None
-        if turns is not None and not job.is_result_submitted:
+        if turns is not None and not job.is_powering_on:
             is_first_try = job.step_tries <= 1 and not first_active_devices(job.levels[: job.level_index])
             if isinstance(turns, Turns):
                 is_first_try = is_first_try and job.request.attempt == 1
@@ -641,8 +692,11 @@ class FenceExecution:
         state: ReplicatedState,
     ) -> fx.RunFenceAgent:
         capabilities = self._agent_capabilities.get(device.agent, UNKNOWN_AGENT)
-        node = None if action == "list" else target
-        parameters = device.agent_parameters(capabilities, action, node, node_id(state, target), boot_id)
+        node = None if action in ("list", "monitor") else target
+        is_virtual = machine_kind_of(state.cib, target) == VIRTUAL
+        parameters = device.agent_parameters(
+            capabilities, action, node, node_id(state, target), boot_id, is_virtual=is_virtual
+        )
         return fx.RunFenceAgent(
             key=key,
             agent=device.agent,
@@ -674,7 +728,7 @@ class FenceExecution:
         """Handle the result of a step: go on to the next step, retry this one, or fail the level."""
         step = job.steps[job.step_index]
         if event.rc == 0 and not event.timed_out and not event.is_still_alive:
-            job.has_acted = True
+            job.has_acted |= not is_passive(step.device)
             self._report("info", "fencing-step", job, device=step.device.id, step=step.action)
             self._on_step_done(job, now, state)
             return
@@ -716,7 +770,6 @@ class FenceExecution:
 
     def _on_step_done(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
         """Go on to the next step. After the last step that the fencing needs, verify the success first."""
-        device = job.steps[job.step_index].device.id
         job.step_index += 1
         job.step_tries = job.step_began_at = 0
         is_cluster_unfencing = job.request.action == "on" and job.request.client == CONTROLLER_CLIENT
@@ -726,8 +779,12 @@ class FenceExecution:
                 job.steps.append(step)
                 job.deadline += step.timeout_ms * MILLISECOND
         remaining_steps = job.steps[job.step_index :]
-        if not any(step.is_essential for step in remaining_steps) and not job.is_result_submitted:
-            job.successful_device, job.success_reported_at = device, now
+        if not any(step.is_essential or step.may_resume for step in remaining_steps) and not job.is_result_submitted:
+            device = next(step.device for step in reversed(job.steps) if step.is_essential)
+            job.successful_device, job.success_reported_at = device.id, now
+            if any(step.may_resume for step in job.steps):
+                job.listens_until = now + self._resumption_notice_ns
+                job.was_out_of_view = not self._is_in_view(job.request.target, state)
             self._verify_success(job, now, state)
             return
         if not remaining_steps:
@@ -752,6 +809,24 @@ class FenceExecution:
             return
         is_alive = job.is_target_still_sending(self._situation, self._agent_capabilities, state)
         leave_deadline = job.success_reported_at + self._leave_view_ns
+        if (
+            job.listens_until
+            and job.was_out_of_view
+            and job.is_for_lost_node
+            and is_alive
+            and state.presence(job.request.target) is Presence.ONLINE
+        ):
+            # It has joined since the success, and nothing has failed over. So it keeps its services.
+            reason = say("reasons.ran-on")
+            self._submit_result(
+                job, now, confirmed=False, device=job.successful_device, reason=reason, is_obsolete=True
+            )
+            self._restore_power(job, now, state)
+            return
+        if job.listens_until and not is_alive and state.boot_ids.get(job.request.target) == job.request.boot_id:
+            if now < (leave_deadline if job.heard_links else job.listens_until):
+                self._wait(job, max(job.listens_until, now + SECOND) if job.heard_links else job.listens_until)
+                return
         if is_alive and (now < leave_deadline or self._situation is None or not self._situation.synced):
             self._wait(job, max(leave_deadline, now + SECOND))
             return
@@ -786,8 +861,8 @@ class FenceExecution:
 
     def _stop_if_needed(self, job: FenceJob, now: int, state: ReplicatedState) -> bool:
         """End or pause the job if it must not continue now. Return whether it did so."""
-        if job.is_result_submitted:  # The fencing is done; only the power-on steps remain.
-            if is_superseded := is_followed_by_off(job.request, state):
+        if job.is_powering_on:
+            if is_superseded := job.is_result_submitted and is_followed_by_off(job.request, state):
                 self._drop_job(job)
             return is_superseded
         if self._situation is None or not self._situation.synced:

@@ -57,7 +57,7 @@ class FenceJob(msgspec.Struct):
     was_absent: bool = False  # The target was absent when the job began.
     was_off: bool = False  # The current level has reported the target as off.
     has_met_target: bool = False  # The target has been in a view since the job's fence race began.
-    has_acted: bool = msgspec.field(default=False, name="acted")  # An agent has completed an action on the target.
+    has_acted: bool = msgspec.field(default=False, name="acted")  # An agent has switched or cut off the target.
     # The device that has just reported success, until the target is seen to have left the view.
     successful_device: str = msgspec.field(default="", name="off_by")
     success_reported_at: int = msgspec.field(default=0, name="off_at")
@@ -67,6 +67,23 @@ class FenceJob(msgspec.Struct):
     # The next agent run begins a try: it is the first of a level, or repeats a failed action. It must begin in a turn.
     begins_try: bool = True
     power_off_watch: PowerOffWatch = msgspec.field(default_factory=PowerOffWatch)  # That of the current level.
+    # After a success that may have resumed the target: until when to listen for it, and the links that hear it.
+    listens_until: int = 0
+    was_out_of_view: bool = False  # The target was not in the view at that success.
+    heard_links: set[str] = msgspec.field(default_factory=set)
+    # For a withdrawn job (`withdrawal`): the boot in which the target has rejoined, and until when the command of the
+    # killed agent may take effect.
+    rejoined_boot_id: str = ""
+    command_expires_at: int = 0
+
+    @property
+    def is_withdrawn(self) -> bool:
+        return bool(self.rejoined_boot_id)
+
+    @property
+    def is_powering_on(self) -> bool:
+        """Whether the target is off, or the request is settled, so that at most the `on` steps of a reboot remain."""
+        return self.is_result_submitted or any(not step.is_essential for step in self.steps[self.step_index :][:1])
 
     @property
     def is_irrevocable(self) -> bool:
@@ -74,7 +91,7 @@ class FenceJob(msgspec.Struct):
         yet.
         """
         return not self.is_result_submitted and (
-            bool(self.agent_key) and self.checked_device is None or bool(self.successful_device)
+            bool(self.agent_key) and self.checked_device is None or bool(self.successful_device) or self.is_withdrawn
         )
 
     @property
@@ -88,7 +105,7 @@ class FenceJob(msgspec.Struct):
 
     def is_waiting(self, now: int) -> bool:
         """Return whether the job waits before it acts against a lost node."""
-        is_busy = self.agent_key or self.is_result_submitted or self.awaited_agents
+        is_busy = self.agent_key or self.is_powering_on or self.is_withdrawn or self.awaited_agents
         return self.is_for_lost_node and now < self.delay_ends_at and not is_busy
 
     def must_restart_wait(self) -> bool:

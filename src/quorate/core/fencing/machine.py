@@ -75,14 +75,14 @@ class Fencer(ManagerPart):
     )
     TIMERS = ("fencing-",)
 
-    def __init__(self, node: str, *, token_ms: int = 1_000) -> None:
+    def __init__(self, node: str, *, token_ms: int = 1_000, engine: str = "heartbeat") -> None:
         self.node = node
         self._outputs = fx.Effects()
         # What each node ran before a split. It decides which partition wins if both try to fence each other.
         self.load_tracker = SharedLoadTracker()
         self._metadata_loads = MetadataLoads()
         self._wall = WallTime()
-        self._execution = FenceExecution(node, self._metadata_loads.capabilities, self._wall, self._outputs)
+        self._execution = FenceExecution(node, self._metadata_loads.capabilities, self._wall, self._outputs, engine)
         self._execution.set_token_timeout(token_ms)
         self._late_commands = LateFenceCommands(token_ms)
         # Send errors on this node's links, which lengthen its fencing delay.
@@ -251,6 +251,7 @@ class Fencer(ManagerPart):
                         self._requester.forget_failures(node)
             case group.LinkChanged() if event.link != group.FORWARDED_LINK:
                 self.failover_reporter.on_link_changed(moment.name_of(event.peer), event.link, event.up, now)
+                self._execution.on_link_changed(moment.name_of(event.peer), event.link, is_up=event.up)
                 if event.up:
                     self._link_faults.on_link_up(event.link)
             case ev.ClientCarrierChanged():
@@ -300,6 +301,8 @@ class Fencer(ManagerPart):
                 | entries.HistoryCleared(fences=False)
             ):
                 self._requester.end_backoff(now)
+                if isinstance(entry, entries.HistoryCleared):
+                    self._power_evidence.repeat_failed_checks(entry, self._execution.device_answers, now)
             case entries.FenceRequest():
                 self._requester.on_request_applied(entry)
                 self._expiry.on_request_applied(entry, now, state)

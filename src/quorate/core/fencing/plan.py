@@ -61,6 +61,7 @@ class FenceStep(msgspec.Struct, frozen=True, kw_only=True):
         default=True, name="essential"
     )  # The level fails if this step fails. That is not so for `on` after `off`.
     rival: str = ""  # The step fences this node again, and does not act on the request's target (`unfencing`).
+    may_resume: bool = False  # The step switches the target on, and could resume it with its old memory (`reboots`).
 
 
 class FenceLevel(msgspec.Struct, frozen=True, kw_only=True):
@@ -81,9 +82,11 @@ def levels_for(
     distrusted: Collection[str] = (),
     executor: str | None = None,
     wall_time: int | None = None,
+    assumed_kind: str = "",
 ) -> tuple[FenceLevel, ...]:
     """Return the fencing levels in the order in which they are tried. Without a topology, each suitable device is its
     own level. The rules in the devices' configuration are evaluated for `executor` and `wall_time`.
+    `assumed_kind` is the kind of a target machine that has not stated one.
 
     * A device with a static host list must list the target, also within a topology level. Devices that must first be
       asked whether they can fence the target come after those that are known to, and so do those without metadata.
@@ -124,7 +127,9 @@ def levels_for(
         return capabilities_by_agent.get(device.agent, UNKNOWN_AGENT)
 
     def make_level(level: tuple[FenceDevice, ...]) -> FenceLevel:
-        return FenceLevel(devices=level, trusted_devices=_trusted_devices(level, cib, target, capabilities_by_agent))
+        return FenceLevel(
+            devices=level, trusted_devices=_trusted_devices(level, cib, target, capabilities_by_agent, assumed_kind)
+        )
 
     if action == "on":
         unable = {name for name, device in suitable_devices.items() if device.lacks_on_action(capabilities_of(device))}
@@ -159,11 +164,15 @@ def levels_for(
 
 
 def _trusted_devices(
-    level: Sequence[FenceDevice], cib: Cib, target: str, capabilities_by_agent: Mapping[str, AgentCapabilities]
+    level: Sequence[FenceDevice],
+    cib: Cib,
+    target: str,
+    capabilities_by_agent: Mapping[str, AgentCapabilities],
+    assumed_kind: str,
 ) -> tuple[FenceDevice, ...]:
     devices, ids = tuple(device for device in level if not is_passive(device)), [device.id for device in level]
     are_trusted = (
-        is_trusted(device, ids, cib, target, capabilities_by_agent.get(device.agent, UNKNOWN_AGENT))
+        is_trusted(device, ids, cib, target, capabilities_by_agent.get(device.agent, UNKNOWN_AGENT), assumed_kind)
         for device in devices
     )
     return devices if all(are_trusted) else ()

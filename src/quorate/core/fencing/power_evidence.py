@@ -5,7 +5,7 @@ last survivor. "Off" from all of them ends the wait for the token, and lets that
 
 - One query runs at a time. After an error, the next level is asked.
 - A query is left to finish and log out, unless a fencing needs its device: many devices allow only one session.
-- A *check* asks about a member that is heard. A device that says "off" twice is not believed (`device_answers`).
+- A *check* asks about a member that is heard (`device_checks`). A device that says "off" twice is not believed (`device_answers`).
 - A device that has just fenced a member has reported it as off too.
 
 Source: docs/decisions/0770-patient-with-silence-quick-with-evidence.md.
@@ -13,7 +13,7 @@ Source: docs/decisions/0770-patient-with-silence-quick-with-evidence.md.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
 import msgspec
 
@@ -22,17 +22,21 @@ from quorate.core import events as ev
 from quorate.core.membership.silence import CAUSE_LOST_ELSEWHERE, CAUSE_REPORTED_OFF
 from quorate.core.parts import ClusterEventContext
 from quorate.core.replication.refuted import refuted_devices
+from quorate.model import entries
 from quorate.model.cib import options_at
 from quorate.model.engine import group
 from quorate.model.fencing.agents import allows_many_sessions, is_power_device
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.fencing.devices import CHECK_TIMEOUT_MS, UNKNOWN_AGENT, AgentCapabilities, FenceDevice
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.words import in_words
 
+from .device_answers import AnswerRegistry
+from .device_checks import FailedCheck, checks_of, failed_checks_update
 from .device_times import is_passive
 from .execution import FenceExecution
 from .jobs import FenceJob
-from .plan import FenceLevel, choose_executor, levels_for
+from .plan import REASON_CHARS_MAX, FenceLevel, agent_failure_message, choose_executor, levels_for
 from .turns import Turns
 from .wall import WallTime
 
@@ -82,12 +86,13 @@ class Inquiry(msgspec.Struct):
 
 
 class Query(msgspec.Struct):
-    """A running `status` action."""
+    """A running `status` action, or the `monitor` of a check."""
 
     key: str
     inquiry: Inquiry
     device: FenceDevice
     began_at: int
+    action: str = "status"
 
 
 class PowerEvidence:
@@ -138,14 +143,32 @@ class PowerEvidence:
         situation, state = context.situation, context.moment.state
         if not 0 < self._checks_at <= now or self._query:
             return
-        if situation and not self._inquiry_by_target and not state.nodes_being_fenced:
-            for target in sorted({*situation.online} - {situation.node}):
-                inquiry = Inquiry(target, state.boot_ids.get(target, ""), is_check=True)
-                devices = (device for level in self._own_levels(inquiry, context) for device in level.trusted_devices)
-                if device := next((device for device in devices if _is_check_due(device, inquiry, context)), None):
-                    self._ask(device, inquiry, now, context)
+        if situation and situation.synced and not self._inquiry_by_target and not state.nodes_being_fenced:
+            failed_checks = []
+            for inquiry, device, action in self._checks(situation, context):
+                if _is_check_due(device, inquiry, context):
+                    self._ask(device, inquiry, now, context, action)
                     return
+                answers = context.execution.device_answers.get(device, inquiry.target, inquiry.boot_id)
+                if answers.failure or answers.is_wrong:
+                    failed_checks.append(FailedCheck(device.id, inquiry.target, answers.failure))
+            if update := failed_checks_update(failed_checks, situation.node, now, state):
+                self._outputs.log(update)
         self._schedule_checks(now + CHECKS_INTERVAL_NS)
+
+    def _checks(
+        self, situation: ev.ClusterSituation, context: EvidenceContext
+    ) -> Iterator[tuple[Inquiry, FenceDevice, str]]:
+        state = context.moment.state
+        for target in sorted({*situation.online} - {situation.node}):
+            inquiry = Inquiry(target, state.boot_ids.get(target, ""), is_check=True)
+            for device, action in checks_of(self._own_levels(inquiry, context), state.cib, situation.node):
+                yield inquiry, device, action
+
+    def repeat_failed_checks(self, cleanup: entries.HistoryCleared, registry: AnswerRegistry, now: int) -> None:
+        """Check a device again when an operator cleans it up. More frequent logins could lock its account."""
+        if registry.make_due(cleanup.applies_to):
+            self._schedule_checks(now)
 
     def _schedule_checks(self, at: int) -> None:
         self._checks_at = at
@@ -213,14 +236,19 @@ class PowerEvidence:
         self._burst_restored_at = max(self._burst_restored_at, now) + QUERY_INTERVAL_NS
         self._ask(inquiry.devices[inquiry.off_count], inquiry, now, context)
 
-    def _ask(self, device: FenceDevice, inquiry: Inquiry, now: int, context: EvidenceContext) -> None:
+    def _ask(
+        self, device: FenceDevice, inquiry: Inquiry, now: int, context: EvidenceContext, action: str = "status"
+    ) -> None:
         self._query_count += 1
         key = f"{CHECK_KEY_PREFIX if inquiry.is_check else QUERY_KEY_PREFIX}{self._query_count}"
-        self._query = Query(key, inquiry, device, now)
-        timeout_ms = device.action_timeout_ms("status", CHECK_TIMEOUT_MS)
+        self._query = Query(key, inquiry, device, now, action)
+        options = options_at(context.moment.state.cib, context.wall.local_time)
+        timeout_ms = device.action_timeout_ms(
+            action, CHECK_TIMEOUT_MS if action == "status" else options.stonith_timeout_ms
+        )
         self._outputs.append(
             context.execution.agent_effect(
-                key, device, "status", timeout_ms, inquiry.target, inquiry.boot_id, context.moment.state
+                key, device, action, timeout_ms, inquiry.target, inquiry.boot_id, context.moment.state
             )
         )
 
@@ -248,6 +276,7 @@ class PowerEvidence:
             distrusted=refuted_devices(state),
             executor=node,
             wall_time=context.wall.local_time,
+            assumed_kind=context.execution.assumed_kind(target),
         )
         if choose_executor(state, heard_nodes, target, "off", levels, capabilities, 1, situation.dc or "") != node:
             return ()
@@ -284,15 +313,17 @@ class PowerEvidence:
         inquiry = query.inquiry
         answers = context.execution.device_answers.get(query.device, inquiry.target, inquiry.boot_id)
         now, rc = context.moment.now, None if event.timed_out else event.rc
+        is_off = rc == STATUS_OFF and query.action == "status"
         if inquiry.is_check:
-            answers.is_in_doubt = rc != 0 and not answers.is_in_doubt
+            answers.is_in_doubt = rc != 0 and not (answers.is_in_doubt or answers.failure)
             if answers.is_in_doubt:  # A node that has just lost its power is still heard for a moment.
-                self._schedule_checks(now + (POLL_NS if rc == STATUS_OFF else CHECKS_INTERVAL_NS))
+                self._schedule_checks(now + (POLL_NS if is_off else CHECKS_INTERVAL_NS))
                 return
             answers.checked_at = now
+            answers.failure = "" if rc == 0 or is_off else in_words(agent_failure_message(event))[:REASON_CHARS_MAX]
         if rc == 0:
             answers.was_on, answers.is_wrong = True, False
-        elif rc == STATUS_OFF and inquiry.is_check:
+        elif is_off and inquiry.is_check:
             answers.was_on, answers.is_wrong = False, True
             self._outputs.report("warning", "fencing-member-off", device=query.device.id, target=inquiry.target)
 
@@ -314,7 +345,12 @@ def _is_check_due(device: FenceDevice, inquiry: Inquiry, context: EvidenceContex
     answers = context.execution.device_answers.get(device, inquiry.target, inquiry.boot_id)
     if answers.checked_at and context.moment.now < answers.checked_at + RECHECK_NS:
         return False
-    is_spared = answers.was_on and not allows_many_sessions(device) and _is_shared(device, inquiry, context)
+    is_spared = (
+        answers.was_on
+        and not answers.failure
+        and not allows_many_sessions(device)
+        and _is_shared(device, inquiry, context)
+    )
     return not is_spared and not _is_needed(device, inquiry, context)
 
 
@@ -339,11 +375,7 @@ def _is_shared(device: FenceDevice, inquiry: Inquiry, context: EvidenceContext) 
 def _release_at(device: FenceDevice, inquiry: Inquiry, context: EvidenceContext) -> int | None:
     """Return when the device must be free for the target to fence this node, or None if no query is in its way."""
     node, now = context.execution.node, context.moment.now
-    if (
-        allows_many_sessions(device)
-        or inquiry.target == context.execution.unmet_peer
-        or not _is_shared(device, inquiry, context)
-    ):
+    if inquiry.target == context.execution.unmet_peer or not _is_shared(device, inquiry, context):
         return None
     if inquiry.silence:
         return inquiry.silence.timeout_at - DEVICE_RELEASE_NS

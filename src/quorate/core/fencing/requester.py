@@ -332,7 +332,7 @@ class FenceRequester:
         An operator's request that became obsolete is retried if its target has not rebooted.
         """
         if (
-            result.confirmed
+            (result.confirmed or result.why == say("reasons.withdrawn", node=result.target))
             and not result.by_hand
             and result.action != "on"
             and result.device != NEW_BOOT_DEVICE

@@ -45,7 +45,8 @@ def must_stay_fenced(target: str, state: ReplicatedState) -> bool:
 def is_followed_by_off(reboot: FenceRequest, state: ReplicatedState) -> bool:
     """Return whether the latest request for a reboot's target is an `off`, which the reboot's `on` must not undo."""
     requests = (fence.request for fence in reversed(state.fences.values()) if fence.request.devices)
-    return next((request.action for request in requests if request.target == reboot.target), "") == "off"
+    latest = next((request for request in requests if request.target == reboot.target), reboot)
+    return latest.id != reboot.id and latest.action == "off"
 
 
 def refencing_steps(

@@ -61,9 +61,12 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     pace_limit_ms: int = PACE_MS_MAX  # a slow serial line raises it
     has_store: bool = False  # The cluster has a key-value store, whose leader keys and claims need a single owner.
     cores: int = 0  # The online CPU cores of this machine, or 0 if that is unknown.
+    machine_kind: str = ""  # This machine is "physical" or "virtual", or that is unknown.
 
     @classmethod
-    def from_settings(cls, settings: Settings, version: str, cores: int = 0) -> ManagerConfiguration:
+    def from_settings(
+        cls, settings: Settings, version: str, cores: int = 0, machine_kind: str = ""
+    ) -> ManagerConfiguration:
         """Return the configuration for the node with these settings from quorate.toml."""
         file_settings = AgreedSettings.from_settings(settings)
         local_configuration = cls(
@@ -77,6 +80,7 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
             file_settings=file_settings,
             has_store=bool(settings.store.nodes),
             cores=cores,
+            machine_kind=machine_kind,
         )
         return local_configuration.with_agreed(file_settings)
 

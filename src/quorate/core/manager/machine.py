@@ -132,7 +132,7 @@ class Manager:
             node, self._epoch, self.executor.allocate_call_id, self.executor.activating_requests, self._predict_recovery
         )
         self.absent = OfflineRemotePoller(node, self.hosts)  # polls remote nodes that are offline
-        self.fencer = Fencer(node, token_ms=token_ms)
+        self.fencer = Fencer(node, token_ms=token_ms, engine=configuration.engine)
         self.controller = Controller(node, grace_ms=configuration.grace_ms, token_ms=token_ms, fencer=self.fencer)
         self.healer = Healer(cluster, self.executor)
         self.alerts = Alerts(node, _node_ids(configuration))
@@ -414,6 +414,7 @@ class Manager:
             settings_digest=configuration.settings_digest,
             nodes=_node_ids(configuration),
             cores=configuration.cores,
+            machine_kind=configuration.machine_kind,
         )
         replica = ReplicationMachine(
             # `promised_epoch` is the highest epoch (membership number) that this node has agreed to take part in

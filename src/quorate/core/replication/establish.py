@@ -30,6 +30,7 @@ from quorate.model.cib.cores import record_cores
 from quorate.model.cib.document import VERSION_MAX
 from quorate.model.cib.handovers import hand_over_history, is_reloading
 from quorate.model.cib.holdings import reset_history_for_probing
+from quorate.model.cib.machine_kinds import record_machine_kind
 from quorate.model.cib.migrations import probe_unconfirmed_arrivals
 from quorate.model.cib.options import literal_option_values
 from quorate.model.cib.private import publish_hidden_by_remotes
@@ -481,6 +482,8 @@ def _admit_member(
     set_followed_since_boot(state.cib, hello.node, is_followed)
     if plan.rules_version >= entries.NODE_CORES and isinstance(hello.cores, int):
         record_cores(state.cib, hello.node, hello.cores)
+    if plan.rules_version >= entries.MACHINE_KINDS:
+        record_machine_kind(state.cib, hello.node, hello.machine_kind)
 
 
 def _void_obsolete_fencings(

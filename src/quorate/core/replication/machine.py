@@ -279,6 +279,7 @@ class ReplicationMachine(EntryLog):
             provisional_cib=provisional.build_offer(self.state),
             minority_cib=provisional.build_minority_offer(self.state),
             cores=self.identity.cores or msgspec.UNSET,
+            machine_kind=self.identity.machine_kind or msgspec.UNSET,
             **self._hello_settings_fields(),
         )
         self._send(hello)

@@ -1,8 +1,8 @@
 """Tracks refuted fencings: a device reported success, but the node was still running or rejoined with the same boot id.
 
-The fence history keeps such a result with the reason `STILL_RUNNING_REASON`; a genuine success has no reason. All
-members, and the next DC, therefore know which device to distrust. The device is trusted again once it has really fenced
-the same node.
+The fence history keeps such a result with the reason `STILL_RUNNING_REASON`; a genuine success has no reason. The
+result is obsolete instead of confirmed if a lost node was back before the cluster relied on it. All members, and the
+next DC, therefore know which device to distrust. The device is trusted again once it has really fenced the same node.
 
 Fabric devices are an exception. They cut a node off from its storage or network and leave it running
 (`model/fencing/agents`), so a node that still runs does not refute them.
@@ -92,11 +92,11 @@ def refuted_devices(state: ReplicatedState) -> dict[str, str]:
     devices: dict[str, str] = {}
     for fence in state.fences.values():
         result = fence.result
-        if result is None or not result.confirmed or result.is_obsolete or result.by_hand or result.action == "on":
+        if result is None or result.by_hand or result.action == "on":
             continue
-        if is_refuted(result):
+        if result.reason == STILL_RUNNING_REASON:
             devices[result.device] = result.target
-        elif devices.get(result.device) == result.target:
+        elif result.confirmed and not result.is_obsolete and devices.get(result.device) == result.target:
             del devices[result.device]
     # Earlier releases have marked the results of fabric devices too.
     return {device: node for device, node in devices.items() if stops_node_immediately(state.cib, device)}

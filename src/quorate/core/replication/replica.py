@@ -63,6 +63,7 @@ class ReplicaIdentity(msgspec.Struct, frozen=True, kw_only=True):
     settings_digest: str
     nodes: tuple[tuple[str, int], ...]  # The name and id of every configured node, in configuration order.
     cores: int = 0
+    machine_kind: str = ""
 
 
 class Replica:

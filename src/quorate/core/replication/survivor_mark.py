@@ -12,7 +12,11 @@ from __future__ import annotations
 
 from quorate.core.quorum.conditions import Presence
 from quorate.core.quorum.rights import Electorate
+from quorate.model.cib import Cib
+from quorate.model.cib.machine_kinds import VIRTUAL, machine_kind_of
 from quorate.model.entries import FenceResult
+from quorate.model.fencing.configuration import read_devices
+from quorate.model.fencing.machines import switches_physical_power
 
 from .refuted import stops_node_immediately
 from .state import ReplicatedState
@@ -32,6 +36,15 @@ def count_lone_starts(state: ReplicatedState, result: FenceResult, lone_starts: 
     is_fenced = result.confirmed and not result.is_obsolete and result.action != "on" and not result.by_hand
     if not is_fenced or state.presence(result.target) is not Presence.DOWN:
         return lone_starts
-    if not stops_node_immediately(state.cib, result.device):
+    if not stops_node_immediately(state.cib, result.device) or _may_have_memory(state.cib, result):
         return 0
     return LONE_STARTS_MAX if has_seen_peer and result.boot_id else lone_starts
+
+
+def _may_have_memory(cib: Cib, result: FenceResult) -> bool:
+    """Return whether the fenced peer may only be suspended. The survivor forgets the peer's kind at its own boot, and
+    then takes the mark as the proof that the peer is physical.
+    """
+    devices = (device for device in read_devices(cib) if device.id == result.device)
+    is_off = any(switches_physical_power(device, cib, result.target) for device in devices)
+    return machine_kind_of(cib, result.target) == VIRTUAL and not is_off

@@ -20,6 +20,7 @@ from quorate.core.promises.choice import WATCHDOG_AGENT, times_for
 from quorate.diagnosis.promise_summary import summarize_promises
 from quorate.model.cib import Cib, effective_option_name
 from quorate.model.cib.options import literal_option_values
+from quorate.model.fencing.machines import is_hypervisor_device
 from quorate.model.messages.protocol import NodePromise
 from quorate.model.self_fencing.promises import CLEAN_STOP, FAILOVER_TIME, wait_ms
 from quorate.model.self_fencing.watchdog_driver import SOFTDOG, whole_seconds
@@ -46,11 +47,6 @@ CODES = (
     "watchdog-wait-unused",
 )
 _EMULATED_WATCHDOG = "i6300ESB timer"  # the identity of QEMU's emulated watchdog
-_HYPERVISOR_AGENTS = (
-    "fence_aliyun", "fence_aws", "fence_azure_arm", "fence_gce", "fence_ibm_powervs", "fence_ibm_vpc", "fence_kubevirt", "fence_ldom",
-    "fence_lpar", "fence_nutanix_ahv", "fence_openstack", "fence_ovirt", "fence_pve", "fence_rhevm", "fence_vbox", "fence_virsh",
-    "fence_virt", "fence_vmware", "fence_xenapi", "fence_xvm", "fence_zvm", "external/libvirt", "external/vcenter", "external/ec2",
-)  # fmt: skip
 
 
 def findings(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
@@ -274,9 +270,7 @@ def _check_slow_failover(
 
 def _check_vm_pauses(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
     """Yield advice for nodes whose watchdog pauses together with the node: virtual machines, and nodes with softdog."""
-    if protection.is_fencing_enabled and any(
-        device.agent.startswith(_HYPERVISOR_AGENTS) for device in protection.devices
-    ):
+    if protection.is_fencing_enabled and any(is_hypervisor_device(device) for device in protection.devices):
         return
     machines = {facts.settings.node: (facts.machine.is_virtual, facts.machine.watchdog_identity)}
     for name, peer in facts.running_cluster.peers.items() if facts.running_cluster is not None else ():

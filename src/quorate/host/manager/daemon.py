@@ -24,6 +24,7 @@ from pathlib import Path
 import msgspec
 
 from quorate._version import FULL_VERSION
+from quorate.base.machine_kind import find_machine_kind
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.host import places
 from quorate.host.event_loop.optional_parts import OptionalPartGuards
@@ -52,7 +53,9 @@ from .storage import StateStorage, StorageError
 
 def manager_configuration(local_settings: settings.Settings) -> ManagerConfiguration:
     # The CPU affinity of this process does not count, because systemd units and containers do not inherit it.
-    return ManagerConfiguration.from_settings(local_settings, FULL_VERSION, cores=os.cpu_count() or 1)
+    return ManagerConfiguration.from_settings(
+        local_settings, FULL_VERSION, cores=os.cpu_count() or 1, machine_kind=find_machine_kind()
+    )
 
 
 async def serve(manager: Manager, local_settings: settings.Settings, paths: places.Places, log: Log) -> int:

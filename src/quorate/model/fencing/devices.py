@@ -35,10 +35,8 @@ _GENERIC_ERROR = "Unable to obtain correct plug status or plug is not available"
 # seconds. All of them can also switch it off, check that, and switch it on.
 _UNVERIFIED_CYCLE_AGENTS = frozenset(
     f"fence_{name}"
-    for name in "amt amt_ws idrac ilo3 ilo3_ssh ilo4 ilo4_ssh ilo5 ilo5_ssh ilo_ssh imm ipmilan ipmilanplus pve".split()
+    for name in "amt amt_ws idrac ilo3 ilo3_ssh ilo4 ilo4_ssh ilo5 ilo5_ssh ilo_ssh imm ipmilan ipmilanplus".split()
 )
-# These talk to one host, where a guest that has moved away may still be defined. `off` would find it "already off".
-_SINGLE_HOST_AGENTS = frozenset(f"fence_{name}" for name in ("docker", "ldom", "vbox", "virsh"))
 DELAY_OPTIONS = ("pcmk_delay_base", "pcmk_delay_max")
 
 
@@ -147,7 +145,6 @@ class FenceDevice(msgspec.Struct, frozen=True, kw_only=True):
         """Return whether `off` and then `on` do what the agent's `reboot` does."""
         return (
             bool(capabilities.reboot_method)
-            and self.agent not in _SINGLE_HOST_AGENTS
             and (self.parameters.get("method") or capabilities.reboot_method).lower() == "onoff"
         )
 
@@ -205,17 +202,29 @@ class FenceDevice(msgspec.Struct, frozen=True, kw_only=True):
         return base, max(base, maximum)
 
     def agent_parameters(
-        self, capabilities: AgentCapabilities, action: str, node: str | None, node_id: int, boot_id: str = ""
+        self,
+        capabilities: AgentCapabilities,
+        action: str,
+        node: str | None,
+        node_id: int,
+        boot_id: str = "",
+        *,
+        is_virtual: bool = False,
     ) -> dict[str, str]:
         """Return everything that is passed on the agent's standard input, including the action.
 
         The configured parameters win over those that the cluster adds. They also come last, because an agent that has
-        two names for a parameter takes the last value.
+        two names for a parameter takes the last value. `is_virtual` says that the node is a virtual machine, which the
+        `on` of `method=onoff` could resume.
         """
         added, configured = {"action": self.action_name(action)}, dict(self.parameters)
         if node is None:
             return added | configured
-        if self.agent in _UNVERIFIED_CYCLE_AGENTS and configured.get("method", "").lower() == "cycle":
+        if (
+            self.agent in _UNVERIFIED_CYCLE_AGENTS
+            and not is_virtual
+            and configured.get("method", "").lower() == "cycle"
+        ):
             configured["method"] = "onoff"
         added["nodename"] = node
         if node_id and capabilities.takes_node_id:

@@ -1,7 +1,7 @@
 """Decides whether a device's answer that a node is off can be believed.
 
-A hypervisor may say "off" of a guest that runs on another host. So a device is *trusted* only if the configuration
-leaves no doubt that it has the node.
+A device is *trusted* only if it switches the power of a physical machine (`machines`), and the configuration leaves no
+doubt that it has the node. Only such a device is asked about a silent node, or gets `off` and `on` for a reboot.
 
 Source: docs/decisions/0770-patient-with-silence-quick-with-evidence.md.
 """
@@ -16,22 +16,29 @@ from quorate.model.values import boolean
 from .agents import is_power_device
 from .configuration import disabled_devices, fencing_levels, node_attributes, read_devices
 from .devices import UNKNOWN_AGENT, AgentCapabilities, FenceDevice, HostCheck
+from .machines import switches_physical_power
 
-# These say "off" of a machine that they do not have, or that is being migrated or is paused. The witness can run any
-# agent, and may give one query the answer to an older one.
-_UNTRUSTED_AGENTS = frozenset(f"fence_{name}" for name in "lpar nutanix_ahv quorate_witness virt xvm zvmip".split())
+# The warnings of the status that a failover may not get past a fence device. Monitoring systems are told of these.
+DOUBTED_DEVICE_MESSAGES = ("manager.device-lied", "manager.device-says-off", "manager.device-unreachable")
 
 
 def is_trusted(
-    device: FenceDevice, level: Collection[str], cib: Cib, node: str, capabilities: AgentCapabilities
+    device: FenceDevice,
+    level: Collection[str],
+    cib: Cib,
+    node: str,
+    capabilities: AgentCapabilities,
+    assumed_kind: str = "",
 ) -> bool:
-    """Return whether the device's "off" counts. `level` has the ids of the devices that must succeed together."""
+    """Return whether the device's "off" counts. `level` has the ids of the devices that must succeed together.
+
+    `assumed_kind` is the kind of a machine that has not stated one.
+    """
     return (
-        is_power_device(device)
-        and not (device.self_fence_wait_ms or device.unfences(capabilities) or _has_flag(device, "network_fencing"))
+        switches_physical_power(device, cib, node, assumed_kind)
+        and not device.unfences(capabilities)
         and device.host_check(capabilities) is HostCheck.STATIC
         and node in device.hosts
-        and device.agent not in _UNTRUSTED_AGENTS
         and not _has_flag(device, "missing_as_off")
         and capabilities.supports("status")
         and device.action_name("status") == "status"

@@ -139,6 +139,20 @@ class MachinePause(NodeFault, frozen=True, kw_only=True):
         return f"{self.node} is paused for {(self.duration_ns or 0) / SECOND:.1f} s{suffix}"
 
 
+class GuestSuspension(NodeFault, frozen=True, kw_only=True):
+    """A hypervisor saves a guest's memory, and reports it as off. A fence device that switches it on resumes it."""
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        node = cluster.nodes[self.node]
+        if not node.is_paused and all(process.is_alive for process in node.processes.values()):
+            node.suspend()
+            cluster.notify(lambda observer: observer.on_paused(self.node, with_watchdog=True, with_clock=False))
+
+    def end(self, cluster: SimulatedCluster) -> None:
+        if (node := cluster.nodes[self.node]).machine.is_suspended:
+            node.resume()
+
+
 class WatchdogMissing(NodeFault, frozen=True, kw_only=True):
     """A node that boots during this fault has no watchdog device."""
 

@@ -45,6 +45,7 @@ FAULTS: dict[str, FaultRow] = {
     "slow-disk": FaultRow(nodes.SlowDisk, Campaign.RANDOM),
     "disk-stall": FaultRow(nodes.DiskStall, Campaign.NONE),
     "pause": FaultRow(nodes.MachinePause, Campaign.NONE),
+    "suspension": FaultRow(nodes.GuestSuspension, Campaign.NONE),
     "watchdog-missing": FaultRow(nodes.WatchdogMissing, Campaign.NONE),
     "clock-ahead": FaultRow(nodes.ClockAhead, Campaign.NONE),
     "kill-manager": FaultRow(nodes.KillManager, Campaign.RANDOM),

@@ -16,6 +16,7 @@ import msgspec
 
 from quorate._version import FULL_VERSION
 from quorate.base.locations import LAST_EXIT_FILE
+from quorate.base.machine_kind import find_machine_kind
 from quorate.diagnosis.doctor import (
     DoctorFacts,
     MachineFacts,
@@ -28,6 +29,7 @@ from quorate.diagnosis.doctor import (
 )
 from quorate.model.agents import AgentError, parse_metadata
 from quorate.model.cib import Cib, CibError
+from quorate.model.cib.machine_kinds import VIRTUAL
 from quorate.model.cib.stop_timeouts import resources_that_must_stop
 from quorate.model.messages import peer_requests, protocol
 from quorate.model.sentences import say, with_remedy
@@ -100,7 +102,7 @@ def gather_facts(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> G
         machine=MachineFacts(
             problems=problems,
             interfaces=interfaces,
-            is_virtual=machine.is_virtual_machine(),
+            is_virtual=find_machine_kind() == VIRTUAL,
             watchdog_identity=machine.watchdog_identity(settings),
             **local_zone_facts(None),
         ),
@@ -408,7 +410,7 @@ def examine_for_peer(config: Path) -> peer_requests.NodeExamination:
         problems=tuple(problem.with_english_texts() for problem in problems),
         fencing_attempts=dict(fencing_attempts or {}),
         action_stats=action_durations,
-        is_virtual=machine.is_virtual_machine(),
+        is_virtual=find_machine_kind() == VIRTUAL,
         watchdog_identity=identity,
         renewal_gap_ms=status.renewal_gap_ms,
         remote_versions=status.remote_versions,

@@ -100,20 +100,6 @@ def _format_offset(offset: int) -> str:
     return f"UTC{'-' if offset < 0 else '+'}{minutes // 60:02}:{minutes % 60:02}"
 
 
-_HYPERVISOR_FLAG = lazy_pattern(r"(?m)^flags\s*:.*\bhypervisor\b")
-_VIRTUAL_PRODUCT = lazy_pattern(r"QEMU|KVM|VMware|VirtualBox|Virtual Machine|OpenStack|Google Compute Engine|Parallels")
-
-
-def is_virtual_machine(root: Path = Path("/")) -> bool:
-    """Return whether this machine is known to be virtual: by the CPU's flag on x86, else by the firmware's names."""
-    names = " ".join(
-        read_text_or_empty(root / "sys/class/dmi/id" / name, _BYTES_MAX) for name in ("sys_vendor", "product_name")
-    )
-    return bool(
-        _HYPERVISOR_FLAG.search(read_text_or_empty(root / "proc/cpuinfo", _BYTES_MAX)) or _VIRTUAL_PRODUCT.search(names)
-    )
-
-
 def watchdog_identity(settings: Settings) -> str:
     """Return the name that the driver of the configured watchdog reports, or "". A missing device is reported by
     `quorate check`.

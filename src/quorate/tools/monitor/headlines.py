@@ -19,6 +19,7 @@ from lxml import etree
 from msgspec.structs import replace
 
 from quorate.model.cib import Cib
+from quorate.model.fencing.trust import DOUBTED_DEVICE_MESSAGES
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.words import in_words
 
@@ -52,7 +53,13 @@ def headlines(cib: etree._Element, now: int, reply: StatusReply, *, outages_only
 
     points = summarize_health(Cib(cib), now, _without_slow_starts(reply) if outages_only else reply)
     unfit_points = [point for point in points if point.is_unfit_node and outages_only]
-    return format_points(points, now, outages_only=outages_only) + format_points(unfit_points, now)
+    device_lines = doubted_device_lines(reply) if outages_only else ()
+    return format_points(points, now, outages_only=outages_only) + format_points(unfit_points, now) + device_lines
+
+
+def doubted_device_lines(reply: StatusReply) -> tuple[str, ...]:
+    """Return the manager's warnings about fence devices that the next failover may not get past."""
+    return tuple(in_words(message) for message in reply.banner_messages if message.code in DOUBTED_DEVICE_MESSAGES)
 
 
 def is_service_down(cib: etree._Element, now: int, reply: StatusReply) -> bool:

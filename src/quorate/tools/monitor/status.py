@@ -82,7 +82,7 @@ class ClusterStatus(msgspec.Struct, kw_only=True):
 
     @property
     def outages(self) -> tuple[str, ...]:
-        """The headlines that report what is down, or which node is not fit for a virtual IP."""
+        """The headlines that report what is down, a node that is not fit for a virtual IP, or a doubted fence device."""
         return () if self.reply is None else headlines(self.cib, self.now, self.reply, outages_only=True)
 
     @property

@@ -49,7 +49,7 @@ def agent_metadata(
     listed = "".join(f'<action name="{name}" {on if name == "on" else ""}/>' for name in actions.split())
     named = "".join(f'<parameter name="{name}"/>' for name in parameters.split())
     return (
-        f'<?xml version="1.0"?><resource-agent name="fence_test"><parameters>{named}</parameters>'
+        f'<?xml version="1.0"?><resource-agent name="fence_sim"><parameters>{named}</parameters>'
         f"<actions>{listed}</actions></resource-agent>"
     ).encode()
 

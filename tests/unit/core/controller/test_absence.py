@@ -255,8 +255,8 @@ def test_a_confirmation_that_settles_nothing_is_a_failure() -> None:
 def test_unfencing_marks_the_node() -> None:
     rig = active(cib_with(resources=device("f", pcmk_host_list="n1 n2 n3")))
     rig.foreign(change())
-    rig.schedule(synapse(fencing(1, "n2", "on", CRM_meta_digests_all="f:fence_test:abc,")))
+    rig.schedule(synapse(fencing(1, "n2", "on", CRM_meta_digests_all="f:fence_sim:abc,")))
     rig.agent_exits(rc=0)
     updates = {entry.name: entry.value for entry in rig.logged if isinstance(entry, entries.AttributeUpdate)}
-    assert updates["#digests-all"] == "f:fence_test:abc,"
+    assert updates["#digests-all"] == "f:fence_sim:abc,"
     assert "#node-unfenced" in updates

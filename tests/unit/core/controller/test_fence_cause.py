@@ -16,7 +16,7 @@ from quorate.model.sentences import LocalizedText
 from quorate.model.words import in_words
 from tests.build import NOW, history, live_cib, primitive
 
-DEVICE = '<primitive id="f" class="stonith" type="fence_test"/>'
+DEVICE = '<primitive id="f" class="stonith" type="fence_sim"/>'
 
 
 def fenced(root: etree._Element) -> tuple[Action, ReplicatedState]:

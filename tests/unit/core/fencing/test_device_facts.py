@@ -17,7 +17,7 @@ from tests.unit.core.controller.rig import ControllerRig, agent_metadata, cib_wi
 from .fencer_helpers import lost, request_for, requests, results, rig_with, want
 
 METADATA = {
-    "fence_test": agent_metadata(parameters="plug port"),
+    "fence_sim": agent_metadata(parameters="plug port"),
     "fence_disk": agent_metadata("on off status", on='automatic="1" on_target="1"'),
     "fence_older": agent_metadata("on off", on='required="1"'),
     "fence_crash": agent_metadata("off", parameters="nodeid"),
@@ -49,7 +49,7 @@ class AgentsRig(ControllerRig):
         return [f"{run.device} {run.action}" for run in self.agents()]
 
 
-def listed(name: str, agent: str = "test", *, provides: bool = False, **parameters: str) -> str:
+def listed(name: str, agent: str = "sim", *, provides: bool = False, **parameters: str) -> str:
     inside = meta(name, provides="unfencing") if provides else ""
     return device(name, f"fence_{agent}", inside, pcmk_host_list="n1 n2 n3", **parameters)
 
@@ -64,12 +64,12 @@ def fencing_n3(resources: str, levels: str = "", bans: str = "") -> AgentsRig:
 @pytest.mark.parametrize(
     ("agent", "configured", "expected"),
     [
-        ("test", {"plug": "2"}, "nodename=n3 plug=2"),
-        ("test", {"port": "2"}, "nodename=n3 port=2"),
-        ("test", {"plug": "Dynamic"}, "nodename=n3 port=n3"),
-        ("test", {"nodename": "pve1"}, "nodename=pve1 port=n3"),
-        ("test", {"port": "443", "pcmk_host_argument": "plug"}, "nodename=n3 plug=n3 port=443"),
-        ("test", {"pcmk_host_argument": "None"}, "nodename=n3"),
+        ("sim", {"plug": "2"}, "nodename=n3 plug=2"),
+        ("sim", {"port": "2"}, "nodename=n3 port=2"),
+        ("sim", {"plug": "Dynamic"}, "nodename=n3 port=n3"),
+        ("sim", {"nodename": "pve1"}, "nodename=pve1 port=n3"),
+        ("sim", {"port": "443", "pcmk_host_argument": "plug"}, "nodename=n3 plug=n3 port=443"),
+        ("sim", {"pcmk_host_argument": "None"}, "nodename=n3"),
         ("broken", {"plug": "2"}, "nodename=n3 plug=2"),
         ("crash", {}, "nodename=n3 nodeid=3"),
         ("crash", {"nodeid": "7"}, "nodename=n3 nodeid=7"),

@@ -13,7 +13,7 @@ PLAIN = device("f")
 LOGIN = parameters("login", password="sesame")
 GROUP = f'<group id="g">{PLAIN}</group>'
 SECOND = f'<group id="g">{device("z")}{PLAIN}</group>'
-TEMPLATED = '<template id="t" class="stonith" type="fence_test"/><primitive id="f" template="t"/>'
+TEMPLATED = '<template id="t" class="stonith" type="fence_sim"/><primitive id="f" template="t"/>'
 TAG = '<tags><tag id="all"><obj_ref id="f"/></tag></tags>'
 
 

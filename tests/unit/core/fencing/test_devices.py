@@ -14,7 +14,7 @@ from quorate.model.fencing.devices import UNKNOWN_AGENT, AgentCapabilities, Host
 from tests.build import device, meta
 from tests.unit.core.controller.rig import agent_metadata, cib_with
 
-FACTS = {"fence_test": parse_agent_capabilities(agent_metadata(), "stonith:fence_test")}
+FACTS = {"fence_sim": parse_agent_capabilities(agent_metadata(), "stonith:fence_sim")}
 
 
 def one(**options: str) -> object:
@@ -92,7 +92,7 @@ def test_parameters_passed_to_the_agent() -> None:
     (parsed,) = read_devices(
         cib_with(resources=device("f", pcmk_host_map="n2:plug7", pcmk_reboot_action="off", ip="10.0.0.9"))
     )
-    parameters = parsed.agent_parameters(FACTS["fence_test"], "reboot", "n2", 2)
+    parameters = parsed.agent_parameters(FACTS["fence_sim"], "reboot", "n2", 2)
     assert parameters == {"ip": "10.0.0.9", "action": "off", "nodename": "n2", "port": "plug7"}
 
 
@@ -198,7 +198,7 @@ def test_a_reboot_by_one_device_is_one_step() -> None:
 
 
 def test_a_reboot_by_a_device_that_cannot_is_off_alone() -> None:
-    facts = {"fence_test": AgentCapabilities(actions=frozenset({"on", "off"}))}
+    facts = {"fence_sim": AgentCapabilities(actions=frozenset({"on", "off"}))}
     cib = cib_with(resources=device("a", pcmk_host_list="n2"))
     assert steps(cib, "n2", "reboot", facts) == [("a", "off", True)]
 
@@ -254,7 +254,7 @@ def chosen(
 
 
 STATUS = (
-    '<node_state id="3" uname="n3"><lrm id="3"><lrm_resources><lrm_resource id="a" type="fence_test" class="stonith">'
+    '<node_state id="3" uname="n3"><lrm id="3"><lrm_resources><lrm_resource id="a" type="fence_sim" class="stonith">'
     '<lrm_rsc_op id="a_last_0" operation="start" rc-code="0" call-id="5"/>'
     '<lrm_rsc_op id="a_monitor_0" operation="monitor" rc-code="7" call-id="2"/>'
     "</lrm_resource></lrm_resources></lrm></node_state>"
@@ -294,14 +294,14 @@ def test_a_device_that_no_node_may_run_is_skipped() -> None:
 
 
 def test_unfencing_on_the_target_is_done_there() -> None:
-    facts = {"fence_test": parse_agent_capabilities(agent_metadata(on='on_target="1" automatic="1"'), "f")}
-    assert facts["fence_test"].unfences_on_target and facts["fence_test"].unfences_on_join
+    facts = {"fence_sim": parse_agent_capabilities(agent_metadata(on='on_target="1" automatic="1"'), "f")}
+    assert facts["fence_sim"].unfences_on_target and facts["fence_sim"].unfences_on_join
     assert chosen(started_on_n3(), "n1", "on", facts=facts) == "n1"
 
 
 def test_invalid_metadata() -> None:
     with pytest.raises(AgentError):
-        parse_agent_capabilities(b"usage: fence_test", "stonith:fence_test")
+        parse_agent_capabilities(b"usage: fence_sim", "stonith:fence_sim")
     assert UNKNOWN_AGENT.supports("reboot")
 
 

@@ -25,7 +25,7 @@ def test_a_request_is_executed_and_settles_the_node() -> None:
     lost(rig)
     want(rig)
     (agent,) = rig.agents()
-    assert (agent.agent, agent.action) == ("fence_test", "reboot")
+    assert (agent.agent, agent.action) == ("fence_sim", "reboot")
     assert agent.parameters["port"] == "n3" and agent.parameters["action"] == "reboot"
     assert rig.fencer.unfinished_requests() == (requests(rig)[0].id,)
     rig.agent_exits(rc=0)
@@ -154,9 +154,8 @@ def test_a_node_that_returns_after_a_failed_attempt_is_not_retried() -> None:
     rig.presence(n3="online")
     rig.situation()
     rig.agent_exits(rc=1)
-    assert len(rig.agents()) == 1
-    rig.wait(1_000)
-    assert results(rig)[0].is_obsolete
+    rig.wait(11_000)
+    assert len(rig.agents()) == 1 and results(rig)[0].is_obsolete
 
 
 def test_a_member_that_must_be_fenced_is_fenced() -> None:
@@ -264,6 +263,7 @@ def test_devices_are_tried_in_turn() -> None:
     rig.agent_exits(rc=1, errors="login failed")
     assert rig.agents()[-1].key.endswith(":2")
     rig.agent_exits(rc=0)
+    rig.wait(2_000)  # An unknown agent may have resumed the node.
     assert results(rig)[0].confirmed and results(rig)[0].device == "b"
 
 
@@ -373,7 +373,7 @@ def test_a_device_is_not_queried_before_its_metadata_arrives() -> None:
     want(rig)
     rig.wait(5_100)
     assert rig.agents() == []
-    rig.give(ev.MetadataLoaded(agent="stonith:fence_test", xml=agent_metadata("off monitor metadata")))
+    rig.give(ev.MetadataLoaded(agent="stonith:fence_sim", xml=agent_metadata("off monitor metadata")))
     assert [run.action for run in rig.agents()] == ["off"]
 
 
@@ -592,7 +592,7 @@ def test_metadata_is_requested_once() -> None:
     rig = rig_with()
     rig.situation()
     loads = [effect for effect in rig.effects if isinstance(effect, fx.LoadMetadata)]
-    assert [load.agent for load in loads] == ["stonith:fence_test"]
+    assert [load.agent for load in loads] == ["stonith:fence_sim"]
 
 
 def test_metadata_that_cannot_be_read_is_reported() -> None:

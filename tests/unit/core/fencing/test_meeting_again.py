@@ -1,4 +1,4 @@
-"""Tests for a target that returns while the command to its fence device is in flight. The command cannot be recalled,
+"""Tests for a target that returns while the command to its fence device is in flight. The command may not be revocable,
 so all members must know of it.
 """
 
@@ -139,7 +139,7 @@ def test_a_failed_command_is_no_reason_to_wait() -> None:
     rig = rig_with()
     lost(rig)
     want(rig)
-    boots(rig)
+    rig.state.nodes["n3"].boot_id = "boot-later"  # It is lost again before it has joined, so the agent is not killed.
     lost(rig)
     want(rig)
     rig.agent_exits(rc=1)

@@ -17,7 +17,7 @@ CYCLE_METADATA = LIBRARY_METADATA.replace(
 )
 
 
-def listed(name="f", agent="fence_test", **parameters):
+def listed(name="f", agent="fence_sim", **parameters):
     return device(name, agent, **{"pcmk_host_list": "n3"} | parameters)
 
 
@@ -55,13 +55,15 @@ def topology(*levels):
     ],
 )
 def test_a_device_is_trusted_only_if_it_certainly_has_the_node(devices, levels, trusted):
-    planned_levels = levels_for(rig_with(devices, topology=topology(*levels)).state.cib, "n3", {})
+    planned_levels = levels_for(
+        rig_with(devices, topology=topology(*levels)).state.cib, "n3", {}, assumed_kind="physical"
+    )
     assert planned_levels
     assert "".join(device.id for level in planned_levels for device in level.trusted_devices) == trusted
 
 
 def reboot_steps(devices, metadata=LIBRARY_METADATA):
-    capabilities = {agent: parse_agent_capabilities(metadata, agent) for agent in ("fence_test", "fence_virsh")}
+    capabilities = {agent: parse_agent_capabilities(metadata, agent) for agent in ("fence_sim", "fence_virsh")}
     level = levels_for(rig_with(devices).state.cib, "n3", capabilities)[0]
     return steps_of(level, "reboot", "n3", "request", 60_000, capabilities)
 
@@ -93,7 +95,7 @@ def test_any_other_reboot_is_left_to_the_agent(devices, metadata):
 
 def rig_with_library_agent():
     rig = rig_with(listed())
-    rig.give(ev.MetadataLoaded(agent="stonith:fence_test", xml=LIBRARY_METADATA))
+    rig.give(ev.MetadataLoaded(agent="stonith:fence_sim", xml=LIBRARY_METADATA))
     return rig
 
 

@@ -25,7 +25,7 @@ def rig_with(on: str) -> ControllerRig:
 def test_a_node_is_unfenced_before_resources_that_require_it_start(on: str, executor: str) -> None:
     rig = rig_with(on)
     rig.schedule(
-        synapse(fencing(1, "n2", "on", CRM_meta_digests_all="f:fence_test:abc,")),
+        synapse(fencing(1, "n2", "on", CRM_meta_digests_all="f:fence_sim:abc,")),
         synapse(operation(2, "start", "web", "n2"), 1),
     )
     (request,) = requests(rig)

@@ -142,7 +142,7 @@ def test_without_a_majority_nobody_is_asked_whether_lost_nodes_are_off() -> None
 
 
 DEVICE = (
-    b'<primitive id="bmc" class="stonith" type="fence_test"><instance_attributes id="bmc-p">'
+    b'<primitive id="bmc" class="stonith" type="fence_sim"><instance_attributes id="bmc-p">'
     b'<nvpair id="bmc-h" name="pcmk_host_list" value="n2"/></instance_attributes></primitive>'
 )
 

@@ -35,6 +35,8 @@ CHANGED = {
     # A device that the rival may need is not asked, so the recorded answer is ignored (`core/fencing/power_evidence`).
     **{("head start", number): [] for number in (0, 1)},
     **{("pause after a failed fencing", number): ["report notice fencing-begun"] for number in (5, 59)},
+    # The agent that still waits for its device is killed when the node has rejoined (`core/fencing/withdrawal`).
+    ("rejoin", 26): ["report notice fencing-withdrawn", "KillAgent", *RELEASED["rejoin"][26]],
     # A retry that would reach into the other node's turn is left out (`core/fencing/turns`).
     ("pause after a failed fencing", 43): ["report warning fencing-step-failed", "submit fenced"],
     ("pause after a failed fencing", 48): [],

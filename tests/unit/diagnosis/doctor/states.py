@@ -20,7 +20,7 @@ AT = 1_700_000_000
 NOW = AT + 60
 
 DUMMY = 'class="ocf" provider="pacemaker" type="Dummy"'
-DEVICE = 'class="stonith" type="fence_test"'
+DEVICE = 'class="stonith" type="fence_sim"'
 STATES = {
     "online": build.ONLINE,
     "lost": build.LOST,
@@ -38,7 +38,7 @@ APP = resource("app")
 WEB = f'<group id="web">{resource("ip")}{resource("server")}</group>'
 DB = build.clone("db-clone", resource("db"), promotable="true")
 PING = build.clone("ping-clone", resource("ping"))
-POWER = resource("power", "stonith:fence_test")
+POWER = resource("power", "stonith:fence_sim")
 CRASH = Fact(
     at=AT * SECOND,
     kind=FactKind.ACTION_FAILED,

@@ -198,6 +198,26 @@ BITES: list[tuple[str, Severity, DoctorFacts]] = [
             configuration=pair_cib(device("p", "fence_apc", port="1", pcmk_host_map="n1:1;n2:2"), status=started("p"))
         ),
     ),
+    (
+        "device-doubted",
+        U,
+        facts(running_cluster=running(banner_messages=(say("manager.device-lied", device="power", node="n2"),))),
+    ),
+    (
+        "reboot-resumes-guest",
+        W,
+        facts(configuration=pair_cib(device("p", "fence_vmware_rest", pcmk_host_list="n1 n2"), status=started("p"))),
+    ),
+    (
+        "guest-on-several-hosts",
+        W,
+        facts(
+            configuration=pair_cib(
+                *(device(host, "fence_virsh", ip=host, pcmk_reboot_action="off") for host in "pq"),
+                status=started("p"),
+            )
+        ),
+    ),
     ("device-stopped", U, facts(configuration=pair_cib(POWER, WEB))),
     ("device-stopped", W, facts(configuration=pair_cib(POWER, SPARE, WEB, status=started("power")))),
     (

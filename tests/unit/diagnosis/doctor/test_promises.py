@@ -202,21 +202,6 @@ def test_the_doctor_computes_with_the_times_of_the_manager(toml: str) -> None:
     assert timing_of(settings) == configuration.timing(shares_quorum=configuration.electorate.allows_dual_quorum)
 
 
-@pytest.mark.parametrize(
-    ("name", "content", "is_virtual"),
-    [
-        ("proc/cpuinfo", "flags\t\t: fpu hypervisor lm\n", True),
-        ("proc/cpuinfo", "flags\t\t: fpu vmx lm\n", False),
-        ("sys/class/dmi/id/sys_vendor", "QEMU\n", True),
-        ("sys/class/dmi/id/sys_vendor", "Supermicro\n", False),
-    ],
-)
-def test_a_virtual_machine_is_recognised(tmp_path: Path, name: str, content: str, is_virtual: bool) -> None:
-    (tmp_path / name).parent.mkdir(parents=True)
-    (tmp_path / name).write_text(content)
-    assert machine.is_virtual_machine(tmp_path) is is_virtual
-
-
 def test_an_informational_finding_is_not_a_next_step() -> None:
     given = fenced()
     shown = format_report(diagnosed(given), GatheredFacts(facts=given, sources="it"))

@@ -27,7 +27,7 @@ from quorate.tools.doctor.text import format_json, format_report
 from .clusters import facts
 from .states import APP, NOW, POWER, State, cluster, fence, resource, up
 
-DISABLED = APP + resource("power", "stonith:fence_test", target_role="Stopped")
+DISABLED = APP + resource("power", "stonith:fence_sim", target_role="Stopped")
 
 
 def report(state: State, *problems: MachineProblem, **more: Any) -> tuple[str, dict[str, str | None]]:

@@ -1,4 +1,4 @@
-"""Builds the warnings of the status that quorum is at risk, or that a fence device is not trusted."""
+"""Builds the warnings of the status that quorum is at risk, or that a fence device is in doubt."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 import msgspec
 
 from quorate.core.arbitration.interface import ArbitrationView
+from quorate.core.fencing.device_checks import failed_checks_of
 from quorate.core.quorum.conditions import Presence
 from quorate.core.quorum.rights import ArbiterAnswers, Electorate, QuorumFacts, check_quorum
 from quorate.core.replication.refuted import refuted_devices
@@ -67,9 +68,9 @@ def _keeps_quorum_without(
 
 
 def untrusted_device_banners(state: ReplicatedState) -> Iterator[Sentence]:
-    """Yield a banner for each fence device that is not used because its confirmation proves nothing.
+    """Yield a banner for each fence device that has failed a check, or is not used because its success proves nothing.
 
-    Either its agent does not really fence a node, or it once claimed to have fenced a node that kept running.
+    In that case, either its agent does not really fence a node, or it once claimed to have fenced a node that kept running.
     """
     devices = read_devices(state.cib)
     for device, _ in ineffective_devices(state.cib, devices):
@@ -78,3 +79,14 @@ def untrusted_device_banners(state: ReplicatedState) -> Iterator[Sentence]:
     for device in devices:
         if device.id in false_confirmations:
             yield say("manager.device-lied", device=device.id, node=false_confirmations[device.id])
+    device_ids = {device.id for device in devices}
+    for node in sorted(
+        name for name, record in state.nodes.items() if record.id and record.presence is Presence.ONLINE
+    ):
+        for check in (check for check in failed_checks_of(state.cib, node) if check.device in device_ids):
+            if check.reason:
+                yield say(
+                    "manager.device-unreachable", node=node, device=check.device, target=check.target, why=check.reason
+                )
+            else:
+                yield say("manager.device-says-off", device=check.device, target=check.target)

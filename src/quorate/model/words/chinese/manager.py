@@ -101,7 +101,14 @@ SENTENCES: Mapping[str, str] = {
     "device-ends-nobody": "{device}（{agent}）不能隔离任何节点，因此不使用它（`quorate doctor` 说明应改用什么）",
     "device-lied": (
         "{device} 曾报告 {node} 已关闭，而 {node} 仍在运行：在它真正隔离过 {node} 之前，不用它隔离失联的节点。"
-        "请修复它，然后在 {node} 在线时测试：stonith_admin --reboot {node}"
+        "\n请修复它，然后在 {node} 在线时测试：stonith_admin --reboot {node}"
+    ),
+    "device-says-off": (
+        "{device} 报告 {target} 已关闭，而 {target} 正在运行：它可能控制着另一台机器，故障切换可能使服务启动两次。"
+        "\n请更正该设备，或让它再接受一次检查：crm resource cleanup {device}"
+    ),
+    "device-unreachable": (
+        "{node} 无法用 {device} 隔离 {target}：{why}。\n请在 {node} 上修复，然后让它再接受一次检查：crm resource cleanup {device}"
     ),
     "scheduler-fails": "{node} 上的调度器持续失败：不会启动、迁移或恢复任何服务。\n"
     "原因可能是配置的某次更改：`quorate history` 列出所有更改。最近的错误：{error}",

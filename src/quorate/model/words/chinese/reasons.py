@@ -140,6 +140,7 @@ SENTENCES: Mapping[str, str] = {
     "not-trusted": "{device} 不可信：它报告 {node} 已关闭，而该节点仍在运行",
     "own-fencing": "节点不能隔离自身，而且没有其他在线节点可以执行",
     "booted-since": "{node} 此后已重新启动",
+    "withdrawn": "{node} 又成为成员，因此终止了仍在等待设备的代理",
     "member-again": "{node} 又成为成员，没有对它执行操作",
     "not-off": "没有可信的设备报告 {node} 已关机，而单独启动的节点绝不会关闭仍在运行的对端",
     "replanned": "配置已更改，因此重新规划隔离",

@@ -162,7 +162,15 @@ SENTENCES: Mapping[str, str] = {
     ),
     "device-lied": (
         "{device} REPORTED {node} AS OFF, BUT {node} KEPT RUNNING: no lost node is fenced with this device until "
-        "it has really fenced {node}. Fix it, then test it while {node} is online: stonith_admin --reboot {node}"
+        "it has really fenced {node}. \nFix it, then test it while {node} is online: stonith_admin --reboot {node}"
+    ),
+    "device-says-off": (
+        "{device} REPORTS {target} AS OFF, BUT {target} IS RUNNING: it may control another machine, so a failover "
+        "could start services twice. \nCorrect the device, or have it checked again: crm resource cleanup {device}"
+    ),
+    "device-unreachable": (
+        "{node} CANNOT USE {device} TO FENCE {target}: {why}. \nRepair that on {node}, then have it checked again: "
+        "crm resource cleanup {device}"
     ),
     "scheduler-fails": (
         "THE SCHEDULER IS FAILING on {node}: nothing is started, moved or recovered. \nA configuration change may "

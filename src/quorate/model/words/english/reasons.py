@@ -162,6 +162,7 @@ SENTENCES: Mapping[str, str] = {
     "not-trusted": "{device} is not trusted: it said that {node} is off, and it ran on",
     "own-fencing": "a node does not fence itself, and no other node is here that can do it",
     "booted-since": "{node} has booted since",
+    "withdrawn": "{node} is a member again, so the agent that still waited for its device was killed",
     "member-again": "{node} is a member again and was not touched",
     "not-off": "no trusted device reports {node} as off, and a node that has booted alone never powers off a running peer",
     "replanned": "the configuration has changed, so the fencing is planned again",

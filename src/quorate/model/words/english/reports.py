@@ -524,6 +524,10 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "{target} is fenced {delay_ms} ms from now: this fencing delay lets it win a fence race if it is alive",
     ),
     "fencing-at-once": ("{target} is already powered off: the rest of its fencing delay is skipped",),
+    "fencing-withdrawn": (
+        "{target} has rejoined, so the agent of {device} is killed. If its command was sent already, {target} may still "
+        "lose its power",
+    ),
     "fencing-void": ("The fencing of {target} ({action}, by {executor}) is cancelled: {reason}",),
     "takeover": (  # The timeline of one failover. "Takeover" means failover throughout.
         "Failover from {node}: [1] {lost}; [2] fencing requested: {sent}; [3] {off}; [4] no access by {node} from here on; "

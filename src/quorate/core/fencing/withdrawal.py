@@ -1,0 +1,95 @@
+"""Decides when the agent that still waits for its device is killed, because the lost node has rejoined.
+
+The job is then *withdrawn*. Its command may be under way, so it goes through two phases:
+
+1. The request stays open for as long as the device may need, or until the target is lost. Then it is obsolete.
+2. Once a power-off would have been noticed, the job switches on what the killed agent may have left off. It leaves that
+   to a later fencing if there is one.
+
+Source: docs/decisions/0975-a-waiting-command-is-withdrawn.md.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+import msgspec
+
+from quorate.core.quorum.conditions import Presence, is_present
+from quorate.core.replication.state import ReplicatedState
+from quorate.model.cib.status import find_node_state
+from quorate.model.fencing.agents import is_power_device
+from quorate.model.fencing.devices import UNKNOWN_AGENT, AgentCapabilities
+from quorate.model.ids import MILLISECOND, SECOND
+
+from .device_times import is_passive, power_off_time
+from .jobs import FenceJob
+from .plan import FenceStep
+
+WITNESS_AGENT = "fence_quorate_witness"  # The command runs on the witness, and outlives this agent.
+REQUEST_WAIT_NS = 5 * SECOND  # A partition that may fence has requested that within this time of a loss.
+
+
+def is_unwanted(job: FenceJob, state: ReplicatedState) -> bool:
+    """Return whether the job's agent is to be killed. Call this only while the members are synchronized.
+
+    A level that has switched one of its devices is finished, and so is the work of a device that leaves the node
+    running: half of either would stay unnoticed.
+    """
+    if not job.agent_key or job.checked_device or job.is_withdrawn or job.has_acted or not job.is_for_lost_node:
+        return False
+    step, target = job.steps[job.step_index], job.request.target
+    device = step.device
+    return (
+        step.is_essential
+        and state.presence(target) is Presence.ONLINE
+        and (is_passive(device) or (is_power_device(device) and device.agent != WITNESS_AGENT))
+        and not _has_failed_stop(state, target)
+    )
+
+
+def _has_failed_stop(state: ReplicatedState, node: str) -> bool:
+    node_state = find_node_state(state.cib, node)
+    stops = () if node_state is None else node_state.iterfind("lrm/*/lrm_resource/lrm_rsc_op[@operation='stop']")
+    return any(stop.get("rc-code") != "0" and stop.get("op-status") != "-1" for stop in stops)
+
+
+def command_lifetime_ns(job: FenceJob, state: ReplicatedState) -> int:
+    """Return for how long after the agent's exit its command may still take effect."""
+    device = job.steps[job.step_index].device
+    return 0 if is_passive(device) else power_off_time(state.cib, device).bound_ms() * MILLISECOND
+
+
+def has_lost_target(job: FenceJob, state: ReplicatedState) -> bool:
+    target = job.request.target
+    return not is_present(state.presence(target)) or state.boot_ids.get(target) != job.rejoined_boot_id
+
+
+def power_on_steps(
+    job: FenceJob, state: ReplicatedState, capabilities_by_agent: Mapping[str, AgentCapabilities]
+) -> list[FenceStep]:
+    """Return the steps of the second phase.
+
+    A node with two power supplies survives the loss of one, so it gets that back even if it is a member.
+    """
+    request, step = job.request, job.steps[job.step_index]
+    if is_present(state.presence(request.target)):
+        is_needed = sum(not is_passive(device) for device in job.levels[job.level_index].devices) > 1
+    else:
+        is_needed = request.action == "reboot" and not _is_fenced_again(job, state)
+    if not is_needed or not step.device.restores_power(capabilities_by_agent.get(step.device.agent, UNKNOWN_AGENT)):
+        return []
+    timeout_ms = step.device.action_timeout_ms("on", step.timeout_ms)
+    return [msgspec.structs.replace(step, action="on", timeout_ms=timeout_ms, delay_ms=0, is_essential=False)]
+
+
+def _is_fenced_again(job: FenceJob, state: ReplicatedState) -> bool:
+    """Return whether the target has left cleanly since, or another fencing or an operator has taken care of it."""
+    target = job.request.target
+    return state.presence(target) is not Presence.LOST or any(
+        fence.request.id != job.request.id
+        and (fence.request.target, fence.request.boot_id) == (target, state.boot_ids.get(target))
+        and fence.request.action != "on"
+        and fence.is_open
+        for fence in state.fences.values()
+    )
