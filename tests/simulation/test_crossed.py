@@ -26,6 +26,7 @@ EXPOSING_VALUES = {
     "bound-before-quorum": ("late-storage three no-command blackout", "reset-before-quorum"),
     "last-node-bound": ("unmanaged three stop-in-turn no-fault", "needless-reset"),
     "reload-impatient": ("primitive pair-lock device token-6s heartbeat reload short-cut", "needless-reset"),
+    "resumption-ignored": ("primitive three hypervisor no-command suspension", "two-owners"),
     "lease-ignored": ("spread pair-disk-held no-command power-cut", "needless-reset"),
 }
 

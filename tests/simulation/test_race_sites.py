@@ -7,10 +7,12 @@ from unittest import mock
 
 import pytest
 
+from quorate.core.fencing import execution
 from quorate.core.fencing.execution import FenceExecution
+from quorate.model.fencing import machines, trust
 
 from .pair_race import NODES
-from .race_sites import release, stories
+from .race_sites import device_stories, release, stories
 from .race_sites.campaign import STORIES, run_story
 from .race_sites.devices import draw_layout
 from .race_sites.site import Site
@@ -67,3 +69,24 @@ def test_the_bmc_of_a_replaced_machine_makes_no_second_owner():
         site.settle()
 
     assert_catches(mock.patch.object(FenceExecution, "_has_target", lambda *_: True), scenario, "two-owners")
+
+
+@pytest.mark.parametrize(
+    ("story", "mutant", "code"),
+    [
+        (device_stories.suspension, mock.patch.object(trust, "switches_physical_power", lambda *_: True), "two-owners"),
+        (
+            device_stories.suspension,
+            mock.patch.object(machines, "machine_kind_of", lambda *_: "physical"),
+            "two-owners",
+        ),
+        (device_stories.suspension, mock.patch.object(execution, "resumption_notice_ms", lambda *_: 0), "two-owners"),
+        (device_stories.switch_returns, mock.patch.object(execution, "is_unwanted", lambda *_: False), "late-command"),
+    ],
+)
+def test_a_story_about_devices_catches_its_mutant(story, mutant, code):
+    def scenario():
+        violations = (run_story(story, seed)[1] for seed in range(6))
+        return " ".join(violation.code for violation in violations if violation)
+
+    assert_catches(mutant, scenario, code)

@@ -6,13 +6,14 @@ from dataclasses import dataclass
 from functools import partial
 
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.simulation.node import SUSPENSION_NS
 from quorate.simulation.services import FENCE_AGENT_METADATA
 
 from .devices import NEVER
 from .release import import_for
 
 STATUS_OFF, TIMED_OUT = 2, 124
-BOOT_S = 40
+BOOT_S, RESUME_S = 40, 3
 LIBRARY_METADATA = FENCE_AGENT_METADATA.replace(
     b"</parameters>", b'<parameter name="retry_on"><content type="integer" default="1"/></parameter></parameters>'
 )
@@ -35,6 +36,8 @@ class FenceAgents:
         self.victims = []  # The running nodes that a command has powered off.
         self.busy_until = 0
         self.works_from = dict.fromkeys(cluster.nodes, 0)  # By sender: until then, it reaches no device.
+        self.waits_until = dict.fromkeys(cluster.nodes, 0)  # By sender: until then, its connections wait.
+        self.suspended = set()
         self.dead_supplies = set()
         self.blocked_commands = []  # Those that found the only session taken by a query.
         self._world, self._nodes, self._layout = cluster.world, cluster.nodes, layout
@@ -61,7 +64,36 @@ class FenceAgents:
             node.deliver_later(MILLISECOND, import_for(node, "core.events").AgentExited(key=key, rc=1, killed=True))
         kill_usual(key)
 
+    def suspend(self, name):
+        """Let the hypervisor save a guest. The simulator of the last release can only pause it for a fixed time."""
+        self._world.note("fault", f"{name} is suspended")
+        self.suspended.add(name)
+        self._nodes[name].stop_process("both", SUSPENSION_NS)
+
+    def _resume(self, node):
+        if node.name in self.suspended:
+            self.suspended.remove(node.name)
+            self._world.note("device", f"{node.name} resumes")
+            for process in node.processes.values():
+                process.stopped_until = self._world.now
+                node.resume_process(process)
+
+    def _connect(self, sender, effect, on_exit):
+        """Let an agent wait for its device, and run then unless it has been killed."""
+        seconds, timeout_s = self.waits_until[sender] - self.now, effect.timeout_ms / 1_000
+        run = self._runs[sender, effect.key] = effect, False
+
+        def finish():
+            if self._runs.get((sender, effect.key)) is run and self._nodes[sender].machine.is_on:
+                del self._runs[sender, effect.key]
+                on_exit(TIMED_OUT) if seconds > timeout_s else self._run(sender, effect, on_exit)
+
+        self._after(min(seconds + 0.001, timeout_s), finish)
+
     def _run(self, sender, effect, on_exit):
+        if self.now < self.waits_until[sender]:
+            self._connect(sender, effect, on_exit)
+            return
         if effect.action in ("monitor", "list"):
             self._after(0.02, partial(on_exit, 0))
             return
@@ -72,7 +104,8 @@ class FenceAgents:
             self.commands.append(Command(self.now, sender, could_stop))
             self.blocked_commands += self.commands[-1:] * ("status" in sessions)
         is_refused = sessions or self.now < self.works_from[sender] or (power.is_bmc and target in self.dead_supplies)
-        seconds, rc = (power.fails_after_s, 1) if is_refused else self._act(power, effect.action, target)
+        is_running = partial(self._runs.__contains__, (sender, effect.key))
+        seconds, rc = (power.fails_after_s, 1) if is_refused else self._act(power, effect.action, target, is_running)
         if seconds > effect.timeout_ms / 1_000:
             seconds, rc = effect.timeout_ms / 1_000, TIMED_OUT
         self._world.note(sender, f"agent: {effect.action} {target} by {effect.device}, rc {rc} in {seconds} s")
@@ -85,9 +118,13 @@ class FenceAgents:
 
         self._after(seconds, finish)
 
-    def _act(self, power, action, target):
+    def _act(self, power, action, target, is_agent_running):
         """Begin an action, and return its duration and exit code. A query's answer is as old as the query."""
         node = self._nodes[target]
+        if target in self.suspended:  # It is "already off", and anything else resumes it.
+            if action in ("on", "reboot"):
+                self._after(RESUME_S, partial(self._resume, node))
+            return {"status": (power.query_s, STATUS_OFF), "off": (power.query_s, 0)}.get(action, (RESUME_S + 0.01, 0))
         if action == "status":
             has_power = node.machine.is_on or target in self.dead_supplies
             return power.query_s, 0 if has_power and target in power.nodes and not power.is_stale else STATUS_OFF
@@ -100,7 +137,8 @@ class FenceAgents:
         if action != "off":
             if node.is_unplugged and power.is_bmc and self._layout.uses_library:
                 return NEVER, 1
-            self._after(seconds + BOOT_S, node.boot)
+            # The agent sends the `on` of a reboot only if it has not been killed by then.
+            self._after(seconds - 0.001, lambda: self._after(BOOT_S + 0.001, node.boot) if is_agent_running() else None)
         return seconds, 0
 
     def _switch_off(self, node):

@@ -8,8 +8,8 @@ from quorate.model.settings.options import TOKEN_MS_DEFAULT
 from quorate.simulation.world import Violation
 from tests.simulation.pair_race import NODES
 
-from . import stories
-from .devices import LAYOUTS, draw_layout
+from . import device_stories, stories
+from .devices import GUEST_LAYOUTS, LAYOUTS, TRUSTED_LAYOUTS, draw_layout
 from .release import unpack_release
 from .site import Site
 
@@ -29,6 +29,9 @@ STORIES = {
     stories.power_cut_in_wait: (1, _RACE_LAYOUTS),
     stories.dead_board: (0.5, ("bmc", "bmc-and-pdu")),
     stories.survivor_reboot: (1, LAYOUTS),
+    device_stories.suspension: (2, GUEST_LAYOUTS),
+    device_stories.switch_returns: (2, (*LAYOUTS, *GUEST_LAYOUTS)),
+    device_stories.heal_under_way: (2, (*TRUSTED_LAYOUTS, *GUEST_LAYOUTS)),
 }
 
 

@@ -11,6 +11,7 @@ NEVER = float("inf")
 POWER_OFF_S_MAX = 9.9  # The turns assume 10 s.
 TRUSTED_LAYOUTS = ("bmc", "bmc-and-pdu", "shared-pdu")
 HYPERVISOR_LAYOUTS = ("hosts-unlisted", "hosts-listed", "hosts-in-levels", "hosts-in-one-level")
+GUEST_LAYOUTS = ("one-hypervisor", "virtual-bmc")  # Their nodes say that they are virtual machines.
 LAYOUTS = (*TRUSTED_LAYOUTS, "stale-bmc", *HYPERVISOR_LAYOUTS)
 
 
@@ -65,6 +66,9 @@ def draw_layout(rng, name):
         times = power_off_s, rng.choice((0.05, 0.3, 0.3, 1.5, 4, 8)), rng.choice((0.3, 1, 4))
         layout.devices[device_id] = PowerDevice(agent, nodes, parameters, *times)
 
+    if name == "one-hypervisor":
+        add("hypervisor", "fence_vmware_rest", NODES, pcmk_host_list="n1 n2")
+        return layout
     if name in HYPERVISOR_LAYOUTS:
         # Without the flag, each guest is defined on both hosts.
         parameters = {"missing_as_off": "true"} if rng.random() < 0.5 else {}
@@ -76,7 +80,7 @@ def draw_layout(rng, name):
         return layout
     for node in NODES if "bmc" in name else ():
         add(f"bmc-{node}", "fence_ipmilan", (node,), pcmk_host_list=node)
-    if name != "bmc":
+    if name not in ("bmc", "virtual-bmc"):
         add("pdu", "fence_apc", NODES, pcmk_host_list="n1 n2")
     if name in ("bmc-and-pdu", "stale-bmc"):
         layout.levels = {node: [f"bmc-{node}", "pdu"] for node in NODES}

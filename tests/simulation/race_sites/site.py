@@ -8,6 +8,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.campaigns.daily.configuration import format_primitive
+from quorate.model.cib.machine_kinds import VIRTUAL
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings import Settings
 from quorate.simulation.cluster import SimulatedCluster
@@ -19,7 +20,7 @@ from tests.simulation.pair_race import NODES, split
 from tests.unit.tools.served_cluster import format_settings
 
 from .agents import FenceAgents
-from .devices import POWER_OFF_S_MAX
+from .devices import GUEST_LAYOUTS, POWER_OFF_S_MAX
 from .release import import_for, install_release
 
 CABLE = "net1"
@@ -57,6 +58,8 @@ class Site(Observer):
         settings = Settings.parse(text, "quorate.toml")
         self.cluster = SimulatedCluster.from_settings(self.world, settings, cib, HeartbeatEngines)
         self.cluster.observers.append(self)
+        for node in self.cluster.nodes.values() if layout.name in GUEST_LAYOUTS else ():
+            node.manager_configuration = msgspec.structs.replace(node.manager_configuration, machine_kind=VIRTUAL)
         if released:
             install_release(self.cluster, released, text, cib)
             # Without jitter, a cut strikes the same packet in the run with which this one is compared.

@@ -110,6 +110,8 @@ class CrossedCluster(SimulatedCluster):
             options["stonith-watchdog-timeout"] = "40s"
         remotes = [REMOTE_NODE_NAME] if self.workload.has_remote else []
         cib = format_cib(names, [self.piece], options, stickiness=100, remotes=remotes)
+        if agent := self.fencing.guest_agent:
+            return cib.replace(b'type="fence_sim"', f'type="{agent}"'.encode())
         return cib if self.fencing.has_device else cib.replace(format_fence_device(names + remotes).encode(), b"")
 
     def _action_duration_ns(self, node: str, effect: fx.RunAgent) -> int | None:

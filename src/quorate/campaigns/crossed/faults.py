@@ -61,6 +61,10 @@ def stall(cluster: CrossedCluster, node: str) -> list[Fault]:
     return [nodes.MachinePause(node=node, duration_ns=cluster.rng.randint(1_000, 25_000) * MILLISECOND)]
 
 
+def suspension(cluster: CrossedCluster, node: str) -> list[Fault]:
+    return [nodes.GuestSuspension(node=node)]
+
+
 def hung_manager(cluster: CrossedCluster, node: str) -> list[Fault]:
     duration_ns, is_killable = cluster.rng.randint(3, 50) * SECOND, cluster.rng.random() < 0.5
     return [nodes.StopProcess(node=node, process_name="manager", duration_ns=duration_ns, is_killable=is_killable)]
@@ -137,5 +141,6 @@ FAULTS: dict[str, Callable[[CrossedCluster, str], list[Fault]]] = {
         arbiter_cut,
         dead_device,
         remote_cut,
+        suspension,
     )
 }

@@ -7,6 +7,7 @@ from typing import Any
 from unittest import mock
 
 from quorate.campaigns.runner import ScenarioMutant, register_mutant
+from quorate.core.fencing import execution
 from quorate.core.manager.feeder_terms import FeederLink
 from quorate.core.manager.leave_consent import LeaveConsent
 from quorate.core.manager.restart_patience import RestartPatience
@@ -39,3 +40,8 @@ def reload_impatient() -> list[Any]:
 @mutant("the promise leaves no time for the lease of a dead holder to expire")
 def lease_ignored() -> list[Any]:
     return [mock.patch.object(Arbiter, "handover_ms", lambda *_: 0)]
+
+
+@mutant("a hypervisor's reboot counts at once, although it may have resumed the guest")
+def resumption_ignored() -> list[Any]:
+    return [mock.patch.object(execution, "mark_resuming_steps", lambda steps, *_: list(steps))]

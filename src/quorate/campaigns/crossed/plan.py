@@ -6,16 +6,19 @@ import itertools
 import random
 from collections.abc import Collection
 
+from msgspec.structs import replace
+
 from quorate.campaigns.shipped import has_shipped_settings
 
 from .cluster import ENGINES, CrossedPlan
 from .commands import COMMANDS
 from .faults import FAULTS
-from .protections import FAILOVER_TIMES, FENCINGS, SHIPPED_TOKEN, TOKENS_MS, VOTERS
+from .protections import FAILOVER_TIMES, FENCINGS, GUEST_FENCINGS, SHIPPED_TOKEN, TOKENS_MS, VOTERS
 from .workloads import WORKLOADS
 
 NO_FAULT = "no-fault"
 MOVING = "moving"  # The service is on its way to another node when the command comes.
+SUSPENSION = "suspension"
 # No two values have the same name.
 DIMENSIONS: dict[str, tuple[str, ...]] = {
     "workload": tuple(WORKLOADS),
@@ -45,7 +48,19 @@ _WEIGHTS = {
     "isolation": 2,
     "split": 2,
     "remote-cut": 5,
+    **dict.fromkeys((*GUEST_FENCINGS, SUSPENSION), 0),  # These replace values that were drawn (`_move_into_guests`).
 }
+GUEST_SHARE, SUSPENSION_SHARE = 0.5, 0.6
+# A guest that a reboot resumes is noticed only if it is heard at once. Under Pacemaker it is not even then.
+_FAULTS_BESIDE_SUSPENSION = (
+    "power-cut",
+    "crash",
+    "service-dies",
+    "service-hangs",
+    "arbiter-down",
+    "arbiter-cut",
+    "remote-cut",
+)
 SECOND_FAULT_SHARE = 0.25
 
 
@@ -55,6 +70,8 @@ def can_meet(value: str, fault: str) -> bool:
         return bool(VOTERS[value].arbiter_kind)
     if fault == "dead-device" and value in FENCINGS:
         return FENCINGS[value].has_device
+    if fault == SUSPENSION and value in FENCINGS:
+        return value in GUEST_FENCINGS
     if fault == "remote-cut" and value in WORKLOADS:
         return WORKLOADS[value].has_remote
     return True
@@ -71,10 +88,24 @@ def draw_plan(seed: int, chosen_values: Collection[str] = ()) -> CrossedPlan:
     candidates["token"] = [name for name in tokens if (name == SHIPPED_TOKEN) == has_shipped_settings(seed)] or tokens
 
     def draw(values: list[str]) -> str:
-        return rng.choices(values, [_WEIGHTS.get(value, 1) for value in values])[0]
+        weights = [_WEIGHTS.get(value, 1) for value in values]
+        return rng.choices(values, weights if any(weights) else None)[0]
 
     all_faults = candidates.pop("fault")
     drawn = {dimension: draw(values) for dimension, values in candidates.items()}
     possible_faults = [fault for fault in all_faults if all(can_meet(value, fault) for value in drawn.values())]
     faults = [draw(possible_faults or [NO_FAULT]) for _ in range(1 + (rng.random() < SECOND_FAULT_SHARE))]
-    return CrossedPlan(**drawn, faults=tuple(fault for fault in faults if fault != NO_FAULT))
+    plan = CrossedPlan(**drawn, faults=tuple(fault for fault in faults if fault != NO_FAULT))
+    return _move_into_guests(plan, random.Random(f"hypervisor/{seed}"), candidates["fencing"], all_faults)
+
+
+def _move_into_guests(plan: CrossedPlan, rng: random.Random, fencings: list[str], faults: list[str]) -> CrossedPlan:
+    """Make virtual machines of some clusters that have only a fence device, and suspend a node in some of those."""
+    guest_fencings = [name for name in GUEST_FENCINGS if name in fencings]
+    if guest_fencings and (faults == [SUSPENSION] or (plan.fencing == "device" and rng.random() < GUEST_SHARE)):
+        plan = replace(plan, fencing=rng.choice(guest_fencings))
+    if plan.fencing not in GUEST_FENCINGS or SUSPENSION not in faults:
+        return plan
+    if faults != [SUSPENSION] and rng.random() >= SUSPENSION_SHARE:
+        return plan
+    return replace(plan, faults=(SUSPENSION, *(name for name in plan.faults[1:] if name in _FAULTS_BESIDE_SUSPENSION)))

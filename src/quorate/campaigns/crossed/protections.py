@@ -7,6 +7,7 @@ import msgspec
 from quorate.campaigns.random_faults.plan import WATCHDOG_MS, arbiter_location_options
 from quorate.core.manager import ManagerConfiguration
 from quorate.model.arbiters import Arbiter
+from quorate.model.cib.machine_kinds import PHYSICAL, VIRTUAL
 from quorate.model.self_fencing.promises import AUTO, CLEAN_STOP, COMPATIBLE
 from quorate.model.settings import ConfiguredNode, Quorum, UdpLink
 from quorate.model.settings.agreed import AgreedSettings
@@ -35,6 +36,7 @@ class Fencing(msgspec.Struct, frozen=True, kw_only=True):
 
     watchdog_ms: int = WATCHDOG_MS
     has_device: bool = False
+    guest_agent: str = ""  # If this is set, the nodes are virtual machines, and the device has this agent.
     options: dict[str, str] = {}
 
     @property
@@ -63,7 +65,10 @@ FENCINGS = {
     ),
     "device-watchdog": Fencing(has_device=True),
     "device": Fencing(has_device=True, watchdog_ms=0),
+    "hypervisor": Fencing(has_device=True, watchdog_ms=0, guest_agent="fence_vmware_rest"),
+    "virtual-bmc": Fencing(has_device=True, watchdog_ms=0, guest_agent="fence_ipmilan"),
 }
+GUEST_FENCINGS = tuple(name for name, fencing in FENCINGS.items() if fencing.guest_agent)
 SHIPPED_TOKEN = "token-default"
 TOKENS_MS = {"token-1s": 1_000, "token-3s": 3_000, "token-6s": 6_000, SHIPPED_TOKEN: TOKEN_MS_DEFAULT}
 FAILOVER_TIMES = {f"time-{value or 'unset'}": value for value in (AUTO, "", CLEAN_STOP, COMPATIBLE, "10s", "30s")}
@@ -86,7 +91,10 @@ def build_configurations(voters: Voters, fencing: Fencing, token_ms: int) -> lis
         arbiters=voters.arbiters,
         watchdog_ms=fencing.watchdog_ms,
     )
+    kind = VIRTUAL if fencing.guest_agent else PHYSICAL
     return [
-        ManagerConfiguration(cluster="daily", node=name, nodes=(), file_settings=settings).with_agreed(settings)
+        ManagerConfiguration(
+            cluster="daily", node=name, nodes=(), file_settings=settings, machine_kind=kind
+        ).with_agreed(settings)
         for name in ids
     ]
