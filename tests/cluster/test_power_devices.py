@@ -18,7 +18,7 @@ from quorate.lab import SerialCable
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 from quorate.lab.stacks.configuration import Configuration, nginx_primitive, primitive, virtual_ip_primitive
-from tests.machines import ROOT
+from tests.machines import PHYSICAL_MACHINES, ROOT
 from tests.machines.bmc import COMMANDS, LAN
 from tests.messages import has_message
 from tests.waiting import until
@@ -85,7 +85,9 @@ class Pair:
         self.stack = QuorateStack()
         plan = plan_web_cluster(self.stack, NODES)
         sbin = {**plan.sbin, "fence_serial": f"{ROOT}/agents/fence/fence_serial"}
-        with_box = dataclasses.replace(plan, nodes=(*NODES, BOX), cables=CABLES, sbin=sbin)
+        with_box = dataclasses.replace(
+            plan, nodes=(*NODES, BOX), cables=CABLES, sbin=sbin, environment=plan.environment | PHYSICAL_MACHINES
+        )
         self.lab = LiveLab(dataclasses.replace(with_box, node_files={BOX: self._bmc_files(with_box)}))
         self.lab.power_on()
         self._start_devices()

@@ -16,7 +16,7 @@ import pytest
 from bench.turns import STEADY_S
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
-from tests.machines import guest_clock
+from tests.machines import PHYSICAL_MACHINES, guest_clock
 from tests.machines.parity.cluster import BOOT_S
 from tests.machines.parity.devices import Devices
 from tests.machines.parity.scenario import Setup
@@ -58,6 +58,7 @@ class Pair:
             plan,
             node_boot={node: (("sh", "-c", firmware, pythons[node], *arguments),) for node in NODES},
             keep_paths=(*plan.keep_paths, str(directory), str(old_release)),
+            environment=plan.environment | PHYSICAL_MACHINES,
             direct=(DIRECT_NETWORK,) if schedule.has_direct_cable else (),
         )
         self.lab = LiveLab(plan)

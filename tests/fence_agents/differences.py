@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import dataclasses
 
+from quorate.model.fencing.machines import PHYSICAL_POWER_AGENTS
+
 from .recorders import Agent, Call
 
 HELPERS = {f"fence_{name}" for name in ("compute", "crosslink", "dummy", "evacuate", "heuristics_ping", "sbd")}
-UNTRUSTED = {f"fence_{name}" for name in ("lpar", "nutanix_ahv", "virt", "xvm", "zvmip")}
 
 
 def expected_calls(
@@ -26,7 +27,7 @@ def expected_calls(
         change("no node fences itself", [call for call in calls if call.executor != call.get("nodename")])
     if agent.name in HELPERS and request in ("reboot", "failed reboot", "failed off"):
         change("an agent that cannot stop a node is not used alone", [])
-    is_trusted = is_only_device and agent.has_on and not agent.unfences_on_target and agent.name not in UNTRUSTED
+    is_trusted = is_only_device and agent.has_on and agent.name in PHYSICAL_POWER_AGENTS
     if request == "failed reboot" and is_trusted:
         change("a member's trusted device gets `off` first", [_as_off(call) for call in calls])
     if request == "reboot by a level" and not agent.has_on:

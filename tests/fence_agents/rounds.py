@@ -13,6 +13,7 @@ from pathlib import Path
 from quorate.lab import Laboratory
 from quorate.lab.stacks.stack import ClusterStack
 from tests import build
+from tests.machines import PHYSICAL_MACHINES
 
 from .recorders import LOG, Agent, Call, read_call
 
@@ -36,6 +37,7 @@ def record_calls(stack: ClusterStack, directory: Path, agents: list[Agent], spel
         plan,
         boot=(("sh", "-c", BOOT), *plan.boot),
         keep_paths=(*plan.keep_paths, str(directory)),
+        environment=plan.environment | PHYSICAL_MACHINES,
         sbin=plan.sbin | {agent.name: str(directory / "recorder") for agent in agents},
     )
     calls: Calls = {}

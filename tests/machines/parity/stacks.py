@@ -21,7 +21,7 @@ from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 from quorate.lab.stacks.quorate import BIN, SYSLOG_SCRIPT
 from quorate.model import python
 from tests.cluster.third_party import PLACE, THIRD
-from tests.machines import ROOT
+from tests.machines import PHYSICAL_MACHINES, ROOT
 from tests.machines.nemesis.faults import DAEMONS
 from tests.machines.nemesis.machines import SETTINGS, WATCHDOG
 from tests.machines.peer_stack import DefaultPeerStack
@@ -216,7 +216,7 @@ class Quorate(Stack):
             plan,
             files={**files, START: script_file(f"[ ! -e {SETTINGS} ] || {self._format_run()}\n{_KEEPALIVED_START}")},
             keep_paths=(*plan.keep_paths, str(self._checkout)),
-            environment={**plan.environment, "PATH": f"{self._bin}:{PATH}"},
+            environment={**plan.environment, **PHYSICAL_MACHINES, "PATH": f"{self._bin}:{PATH}"},
             sbin={name: path.replace(BIN, self._bin) for name, path in plan.sbin.items()},
         )
 
