@@ -12,8 +12,8 @@ from quorate.tools.monitor.headlines import doubted_device_lines
 from tests.build import device
 from tests.unit.tools.served_cluster import status
 
+from .powered_cluster import ERROR, HANGS, OFF, Cluster
 from .regressions import assert_catches
-from .test_power_evidence import ERROR, HANGS, OFF, Cluster
 
 HYPERVISOR = device("power", "fence_vmware_rest", pcmk_host_list="n1 n2")
 BMC = device("power", "fence_ipmilan", pcmk_host_list="n1")

@@ -38,6 +38,7 @@ class FenceAgents:
         self.works_from = dict.fromkeys(cluster.nodes, 0)  # By sender: until then, it reaches no device.
         self.waits_until = dict.fromkeys(cluster.nodes, 0)  # By sender: until then, its connections wait.
         self.suspended = set()
+        self.starts_copies = False  # A host that lacks a guest starts a second copy in a reboot, and succeeds.
         self.dead_supplies = set()
         self.blocked_commands = []  # Those that found the only session taken by a query.
         self._world, self._nodes, self._layout = cluster.world, cluster.nodes, layout
@@ -129,7 +130,7 @@ class FenceAgents:
             has_power = node.machine.is_on or target in self.dead_supplies
             return power.query_s, 0 if has_power and target in power.nodes and not power.is_stale else STATUS_OFF
         if power.is_stale or target not in power.nodes:
-            return power.fails_after_s, int(power.is_stale or action != "off")
+            return power.fails_after_s, int(power.is_stale or (action != "off" and not self.starts_copies))
         seconds = 0.3 if action == "on" else power.power_off_s
         if action != "on":
             self.busy_until = max(self.busy_until, self.now + seconds)

@@ -30,6 +30,7 @@ STORIES = {
     stories.dead_board: (0.5, ("bmc", "bmc-and-pdu")),
     stories.survivor_reboot: (1, LAYOUTS),
     device_stories.suspension: (2, GUEST_LAYOUTS),
+    device_stories.split_after_migration: (1, ("hosts-listed", "hosts-unlisted")),
     device_stories.switch_returns: (2, (*LAYOUTS, *GUEST_LAYOUTS)),
     device_stories.heal_under_way: (2, (*TRUSTED_LAYOUTS, *GUEST_LAYOUTS)),
 }

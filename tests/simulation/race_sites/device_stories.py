@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from tests.simulation.pair_race import NODES
 
-from .devices import POWER_OFF_S_MAX
+from .devices import NEVER, POWER_OFF_S_MAX
 from .site import peer_of, require
 from .stories import REJOIN_S, SLACK_S
 
@@ -40,4 +40,12 @@ def heal_under_way(site, rng):
     site.heal()
     site.wait(POWER_OFF_S_MAX)
     require(site.wait_for(lambda: site.is_joined), "left-off")
+    site.settle()
+
+
+def split_after_migration(site, rng):
+    """Each guest is defined on both hosts. The one that does not run it confirms no fencing."""
+    site.agents.starts_copies = not site.released  # The last release takes the hosts in the order of their names.
+    site.agents.works_from[site.active] = rng.choice((0, NEVER, NEVER))
+    site.split()
     site.settle()

@@ -51,6 +51,7 @@ from quorate.model.words import in_words
 
 from .device_answers import AnswerRegistry
 from .device_times import is_passive
+from .guest_hosts import levels_after_answer, must_locate_guest
 from .host_lists import HostLists
 from .jobs import CONTROLLER_CLIENT, FenceJob
 from .observations import PowerOffWatch
@@ -75,7 +76,14 @@ from .turns import AgentRun, Turns
 from .unfencing import is_followed_by_off, refencing_steps, unfencing_obstacle
 from .wall import WallTime
 from .watchdog_fencing import RESET_ORDER, SelfFenceWaits, no_reset_reason, self_fence_waits
-from .withdrawal import REQUEST_WAIT_NS, command_lifetime_ns, has_lost_target, is_unwanted, power_on_steps
+from .withdrawal import (
+    REQUEST_WAIT_NS,
+    command_lifetime_ns,
+    has_lost_target,
+    is_unwanted,
+    power_on_steps,
+    yields_to_later_fencing,
+)
 
 JOB_TIMER = "fencing-job:"
 _STEP_MESSAGES = {"off": "reasons.step-off", "on": "reasons.step-on", "reboot": "reasons.step-reboot"}
@@ -312,8 +320,9 @@ class FenceExecution:
         self.unapplied_results.pop(result.id, None)
         job = self.jobs.get(result.id)
         if job is not None and not job.is_result_submitted:
+            has_work_left = job.agent_key or job.successful_device or job.is_powering_on
             job.is_result_submitted = True  # There is nothing left to report. A running agent is allowed to finish.
-            if not job.agent_key and not job.successful_device:
+            if not has_work_left:
                 self._drop_job(job)
 
     def on_result_lost(self, result: entries.FenceResult, state: ReplicatedState) -> None:
@@ -561,12 +570,14 @@ class FenceExecution:
         """
         check_action = self._known_hosts.check_action(device, self._agent_capabilities)
         target = job.request.target
-        if not check_action or device.id in job.verified_devices:
-            return True
+        if self._is_verified(job, device):
+            if not must_locate_guest(job, device, state.cib):
+                return True
+            check_action = "status"
         if check_action == "list" and self._known_hosts.is_fresh(device, now):
             if self._known_hosts.is_listed(device, target):
                 job.verified_devices.add(device.id)
-                return True
+                return self._check_target(job, device, now, state)
             self._on_target_unlisted(job, device, now, state)
             return False
         job.checked_device = device
@@ -574,6 +585,9 @@ class FenceExecution:
         timeout_ms = device.action_timeout_ms(check_action, self._step_timeout_ms(state, job.request))
         self._start_agent(job, device, check_action, job.remaining_ms(timeout_ms, now), now, state)
         return False
+
+    def _is_verified(self, job: FenceJob, device: FenceDevice) -> bool:
+        return device.id in job.verified_devices or not self._known_hosts.check_action(device, self._agent_capabilities)
 
     def _on_list_failed(self, job: FenceJob, device: FenceDevice, event: ev.AgentExited) -> bool | None:
         """Handle a failed `list` action, and return whether the target is in the device's cached host list.
@@ -599,8 +613,11 @@ class FenceExecution:
         """
         target = job.request.target
         check_action = job.action
+        is_locating = (
+            check_action == "status" and self._is_verified(job, device) and must_locate_guest(job, device, state.cib)
+        )
         # The metadata has arrived in the meantime, and shows that no check was needed.
-        if not self._known_hosts.check_action(device, self._agent_capabilities):
+        if not is_locating and not self._known_hosts.check_action(device, self._agent_capabilities):
             job.check_tries = job.step_began_at = 0
             self._drop_job(job) if job.is_result_submitted else self._run_step(job, now, state)
             return
@@ -628,6 +645,11 @@ class FenceExecution:
             can_fence = is_listed
         if job.is_result_submitted:
             self._drop_job(job)
+        elif is_locating:
+            runs_guest = succeeded and event.rc == 0
+            job.levels = levels_after_answer(job, runs_guest=runs_guest)
+            job.asked_hosts.add(device.id)
+            self._run_step(job, now, state) if runs_guest else self._start_next_level(job, now, state)
         elif can_fence:
             job.verified_devices.add(device.id)
             self._run_step(job, now, state)
@@ -862,7 +884,10 @@ class FenceExecution:
     def _stop_if_needed(self, job: FenceJob, now: int, state: ReplicatedState) -> bool:
         """End or pause the job if it must not continue now. Return whether it did so."""
         if job.is_powering_on:
-            if is_superseded := job.is_result_submitted and is_followed_by_off(job.request, state):
+            is_superseded = job.is_result_submitted and (
+                is_followed_by_off(job.request, state) or yields_to_later_fencing(job, state)
+            )
+            if is_superseded:
                 self._drop_job(job)
             return is_superseded
         if self._situation is None or not self._situation.synced:

@@ -45,6 +45,7 @@ class FenceJob(msgspec.Struct):
     check_tries: int = msgspec.field(default=0, name="questions")  # The number of tries of that host check.
     # Devices that are known to be able to fence the target.
     verified_devices: set[str] = msgspec.field(name="checked", default_factory=set)
+    asked_hosts: set[str] = msgspec.field(default_factory=set)  # Devices that were asked for the guest (`guest_hosts`).
     timer_fires_at: int = msgspec.field(default=0, name="waits_until")  # 0 if the job's timer is not set.
     # Agents whose metadata has not been loaded yet.
     awaited_agents: set[str] = msgspec.field(name="waits_for", default_factory=set)

@@ -1,6 +1,6 @@
 """Decides whether a single trusted device gets one `reboot`, as in Pacemaker, or `off` and then `on`.
 
-Any other device may resume a suspended guest when it switches it on. The result of such a reboot therefore waits for
+The device of a guest may resume a suspended one when it switches it on. The result of such a reboot therefore waits for
 the `on`, and then for as long as the guest would need to be heard again.
 
 Source: docs/decisions/0011-a-node-counts-as-fenced-when-it-is-off.md.
@@ -14,11 +14,12 @@ import msgspec
 
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.state import ReplicatedState
+from quorate.model.cib.machine_kinds import PHYSICAL, machine_kind_of
 from quorate.model.cib.status import find_node_state
 from quorate.model.cib.status_marks import is_never_seen
 from quorate.model.entries import FenceRequest
 from quorate.model.fencing.agents import is_power_device
-from quorate.model.fencing.machines import switches_physical_power
+from quorate.model.fencing.machines import is_hypervisor_device, switches_physical_power
 from quorate.model.settings.patience import pace_ms
 
 from .device_times import is_passive
@@ -54,6 +55,7 @@ def mark_resuming_steps(steps: Sequence[FenceStep], request: FenceRequest, state
             and is_power_device(device)
             and not is_passive(device)
             and not switches_physical_power(device, state.cib, request.target)
+            and (is_hypervisor_device(device) or machine_kind_of(state.cib, request.target) != PHYSICAL)
         )
 
     return [msgspec.structs.replace(step, may_resume=is_known and may_resume(step)) for step in steps]

@@ -338,7 +338,8 @@ class FenceRequester:
             and result.device != NEW_BOOT_DEVICE
             and result.boot_id != state.boot_ids.get(result.target, "")
         ):
-            self._late_commands.on_command_succeeded(result.target, began_at, now)
+            # A withdrawn command may have acted too, but its agent's time says nothing about the device.
+            self._late_commands.on_command_succeeded(result.target, began_at if result.confirmed else now, now)
         operator_request = self._operator_requests.pop(result.id, None)
         if (
             operator_request is not None

@@ -70,26 +70,24 @@ def power_on_steps(
 ) -> list[FenceStep]:
     """Return the steps of the second phase.
 
-    A node with two power supplies survives the loss of one, so it gets that back even if it is a member.
+    A node with two power supplies survives the loss of one, so it gets that back even if it is not lost.
     """
     request, step = job.request, job.steps[job.step_index]
-    if is_present(state.presence(request.target)):
-        is_needed = sum(not is_passive(device) for device in job.levels[job.level_index].devices) > 1
+    if (presence := state.presence(request.target)) is Presence.LOST:
+        is_needed = request.action == "reboot"
     else:
-        is_needed = request.action == "reboot" and not _is_fenced_again(job, state)
+        has_second_supply = sum(not is_passive(device) for device in job.levels[job.level_index].devices) > 1
+        is_needed = has_second_supply and presence is not Presence.DOWN
     if not is_needed or not step.device.restores_power(capabilities_by_agent.get(step.device.agent, UNKNOWN_AGENT)):
         return []
     timeout_ms = step.device.action_timeout_ms("on", step.timeout_ms)
     return [msgspec.structs.replace(step, action="on", timeout_ms=timeout_ms, delay_ms=0, is_essential=False)]
 
 
-def _is_fenced_again(job: FenceJob, state: ReplicatedState) -> bool:
-    """Return whether the target has left cleanly since, or another fencing or an operator has taken care of it."""
-    target = job.request.target
-    return state.presence(target) is not Presence.LOST or any(
-        fence.request.id != job.request.id
-        and (fence.request.target, fence.request.boot_id) == (target, state.boot_ids.get(target))
-        and fence.request.action != "on"
-        and fence.is_open
-        for fence in state.fences.values()
+def yields_to_later_fencing(job: FenceJob, state: ReplicatedState) -> bool:
+    """Return whether the `on` of a withdrawn job must be dropped, because it could undo the `off` of another request."""
+    requests = (fence.request for fence in state.fences.values() if fence.is_open)
+    return bool(job.command_expires_at) and any(
+        request.id != job.request.id and request.target == job.request.target and request.action != "on"
+        for request in requests
     )

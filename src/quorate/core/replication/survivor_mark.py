@@ -13,7 +13,7 @@ from __future__ import annotations
 from quorate.core.quorum.conditions import Presence
 from quorate.core.quorum.rights import Electorate
 from quorate.model.cib import Cib
-from quorate.model.cib.machine_kinds import VIRTUAL, machine_kind_of
+from quorate.model.cib.machine_kinds import PHYSICAL, machine_kind_of
 from quorate.model.entries import FenceResult
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.fencing.machines import switches_physical_power
@@ -36,15 +36,17 @@ def count_lone_starts(state: ReplicatedState, result: FenceResult, lone_starts: 
     is_fenced = result.confirmed and not result.is_obsolete and result.action != "on" and not result.by_hand
     if not is_fenced or state.presence(result.target) is not Presence.DOWN:
         return lone_starts
-    if not stops_node_immediately(state.cib, result.device) or _may_have_memory(state.cib, result):
+    if not stops_node_immediately(state.cib, result.device):
         return 0
-    return LONE_STARTS_MAX if has_seen_peer and result.boot_id else lone_starts
+    if not has_seen_peer or not result.boot_id:
+        return lone_starts
+    return LONE_STARTS_MAX if _is_physical(state.cib, result) else 0
 
 
-def _may_have_memory(cib: Cib, result: FenceResult) -> bool:
-    """Return whether the fenced peer may only be suspended. The survivor forgets the peer's kind at its own boot, and
-    then takes the mark as the proof that the peer is physical.
+def _is_physical(cib: Cib, result: FenceResult) -> bool:
+    """Return whether the fenced peer cannot be a suspended guest. The survivor forgets the peer's kind at its own boot,
+    and then takes the mark as the proof of this.
     """
     devices = (device for device in read_devices(cib) if device.id == result.device)
-    is_off = any(switches_physical_power(device, cib, result.target) for device in devices)
-    return machine_kind_of(cib, result.target) == VIRTUAL and not is_off
+    is_physical = machine_kind_of(cib, result.target) == PHYSICAL
+    return is_physical or any(switches_physical_power(device, cib, result.target) for device in devices)

@@ -3,10 +3,23 @@
 from __future__ import annotations
 
 from quorate.model import entries
+from quorate.simulation.services import FENCE_AGENT_METADATA
 from tests.build import device
 from tests.unit.core.controller.rig import ControllerRig, cib_with
 
 DEVICE = device("f", pcmk_host_list="n1 n2 n3", pcmk_reboot_retries="1", pcmk_off_retries="1", pcmk_on_retries="1")
+LIBRARY_METADATA = FENCE_AGENT_METADATA.replace(b"</parameters>", b'<parameter name="retry_on"/></parameters>')
+
+
+def listed(name="f", agent="fence_sim", **parameters):
+    return device(name, agent, **{"pcmk_host_list": "n3"} | parameters)
+
+
+def topology(*levels):
+    return "".join(
+        f'<fencing-level id="level{index}" target="n3" index="{index}" devices="{devices}"/>'
+        for index, devices in enumerate(levels, 1)
+    )
 
 
 def rig_with(resources: str = DEVICE, node: str = "n1", topology: str = "") -> ControllerRig:

@@ -11,9 +11,9 @@ from quorate.model.cib.machine_kinds import PHYSICAL, VIRTUAL, record_machine_ki
 from quorate.model.cib.status import ensure_node_state
 from quorate.model.engine import group
 from quorate.model.fencing.configuration import read_devices
+from quorate.model.messages import protocol
 
-from .fencer_helpers import commands, lost, results, rig_with, want
-from .test_trust import LIBRARY_METADATA, listed, topology
+from .fencer_helpers import LIBRARY_METADATA, commands, listed, lost, results, rig_with, topology, want
 
 NOTICE_MS = resumption_notice_ms(1_000, "heartbeat")
 
@@ -45,8 +45,7 @@ def test_a_physical_machine_is_fenced_as_soon_as_it_is_off(agent):
         ("fence_redfish", ""),
         ("fence_vmware_rest", VIRTUAL),
         ("fence_vmware_rest", PHYSICAL),
-        ("fence_amt", PHYSICAL),
-        ("fence_of_my_own", PHYSICAL),
+        ("fence_of_my_own", VIRTUAL),
     ],
 )
 def test_any_other_gets_one_reboot_and_time_to_be_heard(agent, kind):
@@ -55,6 +54,23 @@ def test_any_other_gets_one_reboot_and_time_to_be_heard(agent, kind):
     assert not results(rig)
     rig.wait(200)
     assert [run.action for run in rig.agents()] == ["reboot"] and results(rig)[0].confirmed
+
+
+@pytest.mark.parametrize("agent", ["fence_amt", "fence_quorate_witness", "fence_of_my_own"])
+def test_an_unlisted_device_of_a_physical_machine_gets_one_reboot_that_counts_at_once(agent):
+    rig = fence_lost_node(agent, PHYSICAL)
+    assert [run.action for run in rig.agents()] == ["reboot"] and results(rig)[0].confirmed
+
+
+def test_a_confirmation_does_not_cancel_the_power_on():
+    rig = fence_lost_node("fence_virsh", VIRTUAL, listed("g", "fence_virsh"), ["f,g"])
+    rig.agent_exits(rc=0)
+    rig.agent_exits(rc=1)
+    confirmation = protocol.ConfirmFencingRequest(serial=1, request="r", target="n3")
+    rig.carry(rig.fencer.on_operator_request(confirmation, "root", rig.now, rig.state, 0))
+    rig.wait(1_100)
+    rig.agent_exits(rc=0)
+    assert commands(rig) == ["off", "off", "on", "on", "on"]
 
 
 def test_a_device_that_only_switches_off_resumes_nothing():
@@ -91,7 +107,7 @@ def test_a_guest_keeps_the_method_that_was_configured(agent, kind, method):
     assert fence_lost_node(agent, kind, method="cycle").agents()[0].parameters["method"] == method
 
 
-@pytest.mark.parametrize(("kind", "mark"), [(PHYSICAL, LONE_STARTS_MAX), (VIRTUAL, 0)])
+@pytest.mark.parametrize(("kind", "mark"), [(PHYSICAL, LONE_STARTS_MAX), (VIRTUAL, 0), ("", 0)])
 def test_the_survivor_of_a_guest_does_not_start_alone(kind, mark):
     rig = fence_lost_node("fence_ipmilan", kind)
     rig.wait(2 * NOTICE_MS)
@@ -119,3 +135,35 @@ def test_a_machine_finds_its_kind(tmp_path, files, stated, kind):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(text)
     assert find_machine_kind(tmp_path, {"QUORATE_MACHINE": stated}) == kind
+
+
+def rig_with_hosts(*levels, names="ab"):
+    devices = "".join(listed(name, "fence_virsh", ip=name, pcmk_reboot_retries="1") for name in names)
+    rig = rig_with(devices, topology=topology(*levels))
+    lost(rig)
+    want(rig)
+    return rig
+
+
+@pytest.mark.parametrize(
+    ("names", "exit_codes", "calls"),
+    [
+        ("ab", [0], "a status, a reboot"),
+        ("ab", [2], "a status, b reboot"),
+        ("ab", [1, 1], "a status, a status, b reboot"),
+        ("ab", [2, 1], "a status, b reboot, a reboot"),
+        ("ab", [0, 1], "a status, a reboot"),
+        ("abc", [2, 0], "a status, b status, b reboot"),
+        ("abc", [2, 2, 1, 1], "a status, b status, c reboot, a reboot, b reboot"),
+        ("a", [], "a reboot"),
+    ],
+)
+def test_the_host_that_runs_the_guest_goes_first(names, exit_codes, calls):
+    rig = rig_with_hosts(names=names)
+    for rc in exit_codes:
+        rig.agent_exits(rc=rc)
+    assert ", ".join(f"{run.device} {run.action}" for run in rig.agents()) == calls
+
+
+def test_the_order_of_a_topology_stands():
+    assert [run.action for run in rig_with_hosts("a", "b").agents()] == ["reboot"]

@@ -9,23 +9,11 @@ from quorate.model.fencing.devices import parse_agent_capabilities
 from quorate.simulation.services import FENCE_AGENT_METADATA
 from tests.build import device
 
-from .fencer_helpers import commands, lost, results, rig_with, want
+from .fencer_helpers import LIBRARY_METADATA, commands, listed, lost, results, rig_with, topology, want
 
-LIBRARY_METADATA = FENCE_AGENT_METADATA.replace(b"</parameters>", b'<parameter name="retry_on"/></parameters>')
 CYCLE_METADATA = LIBRARY_METADATA.replace(
     b"</parameters>", b'<parameter name="method"><content type="select" default="cycle"/></parameter></parameters>'
 )
-
-
-def listed(name="f", agent="fence_sim", **parameters):
-    return device(name, agent, **{"pcmk_host_list": "n3"} | parameters)
-
-
-def topology(*levels):
-    return "".join(
-        f'<fencing-level id="level{index}" target="n3" index="{index}" devices="{devices}"/>'
-        for index, devices in enumerate(levels, 1)
-    )
 
 
 @pytest.mark.parametrize(

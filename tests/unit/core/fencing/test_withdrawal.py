@@ -8,8 +8,7 @@ from quorate.model.cib.status import ensure_node_state
 from quorate.model.messages import protocol
 from tests.build import device
 
-from .fencer_helpers import DEVICE, commands, lost, requests, results, rig_with, want
-from .test_trust import listed, topology
+from .fencer_helpers import DEVICE, commands, listed, lost, requests, results, rig_with, topology, want
 
 COMMAND_LIFETIME_MS, NOTICED_MS = 10_000, 8_000
 
@@ -144,3 +143,24 @@ def test_a_member_gets_its_second_power_supply_back(action):
         ("f", "on"),
     ]
     assert len(killed_keys(rig)) == 1
+
+
+def test_a_node_that_has_left_gets_its_second_power_supply_back():
+    rig = rig_with_waiting_agent(listed() + listed("g"), ["f,g"])
+    rejoin(rig)
+    rig.presence(n3="left")
+    rig.situation()
+    rig.wait(COMMAND_LIFETIME_MS + NOTICED_MS)
+    assert commands(rig) == ["off", "on"]
+
+
+def test_the_power_on_never_undoes_half_of_a_later_fencing():
+    rig = rig_with_waiting_agent(listed() + listed("g"), ["f,g"])
+    rejoin(rig)
+    rig.wait(COMMAND_LIFETIME_MS + NOTICED_MS)
+    rig.agent_exits(rc=1)
+    lost(rig)
+    want(rig)
+    rig.wait(1_100)
+    rig.agent_exits(rc=0)
+    assert commands(rig) == ["off", "on", "off", "off"]

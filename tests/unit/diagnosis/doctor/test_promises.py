@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 
 from quorate.arbiter_servers.lock_service.config import PORT_DEFAULT
@@ -24,7 +22,6 @@ from quorate.model.self_fencing.promises import Promise, wait_ms
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.model.words import LANGUAGES, in_words
-from quorate.tools.doctor import machine
 from quorate.tools.doctor.gathering import GatheredFacts
 from quorate.tools.doctor.text import format_report
 from tests.build import device, primitive
@@ -130,7 +127,7 @@ def test_every_code_has_a_case() -> None:
             ),
             failover_time="10s",
         ),
-        fenced(device("vm", "fence_vmware_rest", pcmk_host_list="n1 n2"), machine=VIRTUAL),
+        fenced(device("vm", "fence_vmware_rest", pcmk_reboot_action="off", pcmk_host_list="n1 n2"), machine=VIRTUAL),
         fenced(have_watchdog="true", stonith_watchdog_timeout="10s"),
         stated(renewal_gap_ms=3_000),
     ],

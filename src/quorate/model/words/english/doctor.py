@@ -122,7 +122,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "guest-on-several-hosts": (
         "Several hosts may fence {nodes:listed}, and the first success counts. A host on which a guest is only defined "
-        "reports it as off, or starts a second copy, while the guest keeps running elsewhere."
+        "can report it as off, or start a second copy, while the guest keeps running elsewhere."
     ),
     "define-guests-once": (
         "Define each guest only on the host where it runs, and then accept this finding. With libvirt, run `virsh "
