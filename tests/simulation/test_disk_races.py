@@ -19,18 +19,20 @@ from quorate.simulation.faults.lans import NicDown
 from quorate.simulation.observers import Observer
 from quorate.simulation.world import World
 from tests.build import cib_xml
+from tests.simulation.race_sites.cabling import CABLINGS
 from tests.simulation.regressions import assert_catches
 
 LINKS = ("net0", "net1")
 ADDRESS = """<primitive id="address" class="ocf" provider="quorate" type="address">
 <instance_attributes id="a"><nvpair id="a-ip" name="ip" value="192.0.2.10"/></instance_attributes></primitive>"""
+LOCK_OPTIONS = 'options = { url = "https://lock.example.net:5480", server_ca = "/ca", token_file = "/token" }'
 both_modes = pytest.mark.parametrize("options", ["", "hold = true"])
 
 
 class Pair(Observer):
     """Two nodes with watchdogs and quorum disks. The service `web` runs on n1."""
 
-    def __init__(self, options="", *, disk_count=1, address="", token_ms=1000, seed=1):
+    def __init__(self, options="", *, disk_count=1, address="", token_ms=1000, seed=1, kind="disk"):
         text = f'cluster = "demo"\nnode = "n1"\ntoken_ms = {token_ms}\n[watchdog]\ndevice = "/dev/watchdog"\n'
         text += "[quorum]\ntwo_node = false\n"
         for name in ("n1", "n2"):
@@ -39,7 +41,8 @@ class Pair(Observer):
             text += f'[[links]]\nname = "{name}"\nkind = "udp"\n'
             text += f'addresses = {{ n1 = "10.0.{number}.1", n2 = "10.0.{number}.2" }}\n'
         for name in arbiter_names(disk_count):
-            text += f'[[arbiters]]\nname = "{name}"\nkind = "disk"\noptions.device = "/dev/{name}"\n{options}\n'
+            place = f'options.device = "/dev/{name}"' if kind == "disk" else LOCK_OPTIONS
+            text += f'[[arbiters]]\nname = "{name}"\nkind = "{kind}"\n{place}\n{options}\n'
         configuration = cib_xml(
             f'<group id="all">{format_primitive("web", "Service")}{address}</group>',
             '<rsc_location id="home" rsc="all" node="n1" score="50"/>',
@@ -99,6 +102,20 @@ def test_the_node_that_still_has_a_network_gets_the_service(options):
 @both_modes
 def test_nothing_moves_if_both_nodes_lose_their_carrier(options):
     check_split(options, "n1", n1=LINKS, n2=LINKS)
+
+
+@pytest.mark.parametrize("kind", ["disk", "lock"])
+def test_an_unplugged_node_that_still_reaches_the_arbiter_loses(kind):
+    def scenario(winner="n2", standby_dead_nics=()):
+        pair = Pair(kind=kind)
+        for node, dead_nics in (("n1", ("lan",)), ("n2", standby_dead_nics)):
+            for event in CABLINGS["admin NIC"].events(dead_nics):
+                pair.cluster.nodes[node].deliver(event)
+        pair.split()
+        pair.check_winner(winner)
+
+    scenario("n1", ("lan",))
+    assert_catches(mock.patch.object(requests, "UNPLUGGED_MS", 0), scenario, "wrong winner")
 
 
 def test_a_carrier_that_is_back_does_not_count():

@@ -137,9 +137,26 @@ class AgentExited(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ClientCarrierChanged(msgspec.Struct, frozen=True, kw_only=True):
-    """The NICs of this node's virtual IPs have all lost their carrier, or one has it again."""
+    """The NICs of this node's virtual IPs are others now, have all lost their carrier, or one has it again."""
 
     has_carrier: bool | None  # None if no virtual IP has a NIC on this node
+    nics: tuple[str, ...] = ()  # their names
+
+
+class Nic(msgspec.Struct, frozen=True, kw_only=True):
+    """One of this node's network interfaces, and what it is used for."""
+
+    name: str
+    has_carrier: bool | None  # None if it has no cable, like a tunnel or `lo`
+    has_heartbeats: bool = False
+    has_gateway: bool = False  # It has heartbeats, and a route through a machine that is not a node.
+    has_default_route: bool = False
+
+
+class NicsChanged(msgspec.Struct, frozen=True, kw_only=True):
+    """A NIC of this node has appeared or gone, or has another carrier or use."""
+
+    nics: tuple[Nic, ...]  # empty if the kernel cannot be read
 
 
 class ServiceStopHint(msgspec.Struct, frozen=True, kw_only=True):
@@ -404,6 +421,7 @@ Event = Union[
     AgentExited,
     ServiceStopHint,
     ClientCarrierChanged,
+    NicsChanged,
     AgentSlow,
     AlertExited,
     MetadataLoaded,

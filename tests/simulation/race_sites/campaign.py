@@ -8,7 +8,7 @@ from quorate.model.settings.options import TOKEN_MS_DEFAULT
 from quorate.simulation.world import Violation
 from tests.simulation.pair_race import NODES
 
-from . import stories
+from . import cabling, stories
 from .devices import LAYOUTS, draw_layout
 from .release import unpack_release
 from .site import Site
@@ -29,6 +29,7 @@ STORIES = {
     stories.power_cut_in_wait: (1, _RACE_LAYOUTS),
     stories.dead_board: (0.5, ("bmc", "bmc-and-pdu")),
     stories.survivor_reboot: (1, LAYOUTS),
+    cabling.pulled_cables: (2, _RACE_LAYOUTS),
 }
 
 

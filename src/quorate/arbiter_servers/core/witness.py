@@ -286,7 +286,7 @@ class NodeState(msgspec.Struct, frozen=True, kw_only=True):
     boot_id: str
     members: tuple[str, ...]  # The nodes in its membership view, including itself.
     resource_count: int = msgspec.field(default=0, name="serves")  # The number of resources that run on it.
-    faulty_links: int = 0  # The number of heartbeat links whose local NIC has no carrier.
+    faulty_links: int = 0  # The number of heartbeat links without a carrier, plus one if its client NICs have none.
     leaving: bool = False  # It is shutting down cleanly and has stopped its resources.
 
 

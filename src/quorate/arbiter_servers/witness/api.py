@@ -67,7 +67,7 @@ class StateReport(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
     resource_count: Annotated[int, JSON_SAFE_INTEGER] = msgspec.field(
         default=0, name="serves"
     )  # the number of resources that run on it
-    # the number of its heartbeat links whose NIC has no carrier
+    # the number of its heartbeat links whose NIC has no carrier, plus one if clients cannot reach it
     faulty_links: Annotated[int, JSON_SAFE_INTEGER] = 0
     leaving: bool = False  # it is shutting down cleanly, and has stopped its resources
 

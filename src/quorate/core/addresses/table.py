@@ -62,7 +62,7 @@ class AddressTable:
         self._watches: dict[Network, NetworkWatch] = {}
         self._sent: dict[str, tuple[str | None, int]] = {}  # by attribute: the value that is on its way, and since when
         self._ticked_at = now - POLL_NS
-        self._has_carrier: bool | None = None  # as the manager was last told
+        self._carrier_report = ev.ClientCarrierChanged(has_carrier=None)  # the last one that the manager got
         self._apply_plan(plan, now)
 
     def executes(self, action: fx.RunAgent) -> bool:
@@ -193,10 +193,13 @@ class AddressTable:
         for resource, machine in self._addresses.items():
             machine.on_tick(observations[resource], now)
         self._advance_watches(observations, now)
-        carriers = [seen.has_carrier for seen in observations.values() if seen.nic]
-        if (has_carrier := any(carriers) if carriers else None) is not self._has_carrier:
-            self._has_carrier = has_carrier
-            self._effects.append(ev.ClientCarrierChanged(has_carrier=has_carrier))
+        carriers = {seen.nic: seen.has_carrier for seen in observations.values() if seen.nic}
+        carrier_report = ev.ClientCarrierChanged(
+            has_carrier=any(carriers.values()) if carriers else None, nics=tuple(sorted(carriers))
+        )
+        if carrier_report != self._carrier_report:
+            self._carrier_report = carrier_report
+            self._effects.append(carrier_report)
 
     def _advance_watches(self, observations: Mapping[str, Observation], now: int) -> None:
         """Keep one watch for each network that needs one, and let it send its requests."""

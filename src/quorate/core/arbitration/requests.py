@@ -1,7 +1,7 @@
 """Decides which request an arbiter gets next, and when.
 
-The partition that runs the services asks first. A quorum disk also answers a node whose cables are
-pulled, so such a node asks it after all others. If it holds a permanent grant, it releases that first.
+The partition that runs the services asks first. An unplugged node (`own_carrier`) may still reach an arbiter, so it
+asks after all others. If it holds the permanent grant of a quorum disk, it releases that first.
 
 An unanswered request may still be executed later, so a late release could cancel a grant that was acquired after it.
 After an unanswered release, nothing is therefore acquired under the same epoch. Under a newer epoch that is safe,
@@ -65,7 +65,7 @@ class RequestSender:
         else:
             is_passive = state.is_voter and not facts.has_most_services
         state.next_request_at = now + (PASSIVE_DELAY_NS if is_passive else 0)
-        if is_disk and facts.is_unplugged and (can_hand_over or not state.is_holder):
+        if state.is_voter and facts.is_unplugged and (can_hand_over or not state.is_holder):
             # A node that is really alone must get its answer within the grace period, or it would stop its services.
             spare_ns = self._arbiter_set.grace_ms * MILLISECOND - 2 * PASSIVE_DELAY_NS
             state.yields_until = state.next_request_at + min(UNPLUGGED_MS * MILLISECOND, spare_ns)

@@ -18,6 +18,7 @@ from collections.abc import Sequence
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.arbitration.own_carrier import OwnCarrier
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.replication.guard import INTERNAL_CLIENT_NAME
 from quorate.core.replication.refuted import refuted_devices
@@ -40,7 +41,7 @@ from .last_owners import SharedLoadTracker
 from .metadata import MetadataLoads
 from .observations import times_to_store
 from .power_evidence import CHECKS_TIMER, EvidenceContext, PowerEvidence
-from .race import LateFenceCommands, LinkFaultTracker
+from .race import LateFenceCommands
 from .race_times import RaceTimes
 from .request_delays import RequestDelays
 from .requester import DUE_TIMER, FenceRequester
@@ -66,7 +67,6 @@ class Fencer(ManagerPart):
         ev.EntryLost,
         ev.AgentExited,
         ev.MetadataLoaded,
-        ev.ClientCarrierChanged,
         group.ViewChanged,
         group.LinkChanged,
         group.Diagnosis,
@@ -75,7 +75,7 @@ class Fencer(ManagerPart):
     )
     TIMERS = ("fencing-",)
 
-    def __init__(self, node: str, *, token_ms: int = 1_000) -> None:
+    def __init__(self, node: str, *, token_ms: int = 1_000, network_links: tuple[str, ...] = ()) -> None:
         self.node = node
         self._outputs = fx.Effects()
         # What each node ran before a split. It decides which partition wins if both try to fence each other.
@@ -85,15 +85,14 @@ class Fencer(ManagerPart):
         self._execution = FenceExecution(node, self._metadata_loads.capabilities, self._wall, self._outputs)
         self._execution.set_token_timeout(token_ms)
         self._late_commands = LateFenceCommands(token_ms)
-        # Send errors on this node's links, which lengthen its fencing delay.
-        self._link_faults = LinkFaultTracker(node, self.load_tracker)
+        self.carrier = OwnCarrier(network_links)  # `ArbitrationInputs` keeps it up to date.
         self.failover_reporter = FailoverReporter(node)
         # Device -> a node that kept running although the device reported it as off. These have been logged already.
         self._refuted_devices: dict[str, str] = {}
         self._power_evidence = PowerEvidence(self._outputs)
         self._operator_confirmations = OperatorConfirmations(node, self._wall, self._outputs)
         self._expiry = RequestExpiry(node, self._wall, self._outputs)
-        self._delays = RequestDelays(token_ms, self.load_tracker, self._link_faults, self._execution, self._wall)
+        self._delays = RequestDelays(token_ms, self.load_tracker, self.carrier, self._execution, self._wall)
         self._requester = FenceRequester(
             node,
             self._execution,
@@ -251,15 +250,8 @@ class Fencer(ManagerPart):
                         self._requester.forget_failures(node)
             case group.LinkChanged() if event.link != group.FORWARDED_LINK:
                 self.failover_reporter.on_link_changed(moment.name_of(event.peer), event.link, event.up, now)
-                if event.up:
-                    self._link_faults.on_link_up(event.link)
-            case ev.ClientCarrierChanged():
-                self._link_faults.has_client_carrier = event.has_carrier
-            case group.Diagnosis():
-                if event.code == "send-error" and event.link is not None:
-                    self._link_faults.on_send_error(event.link, now)
-                elif event.code == "paused":
-                    self._delays.on_paused(now)
+            case group.Diagnosis() if event.code == "paused":
+                self._delays.on_paused(now)
             case _:
                 pass
         execution, capabilities = self._execution, self._metadata_loads.capabilities

@@ -19,7 +19,7 @@ import msgspec
 
 from quorate.core import events as ev
 from quorate.core.arbitration import lost_node_waits as waits
-from quorate.core.arbitration.own_carrier import LINK_FAULT_DURATION_NS
+from quorate.core.arbitration.own_carrier import OwnCarrier
 from quorate.core.quorum.conditions import is_present
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
@@ -39,30 +39,14 @@ def has_reported_fault(cib: Cib, node: str) -> bool:
     return get_any_attribute(cib, node, FAULTY_LINKS_ATTRIBUTE) is not None
 
 
-class LinkFaultTracker:
-    """Tracks whether this node's own cables are the cause of a split."""
+def has_own_fault(node: str, carrier: OwnCarrier, load_tracker: SharedLoadTracker, cib: Cib, now: int) -> bool:
+    """Return whether this node should lose a race, because it is unplugged.
 
-    def __init__(self, node: str, load_tracker: SharedLoadTracker) -> None:
-        self._node, self._load_tracker = node, load_tracker
-        self.has_client_carrier: bool | None = None  # As in `ClientCarrierChanged`.
-        self._last_error_at: dict[str, int] = {}  # Link -> time of its last send error, in ns.
-
-    def on_send_error(self, link: str, now: int) -> None:
-        self._last_error_at[link] = now
-
-    def on_link_up(self, link: str) -> None:
-        self._last_error_at.pop(link, None)
-
-    def is_faulty(self, now: int, cib: Cib) -> bool:
-        """Return whether a heartbeat link and the NICs of all virtual IPs are down.
-
-        A link alone says nothing, because a direct cable fails at both ends. An earlier release counts it anyway, and
-        so does its peer, or the passive node would overtake the active one.
-        """
-        has_dead_link = any(now - at <= LINK_FAULT_DURATION_NS for at in self._last_error_at.values())
-        if self._load_tracker.has_plain_turns:
-            return has_dead_link and self.has_client_carrier is False
-        return has_dead_link or has_reported_fault(cib, self._node)
+    Release 0.3.0 counts any dead heartbeat link. So does its peer, or the passive node would overtake the active one.
+    """
+    if load_tracker.has_plain_turns:
+        return carrier.is_unplugged(now)
+    return carrier.has_faulty_link(now) or has_reported_fault(cib, node)
 
 
 # A partition's load (resource priorities, promoted instances, instances), followed by its negated lowest node id.

@@ -12,6 +12,7 @@ import msgspec
 
 from quorate.core import events as ev
 from quorate.core.arbitration import lost_node_waits as waits
+from quorate.core.arbitration.own_carrier import OwnCarrier
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import options_at
 from quorate.model.cib.remotes import remote_names
@@ -27,7 +28,6 @@ from .former import delay as former_delay
 from .former.turns import FenceRaceTurns
 from .last_owners import SharedLoadTracker
 from .plan import FenceLevel
-from .race import LinkFaultTracker
 from .race_delays import begin_turns, request_start
 from .race_times import RaceTimes, read_race_times
 from .wall import WallTime
@@ -40,13 +40,13 @@ class RequestDelays:
         self,
         token_ms: int,
         load_tracker: SharedLoadTracker,
-        link_faults: LinkFaultTracker,
+        carrier: OwnCarrier,
         execution: FenceExecution,
         wall: WallTime,
     ) -> None:
         self.token_ms = token_ms
         self._load_tracker = load_tracker
-        self._link_faults = link_faults
+        self._carrier = carrier
         self._execution = execution
         self._wall = wall
         self._last_contacts: anchors.LastContacts = {}
@@ -89,11 +89,12 @@ class RequestDelays:
         target, boot_id = due_request.target, due_request.boot_id
         turns = self._execution.turns_against(target, boot_id) if attempt > 1 else None
         self._execution.turns_by_target.pop(target, None)
-        tracker, faults = self._load_tracker, self._link_faults
+        tracker = self._load_tracker
         contact = self._last_contacts.get(race.node_id(state, target)) if tracker.shares_fence_times else None
         if contact and tracker.has_plain_turns:
             contact = anchors.contact_after_meeting(contact, self._met_at, self.token_ms)
-        partitions = race.race_partitions(state, situation, target, faults.is_faulty(now, state.cib), tracker)
+        is_faulty = race.has_own_fault(situation.node, self._carrier, tracker, state.cib, now)
+        partitions = race.race_partitions(state, situation, target, is_faulty, tracker)
         if partitions is None:
             return due_request.delay_ms
         if isinstance(turns, FenceRaceTurns) or (turns is None and self._load_tracker.has_former_turns):

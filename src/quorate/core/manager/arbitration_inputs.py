@@ -83,6 +83,7 @@ class ArbitrationInputs(ManagerPart):
         ev.SituationChanged,
         ev.HeartbeatRefused,
         ev.ClientCarrierChanged,
+        ev.NicsChanged,
         group.Diagnosis,
         group.LinkChanged,
         group.ViewChanged,
@@ -92,7 +93,11 @@ class ArbitrationInputs(ManagerPart):
     TIMERS = ("arbitration-",)
 
     def __init__(
-        self, cluster: ClusterWithLog[ReplicaForArbitration], executor: ExecutorForStops, load_tracker: LoadTrackerView
+        self,
+        cluster: ClusterWithLog[ReplicaForArbitration],
+        executor: ExecutorForStops,
+        load_tracker: LoadTrackerView,
+        carrier: OwnCarrier,
     ) -> None:
         configuration = cluster.configuration
         self._cluster = cluster
@@ -105,7 +110,7 @@ class ArbitrationInputs(ManagerPart):
         self.ring_id = (0, 0)
         self.engine_restarts = EngineRestarts()
         self.patience = RestartPatience(cluster)
-        self._carrier = OwnCarrier()
+        self._carrier = carrier
         self._awaited_nodes: set[str] = set()  # lost nodes that were already reported as expected back
         self.arbitration = Arbitration(
             node=configuration.node,
@@ -122,6 +127,7 @@ class ArbitrationInputs(ManagerPart):
     def reconfigure(self, now: int) -> None:
         """Apply newly agreed cluster settings."""
         configuration = self._cluster.configuration
+        self._carrier.network_links = configuration.network_links
         leaving_arbiters, incoming_arbiters = configuration.leaving_arbiters, configuration.incoming_arbiters
         self.arbitration.reconfigure(
             configuration.arbiters, self._cluster.electorate, now, leaving_arbiters, incoming_arbiters
@@ -177,8 +183,8 @@ class ArbitrationInputs(ManagerPart):
                 self._carrier.on_link_up(event.link)
             case group.Diagnosis() if event.code == "send-error" and event.link is not None:
                 self._carrier.on_send_error(event.link, now)
-            case ev.ClientCarrierChanged():
-                self._carrier.has_client_carrier = event.has_carrier
+            case ev.ClientCarrierChanged() | ev.NicsChanged():
+                return self._carrier.on_nics_changed(event)
             case group.ViewChanged():
                 return self._on_view_changed(event.view, now)
             case group.EngineStatus():
@@ -354,9 +360,7 @@ class ArbitrationInputs(ManagerPart):
             or not (cluster.configuration.arbiters or cluster.configuration.incoming_arbiters)
             or partition_weight(cluster.state, sorted(voting_nodes), include_store_load=True)
             > partition_weight(cluster.state, other_nodes, include_store_load=True),
-            is_unplugged=bool(lost_nodes)
-            and voting_nodes == {cluster.node}
-            and self._carrier.is_lost(cluster.configuration.network_links, now),
+            is_unplugged=bool(lost_nodes) and voting_nodes == {cluster.node} and self._carrier.is_unplugged(now),
             recording_member=find_recording_member(cluster),
             joining=tuple(sorted(replica.hellos.keys() - voting_nodes)),
             known_stopped=tuple(

@@ -132,11 +132,13 @@ class Manager:
             node, self._epoch, self.executor.allocate_call_id, self.executor.activating_requests, self._predict_recovery
         )
         self.absent = OfflineRemotePoller(node, self.hosts)  # polls remote nodes that are offline
-        self.fencer = Fencer(node, token_ms=token_ms)
+        self.fencer = Fencer(node, token_ms=token_ms, network_links=configuration.network_links)
         self.controller = Controller(node, grace_ms=configuration.grace_ms, token_ms=token_ms, fencer=self.fencer)
         self.healer = Healer(cluster, self.executor)
         self.alerts = Alerts(node, _node_ids(configuration))
-        self.arbitration_inputs = ArbitrationInputs(cluster, self.executor, self.fencer.load_tracker)
+        self.arbitration_inputs = ArbitrationInputs(
+            cluster, self.executor, self.fencer.load_tracker, self.fencer.carrier
+        )
         arbitration, engine_restarts = self.arbitration_inputs.arbitration, self.arbitration_inputs.engine_restarts
         signs = SignsOfLife(cluster, arbitration)  # evidence that an absent node is still running
         # every node's self-fencing promise, and which members have stored it on disk
@@ -190,6 +192,7 @@ class Manager:
         page = StatusReplyBuilder(
             cluster,
             arbitration=arbitration,
+            carrier=self.fencer.carrier,
             controller=self.controller,
             executor=self.executor,
             hosts=self.hosts,

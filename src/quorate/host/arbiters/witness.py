@@ -131,10 +131,12 @@ class ManagerFactsSource:
                 )
         self._query_count += 1
         members = tuple(node.name for node in status.nodes if node.in_view)
+        faulty_links = await asyncio.to_thread(lambda: sum(bool(fault_of(address)) for address in self._addresses))
         return NodeFacts(
             members=members if self._node in members else (self._node, *members),
             active_resources=self._active_resources,
-            faulty_links=await asyncio.to_thread(lambda: sum(bool(fault_of(address)) for address in self._addresses)),
+            # A direct cable is dead at both ends, so the clients' network counts too.
+            faulty_links=faulty_links + bool(status.unplugged_nics),
         )
 
 

@@ -11,6 +11,7 @@ import os
 import socket
 import struct
 from collections.abc import Iterator
+from itertools import islice
 
 RTM_NEWLINK, RTM_DELLINK, RTM_GETLINK, RTM_SETLINK = 16, 17, 18, 19
 RTM_NEWADDR, RTM_DELADDR, RTM_GETADDR = 20, 21, 22
@@ -104,6 +105,13 @@ def dump(kind: int, body: bytes) -> list[bytes]:
                 bodies.pop(reply, None)
                 bodies[reply] = None
     return list(bodies)
+
+
+def dump_first(kind: int, body: bytes, count_max: int) -> list[bytes]:
+    """Return the bodies of the first entries of a table that may be huge. It may skip entries. Raises OSError."""
+    with _open_socket() as netlink:  # The spare socket must not be left with an unfinished dump.
+        netlink.settimeout(_TIMEOUT_S)
+        return [reply for _, reply in islice(_request(netlink, kind, _NLM_F_DUMP, body), count_max) if reply]
 
 
 def keep_spare_socket() -> None:

@@ -12,10 +12,11 @@ from quorate.model.engine import group
 from .absent_nodes import AbsentNodeWatch
 from .icmp_refusals import IcmpRefusalListener
 from .link_watch import LinkDiagnoser
+from .nic_watch import NicWatch
 
 
 class NetworkWatch:
-    """Diagnoses failed links, probes absent nodes, and listens for ICMP refusals of heartbeats."""
+    """Diagnoses failed links, probes absent nodes, reports the NICs, and listens for ICMP refusals of heartbeats."""
 
     def __init__(
         self,
@@ -27,22 +28,26 @@ class NetworkWatch:
         self._post = post
         self._report = report
         self._on_refusal = on_refusal
+        self._nic_watch = NicWatch(local_settings, post, report)  # It outlives the settings, with its memory.
         self._create_parts(local_settings)
 
     def start(self) -> str:
         """Start watching. Return why ICMP refusals cannot be heard, or ""."""
         self._link_diagnoser.start()
         self._absent_node_watch.start()
+        self._nic_watch.start()
         return self._icmp_refusals.start()
 
     def on_event(self, event: group.EngineEvent) -> None:
         self._link_diagnoser.on_event(event)
         self._absent_node_watch.on_event(event)
+        self._nic_watch.on_event(event)
 
     def restart(
         self, local_settings: settings.Settings, close_in_background: Callable[[Coroutine[Any, Any, None]], None]
     ) -> None:
         """Watch the links and nodes of new settings."""
+        self._nic_watch.reader.apply_settings(local_settings)
         previous_watch = self._absent_node_watch
         close_in_background(self._link_diagnoser.close())
         close_in_background(previous_watch.close())
@@ -55,6 +60,7 @@ class NetworkWatch:
     async def close(self) -> None:
         await self._link_diagnoser.close()
         await self._absent_node_watch.close()
+        await self._nic_watch.close()
         self._icmp_refusals.close()
 
     def _create_parts(self, local_settings: settings.Settings) -> None:

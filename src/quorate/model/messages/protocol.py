@@ -509,6 +509,8 @@ class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply")
     # too long, the node's watchdog resets it.
     renewal_gap_ms: int = 0
     fence_race: FenceRacePrediction | None = None  # None unless two online nodes could fence each other.
+    # The NICs by which clients reach the answering node, if none of them has a carrier. It then goes last in a race.
+    unplugged_nics: tuple[str, ...] = ()
     # Summaries of the open incidents and of the latest closed one, oldest first. None if the record is unavailable.
     incidents: tuple[Incident, ...] | None = None
 

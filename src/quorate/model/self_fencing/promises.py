@@ -32,7 +32,7 @@ DRIFT_PPM = 10_000  # How much slower a lost node's clock may run, in parts per 
 MARGIN_MS = 1_000  # A safety margin for a reset that begins late.
 # The node that runs the services asks an arbiter for its votes first. A standby node asks after this delay.
 GRANT_MS = 500
-UNPLUGGED_MS = 2 * GRANT_MS  # A node without a carrier asks a quorum disk this much later.
+UNPLUGGED_MS = 2 * GRANT_MS  # A node without a carrier asks an arbiter this much later.
 USUAL_WATCHDOG_MS = 5_000  # The watchdog timeout in the promise that a node makes by default.
 
 

@@ -102,6 +102,9 @@ def format_status(reply: protocol.StatusReply, health: Health | None = None) -> 
         lines += ["", *(f"Promise:  {text}" for text in format_promises(reply))]
     if reply.fence_race is not None:
         lines += ["", f"Split:    {format_fence_race(reply.fence_race)}"]
+    if reply.unplugged_nics:
+        nics = ", ".join(reply.unplugged_nics)
+        lines += ["", f"Carrier:  none on {nics}; clients cannot reach {reply.node}, so it goes last after a split"]
     down_links = [link for link in reply.links if not link.up]
     if reply.links:
         lines += [

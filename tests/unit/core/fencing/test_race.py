@@ -264,12 +264,11 @@ def test_a_target_without_power_cannot_fence_and_is_not_waited_for(rc: int, wait
 
 def test_a_node_whose_own_links_cannot_send_is_last_even_if_it_serves() -> None:
     rig = half("n1")
-    trouble = group.Diagnosis(code="send-error", peer=None, link="net0", fields={"cause": "network is down"})
-    rig.fencer.handle(trouble, rig.moment)
+    rig.fencer.carrier.on_send_error("net0", rig.moment.now)
     assert first_shot_ms(rig) > first_shot_ms(half("n2"))
     rig = half("n1")
-    rig.fencer.handle(trouble, rig.moment)
-    rig.fencer.handle(group.LinkChanged(peer=NodeId(2), link="net0", up=True, cause="heard"), rig.moment)
+    rig.fencer.carrier.on_send_error("net0", rig.moment.now)
+    rig.fencer.carrier.on_link_up("net0")
     assert first_shot_ms(rig) == 0, "that is over"
 
 

@@ -54,6 +54,7 @@ def find_parts(manager: Manager) -> dict[str, Sequence[object]]:
         "ReplicaView": [manager.replication],
         "RestartPatienceView": [inputs.patience],
         "RollingUpdateView": [manager.updating],
+        "CarrierView": [manager.fencer.carrier],
         "SettingsView": [manager.settings],
         "SilencesView": [manager.silences],
         "SplitBrainGuardView": [manager.safety],

@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from quorate.core.arbitration.interface import ArbitrationView
+from quorate.core.arbitration.own_carrier import CarrierView
 from quorate.core.controller.interface import ControllerView
 from quorate.core.executor.interface import ExecutorView
 from quorate.core.fencing.race_prediction import predict_race
@@ -63,6 +64,7 @@ class StatusReplyBuilder:
         cluster: ClusterView,
         *,
         arbitration: ArbitrationView,
+        carrier: CarrierView,
         controller: ControllerView,
         executor: ExecutorView,
         hosts: RemoteConnectionsView,
@@ -77,6 +79,7 @@ class StatusReplyBuilder:
     ) -> None:
         self._cluster = cluster
         self._arbitration = arbitration
+        self._carrier = carrier
         self._controller = controller
         self._executor = executor
         self._hosts = hosts
@@ -164,6 +167,7 @@ class StatusReplyBuilder:
             # the longest time for which this node heard no majority, and so was heading for self-fencing
             renewal_gap_ms=cluster.feeder_report.longest_gap_ms if cluster.feeder_report is not None else 0,
             fence_race=self._fence_race(),
+            unplugged_nics=self._carrier.unplugged_nics,
         )
 
     def _fence_race(self) -> protocol.FenceRacePrediction | None:

@@ -19,6 +19,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 _NETWORK_REMEDY = "check the interface, its address and the route"
+_GOES_LAST_IF = ". Without a carrier there, it goes last after a split"
+_GOES_LAST = ", so clients cannot reach this node. After a split, it lets its peer fence or ask an arbiter first"
 
 SENTENCES: Mapping[str, tuple[str, ...]] = {
     "started": ("{process} started (version {version})", "The engine started with token {token_ms} ms"),
@@ -359,6 +361,23 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "Nothing answers at {address} on link {link}: {peer} is off, or the switch or cable in between is dead, or "
         "it has a different address",
     ),
+    "client-nics": (
+        "Clients are taken to reach this node through {virtual_ip_nics} (virtual IPs)" + _GOES_LAST_IF,
+        "Clients are taken to reach this node through {gateway_nics} (heartbeats and a gateway)" + _GOES_LAST_IF,
+        "Clients are taken to reach this node through {default_route_nics} (heartbeats or a default route)"
+        + _GOES_LAST_IF,
+        "Clients are taken to reach this node through {heartbeat_nics} (heartbeats; no virtual IP or default route "
+        "names another NIC)" + _GOES_LAST_IF,
+    ),
+    "client-nics-down": (
+        "No carrier on {virtual_ip_nics} (virtual IPs)" + _GOES_LAST,
+        "No carrier on {gateway_nics} (heartbeats and a gateway)" + _GOES_LAST,
+        "No carrier on {default_route_nics} (heartbeats or a default route)" + _GOES_LAST,
+        "No carrier on {heartbeat_nics} (heartbeats)" + _GOES_LAST + ". A direct cable to a dead peer looks the same, "
+        "and the failover is then late. To avoid that, give the clients' NIC a virtual IP, a heartbeat link or the "
+        "default route",
+    ),
+    "nics-unread": ("The NICs cannot be read, so only virtual IPs and send errors show a pulled cable: {error}",),
     "wire-send-error": ("Link {link}: {cause}; " + _NETWORK_REMEDY,),
     "dc": ("{node} is the DC",),
     "dc-active": ("This node is the DC of {members}",),
