@@ -152,6 +152,7 @@ EXTENDED = {
     "cluster/test_store_upgraded.py": "go_back",
     "cluster/test_text_of_others.py": r"\[quorate prove\]",
     "cluster/test_two_nodes.py": r"all_networks_are_cut.*\[[23]\]",
+    "cluster/test_unplugged.py": r"\[corosync\]|\[pulled\]",
     "cluster/test_upgrade.py": (
         r"\[corosync-(?:cluster|resource)\]|(?:started_last|operator_confirms)\[corosync\]"
         r"|\[heartbeat-(?:cluster|resource)\]|deleted_meanwhile|\[corosync-node\]|operator_confirms\[heartbeat"

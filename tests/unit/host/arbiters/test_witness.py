@@ -1,9 +1,9 @@
-"""A witness whose fencing tokens go back has lost its store, and its grants do not count."""
+"""What a node reports to a witness, and when it distrusts its grants: one whose tokens go back has lost its store."""
 
 from __future__ import annotations
 
 import asyncio
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import msgspec
 import pytest
@@ -11,6 +11,7 @@ import pytest
 from quorate.host.arbiters import witness
 from quorate.host.arbiters.http import HttpAnswer, HttpClient
 from quorate.model.arbiters import Operation, Verdict
+from quorate.model.messages import protocol
 
 from .surroundings import arbiter, look, surroundings
 
@@ -38,3 +39,10 @@ def test_a_grant_below_the_highest_known_token_is_not_trusted(tmp_path, monkeypa
     for answer in earlier_answers:
         ask(*answer)
     assert [ask("granted", token) for token in (49, 50, 51)] == [Verdict.SILENT, Verdict.GRANTED, Verdict.GRANTED]
+
+
+@pytest.mark.parametrize(("unplugged_nics", "faulty_links"), [((), 0), (("eth0", "eth1"), 1)])
+def test_client_nics_without_a_carrier_count_as_a_faulty_link(tmp_path, monkeypatch, unplugged_nics, faulty_links):
+    status = Mock(spec=protocol.StatusReply, nodes=(), unplugged_nics=unplugged_nics)
+    monkeypatch.setattr(witness, "ask_async", AsyncMock(side_effect=[status, None]))
+    assert asyncio.run(witness.ManagerFactsSource(surroundings(tmp_path)).query()).faulty_links == faulty_links
