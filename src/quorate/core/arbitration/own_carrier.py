@@ -39,10 +39,22 @@ class Evidence(enum.Enum):
 
 
 class CarrierView(Protocol):
-    """What the status may read of `OwnCarrier`."""
+    """What other parts may read of `OwnCarrier`."""
 
     @property
     def unplugged_nics(self) -> tuple[str, ...]: ...
+    def is_unplugged(self, now: int) -> bool: ...
+    def has_faulty_link(self, now: int) -> bool: ...
+
+
+class CarrierForInputs(CarrierView, Protocol):
+    """`ArbitrationInputs` passes on the settings and the events."""
+
+    network_links: tuple[str, ...]
+
+    def on_send_error(self, link: str, now: int) -> None: ...
+    def on_link_up(self, link: str) -> None: ...
+    def on_nics_changed(self, event: ev.NicsChanged | ev.ClientCarrierChanged) -> list[fx.Report]: ...
 
 
 class OwnCarrier:

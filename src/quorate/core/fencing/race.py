@@ -19,7 +19,7 @@ import msgspec
 
 from quorate.core import events as ev
 from quorate.core.arbitration import lost_node_waits as waits
-from quorate.core.arbitration.own_carrier import OwnCarrier
+from quorate.core.arbitration.own_carrier import CarrierView
 from quorate.core.quorum.conditions import is_present
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
@@ -39,7 +39,7 @@ def has_reported_fault(cib: Cib, node: str) -> bool:
     return get_any_attribute(cib, node, FAULTY_LINKS_ATTRIBUTE) is not None
 
 
-def has_own_fault(node: str, carrier: OwnCarrier, load_tracker: SharedLoadTracker, cib: Cib, now: int) -> bool:
+def has_own_fault(node: str, carrier: CarrierView, load_tracker: SharedLoadTracker, cib: Cib, now: int) -> bool:
     """Return whether this node should lose a race, because it is unplugged.
 
     Release 0.3.0 counts any dead heartbeat link. So does its peer, or the passive node would overtake the active one.

@@ -12,7 +12,7 @@ import msgspec
 
 from quorate.core import events as ev
 from quorate.core.arbitration import lost_node_waits as waits
-from quorate.core.arbitration.own_carrier import OwnCarrier
+from quorate.core.arbitration.own_carrier import CarrierView
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import options_at
 from quorate.model.cib.remotes import remote_names
@@ -40,7 +40,7 @@ class RequestDelays:
         self,
         token_ms: int,
         load_tracker: SharedLoadTracker,
-        carrier: OwnCarrier,
+        carrier: CarrierView,
         execution: FenceExecution,
         wall: WallTime,
     ) -> None:

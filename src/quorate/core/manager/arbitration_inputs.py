@@ -23,7 +23,7 @@ from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.arbitration.facts import ArbitrationFacts, LostNode
 from quorate.core.arbitration.interface import ArbitrationForConsent, ArbitrationView
 from quorate.core.arbitration.machine import Arbitration
-from quorate.core.arbitration.own_carrier import OwnCarrier
+from quorate.core.arbitration.own_carrier import CarrierForInputs
 from quorate.core.effects import ManagerOutput
 from quorate.core.executor.interface import ExecutorForStops
 from quorate.core.fencing.last_owners import LoadTrackerView
@@ -97,7 +97,7 @@ class ArbitrationInputs(ManagerPart):
         cluster: ClusterWithLog[ReplicaForArbitration],
         executor: ExecutorForStops,
         load_tracker: LoadTrackerView,
-        carrier: OwnCarrier,
+        carrier: CarrierForInputs,
     ) -> None:
         configuration = cluster.configuration
         self._cluster = cluster

@@ -21,6 +21,7 @@ CORE = REPO_ROOT / "src/quorate/core"
 ASSEMBLING_CODE = ("manager/machine.py", "manager/router.py", "manager/startup.py", "recording/")
 # These modules create a part, or keep it for the manager.
 OWNERS = {
+    ("fencing/machine.py", "OwnCarrier"),
     ("manager/arbitration_inputs.py", "Arbitration"),
     ("manager/arbitration_inputs.py", "EngineRestarts"),
     ("manager/arbitration_inputs.py", "RestartPatience"),
