@@ -104,7 +104,7 @@ def format_status(reply: protocol.StatusReply, health: Health | None = None) -> 
         lines += ["", f"Split:    {format_fence_race(reply.fence_race)}"]
     if reply.unplugged_nics:
         nics = ", ".join(reply.unplugged_nics)
-        lines += ["", f"Carrier:  none on {nics}; clients cannot reach {reply.node}, so it goes last after a split"]
+        lines += ["", f"Carrier:  none on {nics}; {reply.node} counts as unplugged, and goes last after a split"]
     down_links = [link for link in reply.links if not link.up]
     if reply.links:
         lines += [

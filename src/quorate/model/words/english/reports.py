@@ -20,7 +20,7 @@ from collections.abc import Mapping
 
 _NETWORK_REMEDY = "check the interface, its address and the route"
 _GOES_LAST_IF = ". Without a carrier there, it goes last after a split"
-_GOES_LAST = ", so clients cannot reach this node. After a split, it lets its peer fence or ask an arbiter first"
+_GOES_LAST = ", so this node counts as unplugged. After a split, it lets its peer fence or ask an arbiter first"
 
 SENTENCES: Mapping[str, tuple[str, ...]] = {
     "started": ("{process} started (version {version})", "The engine started with token {token_ms} ms"),
