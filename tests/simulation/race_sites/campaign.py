@@ -8,7 +8,7 @@ from quorate.model.settings.options import TOKEN_MS_DEFAULT
 from quorate.simulation.world import Violation
 from tests.simulation.pair_race import NODES
 
-from . import device_stories, stories
+from . import cabling, device_stories, stories
 from .devices import GUEST_LAYOUTS, LAYOUTS, TRUSTED_LAYOUTS, draw_layout
 from .release import unpack_release
 from .site import Site
@@ -33,6 +33,7 @@ STORIES = {
     device_stories.split_after_migration: (1, ("hosts-listed", "hosts-unlisted")),
     device_stories.switch_returns: (2, (*LAYOUTS, *GUEST_LAYOUTS)),
     device_stories.heal_under_way: (2, (*TRUSTED_LAYOUTS, *GUEST_LAYOUTS)),
+    cabling.pulled_cables: (2, _RACE_LAYOUTS),
 }
 
 
