@@ -7,7 +7,7 @@ from unittest import mock
 
 import pytest
 
-from quorate.core.fencing import execution
+from quorate.core.fencing import execution, host_checks
 from quorate.core.fencing.execution import FenceExecution
 from quorate.model.fencing import machines, trust
 
@@ -83,7 +83,7 @@ def test_the_bmc_of_a_replaced_machine_makes_no_second_owner():
         (device_stories.suspension, mock.patch.object(execution, "resumption_notice_ms", lambda *_: 0), "two-owners"),
         (
             device_stories.split_after_migration,
-            mock.patch.object(execution, "must_locate_guest", lambda *_: False),
+            mock.patch.object(host_checks, "must_locate_guest", lambda *_: False),
             "two-owners",
         ),
         (device_stories.switch_returns, mock.patch.object(execution, "is_unwanted", lambda *_: False), "late-command"),

@@ -25,7 +25,7 @@ from quorate.simulation.engines.views_node import ViewsEngines
 from quorate.simulation.standstill import StallChecker
 from quorate.simulation.world import World
 
-from .protections import ALL_VOTERS, FAILOVER_TIMES, FENCINGS, TOKENS_MS, build_configurations
+from .protections import ALL_VOTERS, FAILOVER_TIMES, FENCINGS, GUEST_AGENTS, TOKENS_MS, build_configurations
 from .resets import ResetCauseChecker
 from .workloads import WORKLOADS
 
@@ -110,7 +110,8 @@ class CrossedCluster(SimulatedCluster):
             options["stonith-watchdog-timeout"] = "40s"
         remotes = [REMOTE_NODE_NAME] if self.workload.has_remote else []
         cib = format_cib(names, [self.piece], options, stickiness=100, remotes=remotes)
-        if agent := self.fencing.guest_agent:
+        if self.fencing.has_guests:
+            agent = self.rng.choice(GUEST_AGENTS)
             return cib.replace(b'type="fence_sim"', f'type="{agent}"'.encode())
         return cib if self.fencing.has_device else cib.replace(format_fence_device(names + remotes).encode(), b"")
 

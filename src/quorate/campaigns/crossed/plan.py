@@ -13,7 +13,7 @@ from quorate.campaigns.shipped import has_shipped_settings
 from .cluster import ENGINES, CrossedPlan
 from .commands import COMMANDS
 from .faults import FAULTS
-from .protections import FAILOVER_TIMES, FENCINGS, GUEST_FENCINGS, SHIPPED_TOKEN, TOKENS_MS, VOTERS
+from .protections import FAILOVER_TIMES, FENCINGS, HYPERVISOR, SHIPPED_TOKEN, TOKENS_MS, VOTERS
 from .workloads import WORKLOADS
 
 NO_FAULT = "no-fault"
@@ -48,9 +48,9 @@ _WEIGHTS = {
     "isolation": 2,
     "split": 2,
     "remote-cut": 5,
-    **dict.fromkeys((*GUEST_FENCINGS, SUSPENSION), 0),  # These replace values that were drawn (`_move_into_guests`).
+    **dict.fromkeys((HYPERVISOR, SUSPENSION), 0),  # These replace values that were drawn (`_move_into_guests`).
 }
-GUEST_SHARE, SUSPENSION_SHARE = 0.5, 0.6
+GUEST_SHARE, SUSPENSION_SHARE = 0.55, 0.4
 # A guest that a reboot resumes is noticed only if it is heard at once. Under Pacemaker it is not even then.
 _FAULTS_BESIDE_SUSPENSION = (
     "power-cut",
@@ -71,7 +71,7 @@ def can_meet(value: str, fault: str) -> bool:
     if fault == "dead-device" and value in FENCINGS:
         return FENCINGS[value].has_device
     if fault == SUSPENSION and value in FENCINGS:
-        return value in GUEST_FENCINGS
+        return value == HYPERVISOR
     if fault == "remote-cut" and value in WORKLOADS:
         return WORKLOADS[value].has_remote
     return True
@@ -101,10 +101,9 @@ def draw_plan(seed: int, chosen_values: Collection[str] = ()) -> CrossedPlan:
 
 def _move_into_guests(plan: CrossedPlan, rng: random.Random, fencings: list[str], faults: list[str]) -> CrossedPlan:
     """Make virtual machines of some clusters that have only a fence device, and suspend a node in some of those."""
-    guest_fencings = [name for name in GUEST_FENCINGS if name in fencings]
-    if guest_fencings and (faults == [SUSPENSION] or (plan.fencing == "device" and rng.random() < GUEST_SHARE)):
-        plan = replace(plan, fencing=rng.choice(guest_fencings))
-    if plan.fencing not in GUEST_FENCINGS or SUSPENSION not in faults:
+    if HYPERVISOR in fencings and (faults == [SUSPENSION] or (plan.fencing == "device" and rng.random() < GUEST_SHARE)):
+        plan = replace(plan, fencing=HYPERVISOR)
+    if plan.fencing != HYPERVISOR or SUSPENSION not in faults:
         return plan
     if faults != [SUSPENSION] and rng.random() >= SUSPENSION_SHARE:
         return plan

@@ -36,7 +36,7 @@ class Fencing(msgspec.Struct, frozen=True, kw_only=True):
 
     watchdog_ms: int = WATCHDOG_MS
     has_device: bool = False
-    guest_agent: str = ""  # If this is set, the nodes are virtual machines, and the device has this agent.
+    has_guests: bool = False  # The nodes are virtual machines, and the device has one of `GUEST_AGENTS`.
     options: dict[str, str] = {}
 
     @property
@@ -56,6 +56,8 @@ VOTERS = {
 }
 PLAIN_PAIR = "pair"  # Two nodes with `two_node`. Only `--disks` draws them.
 ALL_VOTERS = {**VOTERS, PLAIN_PAIR: Voters(2)}
+HYPERVISOR = "hypervisor"
+GUEST_AGENTS = ("fence_vmware_rest", "fence_ipmilan")  # The second talks to a virtual BMC.
 FENCINGS = {
     "watchdog": Fencing(),
     "stonith-disabled": Fencing(options={"stonith-enabled": "false"}),
@@ -65,10 +67,8 @@ FENCINGS = {
     ),
     "device-watchdog": Fencing(has_device=True),
     "device": Fencing(has_device=True, watchdog_ms=0),
-    "hypervisor": Fencing(has_device=True, watchdog_ms=0, guest_agent="fence_vmware_rest"),
-    "virtual-bmc": Fencing(has_device=True, watchdog_ms=0, guest_agent="fence_ipmilan"),
+    HYPERVISOR: Fencing(has_device=True, watchdog_ms=0, has_guests=True),
 }
-GUEST_FENCINGS = tuple(name for name, fencing in FENCINGS.items() if fencing.guest_agent)
 SHIPPED_TOKEN = "token-default"
 TOKENS_MS = {"token-1s": 1_000, "token-3s": 3_000, "token-6s": 6_000, SHIPPED_TOKEN: TOKEN_MS_DEFAULT}
 FAILOVER_TIMES = {f"time-{value or 'unset'}": value for value in (AUTO, "", CLEAN_STOP, COMPATIBLE, "10s", "30s")}
@@ -91,7 +91,7 @@ def build_configurations(voters: Voters, fencing: Fencing, token_ms: int) -> lis
         arbiters=voters.arbiters,
         watchdog_ms=fencing.watchdog_ms,
     )
-    kind = VIRTUAL if fencing.guest_agent else PHYSICAL
+    kind = VIRTUAL if fencing.has_guests else PHYSICAL
     return [
         ManagerConfiguration(
             cluster="daily", node=name, nodes=(), file_settings=settings, machine_kind=kind

@@ -1,7 +1,7 @@
 """Executes fencing requests: this node runs one job for each request that names it as the executor.
 
-A job tries the fencing levels in order. Each action of a level's device is a *step*. A *host check* first asks a
-device, by its `list` or `status` action, whether it can fence the target. A *virtual device* (the watchdog, for
+A job tries the fencing levels in order. Each action of a level's device is a *step*. A *host check* (`host_checks`)
+first asks a device whether it can fence the target. A *virtual device* (the watchdog, for
 example) runs no agent, and only waits until the target has certainly self-fenced.
 
 The *situation* (`ClusterSituation`) is the latest report of the membership and of this partition's permissions. A
@@ -51,7 +51,7 @@ from quorate.model.words import in_words
 
 from .device_answers import AnswerRegistry
 from .device_times import is_passive
-from .guest_hosts import levels_after_answer, must_locate_guest
+from .host_checks import CheckOutcome, HostChecks
 from .host_lists import HostLists
 from .jobs import CONTROLLER_CLIENT, FenceJob
 from .observations import PowerOffWatch
@@ -61,7 +61,6 @@ from .plan import (
     FenceLevel,
     FenceStep,
     agent_failure_message,
-    host_check_actions,
     join_reasons,
     levels_for,
     may_self_fence,
@@ -568,97 +567,38 @@ class FenceExecution:
 
         If the result is False, this has either failed the level or started a host check whose result continues the job.
         """
-        check_action = self._known_hosts.check_action(device, self._agent_capabilities)
-        target = job.request.target
-        if self._is_verified(job, device):
-            if not must_locate_guest(job, device, state.cib):
-                return True
-            check_action = "status"
-        if check_action == "list" and self._known_hosts.is_fresh(device, now):
-            if self._known_hosts.is_listed(device, target):
-                job.verified_devices.add(device.id)
-                return self._check_target(job, device, now, state)
+        action = HostChecks(job, device, state.cib, self._known_hosts, self._agent_capabilities).next_action(now)
+        if action is None:
             self._on_target_unlisted(job, device, now, state)
-            return False
-        job.checked_device = device
-        job.check_tries += 1
-        timeout_ms = device.action_timeout_ms(check_action, self._step_timeout_ms(state, job.request))
-        self._start_agent(job, device, check_action, job.remaining_ms(timeout_ms, now), now, state)
-        return False
-
-    def _is_verified(self, job: FenceJob, device: FenceDevice) -> bool:
-        return device.id in job.verified_devices or not self._known_hosts.check_action(device, self._agent_capabilities)
-
-    def _on_list_failed(self, job: FenceJob, device: FenceDevice, event: ev.AgentExited) -> bool | None:
-        """Handle a failed `list` action, and return whether the target is in the device's cached host list.
-
-        Return None if the device never returned a list and can be asked for the target's status instead.
-        """
-        has_list, capabilities = self._known_hosts.has_list(device), self._agent_capabilities.get(device.agent)
-        supports_status = len(host_check_actions(device, capabilities or UNKNOWN_AGENT)) > 1
-        if not has_list and (not supports_status or event.is_not_installed or event.is_still_alive):
-            return False
-        reason, instead = agent_failure_message(event), "its last list" if has_list else "status"
-        self._report("warning", "fencing-list-failed", job, device=device.id, reason=reason, instead=instead)
-        if has_list:
-            return self._known_hosts.is_listed(device, job.request.target)
-        self._known_hosts.fall_back_to_status(device)
-        return None
+        elif action:
+            job.checked_device = device
+            job.check_tries += 1
+            timeout_ms = device.action_timeout_ms(action, self._step_timeout_ms(state, job.request))
+            self._start_agent(job, device, action, job.remaining_ms(timeout_ms, now), now, state)
+        return action == ""
 
     def _on_host_check_exited(
         self, job: FenceJob, device: FenceDevice, event: ev.AgentExited, now: int, state: ReplicatedState
     ) -> None:
-        """Handle the result of a host check: retry it, run the step if the device can fence the target, or fail the
-        level.
-        """
-        target = job.request.target
-        check_action = job.action
-        is_locating = (
-            check_action == "status" and self._is_verified(job, device) and must_locate_guest(job, device, state.cib)
-        )
-        # The metadata has arrived in the meantime, and shows that no check was needed.
-        if not is_locating and not self._known_hosts.check_action(device, self._agent_capabilities):
-            job.check_tries = job.step_began_at = 0
-            self._drop_job(job) if job.is_result_submitted else self._run_step(job, now, state)
-            return
-        succeeded = not event.timed_out and event.rc in ((0,) if check_action == "list" else (0, 2))
-        timeout_ms = device.action_timeout_ms(check_action, self._step_timeout_ms(state, job.request))
-        if (
-            not succeeded
-            and not job.is_result_submitted
-            and job.check_tries < device.attempt_count(check_action)
-            and job.has_time(timeout_ms, event, now)
-        ):
-            job.begins_try = True
-            self._run_step(job, now, state)
-            return
-        job.check_tries = job.step_began_at = 0
-        can_fence = succeeded
-        if succeeded and check_action == "list":
-            self._known_hosts.store(device, event.output, now)
-            can_fence = self._known_hosts.is_listed(device, target)
-        elif check_action == "list" and not job.is_result_submitted:
-            is_listed = self._on_list_failed(job, device, event)
-            if is_listed is None:
-                self._run_step(job, now, state)
-                return
-            can_fence = is_listed
         if job.is_result_submitted:
             self._drop_job(job)
-        elif is_locating:
-            runs_guest = succeeded and event.rc == 0
-            job.levels = levels_after_answer(job, runs_guest=runs_guest)
-            job.asked_hosts.add(device.id)
-            self._run_step(job, now, state) if runs_guest else self._start_next_level(job, now, state)
-        elif can_fence:
-            job.verified_devices.add(device.id)
-            self._run_step(job, now, state)
-        elif event.rc == 0:
-            self._on_target_unlisted(job, device, now, state)
-        else:
-            self._fail_level(
-                job, say("reasons.of-device", device=device.id, why=agent_failure_message(event)), now, state
-            )
+            return
+        reason = agent_failure_message(event)
+
+        def report_fallback(instead: str) -> None:
+            self._report("warning", "fencing-list-failed", job, device=device.id, reason=reason, instead=instead)
+
+        checks = HostChecks(job, device, state.cib, self._known_hosts, self._agent_capabilities)
+        timeout_ms = device.action_timeout_ms(job.action, self._step_timeout_ms(state, job.request))
+        match checks.on_exited(event, timeout_ms, now, report_fallback):
+            case CheckOutcome.CONTINUE:
+                self._run_step(job, now, state)
+            case CheckOutcome.NEXT_LEVEL:
+                self._start_next_level(job, now, state)
+            case CheckOutcome.UNLISTED:
+                self._on_target_unlisted(job, device, now, state)
+            case CheckOutcome.FAILED:
+                self._fail_level(job, say("reasons.of-device", device=device.id, why=reason), now, state)
 
     def _on_target_unlisted(self, job: FenceJob, device: FenceDevice, now: int, state: ReplicatedState) -> None:
         """Fail the level, unless this is an unfencing, which needs only the devices that know the target."""
@@ -806,7 +746,7 @@ class FenceExecution:
             job.successful_device, job.success_reported_at = device.id, now
             if any(step.may_resume for step in job.steps):
                 job.listens_until = now + self._resumption_notice_ns
-                job.was_out_of_view = not self._is_in_view(job.request.target, state)
+                job.was_out_of_view = not job.is_target_still_sending(self._situation, self._agent_capabilities, state)
             self._verify_success(job, now, state)
             return
         if not remaining_steps:
@@ -820,6 +760,7 @@ class FenceExecution:
         A node that is off drops out of the view. If the target stays in it, the device has reported a false success.
         What follows depends on whether the target reads the replicated log:
         - An online target does, and self-fences when it reads that it was fenced. The success is submitted anyway.
+        - A lost guest that the reboot may have resumed keeps its services instead, because none has failed over yet.
         - A target that is in the view but not online would never read the result, so the level fails.
         """
         fence = state.fences.get(job.request.id)
@@ -831,29 +772,23 @@ class FenceExecution:
             return
         is_alive = job.is_target_still_sending(self._situation, self._agent_capabilities, state)
         leave_deadline = job.success_reported_at + self._leave_view_ns
-        if (
-            job.listens_until
-            and job.was_out_of_view
-            and job.is_for_lost_node
-            and is_alive
-            and state.presence(job.request.target) is Presence.ONLINE
-        ):
-            # It has joined since the success, and nothing has failed over. So it keeps its services.
-            reason = say("reasons.ran-on")
-            self._submit_result(
-                job, now, confirmed=False, device=job.successful_device, reason=reason, is_obsolete=True
-            )
-            self._restore_power(job, now, state)
+        if not is_alive and now < job.listening_deadline(leave_deadline, state):
+            self._wait(job, max(job.listens_until, now + SECOND) if job.heard_links else job.listens_until)
             return
-        if job.listens_until and not is_alive and state.boot_ids.get(job.request.target) == job.request.boot_id:
-            if now < (leave_deadline if job.heard_links else job.listens_until):
-                self._wait(job, max(job.listens_until, now + SECOND) if job.heard_links else job.listens_until)
-                return
-        if is_alive and (now < leave_deadline or self._situation is None or not self._situation.synced):
+        is_online = is_alive and state.presence(job.request.target) is Presence.ONLINE
+        has_resumed = is_online and bool(job.listens_until) and job.is_for_lost_node
+        is_certain = now >= leave_deadline or (has_resumed and job.was_out_of_view)
+        if is_alive and not (is_certain and self._situation is not None and self._situation.synced):
             self._wait(job, max(leave_deadline, now + SECOND))
             return
         device, job.successful_device = job.successful_device, ""
-        if is_alive and state.presence(job.request.target) is not Presence.ONLINE:
+        if has_resumed:
+            self._submit_result(
+                job, now, confirmed=False, device=device, reason=say("reasons.ran-on"), is_obsolete=True
+            )
+            self._restore_power(job, now, state)
+            return
+        if is_alive and not is_online:
             self._fail_level(job, say("reasons.ran-on-device", device=device), now, state)
             return
         self.observed_times |= job.power_off_watch.observed_times(job.success_reported_at, self._notice_ns)

@@ -171,6 +171,12 @@ class FenceJob(msgspec.Struct):
                 return "back"
         return "timeout" if now > self.deadline else ""
 
+    def listening_deadline(self, join_deadline: int, state: ReplicatedState) -> int:
+        """Return until when a success waits for a target that it may have resumed. One that is heard gets time to join."""
+        if not self.listens_until or state.boot_ids.get(self.request.target) != self.request.boot_id:
+            return 0
+        return join_deadline if self.heard_links else self.listens_until
+
     def is_target_still_sending(
         self,
         situation: ev.ClusterSituation | None,

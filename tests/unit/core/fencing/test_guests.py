@@ -88,6 +88,18 @@ def test_a_resumed_guest_keeps_its_services_and_its_device_is_doubted():
     assert refuted_devices(rig.state) == {"f": "n3"}
 
 
+def test_a_guest_that_rejoins_just_before_the_success_keeps_its_services_too():
+    rig = rig_with(listed(agent="fence_virsh"))
+    lost(rig)
+    want(rig)
+    rig.all_online()
+    rig.agent_exits(rc=0)
+    rig.wait(5_000)
+    assert not results(rig), "a node that was really powered off is still in the view"
+    rig.wait(10_000)
+    assert [result.confirmed for result in results(rig)] == [False] and refuted_devices(rig.state) == {"f": "n3"}
+
+
 def test_the_result_of_a_level_waits_for_an_on_that_can_resume():
     rig = fence_lost_node("fence_heuristics_ping", VIRTUAL, listed("g", "fence_virsh"), ["f,g"])
     for _ in range(3):
