@@ -152,7 +152,7 @@ def test_metrics_and_documentation_are_served(running: LockServiceProcess):
     assert ask(running, "GET", "/healthz") == (200, {"status": "ok", "settling_ms": 0})
     _, spec = ask(running, "GET", "/openapi.json")
     assert spec["openapi"] == "3.1.0"
-    assert set(spec["components"]["schemas"]) == {"Ask", "Told", "Mistaken", "Unserved"}
+    assert set(spec["components"]["schemas"]) == {"Ask", "Reset", "Told", "Mistaken", "Unserved"}
     page = ask(running, "GET", "/docs")[1]
     assert "POST /v1/locks/{name}" in page
     assert "src=" not in page

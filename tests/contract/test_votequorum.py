@@ -7,6 +7,7 @@ lifts its veto.
 
 from __future__ import annotations
 
+import contextlib
 import itertools
 import shutil
 from collections.abc import Callable, Iterator
@@ -146,3 +147,21 @@ def test_a_quorum_device_gives_its_vote_to_one_of_two(make: Make) -> None:
     assert driver.wait(lambda: vetoes() == [True, True], 60), told(driver)
     view_ids = [view.id for view in views(driver, favoured)]
     assert all(former < later for former, later in itertools.pairwise(view_ids))
+
+
+@pytest.mark.parametrize(
+    ("size", "options", "left", "is_lifted"),
+    [(2, "    two_node: 1\n", 1, True), (3, "    wait_for_all: 1\n", 2, True), (3, "    wait_for_all: 1\n", 1, False)],
+)
+def test_a_cancelled_wait_lifts_the_veto_only_with_enough_votes(
+    size: int, options: str, left: int, is_lifted: bool
+) -> None:
+    driver = CorosyncDriver(size, TOKEN_MS, options)
+    nodes = range(1, left + 1)
+    with contextlib.closing(driver):
+        driver.start(*nodes)
+        for node in nodes:
+            driver.request(node, group.JoinRequest(incarnation=node))
+        assert driver.wait(says(driver, nodes, nodes, True), 30), told(driver)
+        driver.request(1, group.CancelWaitRequest())
+        assert driver.wait(says(driver, nodes, nodes, False), 30 if is_lifted else 3) == is_lifted, told(driver)

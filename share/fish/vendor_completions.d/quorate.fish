@@ -152,6 +152,7 @@ complete -c quorate -n '__quorate_at "quorate arbiters"' -l table -d 'Show what 
 complete -c quorate -n '__quorate_at "quorate arbiters"' -l policy -r -f -a 'stop freeze ignore demote suicide fence' -d 'The no-quorum-policy for --table'
 complete -c quorate -n '__quorate_at "quorate arbiters"' -l json -d 'Print JSON'
 complete -c quorate -n '__quorate_at "quorate arbiters"' -l try -d 'Ask each arbiter once from this node'
+complete -c quorate -n '__quorate_at "quorate arbiters"' -l reset -d 'Let the arbiters vote for a cluster that was restored or set up again'
 complete -c quorate -n '__quorate_at "quorate arbiters"' -s h -l help -d 'Show this message and exit'
 complete -c quorate -n '__quorate_at "quorate usage"' -l json -d 'Print JSON'
 complete -c quorate -n '__quorate_at "quorate usage"' -l fill -d 'Write the memory into the utilization attributes of nodes and resources'

@@ -40,6 +40,7 @@ from quorate.model.text.escaping import escape_one_line
 from quorate.model.words import in_words
 
 from . import disk as disk_command
+from .arbiters_reset import reset_arbiters
 from .wrapper import config_option
 
 # The decision table as text, for `quorate arbiters --table`.
@@ -121,10 +122,19 @@ _TIMEOUT_SECONDS = 10
     is_flag=True,
     help="Ask each arbiter once from this node. Works without a running cluster, and changes nothing.",
 )
-def arbiters(config: str | None, table: bool, policy: str, as_json: bool, is_trial: bool) -> int:
+@click.option(
+    "--reset",
+    is_flag=True,
+    help="Let the arbiters vote for a cluster that was restored or set up again. Refused while another cluster uses them.",
+)
+def arbiters(config: str | None, table: bool, policy: str, as_json: bool, is_trial: bool, reset: bool) -> int:
     """Show the answer of each arbiter.
 
     The exit code is 0 if all configured arbiters answer, and 1 if one does not answer or objects."""
+    if reset and (table or as_json or is_trial):
+        raise click.UsageError("--reset cannot be combined with --table, --json or --try")
+    if reset:
+        return reset_arbiters(config)
     path = places.config_path(config)
     if table and config is None and not path.exists():
         click.echo(

@@ -40,7 +40,8 @@ from quorate.model.arbiters import Arbiter
 from quorate.model.files import authkey
 from quorate.model.ids import MILLISECOND
 from quorate.model.reports import ExitCode
-from quorate.model.words import in_words
+from quorate.model.sentences import say
+from quorate.model.words import LocalizedError, in_words
 
 from .json_output import json_option, print_json
 from .wrapper import config_option
@@ -331,6 +332,23 @@ def find_disk_problems(node_settings: settings.Settings, arbiter: Arbiter) -> li
         return [str(error)]
     except OSError as error:
         return [f"{path}: cannot be read: {error.strerror}; check the disk and its cables"]
+
+
+def read_recorded_lineage(node_settings: settings.Settings, arbiter: Arbiter) -> int:
+    """Return the lineage of the disk's latest holder. Raises LocalizedError."""
+    path = Path(arbiter.option("device"))
+    try:
+        quorum_disk = open_disk(path, node_settings.cluster, disk_keys(Path(node_settings.key_file)), writable=False)
+        with contextlib.closing(quorum_disk.file):
+            records = [record for record in quorum_disk.read_records() if isinstance(record, Record)]
+            problem = "; ".join(_slot_problems(path, quorum_disk, node_settings))
+    except (DiskError, authkey.AuthKeyError) as error:
+        problem = str(error)
+    except OSError as error:
+        problem = f"{path}: cannot be read: {error.strerror}; check the disk and its cables"
+    if problem:
+        raise LocalizedError(say("reset.failed", detail=problem))
+    return max(((record.decided_term, record.holder.lineage) for record in records), default=(0, 0))[1]
 
 
 def _slot_problems(path: Path, quorum_disk: QuorumDisk, node_settings: settings.Settings) -> list[str]:

@@ -15,8 +15,11 @@ Rules:
   extend it. No request ever shortens it.
 * Every acquisition gets a new token, higher than any earlier token of any lock. This also applies to an owner that
   acquires again: its release of the previous lease may still be in flight, and must not end the new one.
-* A lock's (lineage, epoch) only increases. A request with a lower pair is refused (`STALE`) before any other check. A
-  request without one counts as the lowest.
+* A lock's (lineage, epoch) only increases, except by a reset. A request with a lower pair is refused (`STALE`) before
+  any other check. A request without one counts as the lowest.
+* A *reset* clears the pair, for a cluster that was restored from a backup. It is refused until the lock is free, and no
+  client with the recorded lineage has sent any request for `RESET_QUIET_MS`. Such a client may only be rebooting, so
+  the pair is kept aside, and counts again from that client's next request.
 * Stored times are meaningless after a restart. Every lease on disk is treated as just granted, and no new lease is
   granted until the longest of them has expired. Owners may renew or acquire again meanwhile.
 * After a restart from a disk that may be outdated, the state is *in doubt* for a while. The recorded owner may not be
@@ -36,6 +39,9 @@ from quorate.model.arbiters import Operation
 
 NS_PER_MS = 1_000_000
 LOCKS_MAX_DEFAULT = 1_000
+RESET_QUIET_MS = 60_000  # By default, an idle cluster queries its lock every 10 s.
+# The pair that a reset has cleared is stored like a lock, under a name with this suffix. No client can name such a lock.
+BEFORE_RESET_SUFFIX = ":before-reset"
 
 
 class Lock(msgspec.Struct, frozen=True, kw_only=True):
@@ -68,6 +74,14 @@ class LockRequest(msgspec.Struct, frozen=True, kw_only=True):
     token: int = 0
     epoch: int = 0
     lineage: int = 0
+
+
+class ResetRequest(msgspec.Struct, frozen=True, kw_only=True):
+    """A request to clear a lock's (lineage, epoch), if its lineage is above the requester's."""
+
+    lock: str
+    lineage: int
+    quiet_ms: int = 0  # This can only lengthen `RESET_QUIET_MS`, for a cluster that queries its lock less often.
 
 
 class LockOutcome(enum.Enum):
@@ -203,6 +217,7 @@ class LockTable:
         self._may_be_outdated = settle_ms > 0
         self.locks_max = locks_max
         self._previous_states: dict[str, Lock] = {}  # the previous state of each lock that has changed
+        self._last_used_at: dict[str, int] = {}  # by lock: the last request with at least its recorded lineage
 
     def context_at(self, now: int, ttl_ms: int = 0) -> LockContext:
         """Advance the table's clock to `now`, never backwards, and return the context for a request for `ttl_ms`."""
@@ -222,10 +237,44 @@ class LockTable:
         return self._locks.get(name) or Lock(name=name)
 
     def handle(self, request: LockRequest, now: int) -> LockReply:
-        reply = decide_lock_request(self.lock(request.lock), request, self.context_at(now, request.ttl_ms))
-        if self.put(reply.lock):
-            return reply
-        return LockReply(outcome=LockOutcome.FULL, lock=Lock(name=request.lock))
+        context = self.context_at(now, request.ttl_ms)
+        self._revert_reset(request)
+        reply = decide_lock_request(self.lock(request.lock), request, context)
+        if not self.put(reply.lock):
+            return LockReply(outcome=LockOutcome.FULL, lock=Lock(name=request.lock))
+        if 0 < reply.lock.lineage <= request.lineage:
+            self._last_used_at[request.lock] = context.now
+        return reply
+
+    def reset(self, request: ResetRequest, now: int) -> LockReply:
+        """Clear a lock's (lineage, epoch). The outcome is `RELEASED`, `FREE` if that is not needed, `HELD` or `FULL`."""
+        lock, context = self.lock(request.lock), self.context_at(now)
+        if request.lineage >= lock.lineage:
+            return LockReply(outcome=LockOutcome.FREE, lock=lock)
+        # What happened before the service started is unknown, so the start counts as a use.
+        last_used_at = self._last_used_at.get(lock.name, self._started_at)
+        quiet_ns = max(RESET_QUIET_MS, request.quiet_ms) * NS_PER_MS
+        unused_at = max(last_used_at + quiet_ns, lock.expires_at, context.restart_wait_ends_at)
+        if context.now < unused_at:
+            return LockReply(outcome=LockOutcome.HELD, lock=lock, wait_ms=_remaining_ms(unused_at, context.now))
+        kept = self.lock(lock.name + BEFORE_RESET_SUFFIX)
+        lineage, epoch = max((lock.lineage, lock.epoch), (kept.lineage, kept.epoch))
+        if not self.put(Lock(name=kept.name, owner=lock.owner, epoch=epoch, lineage=lineage)):
+            return LockReply(outcome=LockOutcome.FULL, lock=lock)
+        self._last_used_at.pop(lock.name, None)
+        self.put(cleared := msgspec.structs.replace(lock, lease_ms=0, expires_at=0, epoch=0, lineage=0))
+        return LockReply(outcome=LockOutcome.RELEASED, lock=cleared)
+
+    def _revert_reset(self, request: LockRequest) -> None:
+        """Put back the pair that a reset has cleared, if the request shows that its cluster still exists."""
+        lock, kept = self.lock(request.lock), self.lock(request.lock + BEFORE_RESET_SUFFIX)
+        # A trial request has no epoch, and names only an upper bound of its node's lineage.
+        if not 0 < kept.lineage <= min(request.lineage, request.epoch):
+            return
+        lineage, epoch = max((lock.lineage, lock.epoch), (kept.lineage, kept.epoch))
+        # A cleared lock may have been evicted, and only a lock with an owner is stored.
+        if self.put(msgspec.structs.replace(lock, owner=lock.owner or kept.owner, epoch=epoch, lineage=lineage)):
+            self.put(msgspec.structs.replace(kept, epoch=0, lineage=0))
 
     def put(self, lock: Lock) -> bool:
         """Store a lock's new state. Return False if the table has no room for it."""

@@ -1,8 +1,8 @@
 """The HTTP interfaces of the lock service `quorate-arbiter`: a JSON API, and a plain text one for scripts.
 
-The JSON API has `POST /v1/locks/NAME`, `GET /v1/locks/NAME`, `/metrics`, `/healthz`, `/openapi.json` and `/docs`. This
-module validates requests and maps outcomes to HTTP statuses. A body has a size limit, must arrive in time, and may
-contain only known keys.
+The JSON API has `POST /v1/locks/NAME`, `GET /v1/locks/NAME`, `POST /v1/locks/NAME/reset`, `/metrics`, `/healthz`,
+`/openapi.json` and `/docs`. This module validates requests and maps outcomes to HTTP statuses. A body has a size limit,
+must arrive in time, and may contain only known keys.
 
 The module `openapi` defines the bodies under their published schema names: `Ask` is the request, `Told` the response,
 `Mistaken` an error, and `Unserved` the error for status 503.
@@ -46,7 +46,16 @@ from . import openapi
 from . import service as metrics
 from .access import AccessDenied, TokenAuthenticator, identify_plain_client
 from .config import NAME_PATTERN, ArbiterConfig, PlainConfig, TokenClient
-from .openapi import MESSAGE_BY_OUTCOME, STATUS_BY_OUTCOME, Ask, Mistaken, Told, Unserved
+from .openapi import (
+    MESSAGE_BY_OUTCOME,
+    MESSAGE_BY_RESET_OUTCOME,
+    STATUS_BY_OUTCOME,
+    Ask,
+    Mistaken,
+    Reset,
+    Told,
+    Unserved,
+)
 from .service import LockService, LockServiceMetrics, ServiceUnavailable
 
 BODY_BYTES_MAX = 4_096
@@ -79,8 +88,13 @@ class JsonApi:
     """The JSON API: routing, authentication, rate limits and validation."""
 
     def __init__(
-        self, configuration: ArbiterConfig, service: LockService, service_metrics: metrics.LockServiceMetrics
+        self,
+        configuration: ArbiterConfig,
+        service: LockService,
+        service_metrics: metrics.LockServiceMetrics,
+        log: Callable[[str, str], None],
     ) -> None:
+        self._log = log
         self._configuration = configuration
         self._service = service
         self._metrics = service_metrics
@@ -93,6 +107,7 @@ class JsonApi:
         protected_routes = [
             Route("/v1/locks/{name}", self._require_token(self._on_post), methods=["POST"]),
             Route("/v1/locks/{name}", self._require_token(self._on_get), methods=["GET"]),
+            Route("/v1/locks/{name}/reset", self._require_token(self._on_reset), methods=["POST"]),
         ]
         public_routes = [
             *self._public_routes(),
@@ -171,14 +186,33 @@ class JsonApi:
             raise HttpRefusal(403, "forbidden", f"client {client.name} may not ask for this lock: see its `locks`")
         return name
 
-    async def _on_post(self, request: Request, client: TokenClient) -> Response:
-        name = self._lock_name(request, client)
-        body = await self._decode_body(request, Ask)
-        owner = body.owner or client.name
+    def _owner(self, requested_owner: str, client: TokenClient) -> str:
+        owner = requested_owner or client.name
         if not client.may_act_for(owner):
             raise HttpRefusal(
                 403, "forbidden", f"client {client.name} may not ask in the name of {owner!r}: see its `owners`"
             )
+        return owner
+
+    async def _on_reset(self, request: Request, client: TokenClient) -> Response:
+        name = self._lock_name(request, client)
+        body = await self._decode_body(request, Reset)
+        owner = self._owner(body.owner, client)
+        reply = await self._decide_reset("json", name, body)
+        if reply.outcome is LockOutcome.RELEASED:
+            self._log("notice", f"lock {name}: client {client.name} has reset it for {owner!r}")
+        return self._reply_response(reply, STATUS_BY_OUTCOME[reply.outcome], MESSAGE_BY_RESET_OUTCOME[reply.outcome])
+
+    async def _decide_reset(self, interface: str, name: str, body: Reset) -> locks.LockReply:
+        reset = locks.ResetRequest(lock=name, lineage=body.lineage, quiet_ms=body.quiet_ms)
+        reply = await self._service.decide_reset(reset)
+        self._metrics.requests.labels(interface, "reset", reply.outcome.value).inc()
+        return reply
+
+    async def _on_post(self, request: Request, client: TokenClient) -> Response:
+        name = self._lock_name(request, client)
+        body = await self._decode_body(request, Ask)
+        owner = self._owner(body.owner, client)
         operation = Operation(body.operation)
         self._check_ttl(operation, body.ttl_ms)
         lock_request = locks.LockRequest(
@@ -202,6 +236,12 @@ class JsonApi:
         lock, outcome = reply.lock, reply.outcome
         self._metrics.requests.labels("json", lock_request.operation.value, outcome.value).inc()
         is_held_query = lock_request.operation is Operation.LOOK and outcome is LockOutcome.HELD
+        status = 200 if lock_request.operation is Operation.LOOK else STATUS_BY_OUTCOME[outcome]
+        message = f"{lock.owner} holds it" if is_held_query else MESSAGE_BY_OUTCOME[outcome]
+        return self._reply_response(reply, status, message)
+
+    def _reply_response(self, reply: locks.LockReply, status: int, message: str) -> Response:
+        lock, outcome = reply.lock, reply.outcome
         body = Told(
             outcome=outcome.value,
             lock=lock.name,
@@ -211,9 +251,8 @@ class JsonApi:
             lineage=lock.lineage,
             expires_in_ms=self._service.remaining_ms(reply),
             wait_ms=reply.wait_ms,
-            message=f"{lock.owner} holds it" if is_held_query else MESSAGE_BY_OUTCOME[outcome],
+            message=message,
         )
-        status = 200 if lock_request.operation is Operation.LOOK else STATUS_BY_OUTCOME[outcome]
         if status == 503:
             return json_response(Unserved(error=outcome.value, **msgspec.structs.asdict(body)), status)
         headers = {"Retry-After": str(-(-reply.wait_ms // 1000))} if status == 409 and reply.wait_ms else None

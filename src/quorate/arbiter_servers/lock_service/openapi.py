@@ -49,6 +49,25 @@ MESSAGE_BY_OUTCOME = {  # The field `message` of the response, for each outcome.
     LockOutcome.SETTLING: "the service has restarted and waits until all earlier leases must have expired",
     LockOutcome.FULL: "no room for another lock: raise locks_max",
 }
+MESSAGE_BY_RESET_OUTCOME = {
+    LockOutcome.RELEASED: "the lock's lineage and epoch are cleared",
+    LockOutcome.FREE: "the lock has no newer lineage, so nothing was changed",
+    LockOutcome.HELD: "a client with the lock's lineage has used it recently, or the service has just started",
+    LockOutcome.FULL: MESSAGE_BY_OUTCOME[LockOutcome.FULL],
+}
+
+
+class Reset(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """The body of a request to clear a lock's lineage and epoch, after its cluster was restored from a backup.
+
+    `owner` defaults to the client's name.
+    `lineage` is the requester's. A lock without a higher one is left as it is.
+    `quiet_ms` is for how long the lock must have been unused, if that is more than a minute.
+    """
+
+    lineage: Annotated[int, JSON_SAFE_INTEGER]
+    owner: Annotated[str, msgspec.Meta(max_length=64)] = ""
+    quiet_ms: Annotated[int, JSON_SAFE_INTEGER] = 0
 
 
 class Ask(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -124,9 +143,8 @@ ERROR_DESCRIPTIONS = {
 def openapi_document(configuration: ArbiterConfig) -> dict[str, Any]:
     """Return the OpenAPI document."""
     _, schemas = msgspec.json.schema_components(
-        (Ask, Told, Mistaken, Unserved), ref_template="#/components/schemas/{name}"
+        (Ask, Reset, Told, Mistaken, Unserved), ref_template="#/components/schemas/{name}"
     )
-    body = {"required": True, "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Ask"}}}}
     name_parameter = {
         "name": "name",
         "in": "path",
@@ -148,13 +166,21 @@ def openapi_document(configuration: ArbiterConfig) -> dict[str, Any]:
                 "parameters": [name_parameter],
                 "post": {
                     "summary": "Acquire, renew, release or query a lock",
-                    "requestBody": body,
-                    "responses": _lock_responses(),
+                    "requestBody": _request_body("Ask"),
+                    "responses": _lock_responses(MESSAGE_BY_OUTCOME),
                 },
                 "get": {
                     "summary": "Query a lock",
                     "responses": {"200": _response("The current state of the lock", "Told")}
                     | _error_responses("401", "403"),
+                },
+            },
+            "/v1/locks/{name}/reset": {
+                "parameters": [name_parameter],
+                "post": {
+                    "summary": "Clear the lineage and epoch of an unused lock",
+                    "requestBody": _request_body("Reset"),
+                    "responses": _lock_responses(MESSAGE_BY_RESET_OUTCOME),
                 },
             },
             "/healthz": {
@@ -171,12 +197,16 @@ def openapi_document(configuration: ArbiterConfig) -> dict[str, Any]:
     }
 
 
-def _lock_responses() -> dict[str, Any]:
+def _request_body(schema: str) -> dict[str, Any]:
+    return {"required": True, "content": {"application/json": {"schema": {"$ref": f"#/components/schemas/{schema}"}}}}
+
+
+def _lock_responses(messages: dict[LockOutcome, str]) -> dict[str, Any]:
     """Return the OpenAPI responses of a lock request, by HTTP status."""
     responses: dict[str, Any] = {}
     for status in sorted(set(STATUS_BY_OUTCOME.values())):
-        outcomes = [outcome for outcome in LockOutcome if STATUS_BY_OUTCOME[outcome] == status]
-        text = "; ".join(f"{outcome.value}: {MESSAGE_BY_OUTCOME[outcome]}" for outcome in outcomes)
+        outcomes = [outcome for outcome in messages if STATUS_BY_OUTCOME[outcome] == status]
+        text = "; ".join(f"{outcome.value}: {messages[outcome]}" for outcome in outcomes)
         responses[str(status)] = _response(text, "Told")
     return responses | _error_responses(*ERROR_DESCRIPTIONS, full_message=MESSAGE_BY_OUTCOME[LockOutcome.FULL])
 

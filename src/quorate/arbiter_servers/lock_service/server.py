@@ -134,7 +134,11 @@ async def _serve(
     context: ssl.SSLContext | None,
     on_started: Callable[[dict[str, tuple[str, int]]], None] | None,
 ) -> int:
-    servers = {"json": http_server(api.JsonApi(configuration, service, metrics).application(), configuration, context)}
+    servers = {
+        "json": http_server(
+            api.JsonApi(configuration, service, metrics, log_line).application(), configuration, context
+        )
+    }
     if configuration.plain is not None:
         servers["plain"] = http_server(
             api.plain_application(configuration.plain, configuration.ttl_max_ms, service, metrics), configuration, None

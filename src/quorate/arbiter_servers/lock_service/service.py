@@ -22,7 +22,7 @@ from typing import TypeVar
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, generate_latest
 
 from quorate.arbiter_servers.core import plain_locks as core_plain_locks
-from quorate.arbiter_servers.core.locks import NS_PER_MS, LockReply, LockRequest, LockTable
+from quorate.arbiter_servers.core.locks import NS_PER_MS, LockReply, LockRequest, LockTable, ResetRequest
 from quorate.arbiter_servers.core.plain_locks import PlainAnswer, PlainOperation
 from quorate.host import clock
 from quorate.model.arbiters import LEASE_MS_DEFAULT
@@ -142,6 +142,10 @@ class LockService:
     async def decide_request(self, request: LockRequest) -> LockReply:
         """Decide a request, and return when the result is durable. Raises `ServiceUnavailable`."""
         return await self._enqueue(lambda: self.table.handle(request, self._now()))
+
+    async def decide_reset(self, request: ResetRequest) -> LockReply:
+        """Decide a reset, and return when the result is durable. Raises `ServiceUnavailable`."""
+        return await self._enqueue(lambda: self.table.reset(request, self._now()))
 
     async def decide_plain_request(
         self, name: str, operation: PlainOperation, client: str, lease_ms: int = 0

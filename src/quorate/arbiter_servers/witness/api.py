@@ -150,9 +150,8 @@ class WitnessApi(JsonApi):
         log: Callable[[str, str], None],
         agent_runner: power.AgentRunner,
     ) -> None:
-        super().__init__(configuration.as_lock_service(), service, metrics)
+        super().__init__(configuration.as_lock_service(), service, metrics, log)
         self._audit_log = audit_log
-        self._log = log
         self._refusal_limiter = RateLimiter()
         self._clusters = {cluster.name: _ClusterState(cluster, agent_runner) for cluster in configuration.clusters}
         self._node_by_client = {
@@ -165,6 +164,7 @@ class WitnessApi(JsonApi):
         protected_routes = [
             Route("/v1/clusters/{name}/state", self._require_token(self._on_state_report), methods=["POST"]),
             Route("/v1/clusters/{name}/grant", self._require_token(self._on_grant_request), methods=["POST"]),
+            Route("/v1/clusters/{name}/reset", self._require_token(self._on_reset), methods=["POST"]),
             Route("/v1/clusters/{name}/power", self._require_token(self._on_power_request), methods=["POST"]),
             Route("/v1/clusters/{name}", self._require_token(self._on_status_request), methods=["GET"]),
         ]
@@ -239,6 +239,15 @@ class WitnessApi(JsonApi):
         return self._lock_response(
             lock_request, reply.outcome, reply.lock, reply.wait_ms, openapi.MESSAGE_BY_OUTCOME[reply.outcome]
         )
+
+    async def _on_reset(self, request: Request, client: TokenClient) -> Response:
+        cluster_state, node = self._resolve_client(request, client)
+        body = await self._decode_body(request, openapi.Reset)
+        reply = await self._decide_reset("witness", cluster_state.cluster.name, body)
+        if reply.outcome is LockOutcome.RELEASED:
+            self._record_event("reset", cluster_state, by=node)
+        message = openapi.MESSAGE_BY_RESET_OUTCOME[reply.outcome]
+        return self._reply_response(reply, STATUS_BY_OUTCOME[reply.outcome], message)
 
     async def _contest_grant(
         self, cluster_state: _ClusterState, partition: Partition, lock_request: locks.LockRequest

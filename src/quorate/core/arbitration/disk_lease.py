@@ -390,6 +390,9 @@ class Lease:
                 say("disk.held", node=self._node_name(self._slot), term=own_record.decided_term),
             )
         is_free, reason = self._availability(own_record, scan, request)
+        if is_free and 0 < request.lineage < own_record.holder.lineage:
+            # Otherwise nobody would learn before a failover that the lease will be refused.
+            return self._answer(own_record, request, Verdict.STALE, self._stale_reason(own_record, request))
         detail = say("flaws.together", sentences=(reason, problem)) if problem else reason
         return self._answer(own_record, request, Verdict.FREE if is_free else Verdict.HELD, detail)
 

@@ -137,4 +137,8 @@ class SendMulticast(msgspec.Struct, frozen=True, kw_only=True):
     data: bytes
 
 
-Effect = Union[JoinGroup, LeaveGroup, SendMulticast, ToManager, SetTimer, CancelTimer, EngineReport]
+class CancelWaitForAll(msgspec.Struct, frozen=True):
+    """The effect that makes votequorum stop waiting for all nodes. It waits again when it lacks votes or restarts."""
+
+
+Effect = Union[JoinGroup, LeaveGroup, SendMulticast, CancelWaitForAll, ToManager, SetTimer, CancelTimer, EngineReport]

@@ -40,6 +40,7 @@ import msgspec
 from quorate.core.corosync import messages
 from quorate.core.corosync.interface import (
     CancelTimer,
+    CancelWaitForAll,
     CorosyncFound,
     CorosyncLost,
     Effect,
@@ -230,6 +231,10 @@ class CorosyncGroup:
                 pass  # the I/O layer answers this, because it knows the links
             case group.PeerOffRequest():
                 pass  # Corosync decides by itself when a node is lost
+            case group.CancelWaitRequest():
+                # Without a view, the request was meant for a Corosync that has exited since.
+                if self.view is not None and self.view.is_quorum_vetoed:
+                    self._effects.append(CancelWaitForAll())
             case group.ReconfigureRequest(settings=agreed):
                 if agreed.epoch >= self.epoch:  # the I/O layer has already reconfigured Corosync
                     self.epoch = agreed.epoch

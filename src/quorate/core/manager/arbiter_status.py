@@ -42,7 +42,10 @@ def arbiter_banners(arbitration: ArbitrationView) -> list[Sentence]:
             problem = state.last_answer.detail or say("manager.no-answer")
             messages.append(say("manager.arbiter-silent", name=state.arbiter.name, detail=problem))
         elif state.last_answer is not None and state.last_answer.verdict is Verdict.STALE:
-            messages.append(say("manager.arbiter-stale", name=state.arbiter.name))
+            if state.arbiter.kind == "disk":
+                messages.append(say("manager.disk-stale", name=state.arbiter.name))
+            else:
+                messages.append(say("manager.arbiter-stale", name=state.arbiter.name))
     return messages
 
 

@@ -89,6 +89,7 @@ from .silences import SilenceTracker
 from .situation import current_situation
 from .startup import adopt_unsaved_state, restore_configuration, restore_parts
 from .updating import RollingUpdateCoordinator
+from .votequorum_wait import VotequorumWait
 from .waiting_for import WaitReporter
 from .watchdog_waits import WatchdogWaits
 
@@ -149,9 +150,16 @@ class Manager:
         self.silences = SilenceTracker(cluster)  # when the members last heard each absent node
         # computes the time by which a lost node must have self-fenced
         self.watchdog_waits = WatchdogWaits(cluster, self.promise_records, arbitration, self.silences)
+        self.votequorum_wait = VotequorumWait(cluster)
         # what the cluster is waiting for, for the status
         self.waiting_for = WaitReporter(
-            cluster, arbitration, engine_restarts, self.arbitration_inputs.patience, self.fencer, signs
+            cluster,
+            arbitration,
+            engine_restarts,
+            self.arbitration_inputs.patience,
+            self.fencer,
+            signs,
+            self.votequorum_wait,
         )
         self.last_survivor = LastSurvivor(cluster, self.fencer, signs)
         self.degraded_nodes = DegradedNodeReporter(cluster)

@@ -129,6 +129,8 @@ class RestartFacts(ManagerPart):
             ):
                 # a "no" changes neither the membership nor the permissions, so nothing else would save it
                 self.save()
+            case ev.EntryApplied(entry=entries.FenceResult(by_hand=True)) if not self._cluster.situation.rights.quorate:
+                self.save()  # Without quorum, a confirmation may change no permission either.
             case ev.EntryApplied(entry=entries.ArbiterGrant()) if (
                 self._arbitration_inputs.arbitration.needed_fencing_token
             ):

@@ -47,6 +47,7 @@ from .safety import SplitBrainGuard
 from .settings import SettingsTracker
 from .silences import SilenceTracker
 from .updating import RollingUpdateCoordinator
+from .votequorum_wait import VotequorumWait
 from .waiting_for import WaitReporter
 from .watchdog_waits import WatchdogWaits
 
@@ -76,6 +77,7 @@ PARTS: Mapping[str, type[ManagerPart]] = {  # the keys are attribute names of `M
     "controller": Controller,
     "healer": Healer,
     "alerts": Alerts,
+    "votequorum_wait": VotequorumWait,
     "waiting_for": WaitReporter,
     "losses": NodeLossHistory,
     "restart_facts": RestartFacts,  # after all parts whose facts it saves

@@ -61,6 +61,7 @@ from .harmless_waits import format_absence, format_consequences, is_anonymous_in
 from .provisional_changes import may_write_provisionally
 from .restart_patience import RestartPatienceView
 from .signs_of_life import SignOfLife, SignsOfLife
+from .votequorum_wait import VotequorumWaitView
 
 WAIT_REPORT_TIMER = "node-standstill"
 REPORT_AFTER_NS = 10 * SECOND  # how long a wait lasts before it is logged and alerted
@@ -112,6 +113,7 @@ class WaitReporter(ManagerPart):
         patience: RestartPatienceView,
         fencer: FencerView,
         signs_of_life: SignsOfLife,
+        votequorum_wait: VotequorumWaitView,
     ) -> None:
         self._cluster = cluster
         self._arbitration = arbitration
@@ -119,6 +121,7 @@ class WaitReporter(ManagerPart):
         self._patience = patience
         self._fencer = fencer
         self._signs_of_life = signs_of_life
+        self._votequorum_wait = votequorum_wait
         self._began_at: dict[str, int] = {}  # when each wait began, in ns, by `_wait_key`
         self._reported_waits: dict[str, ClusterWait] = {}  # the waits that have been reported, by `_wait_key`
 
@@ -340,7 +343,12 @@ class WaitReporter(ManagerPart):
         rights = cluster.situation.rights
         reason = dict(rights.denial_reasons).get("fence", "")  # why this partition may not fence; "" if it may
         electorate, presences = cluster.electorate, cluster.state.presences
-        if reason:
+        is_vetoed = reason == "vetoed"
+        if is_vetoed and not self._votequorum_wait.has_enough_votes():
+            is_vetoed, reason = False, "votes"
+        if is_vetoed and electorate.wait_for_all:
+            reason, missing_nodes = "wait-for-all", list(self._votequorum_wait.unconfirmed_nodes())
+        elif reason:
             missing_nodes = [
                 name for name in electorate.votes if presences.get(name) not in (*_PRESENT_STATES, Presence.DOWN)
             ]
@@ -357,7 +365,10 @@ class WaitReporter(ManagerPart):
         if reason == "wait-for-all" and missing_nodes:
             if silent_nodes:
                 command = f"{CONFIRM_COMMAND} {silent_nodes[0]}"
-                message = say("manager.waiting-for-nodes", nodes=tuple(silent_nodes), command=command)
+                if is_vetoed and any(cluster.state.presence(name) is not Presence.UNSEEN for name in silent_nodes):
+                    message = say("manager.corosync-waits", nodes=tuple(silent_nodes), command=command)
+                else:
+                    message = say("manager.waiting-for-nodes", nodes=tuple(silent_nodes), command=command)
                 yield ClusterWait(code="nodes", localized_message=message, command=command, blocks_all_starts=True)
         elif reason == "engine" and missing_nodes:
             command = f"{CONFIRM_COMMAND} {silent_nodes[0]}" if silent_nodes else ""

@@ -636,6 +636,8 @@ class HeartbeatEngine:
                 self._reconfigure(agreed, now)
             case group.PeerOffRequest():
                 self._on_peer_off(request, now)
+            case group.CancelWaitRequest():
+                pass  # This engine has no quorum service of its own.
             case _:
                 assert_never(request)
 

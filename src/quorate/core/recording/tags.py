@@ -131,6 +131,7 @@ from quorate.core.manager import (
     signs_of_life,
     silences,
     updating,
+    votequorum_wait,
     waiting_for,
     watchdog_waits,
 )
@@ -287,6 +288,7 @@ CLASSES: dict[str, type] = {
     "call-remote": fx.CallRemote,
     "caller-refused": remote.CallerRefused,
     "cancel-timer": fx.CancelTimer,
+    "cancel-wait": group.CancelWaitRequest,
     "change": entries.Change,
     "changed": protocol.ChangeNotification,
     "cib-change": protocol.CibChange,
@@ -662,6 +664,7 @@ CLASSES: dict[str, type] = {
     "view-changed": group.ViewChanged,
     "view-id": ids.ViewId,
     "vote-rule": promises.VoteRule,
+    "votequorum-wait": votequorum_wait.VotequorumWait,
     "wait": clients_waits.IdleWait,
     "wait-idle": protocol.WaitIdle,
     "wait-sample": agents_waits.WaitSample,

@@ -46,6 +46,7 @@ class LockAnswer(msgspec.Struct, frozen=True, kw_only=True):
     owner: str = ""
     token: _BoundedInt = 0  # the number of the grant; not the client's authentication token
     expires_in_ms: _BoundedInt = 0
+    wait_ms: _BoundedInt = 0  # the time until a retry may succeed
     epoch: _BoundedInt = 0  # `epoch` and `lineage` together identify the configuration version that the service knows.
     lineage: _BoundedInt = 0
     message: str = ""

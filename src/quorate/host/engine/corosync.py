@@ -15,6 +15,7 @@ number, its `epoch`.
 
 from __future__ import annotations
 
+import contextlib
 import select
 import socket
 import sys
@@ -57,6 +58,7 @@ from .process import report_start_failure, run_until_stopped
 
 GROUP_PREFIX = "quorate/"
 
+_CANCEL_WAIT_KEY = "quorum.cancel_wait_for_all"  # see cmap_keys(7)
 _DISPATCH_MAX = 256
 _RETRY_NS = 50 * MILLISECOND
 _LINK_POLL_NS = SECOND
@@ -278,6 +280,14 @@ class CorosyncEngine:
             return
         self._events.append(interface.MulticastResult(accepted=accepted))
 
+    def _cancel_wait_for_all(self) -> None:
+        """Make votequorum stop waiting for all nodes. After a failure, the manager asks again."""
+        try:
+            with contextlib.closing(MapHandle()) as cmap:
+                cmap.set_flag(_CANCEL_WAIT_KEY)
+        except CorosyncError as error:
+            self._log.write("error", "corosync-still-waits", {"error": str(error)})
+
     def _poll_links(self, now: int) -> None:
         """Ask Corosync for the state of the links. This also detects a frozen Corosync, because the call blocks until
         it answers.
@@ -454,6 +464,8 @@ class CorosyncEngine:
                 self._local_socket.dispatch(event, clock.now())
             case interface.SendMulticast(data=data):
                 self._multicast(data)
+            case interface.CancelWaitForAll():
+                self._cancel_wait_for_all()
             case interface.SetTimer(name=name, at=at):
                 self._timers.set(name, at)
             case interface.CancelTimer(name=name):

@@ -170,6 +170,7 @@ ENGINE = Listener(
         "EngineStatusRequest": Rule("see the state of the links", _ROOT),
         "ReconfigureRequest": Rule("change the nodes and links", _ROOT),
         "PeerOffRequest": Rule("report a silent node as off", _ROOT),
+        "CancelWaitRequest": Rule("end Corosync's wait for absent nodes", _ROOT),
         "KeyStatusRequest": Rule("see which keys the nodes use", _ROOT),
         "ReloadKeysRequest": Rule("read the key file again", _ROOT),
     },
@@ -434,6 +435,7 @@ LOCK_SERVICE = Listener(
     credential="the token of a client",
     requests={
         "/v1/locks/{name}": Rule("see, take, renew or release a lock", _AUTHENTICATED),
+        "/v1/locks/{name}/reset": Rule("reset a lock that is no longer in use", _AUTHENTICATED),
         "/metrics": Rule("read the metrics", _EVERYBODY),
         "/healthz": Rule("see whether the service works", _EVERYBODY),
         "/openapi.json": Rule("the description of the API", _EVERYBODY),
@@ -463,6 +465,7 @@ WITNESS = Listener(
         "/v1/clusters/{name}": Rule("see what the witness knows of a cluster", _AUTHENTICATED),
         "/v1/clusters/{name}/state": Rule("report the state of a node", _AUTHENTICATED),
         "/v1/clusters/{name}/grant": Rule("ask for the grant", _AUTHENTICATED),
+        "/v1/clusters/{name}/reset": Rule("reset a grant that is no longer in use", _AUTHENTICATED),
         "/v1/clusters/{name}/power": Rule("switch a node's power", _AUTHENTICATED),
         "/metrics": Rule("read the metrics", _EVERYBODY),
         "/healthz": Rule("see whether the witness works", _EVERYBODY),

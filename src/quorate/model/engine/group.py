@@ -19,6 +19,7 @@ membership. The contract, tested by one suite for all engines:
   itself: only nodes that are added or removed change the view, as if they joined or left. Nodes may be reconfigured at
   different times and in any order.
 * A `PeerOffRequest` may be sent only for one of `EngineStatus.silent_peers`. It has no reply.
+* A `CancelWaitRequest` has no reply. If it lifts the veto of the engine's quorum service, a new view follows.
 """
 
 from __future__ import annotations
@@ -258,7 +259,13 @@ class PeerOffRequest(msgspec.Struct, frozen=True, kw_only=True, tag="peer-off"):
     heard_at: int
 
 
-EngineRequest = Union[JoinRequest, LeaveRequest, SubmitRequest, EngineStatusRequest, ReconfigureRequest, PeerOffRequest]
+class CancelWaitRequest(msgspec.Struct, frozen=True, kw_only=True, tag="cancel-wait"):
+    """Says that all absent nodes are confirmed off, so that the engine's own quorum service need not wait for them."""
+
+
+EngineRequest = Union[
+    JoinRequest, LeaveRequest, SubmitRequest, EngineStatusRequest, ReconfigureRequest, PeerOffRequest, CancelWaitRequest
+]
 
 _encoder = msgspec.msgpack.Encoder()
 _event_decoder: msgspec.msgpack.Decoder[EngineEvent] = msgspec.msgpack.Decoder(EngineEvent)

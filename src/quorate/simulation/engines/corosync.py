@@ -96,7 +96,7 @@ class _Daemon:
         self.queue: deque[_Entry] = deque()
         self.client_handle = 0  # The number of the client's open CPG handle, or 0 for none.
         self.has_client_joined = False
-        self.has_seen_all = False  # It has been in a ring with all nodes.
+        self.has_seen_all = False  # It has been in a ring with all nodes, or that wait was cancelled.
 
 
 class SimulatedCorosync:
@@ -362,6 +362,14 @@ class SimulatedCorosync:
         for daemon in self._daemons.values():
             if daemon.ring is not None:
                 self._send_quorum(daemon, daemon.ring)
+
+    def cancel_wait_for_all(self, node: int) -> None:
+        """End the wait for all nodes in this node's ring, whose quorum is then evaluated again."""
+        ring = self._daemons[node].ring
+        for daemon in self._daemons.values():
+            if ring is not None and daemon.ring is ring:
+                daemon.has_seen_all = True
+                self._send_quorum(daemon, ring)
 
     def has_vetoed_for(self, duration: int) -> bool:
         return self._is_vetoing and self.world.now - self._vetoing_since >= duration

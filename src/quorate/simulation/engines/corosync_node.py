@@ -242,6 +242,8 @@ class CorosyncSimulatedNode(SimulatedNode):
                 world.after(max(0, at - world.now), lambda: self._on_engine_timer(name, at, run))
             case interface.CancelTimer(name=name):
                 process.timers.pop(name, None)
+            case interface.CancelWaitForAll():
+                self._corosync.cancel_wait_for_all(self.id)
             case interface.JoinGroup():
                 self._client_handle += 1
                 self._corosync.join(self.id, self._client_handle)

@@ -178,7 +178,7 @@ class ViewModel:
                 self.network.set_known_peers(node, (member.id for member in agreed.nodes))
                 self.on_network_changed()
                 engine.host.on_engine_event(group.ReconfigureReply(epoch=agreed.epoch, problem=""))
-            case group.EngineStatusRequest() | group.PeerOffRequest():
+            case group.EngineStatusRequest() | group.PeerOffRequest() | group.CancelWaitRequest():
                 pass
 
     def on_manager_gone(self, node: int) -> None:

@@ -518,3 +518,14 @@ def test_the_poison_pill_wait_covers_the_slowest_way_to_self_fence() -> None:
     assert disk_timing.death_ms(times) > slowest
     assert disk_timing.pill_wait_ms(disk_timing.death_ms(times), 10_000) > disk_timing.death_ms(times) * 1.02
     assert disk_timing.death_ms(DiskTimeouts(token_ms=1_000)) == 0
+
+
+@pytest.mark.parametrize(("lineage", "verdict"), [(1, Verdict.STALE), (50, Verdict.FREE), (0, Verdict.FREE)])
+def test_a_restored_cluster_learns_from_a_poll_that_the_disk_would_refuse_it(lineage: int, verdict: Verdict) -> None:
+    holder = form.LeaseHolder(slot=0, boot=FORMER, epoch=51, lineage=50)
+    machine = begun(own=Record(node_id=1, boot=FORMER, decided_term=11, holder=holder))
+    machine.serve()
+    poll = msgspec.structs.replace(question(Operation.LOOK), lineage=lineage)
+    machine.give(disk.QuestionReceived(client=1, question=poll))
+    machine.serve()
+    assert machine.all_of(disk.DiskReply)[-1].answer.verdict is verdict

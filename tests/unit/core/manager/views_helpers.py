@@ -57,6 +57,7 @@ def find_parts(manager: Manager) -> dict[str, Sequence[object]]:
         "SettingsView": [manager.settings],
         "SilencesView": [manager.silences],
         "SplitBrainGuardView": [manager.safety],
+        "VotequorumWaitView": [manager.votequorum_wait],
         "WaitsView": [manager.waiting_for],
         "WatchdogWaitsView": [manager.watchdog_waits],
     }

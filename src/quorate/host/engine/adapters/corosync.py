@@ -278,7 +278,7 @@ class QuorumHandle(_Handle):
 
 
 class MapHandle:
-    """Reads Corosync's configuration or statistics by key. Calls return immediately while Corosync runs."""
+    """Accesses Corosync's configuration or statistics by key. Calls return immediately while Corosync runs."""
 
     def __init__(self, statistics: bool = False) -> None:
         library = load_library(_CMAP)
@@ -288,6 +288,7 @@ class MapHandle:
         library.cmap_iter_next.argtypes = [c_uint64, c_uint64, c_char_p, POINTER(c_size_t), POINTER(c_int)]
         library.cmap_iter_finalize.argtypes = [c_uint64, c_uint64]
         library.cmap_get.argtypes = [c_uint64, c_char_p, c_void_p, POINTER(c_size_t), POINTER(c_int)]
+        library.cmap_set_uint8.argtypes = [c_uint64, c_char_p, ctypes.c_uint8]
         self._library = library
         self._handle = c_uint64(0)
         _check_return_code("cmap_initialize", library.cmap_initialize_map(byref(self._handle), int(statistics)))
@@ -318,6 +319,10 @@ class MapHandle:
         self.read(_UNUSED_PREFIX)  # Unlike a failed read of one key, this fails only if Corosync itself does.
         values = {key: self._read_value(key.encode(), _INTEGER_BYTES_MAX) for key in keys}
         return {key: value for key, value in values.items() if isinstance(value, int)}
+
+    def set_flag(self, key: str) -> None:
+        """Set a key to the 8-bit value 1. Raises CorosyncError."""
+        _check_return_code("cmap_set_uint8", self._library.cmap_set_uint8(self._handle, key.encode(), 1))
 
     def _read_value(self, key: bytes, size: int) -> int | float | str | None:
         buffer = ctypes.create_string_buffer(max(size, _INTEGER_BYTES_MAX) + 1)

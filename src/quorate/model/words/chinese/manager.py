@@ -27,7 +27,14 @@ SENTENCES: Mapping[str, str] = {
     ),
     "arbiter-objects": "仲裁器 {name} 反对 {nodes:row}：{detail}（`quorate arbiters`）",
     "postpones": "推迟接管 {nodes:row}",
-    "arbiter-stale": "仲裁器 {name} 拒绝投票，因为它记录了更新的配置。如果所有节点都在线，说明另一个集群用过同一把锁",
+    "arbiter-stale": (
+        "仲裁器 {name} 拒绝投票，因为它记录了更新的配置：故障转移无法依靠它。\n"
+        "请启动所有节点。如果本集群是恢复或重建的，再运行 `quorate arbiters --reset`（其服务端版本须高于 0.4.0）"
+    ),
+    "disk-stale": (
+        "仲裁器 {name} 拒绝投票，因为它记录了更新的配置：故障转移无法依靠它。\n"
+        "请启动所有节点。如果本集群是恢复或重建的，请在所有节点上停止 quorate，再运行 `quorate disk init --force --arbiter {name}`"
+    ),
     "arbiter-silent": "仲裁器 {name} 没有响应：{detail}（`quorate arbiters`）",
     "file-differs": (
         "{node} 的配置文件与集群设置不同，以集群设置为准：{differences}。"
@@ -115,6 +122,10 @@ SENTENCES: Mapping[str, str] = {
         "正在运行的服务继续运行，但不会启动、隔离或接管任何东西。\n请改正错误的文件，停止该节点（`quorate stop`），然后重新启动{remedy}"
     ),
     "if-off-for-good": "；如果 {node} 已永久关闭：`{command}`",
+    "corosync-waits": (
+        "正在等待 {nodes:row}：Corosync 重启或失去法定票数后，会再次等待所有节点。\n"
+        "请启动它；如果确定它已断电，请确认：`{command}`"
+    ),
     "waiting-for-nodes": (
         "正在等待 {nodes:row}：本节点启动后还没有见到它，它可能正在单独提供服务，所以这里不会启动任何服务。\n"
         "请启动它；如果确定它已断电，请确认：`{command}`"

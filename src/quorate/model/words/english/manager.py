@@ -53,8 +53,14 @@ SENTENCES: Mapping[str, str] = {
     "postpones": "postpones the failover of {nodes:spaced}",
     "arbiter-silent": "ARBITER {name} DOES NOT ANSWER: {detail} (`quorate arbiters`)",
     "arbiter-stale": (
-        "ARBITER {name} REFUSES ITS VOTE, because it knows a newer configuration. If all nodes are online, another "
-        "cluster has used the same lock"
+        "ARBITER {name} REFUSES ITS VOTE, because it knows a newer configuration: no failover can count on it. "
+        "\nStart all nodes. If this cluster was restored or set up again, then run `quorate arbiters --reset` "
+        "(its server must be newer than 0.4.0)"
+    ),
+    "disk-stale": (
+        "ARBITER {name} REFUSES ITS VOTE, because it knows a newer configuration: no failover can count on it. "
+        "\nStart all nodes. If this cluster was restored or set up again, stop quorate on all nodes, and run "
+        "`quorate disk init --force --arbiter {name}`"
     ),
     "file-differs": (
         "THE FILE OF {node} DIFFERS from the cluster's settings, which take precedence: {differences}. `quorate "
@@ -181,6 +187,10 @@ SENTENCES: Mapping[str, str] = {
     ),
     # inserted into "files-differ" as {remedy}
     "if-off-for-good": "; if {node} is permanently off: {command}",
+    "corosync-waits": (
+        "WAITING FOR {nodes:spaced}: after a restart or a loss of quorum, Corosync waits for all nodes again. "
+        "\nStart it; or, if it is definitely powered off, confirm that: {command}"
+    ),
     "waiting-for-nodes": (
         "WAITING FOR {nodes:spaced}, not seen since this node was started: it may be running services alone, so "
         "nothing is started here. \nStart it; or, if it is definitely powered off, confirm that: {command}"

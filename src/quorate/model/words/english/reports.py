@@ -44,6 +44,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     ),
     "corosync-missing": ("Corosync does not answer: {error}",),
     "corosync-found": ("Corosync answers",),
+    "corosync-still-waits": ("Corosync cannot be told to stop waiting for all nodes: {error}",),
     "corosync-unchanged": ("Corosync is not using the current settings: {error}",),
     "not-safe-yet": (
         "Not safe yet: {what}. {remedy}. This node has no configuration yet, so that may be done already, or be needless "
@@ -446,6 +447,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "back before it is fenced",
     ),
     # a lost node's promise has expired
+    "wait-cancelled": ("Corosync is told to stop waiting for all nodes, because these are confirmed off: {nodes}",),
     "last-survivor": ("This node has fenced {node}, which is still off: it no longer waits, and fences it again",),
     "right-lapsed": ("The promise of {node} to self-fence has expired: its services can fail over",),
     "electorate-changes": ("The voting nodes are now {voters}: {why}",),

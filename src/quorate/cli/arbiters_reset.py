@@ -1,0 +1,81 @@
+"""`quorate arbiters --reset`: lets the arbiters vote for a cluster that was restored from a backup or set up again.
+
+Such a cluster counts its lineage from the start, and an arbiter that has recorded a higher one refuses its vote.
+
+Source: docs/decisions/0120-arbitration.md.
+"""
+
+from __future__ import annotations
+
+import asyncio
+
+import click
+
+from quorate.host import places
+from quorate.host.arbiters.arbiter_client import node_context
+from quorate.host.arbiters.reset import RESETTABLE_KINDS, reset_arbiter
+from quorate.model.arbiters import Arbiter, Nature
+from quorate.model.sentences import Sentence, say
+from quorate.model.settings import Settings
+from quorate.model.text.escaping import escape_one_line
+from quorate.model.words import LocalizedError, in_words
+from quorate.tools.changes.cluster import SettingsClient
+from quorate.tools.changes.proposal import run_reporting_errors
+from quorate.tools.failure import CommandFailed, Exit
+
+from .disk import read_recorded_lineage
+
+
+def reset_arbiters(config: str | None) -> int:
+    """Reset each voting arbiter that needs it, print the results, and return the exit code."""
+    return run_reporting_errors(lambda: _reset_all(SettingsClient(config)))
+
+
+def _reset_all(cluster: SettingsClient) -> int:
+    voters = [arbiter for arbiter in cluster.settings.arbiters if arbiter.nature is Nature.VOTE]
+    if not voters:
+        click.echo(in_words(say("reset.no-voters")))
+        return Exit.OK
+    lineage = _lineage_of_whole_cluster(cluster)
+    code = Exit.OK
+    for arbiter in voters:
+        try:
+            _print_result(arbiter, _reset(cluster.settings, arbiter, lineage))
+        except LocalizedError as error:
+            _print_result(arbiter, str(error), is_error=True)
+            code = Exit.ERROR
+    return code
+
+
+def _lineage_of_whole_cluster(cluster: SettingsClient) -> int:
+    """Return the lineage, which is the epoch while all nodes are members. Raises CommandFailed if one is not.
+
+    The arbiters may be right to refuse the others then: the absent node can have a newer configuration.
+    """
+    status = cluster.status()
+    members = {node.name for node in status.nodes if node.synced} if status.configuration_synced else set()
+    if absent_nodes := tuple(node.name for node in cluster.settings.nodes if node.name not in members):
+        raise CommandFailed(Exit.UNSAFE, in_words(say("reset.nodes-offline", nodes=absent_nodes)))
+    return status.epoch
+
+
+def _reset(settings: Settings, arbiter: Arbiter, lineage: int) -> Sentence:
+    """Reset one arbiter, and return the result. Raises LocalizedError."""
+    if arbiter.kind not in RESETTABLE_KINDS:
+        if read_recorded_lineage(settings, arbiter) > lineage:
+            raise LocalizedError(say("reset.disk", arbiter=arbiter.name))
+        return say("reset.not-needed")
+
+    def announce_wait(wait_ms: int) -> None:
+        _print_result(arbiter, say("reset.waiting", seconds=-(-wait_ms // 1000)))
+
+    try:
+        local_node = node_context(settings, places.places(settings))
+    except ValueError as error:
+        raise LocalizedError(say("reset.failed", detail=str(error))) from None
+    is_reset = asyncio.run(reset_arbiter(arbiter, local_node, lineage, announce_wait))
+    return say("reset.done") if is_reset else say("reset.not-needed")
+
+
+def _print_result(arbiter: Arbiter, result: Sentence | str, *, is_error: bool = False) -> None:
+    click.echo(escape_one_line(f"{arbiter.name} ({arbiter.kind}): {in_words(result)}"), err=is_error)

@@ -1,0 +1,121 @@
+"""Test the reset of a lock service and of a witness, with the real servers and the client of `quorate arbiters`."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Iterator
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from quorate.arbiter_servers.lock_service.sqlite_store import SqliteStore
+from quorate.host.arbiters import Surroundings, open_driver, reset
+from quorate.model.arbiters import Arbiter, Operation, Question, Verdict
+from quorate.model.words import LocalizedError
+from tests.unit.host.arbiters.surroundings import surroundings
+
+from .lock_service import LockServiceProcess
+from .witness_service import Service
+
+FORMER, RESTORED = 50, 10  # lineages
+# The real server, with a wait of 2 s instead of a minute.
+PROGRAM = """
+import runpy
+from quorate.arbiter_servers.core import locks
+locks.RESET_QUIET_MS = 2_000
+runpy.run_module("quorate.cli.quorate_{name}", run_name="__main__")
+"""
+
+
+class Site(msgspec.Struct):
+    arbiter: Arbiter
+    node: Surroundings
+    server: LockServiceProcess | Service
+
+    def ask(self, operation: Operation, lineage: int) -> Verdict:
+        question = Question(
+            arbiter="office",
+            key=1,
+            operation=operation,
+            cluster="pair",
+            holder="n1",
+            epoch=lineage,
+            lineage=lineage,
+            lease_ms=1_000,
+            members=("n1", "n2"),
+        )
+        driver = open_driver(self.arbiter, self.node)
+
+        async def ask_once() -> Verdict:
+            async with contextlib.AsyncExitStack() as stack:
+                stack.push_async_callback(driver.close)
+                return (await driver.ask(question)).verdict
+
+        return asyncio.run(ask_once())
+
+    def reset(self, on_wait=lambda wait_ms: None) -> bool:
+        return asyncio.run(reset.reset_arbiter(self.arbiter, self.node, RESTORED, on_wait))
+
+
+@pytest.fixture(params=["lock", "witness"])
+def site(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Site]:
+    with contextlib.ExitStack() as stack:
+        if request.param == "lock":
+            server = stack.enter_context(LockServiceProcess(tmp_path, ("n1",), is_tls=False))
+            server.program = PROGRAM.format(name="arbiter")
+        else:
+            server = Service(tmp_path, cut="false")
+            server.program = PROGRAM.format(name="witness")
+            stack.callback(server.kill)
+        server.start()
+        options = {"url": server.url, "token_file": str(tmp_path / "n1.token"), "insecure": "true"}
+        arbiter = Arbiter(name="office", kind=request.param, interval_ms=100, timeout_ms=20_000, options=options)
+        site = Site(arbiter, msgspec.structs.replace(surroundings(tmp_path), cluster="pair", node="n1"), server)
+        assert site.ask(Operation.ACQUIRE, FORMER) is Verdict.GRANTED
+        yield site
+
+
+def test_a_restored_cluster_gets_the_vote_until_the_former_one_returns(site: Site, tmp_path: Path):
+    assert site.ask(Operation.ACQUIRE, RESTORED) is Verdict.STALE
+    assert site.reset()
+    assert site.ask(Operation.ACQUIRE, RESTORED) is Verdict.GRANTED
+    assert not site.reset()
+    assert "reset" in (tmp_path / ("service.log" if site.arbiter.kind == "lock" else "log")).read_text()
+    site.server.kill()
+    with contextlib.closing(SqliteStore(tmp_path / "state")) as store:
+        assert sorted(lock.lineage for lock in store.load().locks) == [RESTORED, FORMER]
+    site.server.start()
+    site.ask(Operation.LOOK, FORMER)
+    assert site.ask(Operation.ACQUIRE, RESTORED) is Verdict.STALE
+
+
+def test_it_is_refused_while_a_living_cluster_only_polls(site: Site):
+    async def reset_beside_it() -> None:
+        resetting = asyncio.create_task(reset.reset_arbiter(site.arbiter, site.node, RESTORED, lambda wait_ms: None))
+        while not resetting.done():
+            await asyncio.to_thread(site.ask, Operation.LOOK, FORMER)
+            await asyncio.wait([resetting], timeout=0.1)
+        await resetting
+
+    with pytest.raises(LocalizedError) as refusal:
+        asyncio.run(reset_beside_it())
+    assert refusal.value.localized_message.code == "reset.in-use"
+    assert site.ask(Operation.ACQUIRE, RESTORED) is Verdict.STALE
+
+
+def test_it_needs_the_right_to_take_the_lock(site: Site, tmp_path: Path):
+    other_name = {"node": "n2"} if site.arbiter.kind == "lock" else {"cluster": "other"}
+    with pytest.raises(LocalizedError, match="403"):
+        msgspec.structs.replace(site, node=msgspec.structs.replace(site.node, **other_name)).reset()
+    (tmp_path / "n1.token").write_text("qa_wrong")
+    with pytest.raises(LocalizedError, match="401"):
+        site.reset()
+
+
+def test_a_server_without_the_path_is_named_as_too_old(site: Site):
+    options = {**site.arbiter.options, "url": site.server.url + "/earlier"}
+    site.arbiter = msgspec.structs.replace(site.arbiter, options=options)
+    with pytest.raises(LocalizedError, match="upgrade it"):
+        site.reset()
