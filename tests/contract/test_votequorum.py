@@ -149,16 +149,12 @@ def test_a_quorum_device_gives_its_vote_to_one_of_two(make: Make) -> None:
     assert all(former < later for former, later in itertools.pairwise(view_ids))
 
 
-@pytest.mark.parametrize(
-    ("size", "options", "left", "is_lifted"),
-    [(2, "    two_node: 1\n", 1, True), (3, "    wait_for_all: 1\n", 2, True), (3, "    wait_for_all: 1\n", 1, False)],
-)
-def test_a_cancelled_wait_lifts_the_veto_only_with_enough_votes(
-    size: int, options: str, left: int, is_lifted: bool
-) -> None:
-    driver = CorosyncDriver(size, TOKEN_MS, options)
+@pytest.mark.parametrize(("size", "left", "is_lifted"), [(2, 1, True), (3, 2, True), (3, 1, False)])
+def test_a_cancelled_wait_lifts_the_veto_only_with_enough_votes(size: int, left: int, is_lifted: bool) -> None:
     nodes = range(1, left + 1)
-    with contextlib.closing(driver):
+    with contextlib.closing(CorosyncDriver(size, TOKEN_MS, "    two_node: 1\n" if size == 2 else "")) as driver:
+        for conf in (driver.node(node).conf for node in nodes):
+            conf.write_text(conf.read_text().replace("wait_for_all: 0", "wait_for_all: 1"))
         driver.start(*nodes)
         for node in nodes:
             driver.request(node, group.JoinRequest(incarnation=node))

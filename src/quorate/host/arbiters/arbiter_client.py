@@ -232,7 +232,7 @@ async def _probe(arbiter: Arbiter, driver: Driver, local_node: Surroundings, epo
         return answer.detail or "no answer"
     if answer.verdict is Verdict.STALE:
         return (
-            "it knows a newer configuration and refuses its vote; after a restore, run `quorate arbiters --reset`; "
-            "if another cluster uses this lock, take a new one"
+            "it knows a newer configuration and refuses its vote; if another cluster uses this lock, take a new one; "
+            "after a restore or a rebuild, run `quorate arbiters --reset` (a new arbiter is first added with --force)"
         )
     return f"it objects: {answer.detail}" if answer.verdict is Verdict.OBJECTS else ""
