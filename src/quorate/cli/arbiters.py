@@ -154,7 +154,10 @@ def arbiters(config: str | None, table: bool, policy: str, as_json: bool, is_tri
         click.echo(reply.message if isinstance(reply, protocol.Reply) else "the manager gave no answer", err=True)
         return ExitCode.ERROR
     click.echo(json.dumps(reply.data, indent=2) if as_json else format_status(reply.data), nl=as_json)
-    return ExitCode.ERROR if any(row["last"] in ("silent", "objects") for row in reply.data["arbiters"]) else 0
+    has_failure = any(
+        row["last"] in ("silent", "objects") or row.get("failed_checks") for row in reply.data["arbiters"]
+    )
+    return ExitCode.ERROR if has_failure else 0
 
 
 def find_arbiter_problems(node_settings: settings.Settings) -> dict[str, str]:
@@ -206,6 +209,8 @@ def format_status(data: dict[str, Any]) -> str:
         lines.append(f"{row['name']} ({row['kind']}, {_format_nature(row)}): {_format_state(row, data)}")
         if row["detail"]:
             lines.append(f"  {row['detail']}")
+        # The manager of an earlier release does not send this key.
+        lines += (f"  The check on {node} FAILS: {reason}" for node, reason in row.get("failed_checks", {}).items())
     for name in data["postponed"]:
         # the operator's decision from `quorate takeover`: "now" or "no"
         decision = data["words"].get(name, "")

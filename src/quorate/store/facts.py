@@ -231,8 +231,10 @@ class ManagerStatusFollower:
         peer: str,
         notify: Callable[[ManagerReport | LeaveRequested], None],
         secret_store: SecretStore | None = None,
+        state_dir: Path | None = None,
     ) -> None:
         self._socket, self._peer, self._notify, self._secret_store = socket, peer, notify, secret_store
+        self._state_dir = state_dir
         self._serial = 0
         self._cuts_power_by_fencing_id: dict[str, bool] = {}
         self._change_event = asyncio.Event()
@@ -448,7 +450,7 @@ class ManagerStatusFollower:
             parameters = await asyncio.to_thread(with_secrets, self._secret_store, device.id, device.parameters)
         except SecretError:
             return None
-        return await witness.cuts_power(parameters, self._peer)
+        return await witness.cuts_power(parameters, self._peer, self._state_dir)
 
     async def _cuts_power(self, writer: asyncio.StreamWriter, agent: str) -> bool | None:
         """Return whether a fence agent cuts the power, or None if its metadata cannot be read now."""

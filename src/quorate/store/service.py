@@ -103,7 +103,7 @@ class StoreService:
         self._tasks: set[asyncio.Task[None]] = set()
         self._ticked_at = clock.now()
         self._manager_follower = ManagerStatusFollower(
-            paths.manager_socket, self._peer, self._dispatch, SecretStore(paths.secrets_dir)
+            paths.manager_socket, self._peer, self._dispatch, SecretStore(paths.secrets_dir), paths.state_dir
         )
         self._started_at = clock.now()
         self._disk_contents = DiskContents()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Mapping
 from contextlib import closing
+from pathlib import Path
 from urllib.parse import quote
 
 import msgspec
@@ -27,16 +28,19 @@ class _Status(msgspec.Struct, frozen=True):
     nodes: tuple[_Node, ...]
 
 
-async def cuts_power(parameters: Mapping[str, str], node: str) -> bool | None:
-    """Return whether the witness of the device with these parameters cuts the power, or None if it does not answer."""
+async def cuts_power(parameters: Mapping[str, str], node: str, state_dir: Path | None = None) -> bool | None:
+    """Return whether the witness of the device with these parameters cuts the power, or None if it does not answer.
+
+    `state_dir` has the witness's addresses for a time without a name server.
+    """
     try:
-        status = await _query_status({name.replace("-", "_"): value for name, value in parameters.items()})
+        status = await _query_status({name.replace("-", "_"): value for name, value in parameters.items()}, state_dir)
     except (KeyError, OSError, ValueError, HttpError, tls.TlsError, msgspec.DecodeError):
         return None
     return any(entry.node == node and not entry.outlives_fencing for entry in status.nodes)
 
 
-async def _query_status(parameters: Mapping[str, str]) -> _Status:
+async def _query_status(parameters: Mapping[str, str], state_dir: Path | None) -> _Status:
     url, context = parameters.get("url") or parameters["ip"], None
     if split_url(url).scheme == "https":
         context = await asyncio.to_thread(tls.client_context, parameters.get("server_ca", ""))
@@ -44,7 +48,7 @@ async def _query_status(parameters: Mapping[str, str]) -> _Status:
         raise ValueError("the token may not be sent without TLS")
     token = await asyncio.to_thread(read_token, parameters["token_file"])
     path = f"/v1/clusters/{quote(parameters['cluster'], safe='')}"
-    with closing(HttpClient(url, context)) as client:
+    with closing(HttpClient(url, context, state_dir)) as client:
         async with asyncio.timeout(TIMEOUT_SECONDS):
             response = await client.ask("GET", path, {"Authorization": f"Bearer {token}"})
     return decode_json(response.body, _Status)

@@ -22,7 +22,6 @@ from quorate.diagnosis.doctor import (
     summarize_health,
     unreachable_resources,
 )
-from quorate.model.arbiters import Verdict
 from quorate.model.cib import Cib
 from quorate.model.cib.off_hours import OffHours
 from quorate.model.ids import SECOND
@@ -36,7 +35,6 @@ from quorate.tools.monitor.storage_sets import CacheMode, StorageSetLocation, St
 
 from .samples import MetricFamily, MetricSamples
 
-ARBITER_NO_ANSWER = Verdict.SILENT.value
 FENCING_STATES = ("pending", "success", "failed")
 
 
@@ -77,7 +75,9 @@ LINK_UP = _family("link_up", "Whether heartbeats of the peer arrive over the lin
 ARBITER_GRANTED = _family(
     "arbiter_granted", "Whether the arbiter currently grants its votes to this partition", "arbiter", "kind"
 )
-ARBITER_SILENT = _family("arbiter_silent", "Whether the arbiter does not answer", "arbiter", "kind")
+ARBITER_SILENT = _family(
+    "arbiter_silent", "Whether the arbiter does not answer this node or another member", "arbiter", "kind"
+)
 QUESTION_OPEN = _family(
     "question_open",
     "1 while the cluster waits for an operator's decision. Otherwise there is no sample",
@@ -179,7 +179,7 @@ def add_samples(samples: MetricSamples, reply: StatusReply, status: ClusterStatu
         samples.put(ARBITER_GRANTED, arbiter.granted, cluster=cluster, arbiter=arbiter.name, kind=arbiter.kind)
         samples.put(
             ARBITER_SILENT,
-            arbiter.last_verdict == ARBITER_NO_ANSWER,
+            arbiter.is_silent,
             cluster=cluster,
             arbiter=arbiter.name,
             kind=arbiter.kind,

@@ -345,7 +345,7 @@ def _arbiter_state(arbiter: protocol.ArbiterState) -> Literal["granted", "free",
     """
     if arbiter.kind in POSTPONING_KINDS:
         return "free" if arbiter.granted else "refused"
-    if arbiter.last_verdict == "silent":
+    if arbiter.is_silent:
         return "silent"
     if arbiter.granted:
         return "granted"

@@ -166,6 +166,17 @@ RULES_BY_CODE: dict[str, AlertRule] = {
     "arbiter-answers": AlertRule(
         kind="arbiter", task="answers", subject=_ARBITER_SUBJECT, clears_subject=True, dc_only=True
     ),
+    "arbiter-check-failed": AlertRule(
+        kind="arbiter", task="check-failed", subject="arbiter-checks:{node}", dc_only=True, node_field="node"
+    ),
+    "arbiter-checks-pass": AlertRule(
+        kind="arbiter",
+        task="checks-pass",
+        subject="arbiter-checks:{node}",
+        clears_subject=True,
+        dc_only=True,
+        node_field="node",
+    ),
     "waiting": AlertRule(kind="quorum", task="waiting", subject=_WAITING_SUBJECT, dc_only=True),
     "waiting-ended": AlertRule(
         kind="quorum", task="waiting-ended", subject=_WAITING_SUBJECT, clears_subject=True, dc_only=True

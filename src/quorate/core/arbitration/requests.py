@@ -114,7 +114,9 @@ class RequestSender:
             state.next_request_at = now + RETRY_NS
         else:
             idle_interval = interval * IDLE_POLL_INTERVALS
-            if self._partition.facts.is_dc and (
+            # A former DC polls until the arbiter is well again, or its status would show the old failure for ever.
+            has_failed = state.last_answer is not None and state.last_answer.verdict in (Verdict.SILENT, Verdict.STALE)
+            if (self._partition.facts.is_dc or has_failed) and (
                 not state.arbiter.always_holds_grant
                 or state.last_answer is None
                 or now >= state.last_answer_at + idle_interval

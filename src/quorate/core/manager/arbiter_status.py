@@ -13,9 +13,11 @@ from typing import Any
 
 from quorate.core.arbitration.interface import ArbitrationView
 from quorate.model.arbiters import Verdict
+from quorate.model.cib.private import get_any_attribute
 from quorate.model.ids import MILLISECOND
 from quorate.model.messages.protocol import ArbiterState
 from quorate.model.sentences import Sentence, say
+from quorate.model.state.arbiter_checks import ATTRIBUTE, FailedCheck, decode_failures
 from quorate.model.words import in_words
 
 from .cluster import ClusterView
@@ -24,7 +26,7 @@ from .cluster import ClusterView
 def arbiter_banners(arbitration: ArbitrationView) -> list[Sentence]:
     """Return a status banner for each arbiter that objects to a node, does not answer or refuses this configuration.
 
-    Only the node that polls an arbiter knows that it does not answer.
+    The last two come from this node's own poll. `failed_check_banners` has what the other members know.
     """
     messages = []
     for state in arbitration.states:
@@ -46,7 +48,31 @@ def arbiter_banners(arbitration: ArbitrationView) -> list[Sentence]:
     return messages
 
 
-def arbiter_states(arbitration: ArbitrationView, postponed_nodes: Collection[str], now: int) -> Iterator[ArbiterState]:
+def failed_check_banners(cluster: ClusterView, arbitration: ArbitrationView) -> Iterator[Sentence]:
+    """Yield a status banner for each arbiter that members could not use. Those with the same reason share one."""
+    for state in arbitration.states:
+        failures = failed_checks(cluster, state.arbiter.name)
+        if state.last_answer is not None and state.last_answer.verdict in (Verdict.SILENT, Verdict.STALE):
+            failures.pop(cluster.node, None)  # `arbiter_banners` reports it.
+        for failure in dict.fromkeys(failures.values()):
+            nodes = tuple(node for node in failures if failures[node] == failure)
+            code = "manager.arbiter-refuses-node" if failure.is_refusal else "manager.arbiter-silent-to-node"
+            yield say(code, name=failure.arbiter, nodes=nodes, detail=failure.reason)
+
+
+def failed_checks(cluster: ClusterView, arbiter: str) -> dict[str, FailedCheck]:
+    """Return the failure that each member has published about an arbiter, by node."""
+    return {
+        node: failure
+        for node in sorted(cluster.situation.online)
+        for failure in decode_failures(get_any_attribute(cluster.state.cib, node, ATTRIBUTE))
+        if failure.arbiter == arbiter
+    }
+
+
+def arbiter_states(
+    cluster: ClusterView, arbitration: ArbitrationView, postponed_nodes: Collection[str], now: int
+) -> Iterator[ArbiterState]:
     """Yield a summary of each arbiter for the cluster status.
 
     `postponed_nodes` names the lost nodes whose failover is postponed.
@@ -64,12 +90,14 @@ def arbiter_states(arbitration: ArbitrationView, postponed_nodes: Collection[str
                 localized_detail=message,
             )
         else:
+            failures = failed_checks(cluster, arbiter.name)
             yield ArbiterState(
                 name=arbiter.name,
                 kind=arbiter.kind,
                 granted=state.effective_verdict is not None and state.effective_verdict.is_in_force(now),
                 last_verdict=state.last_answer.verdict.value if state.last_answer is not None else "",
                 detail=state.last_answer.detail if state.last_answer is not None else "",
+                unanswered_nodes=tuple(node for node, failure in failures.items() if not failure.is_refusal),
             )
 
 
@@ -102,6 +130,9 @@ def arbiters_report(cluster: ClusterView, arbitration: ArbitrationView, now: int
                 "detail": last_answer.detail
                 if last_answer is not None
                 else (answer.detail if answer is not None else ""),
+                "failed_checks": {
+                    node: failure.reason for node, failure in failed_checks(cluster, arbiter.name).items()
+                },
             }
         )
     electorate, situation = cluster.electorate, cluster.situation

@@ -34,10 +34,12 @@ from quorate.core.quorum.rights import ArbiterAnswers, present_votes
 from quorate.core.quorum.stop_timeouts import sequential_stop_ms
 from quorate.core.replication.interface import ReplicaForArbitration
 from quorate.model import entries
+from quorate.model.arbiters import Verdict
 from quorate.model.cib import effective_option_name
 from quorate.model.cib.handovers import RELOAD_ATTRIBUTE
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
+from quorate.model.state import arbiter_checks
 from quorate.model.storage import dlm
 
 from .cluster import ClusterWithLog
@@ -225,8 +227,8 @@ class ArbitrationInputs(ManagerPart):
         )
 
     def _on_log_event(self, event: ev.EntryApplied | ev.EntryLost, now: int) -> list[fx.Effect]:
-        """Handle an applied or lost entry that holds an arbiter's grant, or announces that a node's engine will be
-        replaced.
+        """Handle an applied or lost entry that holds an arbiter's grant or a node's failed checks, or announces that a
+        node's engine will be replaced.
         """
         if isinstance(event.entry, entries.AttributeUpdate):
             if (
@@ -235,6 +237,8 @@ class ArbitrationInputs(ManagerPart):
                 and event.entry.value is not None
             ):
                 self.engine_restarts.expect_restart(event.entry.node, now)
+            if isinstance(event, ev.EntryApplied) and event.entry.name == arbiter_checks.ATTRIBUTE:
+                return self._report_checks(event.entry.node, event.entry.value, has_changed=event.changed)
             return []
         if not isinstance(event.entry, entries.ArbiterGrant):
             return []
@@ -243,6 +247,27 @@ class ArbitrationInputs(ManagerPart):
                 event.entry, now, is_from_this_node=event.is_own, index=event.view_index
             )
         return self.arbitration.on_entry_lost(event.entry, now)
+
+    def _report_checks(self, node: str, value: str | None, *, has_changed: bool) -> list[fx.Effect]:
+        """Report a member's failed checks, except for arbiters whose silence this node has reported itself."""
+        if not (failures := arbiter_checks.decode_failures(value)):
+            # A reboot erases the attribute without an entry, and the alert must end then too.
+            severity = "info" if has_changed else "debug"
+            return [fx.Report(severity=severity, code="arbiter-checks-pass", fields={"node": node})]
+        silent_names = {
+            state.arbiter.name
+            for state in self.arbitration.states
+            if state.last_answer is not None and state.last_answer.verdict is Verdict.SILENT
+        }
+        return [
+            fx.Report(
+                severity="warning",
+                code="arbiter-check-failed",
+                fields={"node": node, "arbiter": failure.arbiter, "detail": failure.reason},
+            )
+            for failure in failures
+            if has_changed and failure.arbiter not in silent_names
+        ]
 
     def _on_timer(self, name: str, now: int) -> list[ManagerOutput]:
         if name == VOTERS_TIMER:

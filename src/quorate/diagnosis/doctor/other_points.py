@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from quorate.core.scheduler.cluster import ResourceVariant
-from quorate.model.arbiters import POWER_BY_KIND, Nature, Verdict
+from quorate.model.arbiters import POWER_BY_KIND, Nature
 from quorate.model.cib import options_at
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.messages.protocol import LinkState, StatusReply
@@ -70,7 +70,7 @@ def other_points(states: ClusterStates, earlier_points: Sequence[VerdictPoint]) 
         rsc.id for rsc, state in states.services if state in TRANSITIONAL_STATES and is_serving(rsc)
     ):
         points.append(transition_point(states, transitioning_names))
-    if silent_arbiters := [arbiter for arbiter in reply.arbiters if arbiter.last_verdict == Verdict.SILENT.value]:
+    if silent_arbiters := [arbiter for arbiter in reply.arbiters if arbiter.is_silent]:
         can_veto = any(POWER_BY_KIND.get(arbiter.kind) is Nature.VETO for arbiter in silent_arbiters)
         risk: LocalizedText = say("cluster.arbiter-needed") if _needs_arbiter(states, can_veto=can_veto) else ""
         point = make_point(

@@ -115,7 +115,9 @@ def fence_agent_command(
     path = find(settings, "stonith", None, agent)
     options = {**parameters} if "action" in parameters else {"action": action, **parameters}
     return AgentCommand(
-        argv=(path,), environment=fence_environment(shared_variables), stdin=format_fence_agent_input(options)
+        argv=(path,),
+        environment=fence_environment(shared_variables) | settings.fence_variables,
+        stdin=format_fence_agent_input(options),
     )
 
 

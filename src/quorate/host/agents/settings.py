@@ -33,6 +33,7 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
     command_directory: Path = msgspec.field(default_factory=lambda: command_directory())
     working_directory: Path = Path("/")
     variables: dict[str, str] = msgspec.field(default_factory=dict)  # Added to every agent's environment.
+    fence_variables: dict[str, str] = msgspec.field(default_factory=dict)  # Added for fence agents only.
     secrets: Path | None = None  # The directory of the values that appear as lrm:// in the CIB.
     peers: Callable[[], Collection[str]] = tuple  # Returns the other members, which send their secrets to this node.
     dc: Callable[[], str | None] = lambda: None  # Returns the name of the DC.

@@ -20,7 +20,7 @@ from quorate.host.arbiters import Surroundings
 from quorate.host.arbiters.silence import silent_answer
 from quorate.host.disk import coming
 from quorate.host.disk.endpoint import FRAME_BYTES_MAX, socket_of
-from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Question, Verdict
+from quorate.model.arbiters import CHECK_KEY, COMING, Arbiter, ArbiterAnswer, Question, Verdict
 from quorate.model.encoding.untrusted import decode_msgpack
 
 _RETRY_SECONDS = 0.1
@@ -45,6 +45,8 @@ class Driver:
         self._connect_lock = asyncio.Lock()
 
     async def ask(self, question: Question) -> ArbiterAnswer:
+        if question.key == CHECK_KEY and self._pending_answers:  # The disk process would drop that request for it.
+            return silent_answer(question, "another request is in flight")
         future: asyncio.Future[ArbiterAnswer] = asyncio.get_running_loop().create_future()
         previous_future = self._pending_answers.get(question.key)
         if previous_future is not None and not previous_future.done():

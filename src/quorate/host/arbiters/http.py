@@ -11,12 +11,15 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import ssl
+from pathlib import Path
 from urllib.parse import SplitResult, urlsplit
 
 import h11
 import msgspec
 
 from quorate.model.masking.masked_urls import mask_urls
+
+from .server_addresses import LOOKUP_WAIT_SECONDS, ServerAddresses
 
 RESPONSE_BYTES_MAX = 65_536
 IDLE_CONNECTIONS_MAX = 2
@@ -48,7 +51,8 @@ def split_url(url: str) -> SplitResult:
 
 
 class _Connection:
-    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    def __init__(self, address: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        self.address = address
         self.reader = reader
         self.writer = writer
         self.state = h11.Connection(our_role=h11.CLIENT, max_incomplete_event_size=_READ_BYTES)
@@ -70,10 +74,20 @@ class _Connection:
 
 
 class HttpClient:
-    def __init__(self, url: str, context: ssl.SSLContext | None = None) -> None:
-        """Prepare a client for `url`. `context` is used for https. Raises `ValueError` with a one-sentence message."""
+    def __init__(
+        self,
+        url: str,
+        context: ssl.SSLContext | None = None,
+        state_dir: Path | None = None,
+        lookup_wait_s: float = LOOKUP_WAIT_SECONDS,
+    ) -> None:
+        """Prepare a client for `url`. Raises `ValueError` with a one-sentence message.
+
+        `context` is used for https. `state_dir` and `lookup_wait_s` are those of `ServerAddresses`.
+        """
         parts = split_url(url)
         self._host = parts.hostname or ""
+        self.addresses = ServerAddresses(self._host, state_dir, lookup_wait_s)
         self._port = parts.port or (443 if parts.scheme == "https" else 80)
         self._context = context if parts.scheme == "https" else None
         self._base_path = parts.path.rstrip("/")
@@ -81,10 +95,26 @@ class HttpClient:
         self._netloc = parts.netloc
         self._idle_connections: list[_Connection] = []
 
-    async def ask(self, method: str, path: str, headers: dict[str, str] | None = None, body: bytes = b"") -> HttpAnswer:
-        """Send a request and return the response. Raises `OSError` (including TLS errors) and `HttpError`."""
+    async def ask(
+        self,
+        method: str,
+        path: str,
+        headers: dict[str, str] | None = None,
+        body: bytes = b"",
+        *,
+        keeps_alive: bool = True,
+    ) -> HttpAnswer:
+        """Send a request and return the response. Raises `OSError` (including TLS errors) and `HttpError`.
+
+        Without `keeps_alive`, the request has a connection of its own.
+        """
+        if not keeps_alive:
+            return await self._exchange(await self._connect(), method, path, headers or {}, body, keeps_alive=False)
         while self._idle_connections:
             connection = self._idle_connections.pop()
+            if connection.address not in self.addresses.known:  # The server has moved.
+                connection.close()
+                continue
             try:
                 return await self._exchange(connection, method, path, headers or {}, body)
             except OSError:
@@ -93,17 +123,36 @@ class HttpClient:
         return await self._exchange(await self._connect(), method, path, headers or {}, body)
 
     async def _connect(self) -> _Connection:
+        *first_addresses, last_address = await self.addresses.resolve()
+        for address in first_addresses:
+            try:
+                return await self._connect_to(address)
+            except ssl.SSLError:
+                raise
+            except OSError:
+                continue  # The error of the last address stands for all.
+        return await self._connect_to(last_address)
+
+    async def _connect_to(self, address: str) -> _Connection:
+        """Connect to one address of the server. Its certificate must be valid for the name in the URL."""
         reader, writer = await asyncio.open_connection(
-            self._host,
+            address,
             self._port,
             ssl=self._context,
             limit=_READ_BYTES,
             server_hostname=self._host if self._context else None,
         )
-        return _Connection(reader, writer)
+        return _Connection(address, reader, writer)
 
     async def _exchange(
-        self, connection: _Connection, method: str, path: str, headers: dict[str, str], body: bytes
+        self,
+        connection: _Connection,
+        method: str,
+        path: str,
+        headers: dict[str, str],
+        body: bytes,
+        *,
+        keeps_alive: bool = True,
     ) -> HttpAnswer:
         connection.has_received = False
         is_complete = False
@@ -114,7 +163,7 @@ class HttpClient:
         except h11.ProtocolError as error:
             raise HttpError(f"{self.origin}: HTTP protocol error: {error}") from None
         finally:
-            if is_complete and len(self._idle_connections) < IDLE_CONNECTIONS_MAX:
+            if keeps_alive and is_complete and len(self._idle_connections) < IDLE_CONNECTIONS_MAX:
                 connection.state.start_next_cycle()
                 self._idle_connections.append(connection)
             else:
@@ -150,5 +199,6 @@ class HttpClient:
                 raise HttpError(f"{self.origin}: closed the connection in the middle of a response")
 
     def close(self) -> None:
+        self.addresses.close()
         while self._idle_connections:
             self._idle_connections.pop().close()

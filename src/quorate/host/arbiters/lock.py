@@ -17,6 +17,7 @@ import contextlib
 import os
 import stat
 from collections.abc import Sequence
+from pathlib import Path
 from typing import Annotated
 
 import msgspec
@@ -24,13 +25,14 @@ import msgspec
 from quorate.base.shortages import TryAgain
 from quorate.host.arbiters.silence import silent_answer
 from quorate.host.event_loop.disk_threads import read_in_thread
-from quorate.model.arbiters import KIND_OPTIONS, Arbiter, ArbiterAnswer, Operation, Question, Verdict
+from quorate.model.arbiters import CHECK_KEY, KIND_OPTIONS, Arbiter, ArbiterAnswer, Operation, Question, Verdict
 from quorate.model.encoding.decoding import decoded
 from quorate.model.files.saved_text import NotText, secret_in
 from quorate.model.values import INTEGER_MAX
 
 from . import Surroundings, tls
 from .http import HttpAnswer, HttpClient, HttpError
+from .server_addresses import LOOKUP_WAIT_SECONDS
 
 OPTIONS = tuple(option.name for option in KIND_OPTIONS["lock"])
 TOKEN_BYTES_MAX = 256
@@ -109,7 +111,7 @@ def check_option_names(arbiter: Arbiter, known_options: Sequence[str]) -> None:
 class LeaseClient:
     """The HTTP client for one lease of a lock service or a witness. Raises ValueError for unusable options."""
 
-    def __init__(self, arbiter: Arbiter, lease_name: str, server_kind: str) -> None:
+    def __init__(self, arbiter: Arbiter, lease_name: str, server_kind: str, state_dir: Path) -> None:
         options = arbiter.options
         if not options["url"].startswith("https://") and options.get("insecure") != "true":
             raise ValueError(
@@ -118,29 +120,41 @@ class LeaseClient:
             )
         try:
             self._context = tls.client_context(options.get("server_ca", ""))
-            self.http = HttpClient(options["url"], self._context)
+            lookup_wait_s = min(LOOKUP_WAIT_SECONDS, arbiter.timeout_ms / 4000)
+            self.http = HttpClient(options["url"], self._context, state_dir, lookup_wait_s)
             self._token = read_token(options["token_file"])
         except (ValueError, tls.TlsError) as error:
             raise ValueError(f"arbiter {arbiter.name}: {error}") from None
         self._arbiter, self._lease_name, self._server_kind = arbiter, lease_name, server_kind
 
     async def ask(self, question: Question, path: str, requester: dict[str, object]) -> ArbiterAnswer:
-        """Return the answer, or `SILENT` with the cause. `requester` holds the request's fields that say who asks."""
-        origin, arbiter = self.http.origin, self._arbiter
+        """Return the answer, or `SILENT` with the cause. `requester` holds the request's fields that say who asks.
+
+        A periodic check has a connection of its own, so that it proves the name, the route and the certificate. It also
+        stores the server's addresses.
+        """
+        origin, arbiter, addresses = self.http.origin, self._arbiter, self.http.addresses
+        is_check = question.key == CHECK_KEY
         try:
             async with asyncio.timeout(arbiter.timeout_ms / 1000):
-                return self._interpret_response(question, await self.post(path, _request_body(question, requester)))
+                response = await self.post(path, _request_body(question, requester), keeps_alive=not is_check)
+                return self._interpret_response(question, response)
         except TimeoutError:
+            if not addresses.known and addresses.lookup_error:
+                return silent_answer(question, f"{origin}: its name cannot be resolved: {addresses.lookup_error}")
             return silent_answer(question, f"{origin}: no answer in {arbiter.timeout_ms} ms")
         except (OSError, UnicodeError) as error:  # an invalid host name raises UnicodeError
             tls.reload_authority(self._context, arbiter.options.get("server_ca", ""), error)
             return silent_answer(question, tls.format_connection_error(error, origin))
         except HttpError as error:
             return silent_answer(question, str(error))
+        finally:
+            if is_check:
+                addresses.store()
 
-    async def post(self, path: str, body: bytes) -> HttpAnswer:
+    async def post(self, path: str, body: bytes, *, keeps_alive: bool = True) -> HttpAnswer:
         headers = {"Authorization": f"Bearer {self._token}", "Content-Type": "application/json"}
-        response = await self.http.ask("POST", path, headers, body)
+        response = await self.http.ask("POST", path, headers, body, keeps_alive=keeps_alive)
         if response.status == 401:  # The token file may have changed since it was read.
             with contextlib.suppress(ValueError, TryAgain):  # The server's error message explains the problem.
                 self._token = read_in_thread(read_token, self._arbiter.options["token_file"])
@@ -160,6 +174,11 @@ class LeaseClient:
                 question,
                 f"{origin}: its answer ({lock_answer.outcome!r} for {lock_answer.owner!r}) does not match the request",
             )
+        detail = lock_answer.message[:200]
+        if (
+            verdict is Verdict.STALE and lock_answer.outcome != "stale"
+        ):  # The server has only said that nobody holds it.
+            detail = f"it has recorded lineage {lock_answer.lineage}, and this node has {question.lineage}"
         return ArbiterAnswer(
             arbiter=question.arbiter,
             key=question.key,
@@ -168,7 +187,7 @@ class LeaseClient:
             holder=lock_answer.owner,
             epoch=lock_answer.epoch,
             lineage=lock_answer.lineage,
-            detail=lock_answer.message[:200],
+            detail=detail,
         )
 
 
@@ -178,7 +197,7 @@ class Driver:
         if (insecure := arbiter.options.get("insecure", "false")) not in ("true", "false"):
             raise ValueError(f"arbiter {arbiter.name}: insecure is {insecure!r}: true or false")
         self._lock_name = arbiter.options.get("name") or local_node.cluster
-        self._client = LeaseClient(arbiter, self._lock_name, "lock service")
+        self._client = LeaseClient(arbiter, self._lock_name, "lock service", local_node.state_dir)
 
     async def ask(self, question: Question) -> ArbiterAnswer:
         return await self._client.ask(question, f"/v1/locks/{self._lock_name}", {"owner": question.holder})

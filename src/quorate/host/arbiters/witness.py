@@ -27,7 +27,7 @@ from quorate.host.arbiters.lock import LeaseClient, check_option_names
 from quorate.host.arbiters.silence import silent_answer
 from quorate.host.engine.carrier import fault_of
 from quorate.host.sockets.manager_client import ask_async
-from quorate.model.arbiters import Arbiter, ArbiterAnswer, Question, Verdict
+from quorate.model.arbiters import CHECK_KEY, Arbiter, ArbiterAnswer, Question, Verdict
 from quorate.model.messages import protocol
 
 REPORT_MS_DEFAULT = 1_000
@@ -49,7 +49,7 @@ class Driver:
     def __init__(self, arbiter: Arbiter, local_node: Surroundings) -> None:
         options = arbiter.options
         check_option_names(arbiter, _OPTIONS)
-        self._client = LeaseClient(arbiter, local_node.cluster, "witness")
+        self._client = LeaseClient(arbiter, local_node.cluster, "witness", local_node.state_dir)
         self._arbiter = arbiter
         self._local_node = local_node
         self._report_interval_s = int(options.get("report_ms", str(REPORT_MS_DEFAULT))) / 1000
@@ -66,6 +66,8 @@ class Driver:
 
     async def ask(self, question: Question) -> ArbiterAnswer:
         answer = await self._client.ask(question, f"{self._path}/grant", {"members": question.members})
+        if question.key == CHECK_KEY:
+            return answer  # A check must not change which grants are trusted.
         if answer.verdict is Verdict.GRANTED and answer.token < self._highest_grant_number:
             return silent_answer(
                 question,

@@ -10,6 +10,7 @@ from quorate.core.manager import Manager
 from quorate.core.quorum.conditions import Presence
 from quorate.host import places
 from quorate.host.agents.commands import link_commands
+from quorate.host.arbiters import server_addresses
 from quorate.host.event_loop.optional_parts import OptionalPartGuards
 from quorate.host.log import Log
 from quorate.model import settings
@@ -61,6 +62,7 @@ def agent_runner_factory(
         command_directory=link_commands(paths.run),
         variables=variables,
         secrets=paths.secrets_dir,
+        fence_variables={"QUORATE_ARBITER_ADDRESSES": str(paths.state_dir / server_addresses.DIRECTORY)},
         peers=list_peers,
         can_fail_over=manager.can_fail_over,
         dc=lambda: manager.situation.dc,

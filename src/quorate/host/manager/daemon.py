@@ -64,13 +64,20 @@ async def serve(manager: Manager, local_settings: settings.Settings, paths: plac
         log.write("critical", "cannot-start", {"error": str(error)})
         last_exit.record_reason(paths.run, str(error))
         return EXIT_CONFIGURATION
+
+    def get_lineage() -> int:
+        replica = manager.replication
+        return replica.presentable_lineage if replica is not None and manager.situation.synced else 0
+
     checks: list[LocalCheck] = []
     guards = OptionalPartGuards(asyncio.get_running_loop())
     plans = ManagerPlans(manager, local_settings)
     addresses = AddressDriver(asyncio.get_running_loop(), plans, paths, log.write, guards["addresses"])
     addresses.apply_settings(local_settings)
     make_runner = agent_runner_factory(local_settings, paths, log, checks, guards, addresses, manager)
-    driver = ManagerDriver(manager, local_settings, paths, log, make_runner, storage, checks, guards, addresses)
+    driver = ManagerDriver(
+        manager, local_settings, paths, log, make_runner, storage, checks, guards, addresses, get_lineage
+    )
     driver.start_recording(manager)
     gc.collect()
     gc.freeze()

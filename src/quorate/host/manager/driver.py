@@ -22,7 +22,7 @@ import os
 import signal
 import time
 import traceback
-from collections.abc import Coroutine, Iterable
+from collections.abc import Callable, Coroutine, Iterable
 from typing import TYPE_CHECKING, Any, Protocol
 
 import msgspec
@@ -57,6 +57,7 @@ from quorate.model.state.recording import DIRECTORY as RECORDING
 
 from .address_driver import AddressDriver
 from .agent_setup import AgentExecutorFactory
+from .arbiter_checks import ArbiterChecks
 from .disabled_parts import DisabledPartsReporter
 from .engine_client import EngineClient
 from .feeder_client import FeederClient
@@ -110,12 +111,14 @@ class ManagerDriver:
         checks: Iterable[LocalCheck] = (),
         guards: OptionalPartGuards | None = None,
         addresses: AddressDriver | None = None,
+        get_lineage: Callable[[], int] = lambda: 0,
     ) -> None:
         """Set up the driver.
 
         `checks` monitor this node and publish their results as node attributes. `make_agent_runner` may append more
         checks to that list. `guards` catch internal errors in optional features, such as alerts, and disable the
         feature so that the manager keeps running. `addresses` drives the virtual IPs, and is part of the agent runner.
+        `get_lineage` is that of `ArbiterChecks`.
         """
         self._addresses = addresses
         self._state_machine = state_machine
@@ -152,7 +155,10 @@ class ManagerDriver:
         self._watchdog_feeder = FeederClient(paths, self.post)
         self._agent_runner = make_agent_runner(self._loop, self.post, self._watchdog_feeder.check_start)
         # arbiters are external tie-breakers, such as a quorum disk or a witness
-        self._arbiters = ArbiterClient(local_settings.arbiters, lambda: node_context(local_settings, paths), self.post)
+        self._arbiter_checks = ArbiterChecks(
+            lambda question: self._arbiters.ask(question), get_lineage, self.post, clock.now
+        )
+        self._arbiters: ArbiterClient = self._make_arbiter_client(local_settings)
         crash_inputs = CrashInputStore(paths.state_dir / "pengine", self._report_from_thread)
         self._scheduler = SchedulerClient(paths.worker_socket, self.post, self._report, save_input=crash_inputs.save)
         self._alerts = AlertService(
@@ -181,6 +187,7 @@ class ManagerDriver:
             self._disabled_parts,
             self._lost_changes,
             self._link_faults,
+            self._arbiter_checks,
             self._disk_fencing_check,
             self._lockspace_check,
             *((self._watchdog_check,) if self._watchdog_check is not None else ()),
@@ -364,12 +371,16 @@ class ManagerDriver:
             self._addresses.apply_settings(local_settings)
         if (local_settings.arbiters, local_settings.nodes) != (previous_settings.arbiters, previous_settings.nodes):
             self._close_in_background(self._arbiters.close())
-            self._arbiters = ArbiterClient(
-                local_settings.arbiters, lambda: node_context(local_settings, self._paths), self.post
-            )
+            self._arbiters = self._make_arbiter_client(local_settings)
             self._arbiters.start()
         if (local_settings.links, local_settings.nodes) != (previous_settings.links, previous_settings.nodes):
             self._network_watch.restart(local_settings, self._close_in_background)
+
+    def _make_arbiter_client(self, local_settings: settings.Settings) -> ArbiterClient:
+        self._arbiter_checks.apply_settings(local_settings)
+        return ArbiterClient(
+            local_settings.arbiters, lambda: node_context(local_settings, self._paths), self._arbiter_checks.on_event
+        )
 
     def _switch_engine(self, effect: effects.SwitchEngine) -> None:
         # `rejoin_deadline` is the deadline for the nodes to rejoin on the new engine
@@ -473,7 +484,7 @@ class ManagerDriver:
             case effects.Report():
                 self._report(effect.severity, effect.code, effect.fields)
             case effects.AskArbiter():
-                self._arbiters.ask(effect.question)
+                self._arbiter_checks.ask_for_core(effect.question)
             case effects.StopNode():
                 self._stop_node(effect)
             case _:
@@ -552,6 +563,8 @@ class ManagerDriver:
         if self._restart_facts.unsaved is not None:
             self._restart_facts.save(self._restart_facts.unsaved)
         self._link_faults.check(now)
+        if not self.finished.done():  # The arbiters' client is closed then.
+            self._arbiter_checks.check(now)
         if self._engine_change_barrier.deadline and now >= self._engine_change_barrier.deadline:
             for event in self._engine_change_barrier.finish():
                 self._on_engine_event(event)

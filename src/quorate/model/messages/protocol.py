@@ -385,6 +385,12 @@ class ArbiterState(msgspec.Struct, frozen=True, kw_only=True):
     last_verdict: str = msgspec.field(default="", name="last")
     detail: str = ""
     localized_detail: Sentence | None = msgspec.field(default=None, name="said")  # `detail` as a localized message.
+    unanswered_nodes: tuple[str, ...] = ()  # The members whose own checks get no answer from it.
+
+    @property
+    def is_silent(self) -> bool:
+        """Whether it does not answer this node or another member."""
+        return self.last_verdict == "silent" or bool(self.unanswered_nodes)
 
 
 class PendingDecision(msgspec.Struct, frozen=True, kw_only=True):

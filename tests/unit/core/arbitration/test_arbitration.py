@@ -111,6 +111,18 @@ class ArbitrationRig(Rig):
         return [question.operation for question in self.asked]
 
 
+@pytest.mark.parametrize("verdict", [Verdict.SILENT, Verdict.STALE])
+def test_a_former_dc_polls_until_its_last_failure_is_over(verdict: Verdict) -> None:
+    rig = ArbitrationRig(LOCK)
+    rig.view(alone=False)
+    rig.answer(verdict)
+    rig.view(alone=False, dc=False)
+    assert rig.operations() == [Operation.LOOK, Operation.LOOK]
+    rig.answer(Verdict.FREE)
+    rig.view(alone=False, dc=False)
+    assert len(rig.asked) == 2
+
+
 def test_smart_asks_only_once_a_node_is_lost() -> None:
     rig = ArbitrationRig(LOCK)
     rig.view(alone=False)

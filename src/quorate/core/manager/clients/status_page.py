@@ -144,7 +144,7 @@ class StatusReplyBuilder:
             nodes_with_old_key=self._nodes_with_outdated_key(),
             wait_reasons=tuple(wait.for_client for wait in waits),
             arbiters=tuple(
-                arbiter_status.arbiter_states(self._arbitration, self._arbitration.postponed_nodes(now), now)
+                arbiter_status.arbiter_states(cluster, self._arbitration, self._arbitration.postponed_nodes(now), now)
             ),
             pending_decisions=tuple(
                 open_questions(cluster, self._arbitration, self._waiting_for, self._signs, self._wall_times, now)
@@ -323,6 +323,7 @@ class StatusReplyBuilder:
         if options.stonith_enabled:
             yield from untrusted_device_banners(cluster.state)
         yield from arbiter_status.arbiter_banners(self._arbitration)
+        yield from arbiter_status.failed_check_banners(cluster, self._arbitration)
         yield from promise_banners(cluster)
         yield from self._settings.banners()
         yield from store_banners(cluster.state.cib, situation.online)

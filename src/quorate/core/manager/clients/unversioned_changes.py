@@ -5,6 +5,7 @@ from __future__ import annotations
 from quorate.core import events as ev
 from quorate.core.arbitration.interface import ArbitrationView
 from quorate.model import entries
+from quorate.model.state import arbiter_checks
 
 from ..cluster import ClusterView
 from ..incidents import IncidentsView
@@ -44,7 +45,9 @@ class UnversionedChangeDetector:
     def on_log_event(self, event: ev.EntryApplied | ev.EntryCommitted | ev.EntryLost) -> None:
         entry = event.entry
         if isinstance(event, ev.EntryApplied) and (
-            isinstance(entry, _UNVERSIONED_ENTRIES) or (isinstance(entry, entries.HistoryCleared) and entry.fences)
+            isinstance(entry, _UNVERSIONED_ENTRIES)
+            or (isinstance(entry, entries.HistoryCleared) and entry.fences)
+            or (isinstance(entry, entries.AttributeUpdate) and entry.name == arbiter_checks.ATTRIBUTE and event.changed)
         ):
             self._entry_count += 1
 

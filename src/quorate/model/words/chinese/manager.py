@@ -27,6 +27,8 @@ SENTENCES: Mapping[str, str] = {
     ),
     "arbiter-objects": "仲裁器 {name} 反对 {nodes:row}：{detail}（`quorate arbiters`）",
     "postpones": "推迟接管 {nodes:row}",
+    "arbiter-silent-to-node": "仲裁器 {name} 没有响应 {nodes:row}：{detail}（在该节点上运行 `quorate arbiters --try`）",
+    "arbiter-refuses-node": "仲裁器 {name} 拒绝给 {nodes:row} 投票：{detail}（在该节点上运行 `quorate arbiters --try`）",
     "arbiter-stale": "仲裁器 {name} 拒绝投票，因为它记录了更新的配置。如果所有节点都在线，说明另一个集群用过同一把锁",
     "arbiter-silent": "仲裁器 {name} 没有响应：{detail}（`quorate arbiters`）",
     "file-differs": (

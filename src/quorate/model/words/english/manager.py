@@ -52,6 +52,8 @@ SENTENCES: Mapping[str, str] = {
     # the state of an arbiter that only delays failovers
     "postpones": "postpones the failover of {nodes:spaced}",
     "arbiter-silent": "ARBITER {name} DOES NOT ANSWER: {detail} (`quorate arbiters`)",
+    "arbiter-silent-to-node": "ARBITER {name} DOES NOT ANSWER {nodes:spaced}: {detail} (`quorate arbiters --try` there)",
+    "arbiter-refuses-node": "ARBITER {name} REFUSES ITS VOTE TO {nodes:spaced}: {detail} (`quorate arbiters --try` there)",
     "arbiter-stale": (
         "ARBITER {name} REFUSES ITS VOTE, because it knows a newer configuration. If all nodes are online, another "
         "cluster has used the same lock"

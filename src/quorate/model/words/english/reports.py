@@ -429,6 +429,8 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "arbiter-objects": ("Arbiter {arbiter} objects to {node}: {detail}",),
     "arbiter-silent": ("Arbiter {arbiter} gives no answer: {detail}",),
     "arbiter-answers": ("Arbiter {arbiter} answers again",),
+    "arbiter-check-failed": ("{node} could not use arbiter {arbiter} in a failover: {detail}",),
+    "arbiter-checks-pass": ("{node} can use all arbiters again",),
     "arbiter-word-unknown": ("A log entry about arbiter {arbiter} is from a newer version and is skipped",),
     "keep-lapsed": (  # this node's own promise has expired
         "A majority of the votes has not answered for {age_ms} ms, and this node has promised to run no service after {off_ms} ms: it "
