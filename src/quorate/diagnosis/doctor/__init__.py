@@ -179,6 +179,9 @@ FINDING_CODES = (
     "shared-path",
     "arbiter-shares-path",
     "arbiter-faulty",
+    "failover-lacks",
+    "name-needs-dns",
+    "name-server-on-node",
     "arbiter-is-node",
     "token-short",
     "grace-short",  # manager_grace_ms is shorter than token_ms

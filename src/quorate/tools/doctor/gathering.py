@@ -47,7 +47,7 @@ from ..failure import CommandFailed
 from ..node.boot_units import read_boot_facts
 from ..node.node_files import is_manager_running, read_settings
 from ..setup.check import examine_machine, relax_for_startup
-from . import dlm, drbd, firewall, imported_scripts, machine, old_stack, storage_files, stored
+from . import dlm, drbd, failover_needs, firewall, imported_scripts, machine, old_stack, storage_files, stored
 from .machine import local_interfaces, local_zone_facts
 from .stored import read_stored_cib
 
@@ -118,6 +118,11 @@ def gather_facts(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> G
     else:
         facts, sources = _add_cluster_facts(facts, environ, uninspected)
     problems = (*problems, *imported_scripts.import_problems(facts.cib, settings.node, uninspected))
+    if cib is None:  # A given configuration may be meant for other machines.
+        problems = (
+            *problems,
+            *failover_needs.find_failover_problems(facts.cib, settings, facts.now, environ, uninspected),
+        )
     machine_facts = msgspec.structs.replace(facts.machine, problems=problems, drbd=drbd.read_reports(facts.cib))
     unchecked = list(_unchecked_nodes(facts))
     uninspected += (f"{node}: {boot.problem}" for node, boot in facts.boot_by_node.items() if boot.problem)
@@ -383,6 +388,7 @@ def examine_for_peer(config: Path) -> peer_requests.NodeExamination:
             *machine.patching_problems(),
             *old_stack.old_stack_problems(settings),
             *imported_scripts.script_problems_for_peer(settings),
+            *failover_needs.failover_problems_for_peer(settings, int(start_time)),
             *dlm.dlm_problems(settings),
             *firewall.firewall_problems(settings, local_interfaces(), has_dlm=dlm.is_dlm_loaded(settings)),
             *confinement.confinement_problems(),

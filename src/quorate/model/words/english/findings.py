@@ -94,6 +94,9 @@ SENTENCES: Mapping[str, str] = {
     "addresses-crossed": "a node's addresses on two links are each in the network of the other link",
     "shared-path": "two heartbeat links use the same network or the same network interface",
     "arbiter-shares-path": "an arbiter is in the network that all heartbeat links use",
+    "failover-lacks": "a node lacks a fence agent, an alert agent, or a program, file or secret of a fence device",
+    "name-needs-dns": "a fence device or a lock resource has a host name that only a name server knows",
+    "name-server-on-node": "such a name server is another node or a virtual IP, so it can fail with that node",
     "arbiter-faulty": "an arbiter cannot be used or does not answer; the cause can be a certificate, token, disk or network",
     "arbiter-is-node": "an arbiter runs on a node of the cluster, or each node asks an arbiter on itself",
     # manager_grace_ms is how long the cluster waits for a node's main daemon to restart.

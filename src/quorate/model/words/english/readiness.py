@@ -12,6 +12,18 @@ SENTENCES: Mapping[str, str] = {
     "older-release": (
         "its release does not check listening addresses, empty directories or every unit that starts at boot; upgrade it"
     ),
+    "no-fence-agent": "This node could not fence with the device, because its agent {agent} is not installed",
+    "fence-agent-fails": "This node may be unable to fence with the device, because its agent {agent} fails: {cause}",
+    "no-device-file": "This node could not fence with the device, because {path} ({parameter}) {cause}",
+    "no-device-secret": "This node could not fence with {device}, because it lacks the secret value of {parameter}",
+    "no-alert-agent": "This node could not send the alert, because {path} {cause}",
+    "file-missing": "does not exist",  # This and the next two are the {cause} of a file.
+    "file-is-directory": "is a directory",
+    "file-not-executable": "is not executable",
+    "supply-it": "Install or copy what is missing on this node",
+    "name-needs-dns": "A failover fails while no name server resolves {host}",
+    "name-server-on-node": "A failover needs the name {host}, but the name server {server} can fail with the lost node",
+    "add-to-hosts": "Add the name to /etc/hosts on every node, or use the IP address",
     "cannot-start": "{node} could not start {names:several}: {lack}",
     "may-fail": "{names:several} may fail on {node}: {lack}",
     "unread-directory": "{path} is unreadable or has too many directories, so it is not known whether it has files",
