@@ -227,7 +227,7 @@ def test_a_witness_is_asked_with_the_secret_parameters_of_its_device(tmp_path, m
     assert not follower.learns(fenced("1", "third"))
     secret_store.merge([Secret(resource="third", parameter="url", value="https://127.0.0.1", changed_at=1)])
     assert follower.learns(fenced("1", "third"))
-    ask_witness.assert_called_once_with({"url": "https://127.0.0.1"}, "n2")
+    ask_witness.assert_called_once_with({"url": "https://127.0.0.1"}, "n2", None)
 
 
 def test_a_confirmation_does_not_wait_for_a_silent_witness(monkeypatch) -> None:

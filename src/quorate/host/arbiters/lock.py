@@ -23,9 +23,10 @@ from typing import Annotated
 import msgspec
 
 from quorate.base.shortages import TryAgain
+from quorate.host.arbiters.check_key import CHECK_KEY
 from quorate.host.arbiters.silence import silent_answer
 from quorate.host.event_loop.disk_threads import read_in_thread
-from quorate.model.arbiters import CHECK_KEY, KIND_OPTIONS, Arbiter, ArbiterAnswer, Operation, Question, Verdict
+from quorate.model.arbiters import KIND_OPTIONS, Arbiter, ArbiterAnswer, Operation, Question, Verdict
 from quorate.model.encoding.decoding import decoded
 from quorate.model.files.saved_text import NotText, secret_in
 from quorate.model.values import INTEGER_MAX

@@ -20,8 +20,9 @@ from click.testing import CliRunner
 from quorate.cli.quorate_arbiter import arbiter as arbiter_command
 from quorate.host.arbiters import lock, tls
 from quorate.host.arbiters.arbiter_client import probe_arbiters
+from quorate.host.arbiters.check_key import CHECK_KEY
 from quorate.host.arbiters.server_addresses import DIRECTORY, _read_addresses, _write_addresses
-from quorate.model.arbiters import CHECK_KEY, Arbiter, ArbiterAnswer, Verdict
+from quorate.model.arbiters import Arbiter, ArbiterAnswer, Verdict
 from tests import REPO_ROOT
 from tests.power_cuts import assert_durable
 from tests.waiting import PATIENCE_SECONDS, async_until
@@ -251,5 +252,6 @@ def test_stored_addresses_survive_a_power_cut(tmp_path: Path) -> None:
             _write_addresses(root / DIRECTORY / NAME, addresses)
             yield addresses
 
-    source = "host/arbiters/server_addresses.py"
-    assert_durable(source, tmp_path, write, lambda root: _read_addresses(root / DIRECTORY / NAME))
+    assert_durable(
+        "host/arbiters/server_addresses.py", tmp_path, write, lambda root: _read_addresses(root / DIRECTORY / NAME)
+    )
