@@ -27,6 +27,9 @@ def test_the_standby_has_tried_what_its_failover_needs() -> None:
         cluster.stack.wait_until_online(lab, NODES, CHECK_SECONDS)
 
     active, standby = cluster.settle()
+    until(
+        lambda: "nobody holds it" in run("n1", "quorate arbiters") + run("n2", "quorate arbiters"), "a settled service"
+    )
     run(standby, f"cp -p {TOKEN} {TOKEN}.good; printf '%s' '{lab.read(active, TOKEN).strip()}' > {TOKEN}")
     restart(standby)
     assert run(active, "crmadmin -D").split()[-1] == active

@@ -156,7 +156,7 @@ class LeaseClient:
     async def post(self, path: str, body: bytes, *, keeps_alive: bool = True) -> HttpAnswer:
         headers = {"Authorization": f"Bearer {self._token}", "Content-Type": "application/json"}
         response = await self.http.ask("POST", path, headers, body, keeps_alive=keeps_alive)
-        if response.status == 401:  # The token file may have changed since it was read.
+        if response.status in (401, 403):  # The token file may have been corrected since it was read.
             with contextlib.suppress(ValueError, TryAgain):  # The server's error message explains the problem.
                 self._token = read_in_thread(read_token, self._arbiter.options["token_file"])
         return response
