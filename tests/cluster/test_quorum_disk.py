@@ -103,6 +103,22 @@ def test_a_disk_that_fails_moves_nothing_while_the_heartbeats_are_there(evicting
     assert evicting.settle()[0] == serving
 
 
+def test_the_dc_shows_that_its_peer_cannot_use_the_disk(evicting: DiskCluster) -> None:
+    evicting.settle()
+    dc = evicting.lab.run("n1", [f"{BIN}/crmadmin", "-D"]).stdout.split()[-1]
+    (peer,) = set(NODES) - {dc}
+
+    def has_banner() -> bool:
+        return f"DOES NOT ANSWER {peer}: " in evicting.lab.run(dc, [f"{BIN}/quorate", "status"], check=False).stdout
+
+    socket = "/run/quorate/disk-qd.sock"
+    evicting.lab.run(peer, ["mv", socket, f"{socket}.hidden"])
+    evicting.lab.signal(peer, signal.SIGKILL, *evicting.stack.manager_patterns)  # The next one cannot connect.
+    until(has_banner, "a banner", pause=1, seconds=40)
+    evicting.lab.run(peer, ["mv", f"{socket}.hidden", socket])
+    until(lambda: not has_banner(), "the end of the banner", pause=1, seconds=40)
+
+
 def test_without_disk_and_heartbeats_nobody_serves(evicting: DiskCluster) -> None:
     """The active node loses the lock and stops. Neither node can read its mailbox, so their watchdogs reset both."""
     serving, other = evicting.settle()

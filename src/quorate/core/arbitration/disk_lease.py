@@ -137,11 +137,10 @@ class Lease:
         request = self._request
         if request is None:
             return self._abandon_ballot(own_record)
-        problem = self._slot_problem(scan.slots)
+        if problem := self._slot_problem(scan.slots):  # A status request waits too, or it would hide that none can win.
+            return LeaseStep(me=own_record, waits=problem, look_at=scan.done + _REREAD_NS)
         if request.operation is Operation.LOOK:  # A status request.
             return LeaseStep(me=own_record, answer=self._status_answer(own_record, scan, request))
-        if problem:
-            return LeaseStep(me=own_record, waits=problem, look_at=scan.done + _REREAD_NS)
         if request.operation is Operation.RELEASE:
             return self._release(own_record, scan, request)
         if (request.lineage, request.epoch) < (own_record.holder.lineage, own_record.holder.epoch):
@@ -381,7 +380,6 @@ class Lease:
 
     def _status_answer(self, own_record: Record, scan: Look, request: Question) -> ArbiterAnswer:
         """Return the answer to a `LOOK` request, which only asks who holds the lease."""
-        problem = self._slot_problem(scan.slots)
         if self._is_holder(own_record):
             return self._answer(
                 own_record,
@@ -390,8 +388,7 @@ class Lease:
                 say("disk.held", node=self._node_name(self._slot), term=own_record.decided_term),
             )
         is_free, reason = self._availability(own_record, scan, request)
-        detail = say("flaws.together", sentences=(reason, problem)) if problem else reason
-        return self._answer(own_record, request, Verdict.FREE if is_free else Verdict.HELD, detail)
+        return self._answer(own_record, request, Verdict.FREE if is_free else Verdict.HELD, reason)
 
     def _finish_request(self, own_record: Record, answer: ArbiterAnswer) -> LeaseStep:
         """Return a step that delivers the answer and abandons any ballot that was started for it."""

@@ -143,6 +143,19 @@ def test_a_damaged_own_slot_is_not_overwritten() -> None:
     assert machine.said("disk-fails")[0]["error"] == say("disk.own-slot", fault=DAMAGED)
 
 
+def test_a_query_fails_while_a_damaged_slot_prevents_every_grant() -> None:
+    machine = begun()
+    machine.serve()
+    machine.slots[1] = Fault(what=DAMAGED, is_damaged=True)
+    machine.give(disk.QuestionReceived(client=5, question=question(Operation.LOOK)))
+    machine.serve()
+    machine.now += 1_001 * MILLISECOND
+    machine.give(disk.TimerFired(name=disk.REPLY_TIMER))
+    (reply,) = machine.all_of(disk.DiskReply)
+    assert isinstance(reply, disk.DiskReply)
+    assert reply.answer.verdict is Verdict.SILENT and "slot" in reply.answer.detail
+
+
 def test_a_hanging_operation_is_answered_in_time_and_no_other_is_started() -> None:
     machine = begun()
     machine.serve()
