@@ -8,7 +8,7 @@ import pytest
 
 from quorate.analysis.shell import run_crm
 from quorate.core.fencing import power_evidence
-from quorate.tools.monitor.headlines import doubted_device_lines
+from quorate.tools.monitor.headlines import failover_risk_lines
 from tests.build import device
 from tests.unit.tools.served_cluster import status
 
@@ -21,7 +21,7 @@ TWO_CHECKS_S = 140
 
 
 def warnings(cluster):
-    return " ".join(doubted_device_lines(status(cluster.simulated)))
+    return " ".join(failover_risk_lines(status(cluster.simulated)))
 
 
 @pytest.mark.parametrize(

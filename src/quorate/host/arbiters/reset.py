@@ -39,7 +39,7 @@ async def reset_arbiter(
     quiet_ms = _QUIET_POLLS * IDLE_POLL_INTERVALS * arbiter.interval_ms
     body = msgspec.json.encode({"owner": local_node.node, "lineage": lineage, "quiet_ms": quiet_ms})
     try:
-        client = LeaseClient(arbiter, name, arbiter.kind)
+        client = LeaseClient(arbiter, name, arbiter.kind, local_node.state_dir)
     except ValueError as error:
         detail = str(error).removeprefix(f"arbiter {arbiter.name}: ")
         raise LocalizedError(say("reset.failed", detail=detail)) from None

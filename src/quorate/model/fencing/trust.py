@@ -18,7 +18,7 @@ from .configuration import disabled_devices, fencing_levels, node_attributes, re
 from .devices import UNKNOWN_AGENT, AgentCapabilities, FenceDevice, HostCheck
 from .machines import switches_physical_power
 
-# The warnings of the status that a failover may not get past a fence device. Monitoring systems are told of these.
+# The warnings of the status that a failover may not get past a fence device.
 DOUBTED_DEVICE_MESSAGES = ("manager.device-lied", "manager.device-says-off", "manager.device-unreachable")
 
 

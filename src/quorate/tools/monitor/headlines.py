@@ -42,6 +42,13 @@ _COVERED_BY_MANAGER = (
     "waits-harmless",  # only harmless services are started
     "warned",  # all services run, but there are warnings
 )
+# Monitoring systems are told of these banners, which never clear by themselves.
+_FAILOVER_RISKS = (
+    *DOUBTED_DEVICE_MESSAGES,
+    "manager.arbiter-refuses-node",
+    "manager.arbiter-stale",
+    "manager.disk-stale",
+)
 # These notices say why a service is shown as stopped, or why "Started" may be out of date.
 _SHOWN_NOTICES = ("served-there", "in-part", "unmanaged", "unwatched")
 
@@ -53,13 +60,13 @@ def headlines(cib: etree._Element, now: int, reply: StatusReply, *, outages_only
 
     points = summarize_health(Cib(cib), now, _without_slow_starts(reply) if outages_only else reply)
     unfit_points = [point for point in points if point.is_unfit_node and outages_only]
-    device_lines = doubted_device_lines(reply) if outages_only else ()
-    return format_points(points, now, outages_only=outages_only) + format_points(unfit_points, now) + device_lines
+    risk_lines = failover_risk_lines(reply) if outages_only else ()
+    return format_points(points, now, outages_only=outages_only) + format_points(unfit_points, now) + risk_lines
 
 
-def doubted_device_lines(reply: StatusReply) -> tuple[str, ...]:
-    """Return the manager's warnings about fence devices that the next failover may not get past."""
-    return tuple(in_words(message) for message in reply.banner_messages if message.code in DOUBTED_DEVICE_MESSAGES)
+def failover_risk_lines(reply: StatusReply) -> tuple[str, ...]:
+    """Return the manager's warnings about fence devices and arbiters that the next failover may not get past."""
+    return tuple(in_words(message) for message in reply.banner_messages if message.code in _FAILOVER_RISKS)
 
 
 def is_service_down(cib: etree._Element, now: int, reply: StatusReply) -> bool:

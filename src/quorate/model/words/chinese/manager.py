@@ -35,6 +35,8 @@ SENTENCES: Mapping[str, str] = {
         "仲裁器 {name} 拒绝投票，因为它记录了更新的配置：故障转移无法依靠它。\n"
         "请启动所有节点。如果本集群是恢复或重建的，请在所有节点上停止 quorate，再运行 `quorate disk init --force --arbiter {name}`"
     ),
+    "arbiter-silent-to-node": "仲裁器 {name} 没有响应 {nodes:row}：{detail}（在该节点上运行 `quorate arbiters --try`）",
+    "arbiter-refuses-node": "仲裁器 {name} 拒绝给 {nodes:row} 投票：{detail}（在该节点上运行 `quorate arbiters --try`）",
     "arbiter-silent": "仲裁器 {name} 没有响应：{detail}（`quorate arbiters`）",
     "file-differs": (
         "{node} 的配置文件与集群设置不同，以集群设置为准：{differences}。"
