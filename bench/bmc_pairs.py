@@ -66,6 +66,8 @@ class Trial(NamedTuple):
 class Pair(Cluster):
     """A cluster whose client runs only during a trial."""
 
+    device_names: tuple[str, ...] = ("bmc-n1", "bmc-n2")
+
     def _record_ocf_calls(self) -> None:
         """Leave the agents as they are. Nothing is mounted then, so several pairs can share a process."""
 
@@ -86,11 +88,11 @@ class Pair(Cluster):
 
     def _settle(self) -> None:
         STATUS.wait_until_online(self.lab, TWO)
-        STATUS.wait_until_running(self.lab, TWO[0], ["bmc-n1", "bmc-n2", "vip", "nginx"])
+        STATUS.wait_until_running(self.lab, TWO[0], [*self.device_names, "vip", "nginx"])
         wait_until_idle(self.lab)
 
 
-def _run_round(pairs: Sequence[Pair], measure: Callable[[Side], float]) -> list[Trial]:
+def run_round(pairs: Sequence[Pair], measure: Callable[[Side], float]) -> list[Trial]:
     time.sleep(CHECKED_S)
     return [pair.run_trial(measure) for pair in pairs]
 
@@ -103,7 +105,7 @@ def compare_bmc_pairs(names: Sequence[str], repeat: int) -> Iterator[list[Row]]:
         with ThreadPoolExecutor(len(pairs)) as pool:
             list(pool.map(Pair.start, pairs))
         for title, measure, aim in (_FAULTS[name] for name in names):
-            rounds = [_run_round(pairs, measure) for _ in range(min(repeat, REPEAT_MAX))]
+            rounds = [run_round(pairs, measure) for _ in range(min(repeat, REPEAT_MAX))]
             ours, theirs, ours_with_vote, theirs_with_vote = zip(*rounds, strict=True)
             yield [
                 _make_row(f"{title}; equal fencing delays", ours, theirs, aim),
@@ -131,6 +133,12 @@ def _make_row(title: str, ours: Sequence[Trial], theirs: Sequence[Trial], aim: f
         ours=tuple(trial.outage_s for trial in ours),
         theirs=tuple(trial.outage_s for trial in theirs),
         aim=aim,
-        method=f"{_METHOD} The lost node was the DC in {sum(trial.was_dc for trial in ours)} of quorate's {len(ours)} "
-        f"trials, and in {sum(trial.was_dc for trial in theirs)} of the peer's.",
+        method=f"{_METHOD} {format_dc_counts(ours, theirs)}",
+    )
+
+
+def format_dc_counts(ours: Sequence[Trial], theirs: Sequence[Trial]) -> str:
+    return (
+        f"The lost node was the DC in {sum(trial.was_dc for trial in ours)} of quorate's {len(ours)} "
+        f"trials, and in {sum(trial.was_dc for trial in theirs)} of the peer's."
     )

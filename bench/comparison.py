@@ -21,6 +21,7 @@ import msgspec
 
 from bench import outages, scheduler, scheduler_cibs
 from bench.bmc_pairs import compare_bmc_pairs
+from bench.guest_pairs import compare_guest_pairs
 from bench.measures import INSIDE
 from bench.nodes import THREE, TWO, IdleCost, measure_idle_cost, pinned_dummies
 from bench.patience import DefaultQuorateStack, compare_defaults
@@ -236,6 +237,7 @@ def compare_schedulers(names: Sequence[str], repeat: int) -> Iterator[list[Row]]
 GROUPS: Mapping[tuple[str, ...], Group] = {
     ("power-off", "hang", "pause"): compare_defaults,
     ("bmc-power-off", "bmc-hang"): compare_bmc_pairs,
+    ("guest-power-off",): compare_guest_pairs,
     ("slow-start",): compare_slow_starts,
     ("cib", "killed"): compare_three_nodes,
     ("cut",): compare_two_nodes,
@@ -250,6 +252,7 @@ NAMES = (
     "pause",
     "bmc-power-off",
     "bmc-hang",
+    "guest-power-off",
     "slow-start",
     "killed",
     "cut",

@@ -29,16 +29,23 @@ ENVIRONMENT = Path(ROOT, f"build/parity/emulators-{platform.python_version()}") 
 LOG_FILE = "emulator.log"
 _BRIDGE_MAC = "02:71:00:00:00:fa"  # By default, a bridge changes its MAC address when a node's port goes away.
 _PRIVATE_MOUNTS = "for path in /run /var/lib /var/log /var/cache; do mount -t tmpfs none $path; done"
-_SSH_PORT, _XVM_PORT = 22, 1229  # The libvirt hosts share an address, so each further host takes the next port.
-_XVM_GROUP = "225.0.0.12"
+_SSH_PORT, XVM_PORT = 22, 1229  # The libvirt hosts share an address, so each further host takes the next port.
+XVM_GROUP = "225.0.0.12"
 _VIRTD_CONF = """backends {{
-    libvirt {{ uri = "test+unix:///default"; }}
+    libvirt {{ uri = "{uri}"; }}
 }}
 listeners {{
-    multicast {{ interface = "br0"; address = "{group}"; port = "{port}"; key_file = "{key}"; }}
+    multicast {{ interface = "{interface}"; address = "{group}"; port = "{port}"; key_file = "{key}"; }}
 }}
 fence_virtd {{ module_path = "{modules}"; backend = "libvirt"; listener = "multicast"; }}
 """
+SSH_CONFIG = "UserKnownHostsFile /etc/ssh/known_hosts\nStrictHostKeyChecking accept-new\n"
+
+
+def format_virtd_conf(uri: str, interface: str, port: int, key: Path) -> str:
+    """Return the settings of a fence_virtd that listens on this interface for the libvirt at `uri`."""
+    modules = next(Path("/usr/lib").glob("*/fence-virt"))
+    return _VIRTD_CONF.format(uri=uri, interface=interface, modules=modules, group=XVM_GROUP, port=port, key=key)
 
 
 class Emulator(ABC):
@@ -59,7 +66,7 @@ class Emulator(ABC):
         return ""
 
     @abstractmethod
-    def _prepare(self, lab: Laboratory, power_socket: str) -> list[str]:
+    def prepare(self, lab: Laboratory, power_socket: str) -> list[str]:
         """Write the emulator's files, and return a shell script for each of its servers."""
 
     def start(self, lab: Laboratory) -> None:
@@ -77,7 +84,7 @@ class Emulator(ABC):
                     stdout=log,
                     stderr=log,
                 )
-                for script in self._prepare(lab, f"{lab.directory}/{self._nodes[0]}/power")
+                for script in self.prepare(lab, f"{lab.directory}/{self._nodes[0]}/power")
             ]
         STATUS.wait_until(
             f"fence_{self.agent} reports the nodes as on",
@@ -109,7 +116,7 @@ class IpmiBmcs(Emulator):
     def _port(self, node: str) -> int:
         return 6230 + self._nodes.index(node)
 
-    def _prepare(self, lab: Laboratory, power_socket: str) -> list[str]:
+    def prepare(self, lab: Laboratory, power_socket: str) -> list[str]:
         (self._directory / "bmc.commands").write_text(bmc.COMMANDS)
         for node in self._nodes:
             settings = bmc.LAN.format(
@@ -133,7 +140,7 @@ class RedfishService(Emulator):
     def parameters(self, node: str) -> str:
         return f"ip={ADDRESS} ssl_insecure=1 username={USER} password={PASSWORD} systems_uri=/redfish/v1/Systems/{node}"
 
-    def _prepare(self, lab: Laboratory, power_socket: str) -> list[str]:
+    def prepare(self, lab: Laboratory, power_socket: str) -> list[str]:
         program = [f"{ENVIRONMENT}/bin/python", "-P", f"{INSIDE}/redfish_service.py"]
         return [shlex.join(["exec", *program, power_socket, ADDRESS, USER, PASSWORD, *self._nodes])]
 
@@ -149,7 +156,7 @@ class ApcPdu(Emulator):
     def plug(self, node: str) -> str:
         return str(self._nodes.index(node) + 1)
 
-    def _prepare(self, lab: Laboratory, power_socket: str) -> list[str]:
+    def prepare(self, lab: Laboratory, power_socket: str) -> list[str]:
         # A record is OID|TYPE|VALUE. The model comes first, and then the outlets' commands, names and states.
         records = ["1.3.6.1.2.1.1.2.0|6|1.3.6.1.4.1.318.1.3.4.5\n"] + [
             f"1.3.6.1.4.1.318.1.1.12.3.{column}.{self.plug(node)}|{value_type}|{node}\n"
@@ -204,11 +211,10 @@ class SshHosts(LibvirtHosts):
         login = f"ip={ADDRESS} ipport={_SSH_PORT + host} username=root identity_file={self._directory}/key"
         return f"{login} power_wait=1{' missing_as_off=1' if self._setup.own_hosts else ''}"
 
-    def _prepare(self, lab: Laboratory, power_socket: str) -> list[str]:
+    def prepare(self, lab: Laboratory, power_socket: str) -> list[str]:
         subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", self._directory / "key"], check=True)
         for node in self._nodes:  # The nodes share root's home directory with the host, so ssh must not write there.
-            settings = "UserKnownHostsFile /etc/ssh/known_hosts\nStrictHostKeyChecking accept-new\n"
-            run_script(lab, node, "cat >/etc/ssh/ssh_config", settings)
+            run_script(lab, node, "cat >/etc/ssh/ssh_config", SSH_CONFIG)
         server = ["sh", f"{INSIDE}/ssh_server.sh", str(self._setup.power_off)]
         return [
             self._format_host(host, power_socket, [*server, f"{ADDRESS}:{_SSH_PORT + host}"])
@@ -222,14 +228,14 @@ class XvmHosts(LibvirtHosts):
     agent = "xvm"
 
     def host_parameters(self, host: int) -> str:
-        return f"multicast_address={_XVM_GROUP} ipport={_XVM_PORT + host} key_file={self._directory}/key"
+        return f"multicast_address={XVM_GROUP} ipport={XVM_PORT + host} key_file={self._directory}/key"
 
-    def _prepare(self, lab: Laboratory, power_socket: str) -> list[str]:
+    def prepare(self, lab: Laboratory, power_socket: str) -> list[str]:
         (key := self._directory / "key").write_text(uuid.uuid4().hex)
-        modules, scripts = next(Path("/usr/lib").glob("*/fence-virt")), []
+        scripts = []
         for host in range(len(self.guests_by_host)):
             file = self._directory / f"host{host}.conf"
-            file.write_text(_VIRTD_CONF.format(modules=modules, group=_XVM_GROUP, port=_XVM_PORT + host, key=key))
+            file.write_text(format_virtd_conf("test+unix:///default", "br0", XVM_PORT + host, key))
             scripts.append(self._format_host(host, power_socket, ["fence_virtd", "-F", "-f", str(file)]))
         return scripts
 

@@ -1,0 +1,135 @@
+"""The table of the grid. In each cell, the service runs on n1, and n1 is the target whose state is named."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Literal
+
+State = Literal["running", "off", "paused", "saved", "moved", "unknown", "deleted"]
+Fault = Literal["silence", "split", "failed-stop", "operator", "switch", "cables", "name-server", "arbiter-name"]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Device:
+    """A kind of fence device, and the machines behind it."""
+
+    agent: str
+    machines: Literal["servers", "libvirt", "vcenter"]
+    looks_virtual: bool = False  # What the nodes find out about themselves.
+    is_per_host: bool = False  # Each node runs on a host of its own, and each host has a device for both nodes.
+    parameters: str = ""
+    alias: str = ""  # The cluster knows the agent by this name.
+
+    @property
+    def is_power_switch(self) -> bool:
+        return self.machines == "servers" and self.agent != "scsi" and not self.alias
+
+
+DEVICES = {
+    "ipmi": Device(agent="ipmilan", machines="servers"),
+    "redfish": Device(agent="redfish", machines="servers"),
+    "pdu": Device(agent="apc_snmp", machines="servers"),
+    "scsi": Device(agent="scsi", machines="servers"),
+    "vmware": Device(agent="vmware_rest", machines="vcenter", looks_virtual=True),
+    # This hypervisor also hides itself from its guests.
+    "unlisted": Device(agent="vmware_rest", machines="vcenter", alias="unlisted"),
+    "virtual-bmc": Device(agent="ipmilan", machines="libvirt", looks_virtual=True),
+    "virsh": Device(agent="virsh", machines="libvirt", looks_virtual=True),
+    "virsh-off": Device(agent="virsh", machines="libvirt", looks_virtual=True, parameters="pcmk_reboot_action=off"),
+    "virsh-hosts": Device(agent="virsh", machines="libvirt", looks_virtual=True, is_per_host=True),
+    "xvm": Device(agent="xvm", machines="libvirt", looks_virtual=True),
+}
+
+# The states:
+#   paused   The machine keeps its memory and its power, and does nothing.
+#   saved    The guest's memory is on disk, and the next start restores it.
+#   moved    The guest runs on the second host, and is still defined on the first.
+#   unknown  The device cannot tell. A server has lost its power together with its BMC, a guest of libvirt has moved and
+#            is no longer defined on the first host, and a guest of vCenter has been renamed.
+#   deleted  The guest is destroyed and undefined.
+# The faults:
+#   silence       n1 reaches nobody. If it does not run, that is the effect of its state.
+#   split         The nodes lose each other, and both reach the devices.
+#   failed-stop   The service is moved away, and its stop fails.
+#   operator      `stonith_admin --reboot n1`, as soon as n1 is in its state.
+#   switch        The heartbeats and the way to the devices fail together, and return while both agents wait.
+#   cables        n1 loses its carrier on the network of the clients and the heartbeats, and still reaches the devices.
+#   name-server   The name server runs on n1. The devices and the third vote are configured by name.
+#   arbiter-name  The same, but the devices are configured by address.
+_TABLE: dict[str, dict[Fault, tuple[State, ...]]] = {
+    "ipmi": {
+        "silence": ("running", "off", "paused", "unknown"),
+        "split": ("running",),
+        "failed-stop": ("running",),
+        "operator": ("off",),
+        "switch": ("running",),
+        "cables": ("running",),
+        "name-server": ("off",),
+        "arbiter-name": ("off",),
+    },
+    "redfish": {
+        "silence": ("off",),
+        "operator": ("paused",),
+        "switch": ("running",),
+        "cables": ("running",),
+        "arbiter-name": ("off",),
+    },
+    "pdu": {"silence": ("off", "unknown"), "split": ("running",), "operator": ("running",), "switch": ("running",)},
+    "scsi": {"silence": ("off",), "operator": ("running",)},
+    "vmware": {
+        "silence": ("running", "off", "saved", "unknown"),
+        "split": ("running",),
+        "failed-stop": ("running",),
+        "operator": ("saved",),
+        "switch": ("running",),
+        "cables": ("running",),
+        "name-server": ("off",),
+    },
+    "unlisted": {"silence": ("off", "saved"), "operator": ("running",)},
+    "virtual-bmc": {"silence": ("off", "paused", "saved", "moved"), "failed-stop": ("running",)},
+    "virsh": {
+        "silence": ("off", "paused", "saved", "moved", "deleted"),
+        "split": ("running",),
+        "operator": ("saved",),
+        "switch": ("running",),
+    },
+    "virsh-off": {"silence": ("saved", "moved"), "cables": ("running",)},
+    "virsh-hosts": {"silence": ("moved", "unknown"), "failed-stop": ("moved",), "operator": ("unknown",)},
+    "xvm": {"silence": ("off", "paused", "saved", "moved", "unknown"), "split": ("running",)},
+}
+
+
+@dataclass(frozen=True, kw_only=True)
+class Cell:
+    kind: str  # a key of DEVICES
+    state: State
+    fault: Fault
+    engine: Literal["heartbeat", "corosync"]
+
+    @property
+    def name(self) -> str:
+        return f"{self.kind}.{self.state}.{self.fault}"
+
+    @property
+    def device(self) -> Device:
+        return DEVICES[self.kind]
+
+    @property
+    def has_arbiter(self) -> bool:
+        return self.fault in ("name-server", "arbiter-name")
+
+    def matches(self, pattern: str) -> bool:
+        """Return whether each word of a pattern like `libvirt.saved` describes this cell."""
+        return set(pattern.split(".")) <= {self.kind, self.state, self.fault, self.engine, self.device.machines}
+
+
+def _list_cells() -> list[Cell]:
+    """Return the cells, in which the engines take turns."""
+    rows = [(kind, state, fault) for kind, row in _TABLE.items() for fault, states in row.items() for state in states]
+    return [
+        Cell(kind=kind, state=state, fault=fault, engine="corosync" if index % 2 else "heartbeat")
+        for index, (kind, state, fault) in enumerate(rows)
+    ]
+
+
+CELLS = {cell.name: cell for cell in _list_cells()}

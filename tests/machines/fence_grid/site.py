@@ -1,0 +1,249 @@
+"""The lab of one cell: a pair with one service, its fence devices, and perhaps a name server and a third vote.
+
+Both stacks have their shipped timers. The peer also gets `priority-fencing-delay`, without which a split kills both of
+its nodes, and no `load-threshold`, because the load that it sees is that of all labs together.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import shlex
+import shutil
+import sysconfig
+import tempfile
+import time
+from pathlib import Path
+
+from quorate.lab import Laboratory, LabPlan
+from quorate.lab.lab import LABS_DIRECTORY, PATH
+from quorate.lab.stacks import QuorateCorosyncStack, QuorateStack
+from quorate.lab.stacks.quorate import BIN
+from quorate.model.settings.options import TOKEN_MS_DEFAULT
+from tests.machines import ROOT, guest_clock
+from tests.machines.parity import devices as parity_devices
+from tests.machines.parity.emulators import ADDRESS, SSH_CONFIG
+from tests.machines.parity.scenario import Setup
+from tests.machines.parity.stacks import FENCING_DELAY_S, STATUS, run_script
+from tests.machines.peer_stack import DefaultPeerStack
+
+from . import devices
+from .cells import Cell
+from .hypervisor import HOST_SCRIPT, HOSTS, LibvirtGuests
+from .machines import CLIENT_NETWORK, DEVICE_HOST, NETWORKS, NODES, STANDBY, TARGET, BmcServers, Machines, VcenterGuests
+
+DAEMONS = Path(ROOT, "build/daemons")  # tests/machines/packages.sh unpacks BIND here.
+STATE_FILE, STUCK_FILE = "/run/db.state", "/run/db.stuck"
+BOOT_S = 10  # After its first boot, a node spends this long in its firmware.
+_SERVICE = f"""#!/bin/sh
+case $1 in
+start) touch {STATE_FILE} ;;
+stop) [ ! -e {STUCK_FILE} ] && rm -f {STATE_FILE} ;;
+status) [ -e {STATE_FILE} ] || exit 3 ;;
+esac
+"""
+_RESOURCES = f"""primitive db lsb:db op monitor interval=10s meta priority=1 resource-stickiness=200
+location home db 100: {TARGET}
+"""
+_ZONE = "example.net"
+_DEVICE_NAME, _ARBITER_NAME = f"device.{_ZONE}", f"lock.{_ZONE}"
+_NAME_SERVER_FILES = {
+    "/etc/named.conf": 'options { directory "/run"; recursion no; dnssec-validation no; }; controls {};\n'
+    f'zone "{_ZONE}" {{ type primary; file "/etc/named.zone"; }};\n',
+    "/etc/named.zone": "$TTL 3600\n@ SOA ns root 1 3600 600 86400 60\n@ NS ns\nns A 10.77.0.1\n"
+    f"device A {ADDRESS}\nlock A {ADDRESS}\n",
+}
+_QDEVICE = f"device {{\nmodel: net\nvotes: 1\nnet {{\nhost: {_ARBITER_NAME}\nalgorithm: ffsplit\ntls: off\n}}\n}}"
+_COROSYNC_CONF = "/etc/corosync/corosync.conf"
+
+
+class Site:
+    """One cell's machines, under quorate from `checkout`, or under Pacemaker without one. `cleanup` removes them."""
+
+    def __init__(self, cell: Cell, checkout: Path | None, cleanup: contextlib.ExitStack) -> None:
+        self.cell, self._checkout = cell, checkout
+        self.began = time.monotonic()
+        self.notes: list[tuple[float, str]] = []
+        self._directory = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="fence-", dir=LABS_DIRECTORY)))
+        self._directory.chmod(0o755)
+        self.calls_file = self._directory / "calls"
+        self.calls_file.touch()
+        self.agent = f"fence_{cell.device.alias or cell.device.agent}"
+        self._disk = parity_devices.Devices(Setup("scsi"), self._directory) if cell.device.agent == "scsi" else None
+        self.lab = cleanup.enter_context(Laboratory(self._plan()))
+        self.machines = self._make_machines()
+        cleanup.enter_context(self.machines.serve(self._directory / devices.POWER_SOCKET))
+        if self._disk:
+            cleanup.enter_context(self._disk.serve(self.lab.directory))
+
+    def note(self, text: str) -> None:
+        self.notes.append((time.monotonic(), text))
+
+    def start(self) -> None:
+        """Boot everything, and wait until the service and the fence devices run."""
+        if self.cell.state in ("paused", "saved"):
+            guest_clock.install(self.lab)
+        self.lab.power_on(*(machine for machine in self.lab.plan.nodes if machine not in NODES))
+        run_script(self.lab, DEVICE_HOST, f"ip address add {ADDRESS}/24 dev eth0")
+        if self.cell.has_arbiter and not self._checkout:
+            self._start_server(DEVICE_HOST, "mkdir -p /run/corosync-qnetd; exec corosync-qnetd -f -s off")
+        self.machines.start()
+        primitives = self._start_devices()
+        STATUS.wait_until(
+            "the nodes are online", lambda: STATUS.online_nodes(self.lab, TARGET) == set(NODES), interval_s=2
+        )
+        if self.cell.has_arbiter and self._checkout:
+            self._add_lock_service()
+        delay = "" if self.cell.has_arbiter else f"priority-fencing-delay={FENCING_DELAY_S}s"
+        properties = "" if self._checkout else f"property load-threshold=0% {delay}\n"
+        configuration = primitives + properties + _RESOURCES
+        run_script(self.lab, TARGET, "cat >/tmp/new; crm -F configure load update /tmp/new", configuration)
+        STATUS.wait_until("all resources run", self._is_ready, interval_s=2)
+
+    def list_owners(self) -> list[str]:
+        """Return the running nodes on which the service is active, and can reach its disk."""
+        states = self.lab.send_command("state")["nodes"]
+        return [
+            node
+            for node in sorted(self.machines.running)
+            if _exists(f"/proc/{states[node]['pid']}/root{STATE_FILE}")
+            and (not self._disk or self._disk.has_access(node, time.clock_gettime_ns(time.CLOCK_BOOTTIME)))
+        ]
+
+    def check(self) -> None:
+        """Raise the first error of the rig's threads."""
+        for error in (*self.machines.errors, *(self._disk.errors if self._disk else ())):
+            raise error
+
+    def keep_logs(self, directory: Path) -> None:
+        for machine in self.lab.plan.nodes:
+            for file in Path(self.lab.directory, machine, "log").rglob("*log"):
+                if file.is_file() and file.stat().st_size:
+                    shutil.copyfile(file, directory / f"{machine}-{file.name}")
+
+    def _is_ready(self) -> bool:
+        resources = STATUS.running_resources(self.lab, TARGET)
+        return resources.get("db") == {TARGET} and all(resources.values()) and self.list_owners() == [TARGET]
+
+    def _make_machines(self) -> Machines:
+        device = self.cell.device
+        if device.machines == "libvirt":
+            return LibvirtGuests(self.lab, self.note, is_per_host=device.is_per_host)
+        if device.machines == "vcenter":
+            return VcenterGuests(self.lab, self.note)
+        return (BmcServers if device.agent in ("ipmilan", "redfish") else Machines)(self.lab, self.note)
+
+    def _plan_stack(self) -> LabPlan:
+        networks = {"networks": NETWORKS, "heartbeat_networks": (CLIENT_NETWORK,)}
+        if self._checkout:
+            stack = QuorateCorosyncStack() if self.cell.engine == "corosync" else QuorateStack()
+            plan = stack.plan(NODES, token_ms=TOKEN_MS_DEFAULT, two_node=True, like_production=True, **networks)
+            programs = BIN if self._checkout == Path(ROOT) else str(self._checkout / ".venv/bin")
+            return dataclasses.replace(
+                plan,
+                boot=(("quorate", "run"), *plan.boot[1:]),
+                keep_paths=(*plan.keep_paths, str(self._checkout)),
+                environment={**plan.environment, "PATH": f"{programs}:{PATH}"},
+                sbin={name: path.replace(BIN, programs) for name, path in plan.sbin.items()},
+            )
+        plan = DefaultPeerStack().plan(NODES, two_node=True, **networks)
+        plan.environment["HOME"] = "/tmp"
+        if not self.cell.has_arbiter:
+            return plan
+        text, mode = plan.files[_COROSYNC_CONF]
+        plan.files[_COROSYNC_CONF] = (text.replace("two_node: 1", _QDEVICE), mode)
+        qdevice = "mkdir -p /run/corosync-qdevice; corosync-qdevice -f & exec pacemakerd"
+        return dataclasses.replace(plan, boot=(("sh", "-c", plan.boot[0][-1].replace("exec pacemakerd", qdevice)),))
+
+    def _plan(self) -> LabPlan:
+        plan, device = self._plan_stack(), self.cell.device
+        needs_both = device.is_per_host or self.cell.state in ("moved", "unknown")
+        hosts = HOSTS[: 1 + needs_both] if device.machines == "libvirt" else ()
+        plan = dataclasses.replace(plan, nodes=(*NODES, DEVICE_HOST, *hosts))
+        recorder = self._directory / self.agent
+        recorder.write_text(devices.format_recorder(device, self._directory))
+        recorder.chmod(0o755)
+        files = {
+            "/etc/ssh/ssh_config": SSH_CONFIG,
+            "/etc/resolv.conf": f"nameserver {plan.address(TARGET) if self.cell.has_arbiter else '127.0.0.1'}\n",
+            **_NAME_SERVER_FILES,
+        }
+        return dataclasses.replace(
+            plan,
+            boot=(("sh", "-c", self._format_boot(plan)), *plan.boot[1:]),
+            node_boot={DEVICE_HOST: (), **dict.fromkeys(hosts, (("sh", str(HOST_SCRIPT)),))},
+            files={
+                **plan.files,
+                **{path: (text, 0o644) for path, text in files.items()},
+                "/etc/init.d/db": (_SERVICE, 0o755),
+            },
+            keep_paths=(*plan.keep_paths, str(self._directory)),
+            environment={**plan.environment, "QUORATE_MACHINE": "virtual" if device.looks_virtual else "physical"},
+            sbin={**plan.sbin, self.agent: str(recorder)},
+        )
+
+    def _format_boot(self, plan: LabPlan) -> str:
+        """The neighbours are static. As behind a router, a connection then waits, and does not fail for lack of ARP."""
+        lines = [f"[ ! -e /etc/has-booted ] || sleep {BOOT_S}; touch /etc/has-booted"]
+        lines.append(f"ip route add default via {plan.address(DEVICE_HOST, CLIENT_NETWORK)}")
+        for number, machine in enumerate(plan.nodes[len(NODES) :], len(NODES) + 1):
+            address = ADDRESS if machine == DEVICE_HOST else plan.address(machine)
+            lines.append(f"ip neighbour replace {address} lladdr 02:71:00:00:00:{number:02x} dev eth0 nud permanent")
+        if self.cell.has_arbiter:
+            libraries = f"LD_LIBRARY_PATH={DAEMONS}/usr/lib/{sysconfig.get_config_var('MULTIARCH')}"
+            lines.append(f"[ {{node}} != {TARGET} ] || {libraries} {DAEMONS}/usr/sbin/named -n 1 -c /etc/named.conf")
+            lines.append(f"[ {{node}} = {TARGET} ] || until getent hosts {_ARBITER_NAME}; do sleep 1; done")
+        if self._disk:
+            lines.append(parity_devices.SCSI_BOOT_SCRIPT)
+        return "\n".join([*lines, f"exec {shlex.join(plan.boot[0])}"])
+
+    def _start_server(self, machine: str, script: str) -> None:
+        command = f"cd {self._directory}; PYTHONPATH={ROOT} TMPDIR=/run setsid sh -ec {shlex.quote(script)}"
+        run_script(self.lab, machine, f"{command} </dev/null >>/var/log/servers.log 2>&1 &")
+
+    def _start_devices(self) -> str:
+        """Start the devices' servers, wait until the agent reaches them, and return their primitives."""
+        if self._disk:
+            return self._disk.resources
+        device = self.cell.device
+        installation = devices.install(device, self.lab, self._directory)
+        for machine, script in installation.servers:
+            self._start_server(machine, script)
+        primitives = ""
+        for name, parameters in installation.parameters.items():
+            if self.cell.fault == "name-server":
+                parameters = parameters.replace(ADDRESS, _DEVICE_NAME)
+            self._await_device(name, parameters)
+            primitives += f"primitive {name} stonith:{self.agent} params {parameters} {device.parameters} "
+            primitives += "op monitor interval=600s\n"
+        return primitives
+
+    def _await_device(self, name: str, parameters: str) -> None:
+        request = "\n".join(["action=monitor", *(word for word in parameters.split() if not word.startswith("pcmk_"))])
+        STATUS.wait_until(
+            f"{name} answers", lambda: self.lab.run(STANDBY, [self.agent], input=request + "\n"), interval_s=2
+        )
+
+    def _add_lock_service(self) -> None:
+        """Follow docs/setup/lock-service.md. Then make the target the DC, which alone asks the arbiter."""
+        lab, certificate_file, token_file = self.lab, "/etc/quorate/arbiter.crt", "/etc/quorate/arbiter.token"
+        token = run_script(lab, DEVICE_HOST, f"quorate-arbiter init --client db --name {_ARBITER_NAME}")
+        owners = shlex.quote('s/^# owners = .*/owners = ["n1", "n2"]/')
+        run_script(lab, DEVICE_HOST, f"sed -i {owners} /etc/quorate/arbiter.toml; mkdir /run/arbiter")
+        self._start_server(DEVICE_HOST, "RUNTIME_DIRECTORY=/run/arbiter exec quorate-arbiter run")
+        for node in NODES:
+            run_script(lab, node, f"cat >{certificate_file}", lab.read(DEVICE_HOST, certificate_file))
+            run_script(lab, node, f"umask 077; cat >{token_file}", token)
+        STATUS.wait_until("the lock service listens", lambda: run_script(lab, DEVICE_HOST, "ss -Hlt sport 5480"))
+        options = f"url=https://{_ARBITER_NAME}:5480 server_ca={certificate_file} token_file={token_file}"
+        run_script(lab, TARGET, f"quorate arbiter add --yes office lock {options}")
+        run_script(lab, STANDBY, "systemctl restart quorate")
+        STATUS.wait_until_online(lab, NODES)
+        STATUS.wait_until(f"{TARGET} is the DC", lambda: run_script(lab, TARGET, "crmadmin -D").split()[-1] == TARGET)
+
+
+def _exists(path: str) -> bool:
+    try:
+        return Path(path).exists()
+    except (ProcessLookupError, PermissionError):  # The node is just losing its power.
+        return False
