@@ -19,10 +19,11 @@ from tests.machines.parity.scenario import ScenarioError
 from tests.machines.parity.versions import install_emulators, install_release
 
 from .cells import CELLS, Cell
+from .machines import now_s
 from .verdict import RESULT_FILE, Outcome, format_outcome, format_verdict, list_failures
 
 PEER, QUORATE = "pacemaker", "quorate"
-STAGGER_S = 4  # A lab needs most CPU time while it starts.
+STAGGER_S = 3  # A lab needs most CPU time while it starts.
 # Several Corosyncs with real-time priority can stall a small machine, so neither stack gets it.
 _WITHOUT_REAL_TIME = ("prlimit", "--rtprio=0", "setpriv", "--bounding-set=-sys_nice", "--inh-caps=-sys_nice")
 
@@ -54,13 +55,13 @@ def start_cell(directory: Path, checkout: Path | None) -> subprocess.Popen[bytes
 
 def run_cells(runs: Sequence[tuple[Path, Path | None]], jobs: int, minutes: float) -> None:
     """Run each cell in its directory, under its checkout or under Pacemaker. None starts after so many minutes."""
-    waiting, deadline, started_at = list(runs), time.monotonic() + 60 * minutes, 0.0
+    waiting, deadline, started_at = list(runs), now_s() + 60 * minutes, 0.0
     processes: dict[Path, subprocess.Popen[bytes]] = {}
     try:
-        while processes or (waiting and time.monotonic() < deadline):
-            if waiting and len(processes) < jobs and started_at + STAGGER_S < time.monotonic() < deadline:
+        while processes or (waiting and now_s() < deadline):
+            if waiting and len(processes) < jobs and started_at + STAGGER_S < now_s() < deadline:
                 directory, checkout = waiting.pop(0)
-                processes[directory], started_at = start_cell(directory, checkout), time.monotonic()
+                processes[directory], started_at = start_cell(directory, checkout), now_s()
             time.sleep(0.2)
             for directory in [directory for directory, process in processes.items() if process.poll() is not None]:
                 hint = f": read {directory}/play.log" if processes.pop(directory).returncode else ""
@@ -84,7 +85,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("patterns", nargs="*", help="words of the table, joined by dots: saved, virsh.moved, libvirt")
     parser.add_argument("--stack", choices=(PEER, QUORATE, "none"), help="run only this one; none prints the table")
-    parser.add_argument("--jobs", type=int, default=10, help="how many labs run side by side")
+    parser.add_argument("--jobs", type=int, default=16, help="how many labs run side by side")
     parser.add_argument("--minutes", type=float, default=float("inf"), help="start no cell after this time")
     parser.add_argument("--again", action="store_true", help="also run the cells that have a result")
     parser.add_argument("--results", type=Path, default=Path(ROOT, "build/fence-grid"), help="the directory for them")

@@ -17,6 +17,7 @@ class Device:
     machines: Literal["servers", "libvirt", "vcenter"]
     looks_virtual: bool = False  # What the nodes find out about themselves.
     is_per_host: bool = False  # Each node runs on a host of its own, and each host has a device for both nodes.
+    is_reversed: bool = False  # These devices have each other's name, which decides the order in which they are asked.
     parameters: str = ""
     alias: str = ""  # The cluster knows the agent by this name.
 
@@ -37,6 +38,7 @@ DEVICES = {
     "virsh": Device(agent="virsh", machines="libvirt", looks_virtual=True),
     "virsh-off": Device(agent="virsh", machines="libvirt", looks_virtual=True, parameters="pcmk_reboot_action=off"),
     "virsh-hosts": Device(agent="virsh", machines="libvirt", looks_virtual=True, is_per_host=True),
+    "virsh-reversed": Device(agent="virsh", machines="libvirt", looks_virtual=True, is_per_host=True, is_reversed=True),
     "xvm": Device(agent="xvm", machines="libvirt", looks_virtual=True),
 }
 
@@ -95,6 +97,7 @@ _TABLE: dict[str, dict[Fault, tuple[State, ...]]] = {
     },
     "virsh-off": {"silence": ("saved", "moved"), "cables": ("running",)},
     "virsh-hosts": {"silence": ("moved", "unknown"), "failed-stop": ("moved",), "operator": ("unknown",)},
+    "virsh-reversed": {"silence": ("moved", "unknown")},
     "xvm": {"silence": ("off", "paused", "saved", "moved", "unknown"), "split": ("running",)},
 }
 

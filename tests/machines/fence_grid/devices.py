@@ -20,7 +20,7 @@ from .hypervisor import HOSTS
 from .machines import DEVICE_HOST, NODES
 
 POWER_SOCKET = "power"  # in the site's directory
-_EMULATORS = {"ipmilan": emulators.IpmiBmcs, "redfish": emulators.RedfishService, "apc_snmp": emulators.ApcPdu}
+_EMULATOR_NAMES = {"ipmilan": "ipmi", "redfish": "redfish", "apc_snmp": "apc"}
 _HOST_MAP = 'pcmk_host_map="n1:n1;n2:n2"'
 
 
@@ -36,10 +36,11 @@ def install(device: Device, lab: Laboratory, directory: Path) -> Installation:
     hosts = HOSTS if device.is_per_host else HOSTS[:1]
     if device.agent == "virsh":
         subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key], check=True)
+        order = hosts[::-1] if device.is_reversed else hosts
         login = f"username=root identity_file={key} {_HOST_MAP}"
         return Installation(
             servers=[(host, f"exec unshare --mount sh {INSIDE}/ssh_server.sh 0 22") for host in hosts],
-            parameters={host: f"ip={lab.plan.address(host)} {login}" for host in hosts},
+            parameters={name: f"ip={lab.plan.address(host)} {login}" for name, host in zip(hosts, order, strict=True)},
         )
     if device.agent == "xvm":
         key.write_text(uuid.uuid4().hex)
@@ -54,7 +55,7 @@ def install(device: Device, lab: Laboratory, directory: Path) -> Installation:
             servers=[(DEVICE_HOST, shlex.join(["exec", *argv]))],
             parameters={"vcenter": f"ip={ADDRESS} username={USER} password={PASSWORD} {_HOST_MAP}"},
         )
-    emulator = _EMULATORS[device.agent](Setup("bmc"), directory)
+    emulator = emulators.EMULATORS[_EMULATOR_NAMES[device.agent]](Setup("bmc"), directory)
     servers = [(DEVICE_HOST, script) for script in emulator.prepare(lab, power_socket)]
     if emulator.plug(NODES[0]):
         plugs = ";".join(f"{node}:{emulator.plug(node)}" for node in NODES)

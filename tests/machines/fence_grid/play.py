@@ -19,7 +19,7 @@ from quorate.model.ids import SECOND
 from tests.machines.parity.stacks import STATUS, run_script
 
 from .cells import CELLS, Cell
-from .machines import CLIENT_NETWORK, NODES, STANDBY, TARGET
+from .machines import CLIENT_NETWORK, NODES, STANDBY, TARGET, now_s
 from .site import STUCK_FILE, Site
 from .verdict import RESULT_FILE, Call, Outcome
 
@@ -34,7 +34,7 @@ class Watch:
     """Samples the owners of the service and the calls of the agent."""
 
     def __init__(self, site: Site) -> None:
-        self._site, self._began = site, time.monotonic()
+        self._site, self._began = site, now_s()
         self._calls_file = site.calls_file.open()
         self._calls_file.read()
         self._owners = site.list_owners()
@@ -46,8 +46,8 @@ class Watch:
         self._thread.start()
 
     def await_end(self) -> None:
-        deadline = time.monotonic() + WATCH_S
-        while time.monotonic() < deadline and not self._has_settled():
+        deadline = now_s() + WATCH_S
+        while now_s() < deadline and not self._has_settled():
             time.sleep(1)
         self._is_done.set()
         self._thread.join()
@@ -57,16 +57,16 @@ class Watch:
         return (
             len(self._owners) == 1
             and bool(self.calls or self._owners != [TARGET])
-            and time.monotonic() - site.notes[-1][0] > QUIET_S
+            and now_s() - site.notes[-1][0] > QUIET_S
             and (self._owners != [TARGET] or site.cell.fault in ("split", "switch", "cables"))
             and not any(site.lab.pids(node, f"fence_{site.cell.device.agent}") for node in site.machines.running)
         )
 
     def _run(self) -> None:
         with self._site.machines.recording_errors(), self._calls_file:
-            sampled_at = time.monotonic()
+            sampled_at = now_s()
             while not self._is_done.wait(SAMPLE_S):
-                now = time.monotonic()
+                now = now_s()
                 self._sample(round(now - self._began, 1), now - sampled_at)
                 sampled_at = now
 
@@ -137,7 +137,7 @@ def play(cell: Cell, checkout: Path | None, directory: Path, *, awaits_checks: b
         time.sleep(CHECKED_S if checkout and awaits_checks else 5)
         if site.list_owners() != [TARGET] or site.machines.running != set(NODES):
             raise LaboratoryError(f"the cluster has changed before the fault: {site.notes}")
-        fault_at, watch = time.monotonic(), Watch(site)
+        fault_at, watch = now_s(), Watch(site)
         cause_fault(site)
         watch.await_end()
         site.check()

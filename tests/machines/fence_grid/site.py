@@ -12,10 +12,11 @@ import shlex
 import shutil
 import sysconfig
 import tempfile
-import time
 from pathlib import Path
+from typing import Any
 
 from quorate.lab import Laboratory, LabPlan
+from quorate.lab.kernel import boottime_ns
 from quorate.lab.lab import LABS_DIRECTORY, PATH
 from quorate.lab.stacks import QuorateCorosyncStack, QuorateStack
 from quorate.lab.stacks.quorate import BIN
@@ -24,13 +25,24 @@ from tests.machines import ROOT, guest_clock
 from tests.machines.parity import devices as parity_devices
 from tests.machines.parity.emulators import ADDRESS, SSH_CONFIG
 from tests.machines.parity.scenario import Setup
-from tests.machines.parity.stacks import FENCING_DELAY_S, STATUS, run_script
+from tests.machines.parity.stacks import FENCING_DELAY_S, MASK_SYSRQ, STATUS, run_script
 from tests.machines.peer_stack import DefaultPeerStack
 
 from . import devices
 from .cells import Cell
 from .hypervisor import HOST_SCRIPT, HOSTS, LibvirtGuests
-from .machines import CLIENT_NETWORK, DEVICE_HOST, NETWORKS, NODES, STANDBY, TARGET, BmcServers, Machines, VcenterGuests
+from .machines import (
+    CLIENT_NETWORK,
+    DEVICE_HOST,
+    NETWORKS,
+    NODES,
+    STANDBY,
+    TARGET,
+    BmcServers,
+    Machines,
+    VcenterGuests,
+    now_s,
+)
 
 DAEMONS = Path(ROOT, "build/daemons")  # tests/machines/packages.sh unpacks BIND here.
 STATE_FILE, STUCK_FILE = "/run/db.state", "/run/db.stuck"
@@ -62,7 +74,6 @@ class Site:
 
     def __init__(self, cell: Cell, checkout: Path | None, cleanup: contextlib.ExitStack) -> None:
         self.cell, self._checkout = cell, checkout
-        self.began = time.monotonic()
         self.notes: list[tuple[float, str]] = []
         self._directory = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="fence-", dir=LABS_DIRECTORY)))
         self._directory.chmod(0o755)
@@ -77,7 +88,7 @@ class Site:
             cleanup.enter_context(self._disk.serve(self.lab.directory))
 
     def note(self, text: str) -> None:
-        self.notes.append((time.monotonic(), text))
+        self.notes.append((now_s(), text))
 
     def start(self) -> None:
         """Boot everything, and wait until the service and the fence devices run."""
@@ -107,7 +118,7 @@ class Site:
             node
             for node in sorted(self.machines.running)
             if _exists(f"/proc/{states[node]['pid']}/root{STATE_FILE}")
-            and (not self._disk or self._disk.has_access(node, time.clock_gettime_ns(time.CLOCK_BOOTTIME)))
+            and (not self._disk or self._disk.has_access(node, boottime_ns()))
         ]
 
     def check(self) -> None:
@@ -134,7 +145,7 @@ class Site:
         return (BmcServers if device.agent in ("ipmilan", "redfish") else Machines)(self.lab, self.note)
 
     def _plan_stack(self) -> LabPlan:
-        networks = {"networks": NETWORKS, "heartbeat_networks": (CLIENT_NETWORK,)}
+        networks: dict[str, Any] = {"networks": NETWORKS, "heartbeat_networks": (CLIENT_NETWORK,)}
         if self._checkout:
             stack = QuorateCorosyncStack() if self.cell.engine == "corosync" else QuorateStack()
             plan = stack.plan(NODES, token_ms=TOKEN_MS_DEFAULT, two_node=True, like_production=True, **networks)
@@ -171,6 +182,7 @@ class Site:
         return dataclasses.replace(
             plan,
             boot=(("sh", "-c", self._format_boot(plan)), *plan.boot[1:]),
+            reboots=True,
             node_boot={DEVICE_HOST: (), **dict.fromkeys(hosts, (("sh", str(HOST_SCRIPT)),))},
             files={
                 **plan.files,
@@ -193,6 +205,8 @@ class Site:
             libraries = f"LD_LIBRARY_PATH={DAEMONS}/usr/lib/{sysconfig.get_config_var('MULTIARCH')}"
             lines.append(f"[ {{node}} != {TARGET} ] || {libraries} {DAEMONS}/usr/sbin/named -n 1 -c /etc/named.conf")
             lines.append(f"[ {{node}} = {TARGET} ] || until getent hosts {_ARBITER_NAME}; do sleep 1; done")
+        if not self._checkout:
+            lines.append(MASK_SYSRQ)
         if self._disk:
             lines.append(parity_devices.SCSI_BOOT_SCRIPT)
         return "\n".join([*lines, f"exec {shlex.join(plan.boot[0])}"])

@@ -42,6 +42,7 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
     def faults(self) -> list[str]:
         faults = {
             "two-owners": self.overlap_s > 0,
+            "two-owners-stay": len(self.owners) > 1,
             "second-copy": self.has_second_copy,
             "both-were-off": self.were_both_off,
             "both-stay-off": not self.nodes_on,

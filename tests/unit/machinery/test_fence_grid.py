@@ -38,6 +38,7 @@ def test_a_pattern_needs_all_of_its_words() -> None:
     ("outcome", "failure"),
     [
         (replace(GOOD, overlap_s=0.05), "two-owners"),
+        (replace(GOOD, owners=("n1", "n2")), "two-owners-stay"),
         (replace(GOOD, has_second_copy=True), "second-copy"),
         (replace(GOOD, were_both_off=True), "both-were-off"),
         (replace(GOOD, nodes_on=()), "both-stay-off"),
