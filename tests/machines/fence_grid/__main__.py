@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import hashlib
+import os
 import shutil
 import signal
 import subprocess
@@ -14,6 +15,7 @@ from pathlib import Path
 
 import msgspec
 
+from quorate.model import python
 from tests.machines import ROOT
 from tests.machines.parity.scenario import ScenarioError
 from tests.machines.parity.versions import install_emulators, install_release
@@ -48,9 +50,11 @@ def read_outcomes(directory: Path) -> dict[str, Outcome]:
 def start_cell(directory: Path, checkout: Path | None) -> subprocess.Popen[bytes]:
     shutil.rmtree(directory, ignore_errors=True)
     directory.mkdir(parents=True)
-    argv = [sys.executable, "-m", f"{__package__}.play", directory.name, str(directory), str(checkout or "")]
+    argv = python.module(f"{__package__}.play", directory.name, str(directory), str(checkout or ""))
     with (directory / "play.log").open("wb") as log:
-        return subprocess.Popen([*_WITHOUT_REAL_TIME, *argv], cwd=ROOT, stdin=subprocess.DEVNULL, stderr=log)
+        return subprocess.Popen(
+            [*_WITHOUT_REAL_TIME, *argv], env={**os.environ, "PYTHONPATH": ROOT}, stdin=subprocess.DEVNULL, stderr=log
+        )
 
 
 def run_cells(runs: Sequence[tuple[Path, Path | None]], jobs: int, minutes: float) -> None:

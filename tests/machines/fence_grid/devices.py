@@ -50,7 +50,14 @@ def install(device: Device, lab: Laboratory, directory: Path) -> Installation:
             parameters={hosts[0]: f"multicast_address={XVM_GROUP} key_file={key} {_HOST_MAP}"},
         )
     if device.agent == "vmware_rest":
-        argv = [sys.executable, "-m", f"{__package__}.inside.vcenter", power_socket, ADDRESS, *NODES]
+        argv = [
+            sys.executable,
+            "-P",
+            str(Path(__file__).with_name("inside") / "vcenter.py"),
+            power_socket,
+            ADDRESS,
+            *NODES,
+        ]
         return Installation(
             servers=[(DEVICE_HOST, shlex.join(["exec", *argv]))],
             parameters={"vcenter": f"ip={ADDRESS} username={USER} password={PASSWORD} {_HOST_MAP}"},

@@ -9,6 +9,8 @@ import msgspec
 from .cells import Cell
 
 RESULT_FILE = "outcome.json"
+# Pacemaker has these faults too, but quorate promises to be better.
+_NEVER_ACCEPTED = {"cables": {"no-failover"}, "switch": {"both-were-off", "both-stay-off"}}
 
 
 class Call(msgspec.Struct, frozen=True, array_like=True):
@@ -54,10 +56,10 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def list_failures(cell: Cell, ours: Outcome | None, theirs: Outcome | None) -> list[str]:
-    """Return the ways in which quorate is worse than Pacemaker. A cell without both outcomes fails too."""
+    """Return the ways in which quorate is worse than Pacemaker, or than it promises. A cell without both outcomes fails too."""
     if ours is None or theirs is None:
         return ["not-run"]
-    accepted = set(theirs.faults)
+    accepted = set(theirs.faults).difference(_NEVER_ACCEPTED.get(cell.fault, ()))
     if cell.fault in ("split", "switch") or not theirs.owners:  # The active node may keep its service.
         accepted.add("no-failover")
     failures = [fault for fault in ours.faults if fault not in accepted]

@@ -67,7 +67,12 @@ def test_retries_are_not_other_calls() -> None:
 
 def test_the_service_may_stay_on_a_healthy_node() -> None:
     assert list_failures(CELLS["ipmi.running.split"], STAYED, GOOD) == []
-    assert list_failures(CELLS["ipmi.running.cables"], STAYED, GOOD) == ["no-failover"]
+
+
+def test_pacemakers_faults_do_not_excuse_a_broken_promise() -> None:
+    both_off = replace(GOOD, were_both_off=True)
+    assert list_failures(CELLS["ipmi.running.cables"], STAYED, STAYED) == ["no-failover"]
+    assert list_failures(CELLS["ipmi.running.switch"], both_off, both_off) == ["both-were-off"]
 
 
 def test_a_cell_without_a_result_fails() -> None:
