@@ -37,8 +37,9 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def actions(self) -> list[str]:
-        """The kinds of calls, in the order of their first use. How often a stack retries is its own affair."""
-        return list(dict.fromkeys(call.action for call in self.calls))
+        """The kinds of calls, in the order of their first use, without retries and without a node's own unfencing."""
+        calls = (call for call in self.calls if (call.action, call.caller) != ("on", call.target))
+        return list(dict.fromkeys(call.action for call in calls))
 
     @property
     def faults(self) -> list[str]:

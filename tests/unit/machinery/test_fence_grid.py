@@ -61,7 +61,8 @@ def test_only_a_physical_power_switch_may_get_other_calls() -> None:
         assert list_failures(CELLS[name], split_reboot, GOOD) == ["other-calls"]
 
 
-def test_retries_are_not_other_calls() -> None:
+def test_retries_and_the_unfencing_of_a_node_that_rejoins_are_not_other_calls() -> None:
+    assert list_failures(GUEST, replace(GOOD, calls=(*GOOD.calls, Call(20.0, "n1", "on", "n1"))), GOOD) == []
     assert list_failures(GUEST, replace(GOOD, calls=calls("reboot", "reboot")), GOOD) == []
 
 
