@@ -60,9 +60,10 @@ def list_failures(cell: Cell, ours: Outcome | None, theirs: Outcome | None) -> l
     """Return the ways in which quorate is worse than Pacemaker, or than it promises. A cell without both outcomes fails too."""
     if ours is None or theirs is None:
         return ["not-run"]
-    accepted = set(theirs.faults).difference(_NEVER_ACCEPTED.get(cell.fault, ()))
-    if cell.fault in ("split", "switch") or not theirs.owners:  # The active node may keep its service.
-        accepted.add("no-failover")
+    accepted = set(theirs.faults)
+    if cell.fault in ("split", "switch") or cell.state == "saved" or not theirs.owners:
+        accepted.add("no-failover")  # A healthy node may keep its service, and a restored guest is healthy again.
+    accepted.difference_update(_NEVER_ACCEPTED.get(cell.fault, ()))
     failures = [fault for fault in ours.faults if fault not in accepted]
     if not cell.device.is_power_switch and ours.actions != theirs.actions:
         failures.append("other-calls")

@@ -20,7 +20,7 @@ def calls(*actions: str) -> tuple[Call, ...]:
 
 GOOD = Outcome(nodes_on=("n1", "n2"), owners=("n2",), failover_s=9, calls=calls("reboot"), is_status_true=True)
 STAYED = replace(GOOD, owners=("n1",), failover_s=None)
-GUEST, SERVER = CELLS["vmware.saved.silence"], CELLS["ipmi.off.silence"]
+GUEST, SERVER = CELLS["vmware.running.silence"], CELLS["ipmi.off.silence"]
 
 
 def test_every_value_is_in_the_table_and_meets_both_engines() -> None:
@@ -68,6 +68,7 @@ def test_retries_and_the_unfencing_of_a_node_that_rejoins_are_not_other_calls() 
 
 def test_the_service_may_stay_on_a_healthy_node() -> None:
     assert list_failures(CELLS["ipmi.running.split"], STAYED, GOOD) == []
+    assert list_failures(CELLS["vmware.saved.silence"], STAYED, GOOD) == []
 
 
 def test_pacemakers_faults_do_not_excuse_a_broken_promise() -> None:
