@@ -50,7 +50,7 @@ def test_the_command_in_the_status_starts_the_services(seed):
     assert status(cluster) == (True, []) and cluster.outcome.start_count > start_count
 
 
-@pytest.mark.parametrize("restarted", ["machine", "corosync"])
+@pytest.mark.parametrize("restarted", ["machine", "corosync", "corosync and manager"])
 def test_it_waits_again_after_a_restart(restarted):
     cluster = lone_node()
     confirm(cluster)
@@ -60,13 +60,16 @@ def test_it_waits_again_after_a_restart(restarted):
         node.boot()
     else:
         node.kill_corosync()
+    if restarted.endswith("manager"):
+        run(cluster, 40)
+        node.kill_manager()
     run(cluster, 40)
     assert status(cluster) == (False, [CONFIRM])
     confirm(cluster)
     assert status(cluster) == (True, [])
 
 
-def test_a_manager_that_crashes_before_corosync_has_heard_it_goes_on(monkeypatch):
+def test_a_manager_that_crashes_before_corosync_has_heard_it_asks_again(monkeypatch):
     cluster = lone_node()
     with monkeypatch.context() as patch:
         patch.setattr(cluster.engine, "cancel_wait_for_all", lambda node: None)
@@ -74,6 +77,8 @@ def test_a_manager_that_crashes_before_corosync_has_heard_it_goes_on(monkeypatch
         assert not status(cluster)[0]
         cluster.nodes["n1"].kill_manager()
     run(cluster, 20)
+    assert status(cluster) == (False, [CONFIRM])
+    confirm(cluster)
     assert status(cluster) == (True, [])
 
 

@@ -43,17 +43,18 @@ class VotequorumWait(ManagerPart):
 
     def __init__(self, cluster: ClusterView) -> None:
         self._cluster = cluster
-        # A restarted Corosync waits again, so a confirmation from before its restart does not count.
-        self._has_engine_restarted = False
+        # A restarted Corosync waits again, so a confirmation from before its restart does not count. A new manager
+        # cannot tell whether that has happened.
+        self._may_engine_have_restarted = True
         self._is_cancelling = False
 
     def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         match event:
             case group.EngineDied():
-                self._has_engine_restarted = True
+                self._may_engine_have_restarted = True
             case ev.EntryApplied(entry=entries.FenceResult(confirmed=True, is_obsolete=False) as result):
                 if result.target in self._absent_nodes():
-                    self._has_engine_restarted = False
+                    self._may_engine_have_restarted = False
             case ev.EntryApplied():
                 return ()
         was_cancelling, self._is_cancelling = self._is_cancelling, self._may_cancel()
@@ -85,7 +86,7 @@ class VotequorumWait(ManagerPart):
         return [
             name
             for name in self._absent_nodes()
-            if self._has_engine_restarted or state.presence(name) is not Presence.DOWN
+            if self._may_engine_have_restarted or state.presence(name) is not Presence.DOWN
         ]
 
     def _absent_nodes(self) -> list[str]:

@@ -56,8 +56,7 @@ class NicReader:
         links = cables.list_links({*heartbeat_nics, *self._default_route_nics})
         carriers = {link.name: cables.cable_state(link, links) for link in links.values()}
         carriers |= dict.fromkeys(heartbeat_nics - {*current_nics.values()}, False)  # They have lost their address.
-        # A route through another node may well use a direct cable.
-        hops = [hop for hop in hops if hop.index in links and hop.gateway not in self._node_addresses]
+        hops = [hop for hop in hops if hop.index in links and not self._may_be_through_peer(hop)]
         dead_nics = {
             name for name in (*heartbeat_nics, *self._default_route_nics) if carriers.get(name, False) is False
         }
@@ -75,6 +74,10 @@ class NicReader:
             )
             for name in sorted({*names, *heartbeat_nics, *self._default_route_nics})
         )
+
+    def _may_be_through_peer(self, hop: cables.NextHop) -> bool:
+        """Return whether the route may use a direct cable. Routing daemons reach a peer by its link-local address."""
+        return hop.gateway in self._node_addresses or (not hop.is_default and ip_address(hop.gateway).is_link_local)
 
     def _update_gateways(self, heartbeat_nics: set[str], routed_nics: set[str], dead_nics: set[str], now: int) -> None:
         seen_at = self._gateway_seen_at

@@ -51,6 +51,7 @@ GRID = {
     "management table": ((f"{DEFAULT_1} table 1000",), (PULL_0,), "eth0"),
     "static route to the clients": ((DEFAULT_1, "route add 10.9.0.0/16 via 10.0.0.254"), (PULL_0,), "eth0"),
     "policy route to the clients": ((DEFAULT_1, f"{DEFAULT_0} table 100"), (PULL_0,), "eth0"),
+    "link-local route through the peer": ((DEFAULT_1, "route add 2001:db8::/64 via fe80::2 dev eth0"), (PULL_0,), ""),
     "route through the peer": ((DEFAULT_1, "route add 10.9.0.0/16 via 10.0.0.2"), (PULL_0,), ""),
     "set down": ((DEFAULT_0, f"{DEFAULT_1} metric 9"), ("link set eth0 down",), "eth0"),
     "deleted": ((DEFAULT_0, f"{DEFAULT_1} metric 9"), ("link del eth0",), "eth0"),
