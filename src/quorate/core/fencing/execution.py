@@ -567,13 +567,14 @@ class FenceExecution:
 
         If the result is False, this has either failed the level or started a host check whose result continues the job.
         """
-        action = HostChecks(job, device, state.cib, self._known_hosts, self._agent_capabilities).next_action(now)
+        checks = HostChecks(job, device, state.cib, self._known_hosts, self._agent_capabilities)
+        action = checks.next_action(now)
         if action is None:
             self._on_target_unlisted(job, device, now, state)
         elif action:
             job.checked_device = device
             job.check_tries += 1
-            timeout_ms = device.action_timeout_ms(action, self._step_timeout_ms(state, job.request))
+            timeout_ms = checks.timeout_ms(action, self._step_timeout_ms(state, job.request))
             self._start_agent(job, device, action, job.remaining_ms(timeout_ms, now), now, state)
         return action == ""
 
@@ -589,7 +590,7 @@ class FenceExecution:
             self._report("warning", "fencing-list-failed", job, device=device.id, reason=reason, instead=instead)
 
         checks = HostChecks(job, device, state.cib, self._known_hosts, self._agent_capabilities)
-        timeout_ms = device.action_timeout_ms(job.action, self._step_timeout_ms(state, job.request))
+        timeout_ms = checks.timeout_ms(job.action, self._step_timeout_ms(state, job.request))
         match checks.on_exited(event, timeout_ms, now, report_fallback):
             case CheckOutcome.CONTINUE:
                 self._run_step(job, now, state)

@@ -15,7 +15,7 @@ from quorate.core import events as ev
 from quorate.model.cib import Cib
 from quorate.model.fencing.devices import UNKNOWN_AGENT, AgentCapabilities, FenceDevice
 
-from .guest_hosts import levels_after_answer, must_locate_guest
+from .guest_hosts import STATUS_TIMEOUT_MS, apply_host_answer, must_locate_guest
 from .host_lists import HostLists
 from .jobs import FenceJob
 from .plan import host_check_actions
@@ -25,7 +25,7 @@ class CheckOutcome(enum.Enum):
     """How a job goes on after a host check."""
 
     CONTINUE = enum.auto()  # with the same step, which may ask again
-    NEXT_LEVEL = enum.auto()  # The guest is not there, and the level comes again later.
+    NEXT_LEVEL = enum.auto()  # The guest may be on another host.
     UNLISTED = enum.auto()  # The device does not know the target.
     FAILED = enum.auto()
 
@@ -47,6 +47,15 @@ class HostChecks(msgspec.Struct, frozen=True):
     def _is_verified(self) -> bool:
         return self.device.id in self.job.verified_devices or not self._action
 
+    @property
+    def _is_locating(self) -> bool:
+        return self._is_verified and must_locate_guest(self.job, self.device, self.cib)
+
+    def timeout_ms(self, action: str, default_ms: int) -> int:
+        return self.device.action_timeout_ms(
+            action, min(default_ms, STATUS_TIMEOUT_MS) if self._is_locating else default_ms
+        )
+
     def next_action(self, now: int) -> str | None:
         """Return the action with which to ask the device, "" if none is needed, or None if it lacks the target."""
         if not self._is_verified and self._action == "list" and self.lists.is_fresh(self.device, now):
@@ -55,28 +64,25 @@ class HostChecks(msgspec.Struct, frozen=True):
             self.job.verified_devices.add(self.device.id)
         if not self._is_verified:
             return self._action
-        return "status" if must_locate_guest(self.job, self.device, self.cib) else ""
+        return "status" if self._is_locating else ""
 
     def on_exited(
         self, event: ev.AgentExited, timeout_ms: int, now: int, report_fallback: Callable[[str], None]
     ) -> CheckOutcome:
         """Take in the answer. `report_fallback` is told what is used in place of a list that the device did not give."""
         job, device, action = self.job, self.device, self.job.action
-        is_locating = action == "status" and self._is_verified and must_locate_guest(job, device, self.cib)
-        is_needed = is_locating or bool(self._action)  # Metadata that has arrived meanwhile may show that it was not.
         succeeded = not event.timed_out and event.rc in ((0,) if action == "list" else (0, 2))
+        if action == "status" and self._is_locating:
+            job.check_tries = job.step_began_at = 0
+            is_chosen = apply_host_answer(job, device, event.rc == 0 if succeeded else None)
+            return CheckOutcome.CONTINUE if is_chosen else CheckOutcome.NEXT_LEVEL
         has_try = job.check_tries < device.attempt_count(action) and job.has_time(timeout_ms, event, now)
-        if is_needed and not succeeded and has_try:
+        if self._action and not succeeded and has_try:
             job.begins_try = True
             return CheckOutcome.CONTINUE
         job.check_tries = job.step_began_at = 0
-        if not is_needed:
+        if not self._action:  # The metadata has arrived in the meantime, and shows that no check was needed.
             return CheckOutcome.CONTINUE
-        if is_locating:
-            runs_guest = succeeded and event.rc == 0
-            job.levels = levels_after_answer(job, runs_guest=runs_guest)
-            job.asked_hosts.add(device.id)
-            return CheckOutcome.CONTINUE if runs_guest else CheckOutcome.NEXT_LEVEL
         can_fence = succeeded
         if action == "list":
             if succeeded:

@@ -45,7 +45,8 @@ class FenceJob(msgspec.Struct):
     check_tries: int = msgspec.field(default=0, name="questions")  # The number of tries of that host check.
     # Devices that are known to be able to fence the target.
     verified_devices: set[str] = msgspec.field(name="checked", default_factory=set)
-    asked_hosts: set[str] = msgspec.field(default_factory=set)  # Devices that were asked for the guest (`guest_hosts`).
+    # By device: whether that hypervisor host runs the target, or None after an error (`guest_hosts`).
+    host_answers: dict[str, bool | None] = msgspec.field(default_factory=dict)
     timer_fires_at: int = msgspec.field(default=0, name="waits_until")  # 0 if the job's timer is not set.
     # Agents whose metadata has not been loaded yet.
     awaited_agents: set[str] = msgspec.field(name="waits_for", default_factory=set)

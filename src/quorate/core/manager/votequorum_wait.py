@@ -43,18 +43,18 @@ class VotequorumWait(ManagerPart):
 
     def __init__(self, cluster: ClusterView) -> None:
         self._cluster = cluster
-        # A restarted Corosync waits again, so a confirmation from before its restart does not count. A new manager
-        # cannot tell whether that has happened.
-        self._may_engine_have_restarted = True
+        # The nodes that were confirmed off since Corosync and this manager have started. A restarted Corosync waits
+        # again, and a new manager cannot tell whether that has happened.
+        self._confirmed_nodes: set[str] = set()
         self._is_cancelling = False
 
     def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         match event:
             case group.EngineDied():
-                self._may_engine_have_restarted = True
+                self._confirmed_nodes.clear()
             case ev.EntryApplied(entry=entries.FenceResult(confirmed=True, is_obsolete=False) as result):
                 if result.target in self._absent_nodes():
-                    self._may_engine_have_restarted = False
+                    self._confirmed_nodes.add(result.target)
             case ev.EntryApplied():
                 return ()
         was_cancelling, self._is_cancelling = self._is_cancelling, self._may_cancel()
@@ -86,7 +86,7 @@ class VotequorumWait(ManagerPart):
         return [
             name
             for name in self._absent_nodes()
-            if self._may_engine_have_restarted or state.presence(name) is not Presence.DOWN
+            if name not in self._confirmed_nodes or state.presence(name) is not Presence.DOWN
         ]
 
     def _absent_nodes(self) -> list[str]:

@@ -22,7 +22,7 @@ from urllib.parse import quote
 
 import msgspec
 
-from quorate.base import atomic_file
+from quorate.base import atomic_file, directories
 from quorate.host.event_loop.retries import PatientExecutor
 from quorate.model.encoding.untrusted import decode_json
 
@@ -141,6 +141,5 @@ def _read_addresses(path: Path) -> tuple[str, ...]:
 
 
 def _write_addresses(path: Path, addresses: tuple[str, ...]) -> None:
-    path.parent.mkdir(mode=0o755, exist_ok=True)
-    atomic_file.sync_directory(path.parent.parent)
+    directories.make(path.parent, 0o755)
     atomic_file.write(path, msgspec.json.encode(_StoredAddresses(format=1, addresses=addresses)), 0o644)

@@ -89,9 +89,12 @@ class ArbiterChecks:
                 self._ask(self._make_question(record.arbiter))
 
     def ask_for_core(self, question: Question) -> None:
-        """Send a question of the core. On a quorum disk it replaces a check, also one that is in flight."""
+        """Send a question of the core. On a quorum disk it replaces a check, also one that is in flight.
+
+        So it does if the core already uses other settings for the arbiter, because a check would close their driver.
+        """
         record = self._records.get(question.arbiter)
-        if record is not None and not _connects(record):
+        if record is not None and (not _connects(record) or question.party not in (None, record.arbiter)):
             record.is_checking, record.due_at = False, self._get_time() + CHECK_INTERVAL_NS
         self._ask(question)
 

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from pathlib import Path
+from types import ModuleType
 
 from quorate.host.arbiters import Surroundings
 from quorate.model.arbiters import Arbiter, Operation, Question
+from tests import REPO_ROOT
 
 
 def surroundings(directory: Path) -> Surroundings:
@@ -37,3 +39,12 @@ def look(key: int = 1, name: str = "any") -> Question:
         lease_ms=8_000,
         members=("n1",),
     )
+
+
+def load_agent(path: str) -> ModuleType:
+    """Load a shipped agent as a module."""
+    file = REPO_ROOT / "agents" / path
+    module = ModuleType("agent")
+    module.__file__ = str(file)
+    exec(compile(file.read_text(), str(file), "exec"), module.__dict__)
+    return module

@@ -27,8 +27,7 @@ from tests import REPO_ROOT
 from tests.power_cuts import assert_durable
 from tests.waiting import PATIENCE_SECONDS, async_until
 
-from .surroundings import arbiter, look, surroundings
-from .test_tls import _agent
+from .surroundings import arbiter, load_agent, look, surroundings
 
 NAME, OLD, NEW = "lock.example.net", "127.0.0.1", "127.0.0.2"
 
@@ -236,7 +235,7 @@ def test_the_fence_agent_of_the_witness_uses_the_managers_file(
     monkeypatch.setattr(sys, "dont_write_bytecode", True)
     monkeypatch.syspath_prepend(REPO_ROOT / "agents/fence")
     monkeypatch.setenv("QUORATE_ARBITER_ADDRESSES", str(site.stored_file.parent))
-    agent, others = _agent("fence/fence_quorate_witness"), {"cluster": "pair", "power_timeout": "1"}
+    agent, others = load_agent("fence/fence_quorate_witness"), {"cluster": "pair", "power_timeout": "1"}
     site.name_server = name_server
     agent.send_request(site.options() | others, "off", "n2")
     assert site.requests[-1][0] == address

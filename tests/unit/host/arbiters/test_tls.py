@@ -14,7 +14,6 @@ import sys
 import threading
 from collections.abc import Iterator
 from pathlib import Path
-from types import ModuleType
 
 import pytest
 from click.testing import CliRunner
@@ -27,6 +26,8 @@ from cryptography.x509.oid import NameOID
 from quorate.cli.quorate_arbiter import arbiter
 from quorate.host.arbiters import tls
 from tests import REPO_ROOT
+
+from .surroundings import load_agent
 
 BEGIN, END = datetime.datetime(2020, 1, 1), datetime.datetime(2120, 1, 1)
 
@@ -102,14 +103,6 @@ def _reaches(context: ssl.SSLContext, directory: Path) -> bytes:
             return there.recv(9)
 
 
-def _agent(path: str) -> ModuleType:
-    file = REPO_ROOT / "agents" / path
-    module = ModuleType("agent")
-    module.__file__ = str(file)
-    exec(compile(file.read_text(), str(file), "exec"), module.__dict__)
-    return module
-
-
 def test_strict_python_rejects_them_by_default(tmp_path: Path):
     _sign(tmp_path, "server", "ours", _sign(tmp_path, "ours", "ours", None))
     with pytest.raises(ssl.SSLCertVerificationError, match="Missing Authority Key Identifier"):
@@ -127,13 +120,13 @@ def test_the_lock_resource_accepts_them(authority: Path, tmp_path: Path):
     configuration = SimpleNamespace(
         client="", parts=urlsplit("https://127.0.0.1"), ca_file=str(authority), interface="plain"
     )
-    assert _reaches(_agent("resource/quorate/lock").Service(configuration).context, tmp_path) == b"here"
+    assert _reaches(load_agent("resource/quorate/lock").Service(configuration).context, tmp_path) == b"here"
 
 
 def test_the_fence_agent_of_the_witness_accepts_them(authority: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr(sys, "dont_write_bytecode", True)
     monkeypatch.syspath_prepend(REPO_ROOT / "agents/fence")
-    agent = _agent("fence/fence_quorate_witness")
+    agent = load_agent("fence/fence_quorate_witness")
     options = {"url": "https://127.0.0.1:1", "power_timeout": "1", "server_ca": str(authority)}
     assert _reaches(agent.connection(options)._context, tmp_path) == b"here"
 

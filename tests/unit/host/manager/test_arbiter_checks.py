@@ -7,6 +7,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+import msgspec
 import pytest
 
 from quorate.core import events
@@ -158,3 +159,12 @@ def test_a_reason_is_one_short_line_and_a_malformed_attribute_is_ignored() -> No
     (failure,) = decode_failures(encode_failures([FailedCheck(arbiter="lock", reason="a\n\x1b" + "b" * 999)]))
     assert failure.reason == "a  ".ljust(REASON_CHARACTERS_MAX, "b")
     assert decode_failures("[1]") == decode_failures("{") == ()
+
+
+def test_no_check_closes_the_driver_for_settings_that_only_the_core_has() -> None:
+    node = Node("lock")
+    node.now += CHECK_INTERVAL_NS
+    changed = Arbiter(name="lock", kind="lock", options={"url": "https://new"})
+    node.checks.ask_for_core(msgspec.structs.replace(look(), arbiter="lock", key=5, party=changed))
+    node.wait(10 * SECOND)
+    assert [question.key for question in node.asked] == [5]
