@@ -37,7 +37,17 @@ class Case(msgspec.Struct, array_like=True):
 
 CASES = {
     f"{release}-{name}": case
-    for release in ("8512d10f", "f90bde2e", "cea87e147", "2e400485", "262652d6", "6d7ff716", "71abf15c", "25be449b0")
+    for release in (
+        "8512d10f",
+        "f90bde2e",
+        "cea87e147",
+        "2e400485",
+        "262652d6",
+        "6d7ff716",
+        "71abf15c",
+        "25be449b0",
+        "c1dfdbae3",
+    )
     for name, case in msgspec.msgpack.decode(
         lzma.decompress(Path(__file__).with_name(f"recordings-{release}.xz").read_bytes()), type=dict[str, Case]
     ).items()
