@@ -242,6 +242,18 @@ def _route(source: Source) -> bytes:
     return _changed_bytes(source, struct.pack("=IHHII", 16 + len(body), 24, 0, 1, 0) + body)
 
 
+def _link(source: Source) -> bytes:
+    """Draw the kernel's entry for an interface (linux/if_link.h). Its layout is fixed, and users choose only the names."""
+
+    def attribute(number: int, value: bytes) -> bytes:
+        return struct.pack("=HH", 4 + len(value), number) + value + bytes(-len(value) % 4)
+
+    name, kind = (_changed_bytes(source, text)[:15] + b"\0" for text in (b"eth0", b"vlan"))
+    header = struct.pack("=BxHiII", 0, 1, 2, source.pick((0x10043, 0)), 0)
+    # IFLA_IFNAME, IFLA_LINK, and IFLA_LINKINFO with IFLA_INFO_KIND
+    return header + attribute(3, name) + attribute(5, struct.pack("=I", 1)) + attribute(18, attribute(1, kind))
+
+
 def _packet_header(source: Source) -> bytes:
     return _changed_bytes(
         source, wire.Header(cluster=1, source=1, link=0, key_epoch=1, incarnation=1, sequence=1).pack()
@@ -338,6 +350,7 @@ MAKERS: dict[str, Maker] = {
     "core.replication.state:ReplicatedState.decode": _snapshot,
     "base.frames:FrameReader.feed": _stream(frames.frame),
     "host.engine.adapters.serial:CobsDecoder.feed": _stream(serial.cobs_encode),
+    "host.probes.cables:_parse_link": _link,
     "host.probes.interface:_parse_route": _route,
     "model.alerts.answers:read": _answer_token,
     "model.engine.applications:decode_enveloped": _enveloped,

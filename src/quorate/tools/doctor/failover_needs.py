@@ -116,7 +116,7 @@ class _Inspector:
 
     def find_device_lacks(self, device: FenceDevice) -> Iterator[Sentence]:
         if device.agent not in self._defaults_by_agent:
-            self._defaults_by_agent[device.agent] = self._read_defaults(device.agent)
+            self._defaults_by_agent[device.agent] = self._find_defaults(device.agent)
         if isinstance(defaults := self._defaults_by_agent[device.agent], Sentence):
             yield defaults
             defaults = {}
@@ -140,7 +140,7 @@ class _Inspector:
             return say("readiness.file-is-directory")
         return say("readiness.file-not-executable") if is_program and not mode & 0o111 else ""
 
-    def _read_defaults(self, agent: str) -> dict[str, str] | Sentence:
+    def _find_defaults(self, agent: str) -> dict[str, str] | Sentence:
         """Return the defaults of an agent's parameters, or why the agent cannot run."""
         extra_directories = filter(None, self._environ.get("QUORATE_FENCE_PATH", "").split(":"))
         if any(os.access(os.path.join(directory, agent), os.X_OK) for directory in extra_directories):
