@@ -117,6 +117,14 @@ def _split_next_hops(attributes: Mapping[int, bytes]) -> Iterator[tuple[int, Map
 
 
 def _parse_link(body: bytes) -> Link:
+    """Return the interface of a netlink message. Raises OSError."""
+    try:
+        return _link_from(body)
+    except (struct.error, KeyError):
+        raise OSError(errno.EBADMSG, "the kernel's entry for an interface is incomplete") from None
+
+
+def _link_from(body: bytes) -> Link:
     _, hardware_type, index, flags, _ = _LINK_HEADER.unpack_from(body)
     attributes = netlink.split_attributes(body[_LINK_HEADER.size :])
     details = netlink.split_attributes(attributes.get(_IFLA_LINKINFO, b""))
