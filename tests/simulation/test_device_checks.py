@@ -20,6 +20,10 @@ BMC = device("power", "fence_ipmilan", pcmk_host_list="n1")
 TWO_CHECKS_S = 140
 
 
+def simple_status_code(cluster):
+    return run_crm(cluster.simulated, "n1", "status simple")[0]
+
+
 def warnings(cluster):
     return " ".join(failover_risk_lines(status(cluster.simulated)))
 
@@ -38,12 +42,13 @@ def test_a_failed_check_is_shown_until_a_cleanup_finds_the_device_repaired(devic
     cluster.answers["power"] = answer
     cluster.wait(TWO_CHECKS_S)
     assert warning in warnings(cluster) and "crm resource cleanup power" in warnings(cluster)
+    assert simple_status_code(cluster) == 1
     del cluster.answers["power"]
     cluster.wait(70)
     assert len(cluster.queries) == 2 and warnings(cluster)
     assert run_crm(cluster.simulated, "n1", "resource cleanup power")[0] == 0
     cluster.wait(2)
-    assert not warnings(cluster) and not cluster.commands
+    assert not warnings(cluster) and not cluster.commands and simple_status_code(cluster) == 0
 
 
 def test_a_hypervisor_is_monitored_by_the_other_node_and_never_asked_about_a_silent_one():

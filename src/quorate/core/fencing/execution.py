@@ -436,7 +436,7 @@ class FenceExecution:
         if not job.was_off:
             job.steps = mark_resuming_steps(job.steps, request, state)
         job.step_index, job.step_tries, job.virtual_wait_until, job.step_began_at = 0, 0, 0, 0
-        job.begins_try, job.power_off_watch, job.listens_until = True, PowerOffWatch(), 0
+        job.begins_try, job.power_off_watch, job.listens_until, job.has_returned = True, PowerOffWatch(), 0, False
         self._run_step(job, now, state)
 
     def _has_target(self, job: FenceJob) -> bool:
@@ -773,6 +773,13 @@ class FenceExecution:
             return
         is_alive = job.is_target_still_sending(self._situation, self._agent_capabilities, state)
         leave_deadline = job.success_reported_at + self._leave_view_ns
+        job.has_returned |= is_alive and job.was_absent and bool(job.listens_until)
+        if job.has_returned and not is_alive and job.listening_deadline(leave_deadline, state):
+            # It may have been powered off, or resumed and cut off again. So the new loss gets a fencing of its own.
+            reason = say("reasons.lost-again", node=job.request.target)
+            self._submit_result(job, now, confirmed=False, device="", reason=reason, is_obsolete=True)
+            self._restore_power(job, now, state)
+            return
         if not is_alive and now < job.listening_deadline(leave_deadline, state):
             self._wait(job, max(job.listens_until, now + SECOND) if job.heard_links else job.listens_until)
             return

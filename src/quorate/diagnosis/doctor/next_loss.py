@@ -265,6 +265,9 @@ def _with_descendants(rsc: Resource) -> Iterator[Resource]:
         yield from _with_descendants(part)
 
 
+_CANCELLED_REASONS = ("reasons.member-again", "reasons.withdrawn")  # Such a fencing says nothing about its device.
+
+
 def find_unfenceable_service_nodes(cib: Cib, cluster: Cluster, reply: StatusReply) -> Iterator[UnfenceableServiceNode]:
     """Yield the nodes that would have to be fenced before their services fail over, but cannot be.
 
@@ -286,7 +289,9 @@ def find_unfenceable_service_nodes(cib: Cib, cluster: Cluster, reply: StatusRepl
     last_fencings = {  # in the order of the log; a refused confirmation has tried no device
         fence.target: fence
         for fence in reply.fences
-        if fence.action != "on" and (fence.device, fence.state) != (MANUAL_DEVICE, "failed")
+        if fence.action != "on"
+        and (fence.device, fence.state) != (MANUAL_DEVICE, "failed")
+        and not (fence.said_reason is not None and fence.said_reason.code in _CANCELLED_REASONS)
     }
     for node in cluster.ordered_nodes:
         if not node.online or node.is_remote_or_guest:

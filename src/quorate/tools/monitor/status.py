@@ -27,7 +27,7 @@ from quorate.model.values import parse_digits, parse_integer, parse_score
 from quorate.model.words import in_words
 
 from .formatting import newest_first
-from .headlines import headlines, is_service_down, top_lines
+from .headlines import failover_risk_lines, headlines, is_service_down, top_lines
 from .options import DisplayOptions
 from .resources import bundle_parts, display_id, masked_probe_exit_code
 from .selection import Selection
@@ -88,6 +88,10 @@ class ClusterStatus(msgspec.Struct, kw_only=True):
     @property
     def is_service_down(self) -> bool:
         return self.reply is not None and is_service_down(self.cib, self.now, self.reply)
+
+    @property
+    def is_failover_at_risk(self) -> bool:
+        return self.reply is not None and bool(failover_risk_lines(self.reply))
 
     @property
     def banners(self) -> tuple[str, ...]:

@@ -331,7 +331,7 @@ def _show_once(call: Invocation, parsed: ParsedArgs, output_format: str, display
     else:
         call.out.write(_colorize(call, output, output_format))
     if output_format == "simple" and output.startswith("CLUSTER WARN"):
-        if status.is_service_down:
+        if status.is_service_down or status.is_failover_at_risk:
             return 1  # This is the warning of a monitoring plugin. Pacemaker's own warnings keep their exit code.
         call.print_error(f"{call.name}: the status has a warning; `crm_mon -1` shows the details")
     return 0

@@ -100,6 +100,19 @@ def test_a_guest_that_rejoins_just_before_the_success_keeps_its_services_too():
     assert [result.confirmed for result in results(rig)] == [False] and refuted_devices(rig.state) == {"f": "n3"}
 
 
+@pytest.mark.parametrize(("boot_id", "is_confirmed"), [("boot-n3", False), ("boot-later", True)])
+def test_a_guest_that_was_back_is_not_taken_for_off_when_it_is_lost_again(boot_id, is_confirmed):
+    rig = rig_with(listed(agent="fence_virsh"))
+    lost(rig)
+    want(rig)
+    rig.all_online()
+    rig.agent_exits(rc=0)
+    rig.wait(5_000)
+    rig.state.nodes["n3"].boot_id = boot_id
+    lost(rig)
+    assert [result.confirmed for result in results(rig)] == [is_confirmed] and not refuted_devices(rig.state)
+
+
 def test_the_result_of_a_level_waits_for_an_on_that_can_resume():
     rig = fence_lost_node("fence_heuristics_ping", VIRTUAL, listed("g", "fence_virsh"), ["f,g"])
     for _ in range(3):
