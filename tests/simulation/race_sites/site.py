@@ -111,6 +111,10 @@ class Site(Observer):
         views = (node.manager and node.manager.situation.view for node in self.nodes.values())
         return [str(view.id) for view in views if view and len(view.nodes) == 2]
 
+    def has_shortcuts(self, name):
+        """Return whether a node may believe a device's "off". An older peer does not say that it is physical."""
+        return name in self.released or not self.released
+
     def wait(self, seconds):
         self.world.run_until(self.world.now + round(seconds * SECOND))
 
