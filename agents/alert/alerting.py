@@ -19,6 +19,7 @@ import time
 UTF16_MARKS = (b"\xff\xfe", b"\xfe\xff")
 OK, USAGE, REFUSED, TRY_AGAIN = 0, 64, 69, 75
 _RECOVERY_TASKS = (
+    "checks-pass",
     "up",
     "answers",
     "settled",

@@ -318,10 +318,12 @@ def test_the_delay_of_a_device_ends_when_its_target_is_off(name, off_after):
     assert [sender for _, sender, _ in pair.commands] == ["n2"]
 
 
-def test_a_shared_hypervisor_is_asked_at_once():
+def test_the_off_of_a_hypervisor_ends_no_fencing_delay():
     pair = split_pair(for_both("host", 2, {"ip": "host"}, agent="fence_vmware_rest"))
     pair.cluster.nodes["n1"].power_off()
-    pair.wait(2)
+    pair.wait(14)
+    assert not pair.commands
+    pair.wait(12)
     assert [sender for _, sender, _ in pair.commands] == ["n2"]
 
 

@@ -13,7 +13,7 @@ SWITCH_MS = 9_000
 
 
 @pytest.mark.parametrize("apart_ms", [3_000, 5_000])
-def test_the_target_is_fenced_only_once(monkeypatch: pytest.MonkeyPatch, apart_ms: int) -> None:
+def test_the_target_is_rebooted_only_once(monkeypatch: pytest.MonkeyPatch, apart_ms: int) -> None:
     """When they reconnect, the target has the newer state, which does not contain the request."""
     cluster = PlannedCluster(1, plan_for_script(("fencing", ())))
     cluster.configuration = single_service_configuration(sorted(cluster.nodes), stonith=True)
@@ -35,7 +35,8 @@ def test_the_target_is_fenced_only_once(monkeypatch: pytest.MonkeyPatch, apart_m
     for _ in range(90):
         cluster.allow_fencing()
         cluster.world.run_until(cluster.world.now + SECOND)
-    assert cluster.outcome.fencing_count == 1
+    # The killed agent has sent only its `off`. The second reboot finds the machine off, and switches it on.
+    assert cluster.outcome.fencing_count == 2
     assert {name: node.machine.boot_count - boots[name] for name, node in cluster.nodes.items()} == {
         serving: 0,
         other: 1,

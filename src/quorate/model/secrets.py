@@ -46,6 +46,7 @@ _SECRET_NAME = lazy_pattern("|".join(fnmatch.translate(name) for name in SECRET_
 NON_SECRET_NAMES = frozenset({
     "transition-key", "operation_key", "internal_operation_key", "notify_key_operation", "notify_key_type",
     "token_ms", *SHARED_KEYS, "token_retransmit", "token_retransmits_before_loss_const", "token_coefficient", "token_warning",
+    "arbiter-checks-pass",
     "keys-read", "keys-refused", "key-sends", "key-dropped", "key-waiting", "key-old", "wire-wrong-key", "wire-key-epoch", "KeyError",
 })  # fmt: skip
 _CAMEL_CASE_BOUNDARY = lazy_pattern(r"(?<=[a-z0-9])(?=[A-Z])")
