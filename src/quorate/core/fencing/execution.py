@@ -785,6 +785,10 @@ class FenceExecution:
             return
         is_online = is_alive and state.presence(job.request.target) is Presence.ONLINE
         has_resumed = is_online and bool(job.listens_until) and job.is_for_lost_node
+        if (
+            has_resumed and self._engine != "corosync"
+        ):  # Until then, the status does not say that the device is in doubt.
+            leave_deadline = job.success_reported_at + self._notice_ns + LEAVE_VIEW_NS
         is_certain = now >= leave_deadline or (has_resumed and job.was_out_of_view)
         if is_alive and not (is_certain and self._situation is not None and self._situation.synced):
             self._wait(job, max(leave_deadline, now + SECOND))

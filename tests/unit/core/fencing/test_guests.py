@@ -96,7 +96,7 @@ def test_a_guest_that_rejoins_just_before_the_success_keeps_its_services_too():
     rig.agent_exits(rc=0)
     rig.wait(5_000)
     assert not results(rig), "a node that was really powered off is still in the view"
-    rig.wait(10_000)
+    rig.wait(2_500)
     assert [result.confirmed for result in results(rig)] == [False] and refuted_devices(rig.state) == {"f": "n3"}
 
 
