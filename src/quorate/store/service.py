@@ -51,7 +51,7 @@ from quorate.model.state.optional_parts import format_error
 from quorate.model.store import backup, peer_messages, requests
 from quorate.model.store.backup import persistent_values
 from quorate.model.store.entries import ContinuityMarker, ReplicaSet, StoreSnapshot
-from quorate.store.core import claims
+from quorate.store.core import claims, data_loss
 from quorate.store.core import effects as fx
 from quorate.store.core import events as ev
 from quorate.store.core.machine import TICK_NS, Store
@@ -490,7 +490,7 @@ class StoreService:
         """Handle an operator's decision to use this disk's values, although the other node may have had newer ones."""
         if request.node != self._peer:
             return requests.RefusedReply(code="other-name")  # The request does not name the other node.
-        if reason := self._store.reason_to_refuse_data_loss():
+        if reason := data_loss.reason_to_refuse(self._store):
             return requests.RefusedReply(code=reason) if reason == "is-open" else requests.UnavailableReply(reason)
         self._dispatch(ev.DataLossAccepted(at_ms=time.time_ns() // 1_000_000))
         return self._current_state()

@@ -35,7 +35,8 @@ from __future__ import annotations
 from quorate.model.ids import SECOND
 from quorate.model.store.entries import KeyEvent
 from quorate.simulation.world import Violation
-from quorate.store.core.machine import Store, StoreMode
+from quorate.store.core.machine import Store
+from quorate.store.core.replica import StoreMode
 
 from .interfaces import Node, StorePair
 

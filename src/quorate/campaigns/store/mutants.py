@@ -29,17 +29,21 @@ import msgspec
 from quorate.campaigns.runner import ScenarioMutant, register_mutant
 from quorate.model.ids import SECOND
 from quorate.model.store.entries import ContinuityMarker, KeyEvent, ReplicaSet, RestorePart, StoreSnapshot, encode
-from quorate.model.store.peer_messages import JoinerReady, StorePeerMessage
+from quorate.model.store.peer_messages import JoinerReady
 from quorate.model.store.requests import ClaimRequest, RefusedReply, ReleaseClaimRequest
-from quorate.store.core import leases
+from quorate.store.core import data_loss, leases
 from quorate.store.core import replica_set as replica_rules
 from quorate.store.core.clients import StoreClients
+from quorate.store.core.commits import Committer
 from quorate.store.core.disabled import DisabledStore
 from quorate.store.core.effects import AnswerClient, ChangesCommitted, SetUnbrokenMark, StateReplaced
 from quorate.store.core.events import LeaveRequested, ManagerReport
 from quorate.store.core.leases import LeaseTracker
 from quorate.store.core.log import StoreLog
-from quorate.store.core.machine import Store, StoreMode
+from quorate.store.core.machine import Store
+from quorate.store.core.peer import Peer
+from quorate.store.core.replica import StoreMode
+from quorate.store.core.resync import Resync, ResyncMessage
 from quorate.store.core.table import KeyTable
 
 from . import scenarios
@@ -75,7 +79,7 @@ def one_disk() -> list[Any]:
     original = Store._on_saved
 
     def on_saved(self: Store, number: int, now: int) -> None:
-        self._peer_saved_count = 1 << 60
+        self._committer._peer_saved_count = 1 << 60
         original(self, number, now)
 
     return [mock.patch.object(Store, "_on_saved", on_saved)]
@@ -108,12 +112,10 @@ def overtakes_a_crew() -> list[Any]:
 def left_is_off() -> list[Any]:
     original = Store._withdraw
 
-    def step_aside(self: Store, reason: str, now: int) -> None:
-        mark = ContinuityMarker(
-            boot_id=self.boot, generation=self.log.replica_set.generation, peer_boot=self._peer_boot
-        )
-        original(self, reason, now)
-        self._effects.append(SetUnbrokenMark(mark))
+    def step_aside(self: Store, reason: str) -> None:
+        mark = ContinuityMarker(boot_id=self.boot, generation=self.log.replica_set.generation, peer_boot=self.peer.boot)
+        original(self, reason)
+        self.effects.append(SetUnbrokenMark(mark))
 
     return [mock.patch.object(Store, "_withdraw", step_aside)]
 
@@ -136,18 +138,18 @@ def empty_disk_counts() -> list[Any]:
 
 @bug("a node still counts as having stepped aside after the two have synchronised again", "leave hang no-fencing")
 def aside_for_ever() -> list[Any]:
-    original = Store._on_hellos_exchanged
+    original = Peer.on_hello
 
-    def on_hellos_exchanged(self: Store, now: int) -> None:
-        was_peer_gone = self._is_peer_withdrawn_or_off
-        original(self, now)
-        self._is_peer_withdrawn_or_off |= was_peer_gone
+    def on_hello(self: Peer, boot: str) -> None:
+        was_gone = self.is_gone
+        original(self, boot)
+        self.is_gone = was_gone
 
     def on_manager_report(self: Store, report: ManagerReport) -> None:
-        self.manager_report = msgspec.structs.replace(report, may_fail_over=True)
+        self.peer.report = msgspec.structs.replace(report, may_fail_over=True)
 
     return [
-        mock.patch.object(Store, "_on_hellos_exchanged", on_hellos_exchanged),
+        mock.patch.object(Peer, "on_hello", on_hello),
         mock.patch.object(Store, "_on_manager_report", on_manager_report),
     ]
 
@@ -170,26 +172,23 @@ def broken_by_a_moment_without_rights() -> list[Any]:
     def on_manager_report(self: Store, report: ManagerReport) -> None:
         original(self, report)
         if not report.may_fail_over:
-            self._set_unbroken(False)
+            self.set_unbroken(False)
 
     return [mock.patch.object(Store, "_on_manager_report", on_manager_report)]
 
 
 @bug("the joiner writes the joint replica set before the source has it", "broken-meeting")
 def joiner_first() -> list[Any]:
-    original = Store._confirm_joined
+    original = Resync._confirm_joined
 
-    def confirm_joined(self: Store) -> None:
-        if self.log.replica_set.disks != self._disk_pair():
-            hellos = self._hellos[self.node], self._hellos[self.peer_name]
-            self._effects.append(
-                self.log.save_replica_set(
-                    replica_rules.joint_replica_set(*hellos, self.log.replica_set), self.leases._clock_advanced_at
-                )
-            )
+    def confirm_joined(self: Resync) -> None:
+        replica = self._replica
+        if replica.log.replica_set.disks != self.disk_pair:
+            joint_set = replica_rules.joint_replica_set(*self.own_and_peer_hello, replica.log.replica_set)
+            replica.effects.append(replica.log.save_replica_set(joint_set, replica.leases._clock_advanced_at))
         original(self)
 
-    return [mock.patch.object(Store, "_confirm_joined", confirm_joined)]
+    return [mock.patch.object(Resync, "_confirm_joined", confirm_joined)]
 
 
 @bug("of two disks with one generation, the one that is not in its replica set may be the source", "broken-meeting")
@@ -205,14 +204,14 @@ def outsider_as_source() -> list[Any]:
 
 @bug("a joiner with the whole state may continue alone without the joint replica set on its disk", "broken-meeting")
 def unbroken_is_enough() -> list[Any]:
-    original = Store._confirm_joined
+    original = Resync._confirm_joined
 
-    def confirm_joined(self: Store) -> None:
-        self._set_unbroken(True)
+    def confirm_joined(self: Resync) -> None:
+        self._replica.set_unbroken(True)
         original(self)
 
     return [
-        mock.patch.object(Store, "_confirm_joined", confirm_joined),
+        mock.patch.object(Resync, "_confirm_joined", confirm_joined),
         mock.patch.object(
             replica_rules,
             "can_continue_alone",
@@ -223,21 +222,20 @@ def unbroken_is_enough() -> list[Any]:
 
 @bug("each synchronisation raises the generation, although the replica set already had both disks", "broken-meeting")
 def raises_each_time() -> list[Any]:
-    original = Store._on_message
+    original = Resync.on_message
 
-    def on_message(self: Store, message: StorePeerMessage, is_own: bool, now: int) -> None:
-        is_synchronising = self.mode is StoreMode.SYNCING and len(self._hellos) == 2 and message.view == self._view
-        generation = max((hello.replica_set.generation for hello in self._hellos.values()), default=0)
+    def on_message(self: Resync, message: ResyncMessage, now: int, *, is_own: bool) -> None:
+        generation = max((hello.replica_set.generation for hello in self.hellos.values()), default=0)
         if not (
-            is_synchronising
+            self.is_under_way
             and isinstance(message, JoinerReady)
-            and message.replica_set == ReplicaSet(generation, self._disk_pair())
+            and message.replica_set == ReplicaSet(generation, self.disk_pair)
         ):
-            original(self, message, is_own, now)
+            original(self, message, now, is_own=is_own)
         elif not is_own:
-            self._effects.append(self.log.save_replica_set(ReplicaSet(generation + 1, self._disk_pair()), now))
+            self._replica.effects.append(self._log.save_replica_set(ReplicaSet(generation + 1, self.disk_pair), now))
 
-    return [mock.patch.object(Store, "_on_message", on_message)]
+    return [mock.patch.object(Resync, "on_message", on_message)]
 
 
 @bug("a node that is back with a new boot id does not count as having been off", "quick-boot")
@@ -245,7 +243,7 @@ def newer_boot_is_not_off() -> list[Any]:
     original = Store._on_manager_report
 
     def on_manager_report(self: Store, report: ManagerReport) -> None:
-        self._manager_saw_peer_boot = False
+        self.peer._has_manager_seen_boot = False
         original(self, report)
 
     return [mock.patch.object(Store, "_on_manager_report", on_manager_report)]
@@ -259,7 +257,7 @@ def hung_process_wakes_unbroken() -> list[Any]:
         was_aside = self.has_withdrawn
         original(self, number, now)
         if was_aside and not self.has_withdrawn:
-            self._set_unbroken(True)
+            self.set_unbroken(True)
 
     return [mock.patch.object(Store, "_on_saved", on_saved)]
 
@@ -273,13 +271,13 @@ def retries_fsync() -> list[Any]:
 
 @bug("a change is committed as soon as it arrives", "power cable hang")
 def reads_uncommitted() -> list[Any]:
-    original = Store._append_entry
+    original = Committer.append
 
-    def append_and_commit(self: Store, *args: Any) -> None:
+    def append_and_commit(self: Committer, *args: Any) -> None:
         original(self, *args)
-        self._commit(self.log.length)
+        self.commit(self._log.length)
 
-    return [mock.patch.object(Store, "_append_entry", append_and_commit)]
+    return [mock.patch.object(Committer, "append", append_and_commit)]
 
 
 @bug("a lease expires although it was renewed", "flap")
@@ -312,28 +310,28 @@ def renews_when_aside() -> list[Any]:
 
 @bug("a watcher is not notified that the values were replaced by those of the peer", "hang")
 def watch_skips_snapshot() -> list[Any]:
-    original = Store._on_state_replaced
+    original = Committer.on_state_replaced
 
-    def on_state_replaced(self: Store, *args: Any) -> None:
+    def on_state_replaced(self: Committer, *args: Any) -> None:
         original(self, *args)
-        self._effects = [effect for effect in self._effects if not isinstance(effect, StateReplaced)]
+        self._replica.effects.remove(StateReplaced())
 
-    return [mock.patch.object(Store, "_on_state_replaced", on_state_replaced)]
+    return [mock.patch.object(Committer, "on_state_replaced", on_state_replaced)]
 
 
 @bug("a watcher is notified of a change before it is committed", "short-reign")
 def watch_before_commit() -> list[Any]:
-    original_handle, original_append = Store.handle, Store._append_entry
+    original_handle, original_append = Store.handle, Committer.append
 
     class UncommittedChange(ChangesCommitted, frozen=True):
         pass
 
-    def append_and_notify(self: Store, *args: Any) -> None:
+    def append_and_notify(self: Committer, *args: Any) -> None:
         original_append(self, *args)
-        table = KeyTable(self.log.image())
-        events = [table.apply(entry)[1] for entry in self.log.uncommitted_entries()][-1]
+        table = KeyTable(self._log.image())
+        events = [table.apply(entry)[1] for entry in self._log.uncommitted_entries()][-1]
         if events:
-            self._effects.append(UncommittedChange(tuple(events)))
+            self._replica.effects.append(UncommittedChange(tuple(events)))
 
     def handle_without_gaps(self: Store, event: Any, now: int) -> list[Any]:
         """Handle an event, but report only uncommitted changes to the watchers.
@@ -349,7 +347,7 @@ def watch_before_commit() -> list[Any]:
         ]
 
     return [
-        mock.patch.object(Store, "_append_entry", append_and_notify),
+        mock.patch.object(Committer, "append", append_and_notify),
         mock.patch.object(Store, "handle", handle_without_gaps),
     ]
 
@@ -360,7 +358,7 @@ def frees_too_soon() -> list[Any]:
 
     def on_manager_report(self: Store, report: ManagerReport) -> None:
         original(self, report)
-        self._peer_left_at = self._peer_withdrew_at
+        self.peer.left_at = self.peer.withdrew_at
 
     return [mock.patch.object(Store, "_on_manager_report", on_manager_report)]
 
@@ -391,7 +389,7 @@ def forgets_a_proposed_expiry() -> list[Any]:
 
 @bug("a node that rejoins renews the leases that its peer has ended meanwhile", "late-renewal")
 def renews_what_the_peer_ended() -> list[Any]:
-    return [mock.patch.object(Store, "_lease_ids_in_use", lambda self: set())]
+    return [mock.patch.object(Committer, "lease_ids_in_use", lambda self: set())]
 
 
 @bug("a change is accepted while the other joins", "process flap power")
@@ -400,11 +398,11 @@ def accepts_change_while_joining() -> list[Any]:
 
     def advance(self: Store, now: int) -> None:
         original(self, now)
-        if self.mode is StoreMode.SYNCING and len(self._hellos) == 2 and self.is_unbroken:
+        if self._resync.is_under_way and self.is_unbroken:
             while self.clients.queued_changes:
                 request = self.clients.queued_changes.popleft()
-                self._append_entry(request, encode(request.entry), now)
-                self._commit(self.log.length)
+                self._committer.append(request, encode(request.entry), now)
+                self._committer.commit(self.log.length)
 
     return [mock.patch.object(Store, "_do_pending_work", advance)]
 
@@ -481,7 +479,7 @@ def forgets_an_end() -> list[Any]:
 
 @bug("an operator can give up the values of a node that is just joining", "late-word")
 def accepts_loss_while_joining() -> list[Any]:
-    return [mock.patch.object(Store, "reason_to_refuse_data_loss", lambda self: "is-open" if self.is_open else "")]
+    return [mock.patch.object(data_loss, "reason_to_refuse", lambda replica: "is-open" if replica.is_open else "")]
 
 
 @bug("a replica skips an entry that it has failed to apply", "exception")

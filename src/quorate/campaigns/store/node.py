@@ -25,7 +25,8 @@ from quorate.store.core import events as ev
 from quorate.store.core.disabled import DisabledStore
 from quorate.store.core.effects import AppendToJournal, RewriteStoreFiles
 from quorate.store.core.events import WriteCompleted, WriteFailed
-from quorate.store.core.machine import TICK_NS, Store, StoreMode
+from quorate.store.core.machine import TICK_NS, Store
+from quorate.store.core.replica import StoreMode
 
 from . import interfaces
 from .interfaces import StorePair

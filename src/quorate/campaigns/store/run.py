@@ -127,7 +127,7 @@ class StorePair:
                 for node in self.nodes
             )
             have_stores_got_reports = all(
-                node.store is not None and node.store.manager_report == node.manager_report for node in self.nodes
+                node.store is not None and node.store.peer.report == node.manager_report for node in self.nodes
             )
             is_healed &= not any(node.manager_report.has_left for node in self.nodes)
             # "both" is the value of `StoreMode.REPLICATING`.

@@ -19,8 +19,9 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.store.core import data_loss
 from quorate.store.core.events import DataLossAccepted, LeaveRequested
-from quorate.store.core.machine import StoreMode
+from quorate.store.core.replica import StoreMode
 
 from .node import Disk, StoreFile
 
@@ -267,7 +268,7 @@ def late_word(pair: StorePair, node: Node) -> str:
             # make the meeting last long enough for an operator to act
             node.disk.hangs_until = pair.world.now + 4 * SECOND
             node.last_fault_at = node.disk.hangs_until
-        if store is not None and store.mode is StoreMode.SYNCING and store.manager_report.may_fail_over:
+        if store is not None and store.mode is StoreMode.SYNCING and store.peer.report.may_fail_over:
             node.deliver(DataLossAccepted(at_ms=_wall_clock_ms(pair)))
             break
     return "is told to give up the values of the other one, which has just come back"
@@ -337,7 +338,7 @@ def _try_accept_loss(pair: StorePair, node: Node) -> bool:
     if not peer.is_on:
         pair.manager.confirm_peer_off(node)
     _run_for_seconds(pair, 1)
-    if peer.is_on or node.store is None or node.store.reason_to_refuse_data_loss():
+    if peer.is_on or node.store is None or data_loss.reason_to_refuse(node.store):
         return False
     pair.checker.on_loss_accepted(node, peer.disk.identity)
     node.deliver(DataLossAccepted(at_ms=_wall_clock_ms(pair)))

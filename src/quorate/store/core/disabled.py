@@ -50,10 +50,10 @@ class DisabledStore(Store):
         effects: list[Effect] = []
         match event:
             case ViewStarted():
-                self._view, self._has_peer = event.view, event.has_peer
+                self.view, self.has_peer = event.view, event.has_peer
                 if event.has_peer:
                     effects.append(SendStoreMessage(self._build_hello()))
-            case MessageDelivered(message=ClaimReleased() as message) if message.view == self._view:
+            case MessageDelivered(message=ClaimReleased() as message) if message.view == self.view:
                 effects += self._on_released(message)
             case ClientRequest():
                 effects.append(self._on_request(event.request_number, event.request, now))
@@ -70,7 +70,7 @@ class DisabledStore(Store):
 
     def _build_hello(self) -> StoreHello:
         return StoreHello(
-            view=self._view,
+            view=self.view,
             node=self.node,
             boot_id=self.boot,
             disk_id=self.disk,
@@ -89,7 +89,7 @@ class DisabledStore(Store):
             return AnswerClient(number, UnavailableReply("leaving"))
         if (
             not isinstance(request, ReleaseClaimRequest)
-            or not self._has_peer
+            or not self.has_peer
             or len(self._forwarded_releases) >= PENDING_CHANGES_MAX
         ):
             return AnswerClient(number, UnavailableReply(DISABLED))
@@ -97,7 +97,7 @@ class DisabledStore(Store):
         if len((request.name + holder).encode()) > REQUEST_BYTES_MAX // 2:
             return AnswerClient(number, RefusedReply(code="too-large"))
         self._forwarded_releases[number] = request, now
-        return SendStoreMessage(ReleaseClaim(view=self._view, name=request.name, holder=holder))
+        return SendStoreMessage(ReleaseClaim(view=self.view, name=request.name, holder=holder))
 
     def _on_released(self, message: ClaimReleased) -> Iterator[AnswerClient]:
         for number, (request, _) in list(self._forwarded_releases.items()):

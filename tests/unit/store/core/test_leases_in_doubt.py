@@ -8,7 +8,7 @@ from quorate.model.store import requests as rq
 from quorate.model.store.entries import Compare, ContinuityMarker, Put, Transaction
 from quorate.store.core import events as ev
 from quorate.store.core.claims import claim_key
-from quorate.store.core.machine import StoreMode
+from quorate.store.core.replica import StoreMode
 from tests.unit.store.core.pair import CLAIM, Pair
 
 TTL_SECONDS = 10

@@ -30,9 +30,11 @@ from quorate.model.store.peer_messages import (
     Withdrawal,
 )
 from quorate.model.store.won import WonKeysReport
+from quorate.store.core import data_loss
 from quorate.store.core import effects as fx
 from quorate.store.core import events as ev
-from quorate.store.core.machine import Store, StoreMode
+from quorate.store.core.machine import Store
+from quorate.store.core.replica import StoreMode
 from quorate.store.holdings import local_holdings
 
 CREW = ReplicaSet(3, ("d1", "d2"))
@@ -292,22 +294,22 @@ def test_each_node_reports_whose_disk_was_replaced() -> None:
     meets(new, CREW)
     assert (new.mode, new.unavailable_reason) == (StoreMode.CLOSED, "new-disk")
     new.handle(ev.ManagerReport(boot="b3", may_fail_over=True), 0)
-    assert new.reason_to_refuse_data_loss() == "new-disk" and happens(new, ev.DataLossAccepted(at_ms=10**12), 0) == []
+    assert data_loss.reason_to_refuse(new) == "new-disk" and happens(new, ev.DataLossAccepted(at_ms=10**12), 0) == []
 
 
 def test_no_loss_is_accepted_while_the_two_meet() -> None:
     """The other node may have just returned with newer values."""
     machine = store(StoreSnapshot(store_id=5, replica_set=CREW))
     happens(machine, LOST, 0)
-    assert machine.reason_to_refuse_data_loss() == ""
+    assert data_loss.reason_to_refuse(machine) == ""
     machine.handle(ev.ViewStarted((1,), True), 0)
     assert (
-        machine.reason_to_refuse_data_loss() == "meeting"
+        data_loss.reason_to_refuse(machine) == "meeting"
         and happens(machine, ev.DataLossAccepted(at_ms=10**12), 0) == []
     )
     broken = Store("n1", "n2", "b1", "", StoreSnapshot(), None, seed=1, now=0, load_error_code="disk-full")
     broken.handle(LOST, 0)
-    assert broken.reason_to_refuse_data_loss() == "disk-full"
+    assert data_loss.reason_to_refuse(broken) == "disk-full"
 
 
 def test_a_new_process_reports_nothing_until_it_knows_the_valid_state() -> None:

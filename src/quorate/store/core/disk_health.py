@@ -1,0 +1,38 @@
+"""Decides when the key-value store's disk on this node counts as failed, and when it is tried again."""
+
+from __future__ import annotations
+
+from quorate.model.ids import SECOND
+
+from .log import StoreLog
+
+DISK_TIMEOUT_NS = 5 * SECOND  # A write that takes longer counts as a disk failure.
+RETRY_INTERVAL_NS = 5 * SECOND
+
+
+class DiskHealth:
+    """The state of this node's disk."""
+
+    def __init__(self) -> None:
+        self._failed_at: int | None = None
+        self.failure_code = "disk"  # The message code of the last failure.
+
+    @property
+    def has_failed(self) -> bool:
+        return self._failed_at is not None
+
+    def on_failed(self, code: str, now: int) -> None:
+        self._failed_at, self.failure_code = now, code
+
+    def on_recovered(self) -> None:
+        self._failed_at = None
+
+    def is_too_slow(self, log: StoreLog, now: int) -> bool:
+        started_at = log.oldest_write_started_at
+        return started_at is not None and now - started_at >= DISK_TIMEOUT_NS
+
+    def is_rewrite_due(self, log: StoreLog, now: int) -> bool:
+        """Return whether the whole state must be written: to try a failed disk again, or to compact the journal."""
+        if self._failed_at is None:
+            return log.needs_compaction
+        return not log.pending_writes and now - self._failed_at >= RETRY_INTERVAL_NS
