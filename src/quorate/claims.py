@@ -39,12 +39,9 @@ def claim(name: str, *, wait_seconds: float = 0.0) -> Generator[bool]:
     If the claim cannot be released at once, the end of the block retries for two minutes, even after an exception. A
     second Ctrl-C ends this wait. The guardian then keeps trying in the background.
 
-    If the node leaves the cluster within the block, another node can take the claim after 15 s. A program that runs
-    longer than this should be run with `quorate claim NAME -- COMMAND`, which terminates it in time.
-
-    If an error disables the key-value store on this node, the program and the processes that it started in the block
-    get SIGTERM. SIGKILL follows 5 s later, unless the program has left the block. Another node gets the claim only
-    after that.
+    If the node leaves the cluster, the block gets 15 s to end. Then the program and the processes that it started in
+    the block get SIGTERM. SIGKILL follows 5 s later, unless the program has left the block. The same happens at once if
+    an error disables the key-value store on this node, or if an operator has given the claim to another node.
     """
     with ExitStack() as stack:
         try:

@@ -12,6 +12,7 @@ from tests.messages import has_message
 from tests.waiting import until
 
 from .store_helpers import WIN, Nodes, two_nodes
+from .store_refusals_helpers import says
 
 pytestmark = pytest.mark.namespaces
 
@@ -31,8 +32,25 @@ def test_a_claim_moves_when_its_node_is_off_or_has_left(nodes: Nodes) -> None:
         lambda: nodes.on("n1", "quorate", "claim", "backup") == (1, "n2 has the claim backup\n"),
         "n1 has the data of n2",
     )
+    nodes.on("n2", "sh", "-c", "quorate claim job -- sleep 600 >/dev/null 2>&1 &")
+    says(nodes, "n1", "quorate claim job --show", 1, "n2 has the claim job")
     assert nodes.on("n2", "quorate", "stop")[0] == 0
-    until(lambda: nodes.on("n1", "quorate", "claim", "backup")[0] == 0, "n1 has the claim when n2 has left")
+    says(nodes, "n1", "quorate claim job", 0)
+    # Nothing shows that the script which took the other claim has ended.
+    remedy = "quorate claim backup --release --force"
+    says(nodes, "n1", "quorate claim backup --quiet", 1, remedy)
+    for command in ("quorate store status", "crm status", "quorate doctor"):
+        says(nodes, "n1", command, None, remedy)
+    says(nodes, "n1", f"{remedy} && quorate claim backup", 0)
+
+
+@pytest.mark.parametrize("name", ["store", "etcd"])
+def test_a_process_that_hangs_is_replaced(nodes: Nodes, name: str) -> None:
+    nodes.on("n2", "sh", "-c", """echo 'listen = "127.0.0.1:2379"' >>/etc/quorate/quorate.toml""")
+    says(nodes, "n2", "quorate store status --patroni", 0)
+    says(nodes, "n2", f"pkill -STOP -x quorate-{name}", 0)
+    says(nodes, "n1", "quorate claim backup", 0)
+    says(nodes, "n2", "quorate store status --patroni", 0)
 
 
 def test_after_a_cut_the_node_of_the_primary_fences_first(nodes: Nodes) -> None:

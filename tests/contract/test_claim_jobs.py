@@ -319,6 +319,23 @@ def test_the_name_follows_the_child_of_a_killed_program(node: Node) -> None:
 
 
 @soak
+def test_a_block_is_stopped_some_time_after_its_node_has_begun_to_leave(node: Node) -> None:
+    program = node.start(sys.executable, "-c", LIBRARY % "subprocess.run(['sh', 'worker'])")
+    node.worker()
+    node.is_leaving, request_count = True, len(node.store.asked)
+    assert program.wait(PATIENCE_SECONDS + 15) == -signal.SIGTERM
+    assert len(node.store.asked) > request_count + 3, "it had time to end by itself"
+    until(lambda: node.holder is None, "the claim is released")
+
+
+def test_a_block_is_stopped_when_another_holder_has_its_claim(node: Node) -> None:
+    program = node.start(sys.executable, "-c", LIBRARY % "subprocess.run(['sh', 'worker'])")
+    node.worker()
+    node.holder = "another"
+    assert program.wait(PATIENCE_SECONDS) == -signal.SIGTERM
+
+
+@soak
 def test_a_fork_that_leaves_the_block_releases_nothing(node: Node) -> None:
     node.start(sys.executable, "-c", LIBRARY % "if os.fork(): os.wait(); os.system('sh worker')")
     node.assert_held_until_the_worker_exits()

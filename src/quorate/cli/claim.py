@@ -13,6 +13,7 @@ import click
 import msgspec
 
 from quorate.model.store import requests
+from quorate.model.words import in_words
 from quorate.store.commands import holding, running
 from quorate.store.commands.channel import JobFinished
 from quorate.store.commands.guarding import GuardedClaim
@@ -68,12 +69,17 @@ class _ClaimCommand(click.Command):
     help="The claim expires after this time. With a COMMAND it lasts at least this long, so that no node runs the command again meanwhile.",
 )
 @click.option("--release", is_flag=True, help="Release the claim.")
+@click.option(
+    "--force",
+    is_flag=True,
+    help="With --release: also if the other node has left with the claim. First make sure that its job has ended.",
+)
 @click.option("--show", is_flag=True, help="Only say which node has the claim.")
 @click.option(
     "-q",
     "--quiet",
     is_flag=True,
-    help="Say nothing if somebody else has the claim, unless it has outlived its command on this node.",
+    help="Say nothing if somebody else has the claim, unless it has outlived its command, or its node has left.",
 )
 @click.option(
     "-E",
@@ -92,6 +98,7 @@ def claim(
     wait_seconds: float,
     for_seconds: int | None,
     release: bool,
+    force: bool,
     show: bool,
     quiet: bool,
     conflict_exit_code: int,
@@ -108,6 +115,8 @@ def claim(
         raise click.UsageError(f"NAME has 1 to {NAME_LENGTH_MAX} printable characters")
     if release + show + (bool(command) or for_seconds is not None) > 1:
         raise click.UsageError("--release and --show cannot be combined with each other, with --for or with a COMMAND")
+    if force and not release:
+        raise click.UsageError("--force needs --release")
     if as_json and not show:
         raise click.UsageError("--json needs --show")
 
@@ -116,6 +125,8 @@ def claim(
             click.echo(f"{owner.node or 'no node'} has the claim {name}")
         if not as_json:
             _warn_of_leftovers(name, owner.job)
+        if owner.is_stranded and not as_json:
+            click.echo(f"warning: {in_words(requests.stranded_message(owner.node, [name]))}", err=True)
         return conflict_exit_code if owner.node else 1
 
     try:
@@ -139,7 +150,7 @@ def claim(
                         click.echo(format_job(name, owner.job), err=True)
                 return 0
             if release:
-                owner = holding.release(connection, name)
+                owner = holding.release(connection, name, is_forced=force)
                 return report_conflict(owner) if owner.node else 0
             if not command:
                 owner = holding.acquire(connection, name, ttl_ms=1000 * (for_seconds or 0), wait_seconds=wait_seconds)

@@ -16,6 +16,7 @@ import msgspec
 from quorate.base.locations import config_path
 from quorate.model.settings import Settings
 from quorate.model.store import requests
+from quorate.model.words import in_words
 from quorate.store.commands import backups
 from quorate.tools.command_line.staging import config_option, with_error_reporting
 from quorate.tools.failure import CommandFailed, Exit
@@ -71,6 +72,8 @@ def status(as_json: bool, for_patroni: bool) -> int:
         click.echo(f"{key_summary}; {format_count(state.leases, 'lease')}; revision {state.revision}")
         for name, job in state.jobs.items():
             click.echo(f"On {state.node}, {format_job(name, job)}")
+        if state.stranded_claims:
+            click.echo(in_words(requests.stranded_message(state.other, state.stranded_claims)))
         for path in state.kept:  # files with values that the store has set aside
             click.echo(f"Discarded values are in {path}. Check whether one is still needed, then delete the file")
         return Exit.TEMPFAIL if problem else 0

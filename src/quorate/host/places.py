@@ -55,6 +55,10 @@ class Places(msgspec.Struct, frozen=True, kw_only=True):
         """The shared-memory file with the manager's liveness timestamp."""
         return self.run / "manager.stamp"
 
+    def child_stamp(self, name: str) -> Path:
+        """Return the file with the liveness timestamp of the store or of its etcd gateway."""
+        return self.run / f"{name}.stamp"
+
     @property
     def lease_renewals_file(self) -> Path:
         """The shared-memory file in which the engine publishes when each peer last confirmed this node's membership."""

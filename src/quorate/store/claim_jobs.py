@@ -29,10 +29,16 @@ class ClaimJobs:
     def __init__(self, holder_of: Callable[[str], str], log_job: Callable[[str, ClaimJob], None]) -> None:
         self._holder_of, self._log_job = holder_of, log_job
         self._reports: dict[str, _Report] = {}
+        # The claim and the latest connection of each holder that has asked for a claim.
+        self._requests_by_holder: dict[str, tuple[str, asyncio.StreamWriter]] = {}
         self._next_log_at = 0
 
     def on_claim_request(self, request: ClaimRequest, connection: asyncio.StreamWriter, now: int) -> None:
         """Record what a claim's holder reports, and log once that a job has outlived its command."""
+        self._requests_by_holder = {
+            holder: entry for holder, entry in self._requests_by_holder.items() if not entry[1].is_closing()
+        }
+        self._requests_by_holder[request.holder] = request.name, connection
         if request.holder != self._holder_of(request.name):
             return
         previous = self._reports.pop(request.name, None)
@@ -48,6 +54,14 @@ class ClaimJobs:
             is_logged, self._next_log_at = True, now + LOG_INTERVAL_NS
             self._log_job(request.name, request.job)
         self._reports[request.name] = _Report(request.holder, connection, request.job, is_logged)
+
+    def guarded_claims(self) -> list[str]:
+        """Return the claims whose holder is still connected: its job runs, or the claim is about to be released."""
+        return sorted(
+            name
+            for holder, (name, connection) in self._requests_by_holder.items()
+            if not connection.is_closing() and self._holder_of(name) == holder
+        )
 
     def job_of(self, name: str) -> ClaimJob | None:
         report = self._reports.get(name)

@@ -17,6 +17,7 @@ import traceback
 from collections.abc import Awaitable, Callable
 
 from quorate.host import clock
+from quorate.host.shared_memory.stamp import try_create_stamp
 from quorate.model.ids import SECOND
 from quorate.model.sentences import say
 from quorate.store.core import effects as fx
@@ -39,6 +40,7 @@ class DisabledStoreService(StoreService):
     async def run_disabled(self, fault: StoreFault) -> None:
         """Run in place of the failed store until cancelled."""
         asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, self._log.reopen)
+        self._stamp = try_create_stamp(self._paths.child_stamp("store"), clock.now())
         # Delete the marker that says that this node has missed no change. The other node may continue alone as soon as
         # it hears from this one.
         self._write_unbroken_mark(None)
@@ -63,6 +65,7 @@ class DisabledStoreService(StoreService):
 
     async def _send_ticks(self) -> None:
         while True:
+            self._update_stamp()
             self._dispatch(ev.Tick())
             await asyncio.sleep(TICK_NS / SECOND)
 

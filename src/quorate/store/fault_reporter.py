@@ -32,6 +32,8 @@ class FaultReporter(ManagerStatusFollower):
                 await self._set_attribute(writer, won.FAULT_ATTRIBUTE, self._cause)
             self._reported_holdings_text = await self._get_attribute(writer, won.ATTRIBUTE)
             await self._report_holdings(writer)
+            self._reported_notes_text = None
+            await self._report_notes(writer)
             self._published_keys.forget()
             await self._published_keys.publish(
                 partial(self._get_attribute, writer), partial(self._set_attribute, writer)

@@ -26,6 +26,7 @@ import msgspec
 from quorate.base import atomic_file, directories
 from quorate.base.shortages import try_start_thread
 from quorate.host import clock
+from quorate.host.linux.preallocation import preallocate
 from quorate.model.ids import SECOND
 from quorate.model.store.entries import (
     REQUEST_BYTES_MAX,
@@ -38,10 +39,12 @@ from quorate.model.store.entries import (
 )
 from quorate.store.core.effects import AppendToJournal, RewriteStoreFiles
 from quorate.store.core.events import WriteCompleted, WriteFailed
+from quorate.store.core.log import JOURNAL_BYTES_MAX
 
 _MAGIC = b"quorate store 1\n"
 _RECORD_HEADER = struct.Struct(">II")  # length, checksum
 _RECORD_BYTES_MAX = 2 * REQUEST_BYTES_MAX
+_RESERVED_BYTES = JOURNAL_BYTES_MAX + 1024 * 1024  # with room for the headers of the records
 _IMAGE_NAME_PATTERN = re.compile(r"image-(\d{1,18})")
 _NUMBERED_FILE_PATTERN = re.compile(r"(?:image|journal)-(\d{1,18})")
 _DISK_ID_PATTERN = re.compile(r"[0-9a-f]{24}")
@@ -170,11 +173,21 @@ class StoreFileWriter:
                 path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600
             )
             atomic_file.sync_directory(self._directory)
+            self._reserve_space()
         bodies = [encode(record) for record in records]
         data = b"".join(_RECORD_HEADER.pack(len(body), zlib.crc32(body)) + body for body in bodies)
         if os.write(self._journal_fd, data) != len(data):
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         os.fdatasync(self._journal_fd)
+
+    def _reserve_space(self) -> None:
+        """Preallocate the journal, so that the store keeps working if another program fills the disk.
+
+        The last free space of a disk is not taken. Without the reserve, the store withdraws when a write fails.
+        """
+        stats = os.fstatvfs(self._journal_fd)
+        if stats.f_bavail * stats.f_frsize >= 4 * _RESERVED_BYTES:
+            preallocate(self._journal_fd, 0, _RESERVED_BYTES)
 
     def replace(self, image: StoreSnapshot, number: int) -> None:
         """Write a new image in place of the previous image and its journal.

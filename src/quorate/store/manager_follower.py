@@ -20,7 +20,7 @@ from quorate.model.cib import Cib, CibError, options_at
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence
-from quorate.model.store import won
+from quorate.model.store import notes, won
 from quorate.store.core.events import LeaveRequested, ManagerReport
 from quorate.store.holdings import PublishedKeys, attribute_names
 from quorate.store.peer_evidence import PeerEvidence
@@ -59,6 +59,8 @@ class ManagerStatusFollower:
         self._holdings: won.WonKeysReport | None = None
         self._reported_holdings_text = ""  # the attribute text that the manager has for them
         self._published_keys = PublishedKeys()
+        self._notes = notes.StoreNotes()
+        self._reported_notes_text: str | None = None  # the attribute text that the manager has for them, if it is known
         self.waiting_reason: Sentence | None = None  # the reason why the store waits, if it does
         self._last_maintenance_query: tuple[int, bool] | None = (
             None  # the time of the last query, and whether maintenance mode was on
@@ -72,6 +74,11 @@ class ManagerStatusFollower:
         names = attribute_names(keys)
         if (holdings, names) != (self._holdings, self._published_keys.desired_names):
             self._holdings, self._published_keys.desired_names = holdings, names
+            self._change_event.set()
+
+    def set_notes(self, store_notes: notes.StoreNotes) -> None:
+        if store_notes != self._notes:
+            self._notes = store_notes
             self._change_event.set()
 
     async def run(self) -> None:
@@ -125,13 +132,14 @@ class ManagerStatusFollower:
                     status, partial(self._query_cib, writer), partial(self._query_metadata, writer)
                 )
                 if report != last_report:
-                    last_report = report
+                    last_report, self._reported_notes_text = report, None  # A new view may have lost the attribute.
                     self._notify(report)
                 is_maintenance = await self._is_maintenance(writer, status)
                 self.waiting_reason = store_wait_reason(
                     status, self._peer, is_off=report.is_off, is_maintenance=is_maintenance
                 )
             await self._report_holdings(writer)
+            await self._report_notes(writer)
             await self._published_keys.publish(
                 partial(self._get_attribute, writer), partial(self._set_attribute, writer)
             )
@@ -203,6 +211,13 @@ class ManagerStatusFollower:
             writer, won.ATTRIBUTE, text, delay_ms=HOLDINGS_DAMPENING_MS
         ):
             self._reported_holdings_text = text
+
+    async def _report_notes(self, writer: asyncio.StreamWriter) -> None:
+        if self._reported_notes_text is None:
+            self._reported_notes_text = await self._get_attribute(writer, notes.ATTRIBUTE)
+        text = notes.format_attribute(self._notes)
+        if text != self._reported_notes_text and await self._set_attribute(writer, notes.ATTRIBUTE, text):
+            self._reported_notes_text = text
 
     async def _set_attribute(
         self, writer: asyncio.StreamWriter, name: str, value: str | None, *, delay_ms: int = 0

@@ -269,7 +269,9 @@ class ClientServer:
             self._write(writer, client_number, answer)
 
     def _with_job(self, status: requests.ClaimStatus) -> requests.ClaimStatus:
-        return msgspec.structs.replace(status, job=self._job_of(status.name))
+        return msgspec.structs.replace(
+            status, job=self._job_of(status.name), is_stranded=self._store.is_stranded(status.name)
+        )
 
     def on_changed(self, events: tuple[KeyEvent, ...]) -> None:
         self._change_feed.record(events)

@@ -42,13 +42,14 @@ from quorate.host.event_loop.retries import PatientExecutor, start_thread_when_p
 from quorate.host.log import Log
 from quorate.host.process import unprivileged
 from quorate.host.secrets import SecretStore
+from quorate.host.shared_memory.stamp import StampWriter, try_create_stamp
 from quorate.host.sockets import listen, listen_for_group
 from quorate.model import settings
 from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.ids import SECOND
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.state.optional_parts import format_error
-from quorate.model.store import backup, peer_messages, requests
+from quorate.model.store import backup, notes, peer_messages, requests
 from quorate.model.store.backup import persistent_values
 from quorate.model.store.entries import ContinuityMarker, ReplicaSet, StoreSnapshot
 from quorate.store.core import claims, data_loss
@@ -59,11 +60,13 @@ from quorate.store.core.machine import TICK_NS, Store
 from . import faults
 from .acls import AclState
 from .claim_jobs import ClaimJobs
+from .departure import StoreDeparture
 from .disk_contents import DiskContents
 from .files import BackgroundStoreWriter, StoreFiles
 from .holdings import local_holdings
 from .manager_follower import ManagerStatusFollower
 from .programs import ClientRequest, ClientServer
+from .wait_reason import wait_code
 
 GROUP_PREFIX = "quorate.store"
 UNBROKEN_MARK_FILE = "store.mark"  # records in the run directory that this node has missed no change in this boot
@@ -79,6 +82,9 @@ EXIT_DISABLED = 70
 REOPEN_INTERVAL_SECONDS = 15.0  # the interval between attempts to open files that could not be read
 # By this time after a restart, each running command has repeated its claim to the new process.
 CLAIM_REPEAT_WAIT_NS = 3 * SECOND
+OPEN_TIMEOUT_NS = 10 * SECOND
+WAIT_NOTE_DELAY_NS = 10 * SECOND  # A shorter wait for the other node is not shown in the cluster's status.
+NAME_CHARACTERS_MAX = 200
 
 
 def group_name(*nodes: str) -> str:
@@ -104,17 +110,20 @@ class StoreService:
         self._tasks: set[asyncio.Task[None]] = set()
         self._ticked_at = clock.now()
         self._manager_follower = ManagerStatusFollower(
-            paths.manager_socket, self._peer, self._dispatch, SecretStore(paths.secrets_dir), paths.state_dir
+            paths.manager_socket, self._peer, self._on_manager_event, SecretStore(paths.secrets_dir), paths.state_dir
         )
         self._started_at = clock.now()
         self._disk_contents = DiskContents()
-        # the connections of the commands that run under a claim
-        self._holder_connections: dict[str, asyncio.StreamWriter] = {}
-        self._jobs = ClaimJobs(self._local_holder, self._log_job)
+        self._jobs = ClaimJobs(lambda name: self._store.local_holder(name), self._log_job)
+        self._departure: StoreDeparture | None = None
+        self._has_departed = False
+        self._stamp: StampWriter | None = None
         self._disk_and_replica_set = "", ReplicaSet()  # the disk's identity and its replica set, for the fault record
         # the store's state at the last report of this node's holdings
         self._reported_inputs: tuple[object, ...] = ()
         self._reported_keys: list[bytes] = []
+        self._stranded_inputs: tuple[object, ...] = ()
+        self._stranded_claims: list[str] = []
 
     async def run(self) -> None:
         """Run the store until cancelled."""
@@ -124,10 +133,12 @@ class StoreService:
         threading.excepthook = lambda hook_args: self.disable(hook_args.exc_value or hook_args.exc_type())
         directory = self._paths.state_dir / "store"
         disk_id, image, image_number, disk_problem = "", StoreSnapshot(), 0, ""
+        self._stamp = try_create_stamp(self._paths.child_stamp("store"), clock.now())
+        opening = asyncio.ensure_future(asyncio.to_thread(StoreFiles, directory))
         try:
-            files = StoreFiles(directory)
+            files = await self._open_files(opening)
         except OSError as error:
-            disk_problem = "disk-full" if error.errno == errno.ENOSPC else "disk"
+            disk_problem = {errno.ENOSPC: "disk-full", errno.ETIMEDOUT: "disk-slow"}.get(error.errno or 0, "disk")
             self._log.write(
                 "error", "store", {"what": say("store.no-files", cause=error.strerror or str(error), node=self._peer)}
             )
@@ -165,7 +176,7 @@ class StoreService:
         self._disk_writer = BackgroundStoreWriter(
             directory, image_number, lambda answer: _post_to_loop(loop, self._dispatch, answer)
         )
-        self._ticked_at = clock.now()  # loading the files may have taken a long time
+        self._started_at = self._ticked_at = clock.now()  # loading the files may have taken a long time
         start_thread_when_possible(loop, "store-watch", self._exit_on_stall)
         async with self._listening(), asyncio.TaskGroup() as tasks:
             tasks.create_task(self._disable_on_error(self._tick()))
@@ -173,7 +184,7 @@ class StoreService:
             tasks.create_task(self._disable_on_error(self._run_group()))
             tasks.create_task(self._disable_on_error(acls.run(self._client_server.end_forbidden_watches)))
             if disk_problem:
-                tasks.create_task(self._disable_on_error(self._exit_when_files_usable(directory)))
+                tasks.create_task(self._disable_on_error(self._exit_when_files_usable(directory, opening)))
 
     def disable(self, error: BaseException) -> None:
         """Record the fault for the next process, and exit."""
@@ -198,9 +209,11 @@ class StoreService:
     async def _tick(self) -> None:
         while True:
             self._ticked_at = clock.now()
+            self._update_stamp()
             self._client_server.waiting_reason = self._manager_follower.waiting_reason
             self._dispatch(ev.Tick())
             self._report_holdings()
+            self._report_notes()
             await asyncio.sleep(TICK_NS / SECOND)
 
     def _report_holdings(self) -> None:
@@ -213,20 +226,75 @@ class StoreService:
                 _, self._reported_keys = holdings
                 self._manager_follower.set_holdings(*holdings)
 
-    async def _exit_when_files_usable(self, directory: Path) -> None:
+    def _report_notes(self) -> None:
+        store, reason = self._store, self._manager_follower.waiting_reason
+        has_waited = (
+            store.reason_to_refuse_writes() == "not-off"
+            and store.peer_lost_at is not None
+            and clock.now() - store.peer_lost_at >= WAIT_NOTE_DELAY_NS
+        )
+        inputs = store.log.table.revision, store.mode, store.has_peer, store.peer.is_off
+        if inputs != self._stranded_inputs:
+            self._stranded_inputs, self._stranded_claims = inputs, store.stranded_claims()
+        self._manager_follower.set_notes(
+            notes.StoreNotes(
+                other_node=self._peer,
+                delays_departure=not self._has_departed,
+                wait_code=wait_code(reason) if has_waited else "",
+                stranded_claims=tuple(
+                    name[:NAME_CHARACTERS_MAX] for name in self._stranded_claims[: requests.CLAIMS_NAMED_MAX]
+                ),
+                stranded_count=len(self._stranded_claims),
+            )
+        )
+
+    def _on_manager_event(self, event: ev.ManagerReport | ev.LeaveRequested) -> None:
+        if isinstance(event, ev.LeaveRequested):
+            self._spawn(self._depart())
+        else:
+            self._dispatch(event)
+
+    async def _depart(self) -> None:
+        def log(code: str, names: list[str]) -> None:
+            self._log.write("notice", "store", {"what": say(f"store.{code}", names=tuple(names))})
+
+        self._departure = StoreDeparture(self._store, self._jobs, self._dispatch, log)
+        await self._departure.run(self._started_at + CLAIM_REPEAT_WAIT_NS)
+        if sends := self._tasks - {asyncio.current_task()}:  # The withdrawal must get out before the node leaves.
+            await asyncio.wait(sends, timeout=VIEW_CHANGE_WAIT_SECONDS)
+        self._has_departed = True
+        self._report_notes()
+
+    def _update_stamp(self) -> None:
+        """Show the supervisor that this process runs."""
+        if self._stamp is not None:
+            self._stamp.write_timestamp(clock.now())
+
+    async def _open_files(self, opening: asyncio.Future[StoreFiles]) -> StoreFiles:
+        """Wait for the files. Raises OSError, or TimeoutError if the disk hangs: the other node must not wait for it."""
+        deadline = clock.now() + OPEN_TIMEOUT_NS
+        while not opening.done() and clock.now() < deadline:
+            self._update_stamp()
+            await asyncio.wait([opening], timeout=STALL_POLL_SECONDS)
+        if not opening.done():
+            raise TimeoutError(errno.ETIMEDOUT, "the disk does not answer")
+        return opening.result()
+
+    async def _exit_when_files_usable(self, directory: Path, opening: Awaitable[StoreFiles]) -> None:
         """Exit as soon as the files are usable, so that the next process starts with them."""
         while True:
-            await asyncio.sleep(REOPEN_INTERVAL_SECONDS)
             with contextlib.suppress(OSError):
-                await asyncio.to_thread(StoreFiles, directory)
+                await opening
                 os._exit(75)  # EX_TEMPFAIL
+            await asyncio.sleep(REOPEN_INTERVAL_SECONDS)
+            opening = asyncio.to_thread(StoreFiles, directory)
 
     def _exit_on_stall(self) -> None:
         """Exit if the process stalls, because it would block the other node.
 
         Committing entries counts as progress, even if a long journal blocks the event loop. Exiting would not help
         then, because the next process would start from the first entry again. If several processes in a row stall in a
-        busy loop, the store is disabled.
+        busy loop, the store is disabled. If this thread stalls too, the supervisor kills the process.
         """
         progress, progress_at, cpu_seconds = (
             (self._store.log.committed_count, self._ticked_at),
@@ -235,6 +303,7 @@ class StoreService:
         )
         while clock.now() - progress_at < STALL_TIMEOUT_NS:
             slept_at = clock.now()
+            self._update_stamp()
             time.sleep(STALL_POLL_SECONDS)
             was_paused = (
                 clock.now() - slept_at > STALL_TIMEOUT_NS // 2
@@ -410,21 +479,12 @@ class StoreService:
                 return self._leave_store()
             case requests.ReleaseClaimRequest(holder=None):
                 return self._release_refusal(request.name)
-            case requests.ClaimRequest() if request.holder:
-                self._holder_connections = {
-                    holder: connection
-                    for holder, connection in self._holder_connections.items()
-                    if not connection.is_closing()
-                }
-                self._holder_connections[request.holder] = writer
-                self._jobs.on_claim_request(request, writer, clock.now())
+            case requests.ClaimRequest():
+                if request.holder:
+                    self._jobs.on_claim_request(request, writer, clock.now())
+                if self._departure is not None and self._departure.refuses(request):
+                    return requests.UnavailableReply("leaving")
         return None
-
-    def _local_holder(self, name: str) -> str:
-        """Return the holder of a claim if it is a job of this node and this boot, and "" otherwise."""
-        row = self._store.log.table.rows.get(claims.claim_key(name))
-        holder = claims.holder_of(row) if row is not None else None
-        return holder.name if holder is not None and (holder.node, holder.boot) == (self._node, clock.boot_id()) else ""
 
     def _log_job(self, name: str, job: requests.ClaimJob) -> None:
         self._log.write("warning", "store", {"what": requests.job_message(name, job)})
@@ -434,9 +494,9 @@ class StoreService:
 
         Releasing such a claim would soon give it two holders.
         """
-        if not (holder := self._local_holder(name)):
+        if not self._store.local_holder(name):
             return None
-        if holder in self._holder_connections and not self._holder_connections[holder].is_closing():
+        if name in self._jobs.guarded_claims():
             return requests.RefusedReply(code="held-by-command", subject=name, job=self._jobs.job_of(name))
         return requests.UnavailableReply("starting") if clock.now() - self._started_at < CLAIM_REPEAT_WAIT_NS else None
 
@@ -476,6 +536,7 @@ class StoreService:
             leases_work=store.is_renewable and not store.closed_reason,
             is_counted=is_counted,
             jobs=self._jobs.jobs_by_name(),
+            stranded_claims=tuple(store.stranded_claims()),
         )
 
     def _discarded_files(self) -> tuple[str, ...]:

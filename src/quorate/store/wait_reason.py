@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say
+from quorate.model.store.notes import WAIT_CODES
 
 
 def store_wait_reason(
     status: protocol.StatusReply, peer: str, *, is_off: bool, is_maintenance: bool
 ) -> Sentence | None:
-    """Return the manager's reason why the store must wait while the node `peer` is offline, or None if it has none.
+    """Return the manager's reason why the store must wait for the node `peer`, or None if it has none.
 
     Users see this reason with each refusal.
     `is_off` says whether the store considers the peer off.
@@ -19,9 +20,13 @@ def store_wait_reason(
     if presence == "lost" and is_maintenance:
         return say("store.unfenced-in-maintenance", node=peer)
     if presence == "down" and not is_off:
-        return say("store.fenced-with-power", node=peer)
-    if presence == "left":
+        return say("store.second-level", because=say("store.fenced-with-power", node=peer))
+    if presence == "lapsed":
+        return say("store.second-level", because=say("store.presumed-stopped", node=peer))
+    if presence in ("left", "holding"):
         return say("store.left-silently", node=peer)
+    if presence == "online":
+        return say("store.peer-store-silent", node=peer)
     blockers = (
         item
         for item in status.wait_reasons
@@ -29,4 +34,16 @@ def store_wait_reason(
         if item.blocks_all_starts
         or (item.localized_text is not None and item.localized_text.fields.get("node") == peer)
     )
-    return next((item.localized_text for item in blockers), None)
+    reason = next((item.localized_text for item in blockers), None)
+    has_failed = any(fence.target == peer and fence.state == "failed" for fence in status.fences)
+    if reason is None or presence != "lost" or not has_failed:
+        return reason
+    return say("store.second-level", because=reason)
+
+
+def wait_code(reason: Sentence | None) -> str:
+    """Return the code of a reason that the cluster's status does not show by itself, if it is one."""
+    if reason is not None and isinstance(inner := reason.fields.get("because"), Sentence):
+        reason = inner
+    code = "" if reason is None else reason.code.removeprefix("store.")
+    return code if code in WAIT_CODES else ""

@@ -7,7 +7,8 @@ scheduler and helpers such as the "courier", which serves requests from other no
 share memory pages.
 
 A child that exits is restarted, at once the first time and then with growing delays. A manager whose liveness timestamp
-is too old is killed and restarted. Services keep running in the meantime, and the new manager adopts them.
+is too old is killed and restarted. Services keep running in the meantime, and the new manager adopts them. A key-value
+store that hangs is restarted too (`HangWatch`).
 
 When the cluster agrees on new settings, the engine and the manager are notified and keep running. Other processes that
 depend on the settings (such as the courier) are restarted, and every program reads the new
@@ -48,7 +49,8 @@ from quorate.host.process import memory, realtime
 from quorate.host.process.spare import START_SIGNAL, WAIT
 from quorate.host.process.stop_signals import STOP_SIGNALS, StopSignals, forward_to_manager
 from quorate.host.shared_memory.shared_record import RecordReader
-from quorate.host.shared_memory.stamp import StampReader
+from quorate.host.shared_memory.stamp import StampReader, read_stamp_once
+from quorate.host.slowness.tasks import read_stat_fields
 from quorate.host.state import last_exit
 from quorate.host.watchdog.device import ORPHANED_SIGNAL
 from quorate.host.watchdog.disk_list import DiskListWriter
@@ -56,6 +58,7 @@ from quorate.model import settings
 from quorate.model.entries import StopSignal
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.self_fencing.promises import FeederState
+from quorate.model.store.hangs import WATCHED_CHILDREN, HangWatch
 
 from . import engine_switch, preloading
 from .adoption import Adoption, find_survivors
@@ -144,6 +147,7 @@ class Supervisor:
         # Reads the manager's liveness timestamp.
         self._liveness = StampReader(places.places(node_settings).liveness_file)
         self._manager_stall_ns = node_settings.manager_stall_ms * MILLISECOND
+        self._hang_watches = {name: HangWatch(self._manager_stall_ns, _is_starved) for name in WATCHED_CHILDREN}
         # When the supervisor itself last resumed from a stall, such as a paused virtual machine. The manager was
         # probably stalled too, so its liveness is measured only from this time on.
         self._awake_since = clock.now()
@@ -262,6 +266,7 @@ class Supervisor:
         if now - self._checked_at >= _CHECK_INTERVAL_NS:
             self._checked_at = now
             self._check_manager_liveness(now)
+            self._kill_hung_children(now)
             self._check_sockets()
             if (
                 (children := self._poll_children()) is not None
@@ -424,6 +429,16 @@ class Supervisor:
             self._killed_manager_pid = manager.pid
             self._log.write("critical", "manager-killed", {"age_ms": str(age_ns // MILLISECOND)})
             send_signal(manager.pid, signal.SIGKILL)
+
+    def _kill_hung_children(self, now: int) -> None:
+        for name, watch in self._hang_watches.items():
+            if (child := self._children.get(name)) is None or not child.pid:
+                continue
+            if age_ns := watch.hang_ns(
+                child.pid, read_stamp_once(self._paths.child_stamp(name)), now, self._awake_since
+            ):
+                self._log.write("error", "child-killed", {"child": f"The {name}", "age_ms": str(age_ns // MILLISECOND)})
+                send_signal(child.pid, signal.SIGKILL)
 
     def _check_sockets(self) -> None:
         """Bind the missing ports. A child whose port was in use by another program is restarted once the port is free."""
@@ -667,6 +682,11 @@ class Supervisor:
         for child in graceful_children:
             send_signal(child.pid, signal.SIGKILL)
         self._adoption.remove_list()
+
+
+def _is_starved(pid: int) -> bool:
+    """Return whether a process is runnable, or waits for a disk."""
+    return read_stat_fields(pid)[:1] in (["R"], ["D"])
 
 
 def _format_exit(code: int | None) -> str:

@@ -88,6 +88,10 @@ def test_no_other_state_counts_as_off(reply: StatusReply) -> None:
         ("lost", False, "n2 was lost and is being fenced (power)"),
         ("lost", True, "maintenance mode, so it does not fence n2"),
         ("down", False, "not by a device that is known to cut its power"),
+        ("lapsed", False, "the machine may still run. Start it again. Or power it off"),
+        ("lapsed", False, "the poison pill of a quorum disk"),
+        ("online", False, "its store does not answer"),
+        ("holding", False, "its store has not announced that it is leaving"),
         ("left", False, "its store has not announced that it is leaving"),
     ],
 )

@@ -133,3 +133,14 @@ def test_a_refused_thread_is_started_for_a_later_write(directory: Path, monkeypa
     disk.write(RewriteStoreFiles(3, NEWER))
     assert [type(answers.get(timeout=30)) for _ in range(3)] == [WriteFailed, WriteFailed, WriteCompleted]
     assert StoreFiles(directory).image == NEWER
+
+
+def test_the_journal_has_reserved_space_and_is_still_read_whole(tmp_path: Path) -> None:
+    StoreFiles(tmp_path)
+    writer = StoreFileWriter(tmp_path, 0)
+    writer.replace(StoreSnapshot(), 1)
+    writer.append([EntryRecord(1, b"entry")])
+    writer.close()
+    assert StoreFiles(tmp_path).image.tail == (b"entry",)
+    journal = (tmp_path / "journal-1").stat()
+    assert journal.st_size < 100 and journal.st_blocks * 512 > 4 * 1024 * 1024

@@ -27,7 +27,9 @@ The other modules of this package check the rest.
 15. Nodes that have applied the same number of log entries have the same values. So a node that has failed to apply an
     entry must not continue.
 16. If an exception has disabled a node's store, its claims are granted elsewhere only after their jobs have stopped
-    (see 3).
+    (see 3). The same holds for a node that has left the cluster.
+17. A node whose peer is dead and unfenced answers reads. One whose peer has a hung store, or a full or slow disk,
+    accepts changes again within seconds (see `standby`).
 """
 
 from __future__ import annotations

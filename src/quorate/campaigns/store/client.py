@@ -46,6 +46,8 @@ class Client:
         self._expired_leases: set[int] = set()
         self.change_count = 0  # the number of acknowledged changes
         self.refusal_count = 0
+        self.last_refusal_at = self.last_fresh_read_at = 0
+        self.is_leader = True  # whether it wins the key of its lease, as a primary does
 
     def on_process_started(self) -> None:
         """Begin sending requests to a new store process, and forget those that the previous one left unanswered."""
@@ -83,6 +85,9 @@ class Client:
     def release(self, name: str) -> None:
         self.claims.pop(name, None)
         self._send_request(rq.ReleaseClaimRequest(name))
+
+    def read(self) -> None:
+        self._send_request(rq.ReadRequest(b"k", b"l"))
 
     def renew(self, lease_id: int) -> None:
         self._send_request(rq.RenewLeaseRequest(lease_id))
@@ -135,7 +140,7 @@ class Client:
             return
         answer, request, checks = effect.reply, pending.request, self._pair.checker
         if isinstance(answer, rq.UnavailableReply):
-            self.refusal_count += 1
+            self.refusal_count, self.last_refusal_at = self.refusal_count + 1, self._world.now
             self._on_refused(request, answer)
             return
         match answer:
@@ -153,6 +158,8 @@ class Client:
                         "backwards",
                         f"{self.node.name} answers from revision {answer.revision} after {self._last_revision}",
                     )
+                if is_fresh and isinstance(answer, rq.ReadResult):
+                    self.last_fresh_read_at = self._world.now
                 self._last_revision = answer.revision
                 checks.highest_revision = max(checks.highest_revision, answer.revision)
                 if isinstance(answer, rq.TransactionDone):
@@ -198,9 +205,8 @@ class Client:
             checks.lease_owners[answer.lease] = (self.node, self.node.boot_id)
             key = b"leader/%s/%d" % (self.node.name.encode(), answer.lease)
             checks.lease_by_key[key] = answer.lease
-            self._send_request(
-                rq.TransactionRequest(Transaction((Compare(key, "created", 0),), (Put(key, b"", answer.lease),)))
-            )
+            conditions = (Compare(key, "created", 0),) if self.is_leader else ()
+            self._send_request(rq.TransactionRequest(Transaction(conditions, (Put(key, b"", answer.lease),))))
 
     def _on_refused(self, request: rq.StoreRequest, answer: rq.UnavailableReply) -> None:
         is_node_healthy = not self.node.has_fault and self._world.now - self.node.last_fault_at > FAULT_GRACE_NS

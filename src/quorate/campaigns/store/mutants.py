@@ -28,20 +28,31 @@ import msgspec
 
 from quorate.campaigns.runner import ScenarioMutant, register_mutant
 from quorate.model.ids import SECOND
-from quorate.model.store.entries import ContinuityMarker, KeyEvent, ReplicaSet, RestorePart, StoreSnapshot, encode
+from quorate.model.store.entries import (
+    ContinuityMarker,
+    KeyEvent,
+    Lease,
+    ReplicaSet,
+    RestorePart,
+    StoreSnapshot,
+    encode,
+)
+from quorate.model.store.hangs import HangWatch
 from quorate.model.store.peer_messages import JoinerReady
 from quorate.model.store.requests import ClaimRequest, RefusedReply, ReleaseClaimRequest
-from quorate.store.core import data_loss, leases
+from quorate.store.core import data_loss, expiry, leases
 from quorate.store.core import replica_set as replica_rules
 from quorate.store.core.clients import StoreClients
 from quorate.store.core.commits import Committer
 from quorate.store.core.disabled import DisabledStore
+from quorate.store.core.disk_health import DiskHealth
 from quorate.store.core.effects import AnswerClient, ChangesCommitted, SetUnbrokenMark, StateReplaced
-from quorate.store.core.events import LeaveRequested, ManagerReport
+from quorate.store.core.events import ClientRequest, LeaveRequested, ManagerReport
 from quorate.store.core.leases import LeaseTracker
 from quorate.store.core.log import StoreLog
 from quorate.store.core.machine import Store
 from quorate.store.core.peer import Peer
+from quorate.store.core.releases import OwnReleases
 from quorate.store.core.replica import StoreMode
 from quorate.store.core.resync import Resync, ResyncMessage
 from quorate.store.core.table import KeyTable
@@ -79,7 +90,7 @@ def one_disk() -> list[Any]:
     original = Store._on_saved
 
     def on_saved(self: Store, number: int, now: int) -> None:
-        self._committer._peer_saved_count = 1 << 60
+        self._committer._peer_ack_count = 1 << 60
         original(self, number, now)
 
     return [mock.patch.object(Store, "_on_saved", on_saved)]
@@ -352,15 +363,60 @@ def watch_before_commit() -> list[Any]:
     ]
 
 
-@bug("the claims of a node that has left are free at once if it had stepped aside long before", "hang-leave")
+@bug("the claims of a node that has left are free after 15 s", "leave-running")
 def frees_too_soon() -> list[Any]:
-    original = Store._on_manager_report
+    original = expiry.is_orphaned
 
-    def on_manager_report(self: Store, report: ManagerReport) -> None:
-        original(self, report)
-        self.peer.left_at = self.peer.withdrew_at
+    def is_orphaned(replica: Store, lease: Lease) -> bool:
+        has_left = replica.peer.report.has_left and replica.leases.clock_ns - replica.peer.withdrew_at > 15 * SECOND
+        return original(replica, lease) or (has_left and lease.node == replica.peer_name and not lease.ttl_ms)
 
-    return [mock.patch.object(Store, "_on_manager_report", on_manager_report)]
+    return [mock.patch.object(expiry, "is_orphaned", is_orphaned)]
+
+
+@bug("the supervisor does not watch the store", "hang-killed")
+def hang_unnoticed() -> list[Any]:
+    return [mock.patch.object(HangWatch, "hang_ns", lambda *arguments, **keywords: 0)]
+
+
+@bug("a node acknowledges its own entries first, so that its reads must wait for a dead peer", "dead-standby")
+def reads_wait_for_peer() -> list[Any]:
+    return [mock.patch.object(Committer, "_count_to_acknowledge", lambda self: self._log.saved_count)]
+
+
+@bug("a linearizable read does not wait for the entries that the peer may have committed", "flap")
+def reads_past_offers() -> list[Any]:
+    original = StoreClients.on_request
+
+    def on_request(self: StoreClients, *args: Any) -> list[AnswerClient]:
+        with mock.patch.object(self._log, "offered_count", 0):
+            return list(original(self, *args))
+
+    return [mock.patch.object(StoreClients, "on_request", on_request)]
+
+
+@bug("a slow disk holds up the peer until a write has taken 5 s", "slow-standby")
+def tolerates_slow_disk() -> list[Any]:
+    return [mock.patch.object(DiskHealth, "is_lagging", lambda *arguments: False)]
+
+
+@bug("a node rejoins although its disk is still slow", "slow-standby")
+def rejoins_while_slow() -> list[Any]:
+    original = Store._on_retry_saved
+    return [mock.patch.object(Store, "_on_retry_saved", lambda self, duration_ns, now: original(self, 0, now))]
+
+
+@bug("a node with a leader key withdraws as soon as its disk lags", "slow-leader")
+def leader_withdraws_early() -> list[Any]:
+    def holds_up_peer(self: Store, now: int) -> bool:
+        return self.is_replicating and self.disk_health.is_lagging(self.log, self._committer.peer_saved_count, now)
+
+    return [mock.patch.object(Store, "_holds_up_peer", holds_up_peer)]
+
+
+@bug("a node whose disk is full cannot release its claims", "full-standby")
+def keeps_claims_when_withdrawn() -> list[Any]:
+    return [mock.patch.object(OwnReleases, "forward", lambda *arguments: None)]
 
 
 @bug("a logged release is forgotten when the state of the source replaces the log", "release-in-doubt")
@@ -500,9 +556,9 @@ def skips_a_failed_entry() -> list[Any]:
 def releases_before_the_job_stops() -> list[Any]:
     original = DisabledStore._on_request
 
-    def on_request(self: DisabledStore, number: int, request: Any, now: int) -> Any:
-        return original(
-            self, number, ReleaseClaimRequest(request.name) if isinstance(request, ClaimRequest) else request, now
-        )
+    def on_request(self: DisabledStore, event: ClientRequest, now: int) -> None:
+        if isinstance(event.request, ClaimRequest):
+            event = ClientRequest(event.request_number, ReleaseClaimRequest(event.request.name))
+        original(self, event, now)
 
     return [mock.patch.object(DisabledStore, "_on_request", on_request)]

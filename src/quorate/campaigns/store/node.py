@@ -19,6 +19,7 @@ import msgspec
 
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.store.entries import ContinuityMarker, JournalRecord, ReplicaSet, StoreSnapshot, replay_journal
+from quorate.model.store.hangs import HangWatch
 from quorate.simulation.world import World
 from quorate.store.core import effects as fx
 from quorate.store.core import events as ev
@@ -56,6 +57,7 @@ class Disk:
         self.file = StoreFile()
         self.writes_to_fail = 0  # this many of the next writes fail
         self.hangs_until = 0  # no write completes before this time
+        self.extra_latency_ns = 0  # each write takes this much longer
         self._is_torn = False  # set after an error, until the whole file is rewritten
         self._in_flight: list[PendingWrite] = []
 
@@ -66,7 +68,7 @@ class Disk:
         file = StoreFile(effect.image) if isinstance(effect, RewriteStoreFiles) else self._newest_file()
         self._in_flight.append((effect, file, callback))
         if len(self._in_flight) == 1:
-            self._start_next_write(self._rng.randint(1, 12) * MILLISECOND)
+            self._start_next_write(self._rng.randint(1, 12) * MILLISECOND + self.extra_latency_ns)
 
     def _newest_file(self) -> StoreFile:
         return next(
@@ -86,7 +88,7 @@ class Disk:
             return
         effect, file, callback = self._in_flight.pop(0)
         if self._in_flight:
-            self._start_next_write(self._rng.randint(1, 12) * MILLISECOND)
+            self._start_next_write(self._rng.randint(1, 12) * MILLISECOND + self.extra_latency_ns)
         if self.writes_to_fail > 0 or (self._is_torn and isinstance(effect, AppendToJournal)):
             self.writes_to_fail -= self.writes_to_fail > 0
             self._is_torn = True
@@ -117,6 +119,7 @@ class Disk:
 BOOT_DELAY_RANGE_NS = (3 * SECOND, 8 * SECOND)  # the shortest and the longest time until a node that is off boots again
 NO_HELD_ARRIVAL = 1 << 60  # the value of `Node.first_held_arrival` while no events are held back
 RESTART_DELAY_NS = 300 * MILLISECOND
+SUPERVISOR_INTERVAL_NS = 500 * MILLISECOND
 
 
 class InjectedFault(Exception):
@@ -155,6 +158,7 @@ class Node:
         self.view, self.has_peer_in_view = 0, False
         self._backlog: list[ev.Event] = []
         self._is_busy = False
+        self._ticked_at = 0  # the liveness timestamp of the process
         self.failure_point = ""  # where to raise: "entry" (the next applied entry) or "event" (the next event)
         self._crash_record: tuple[str, ReplicaSet] | None = None  # the crash record in the run directory
 
@@ -223,6 +227,7 @@ class Node:
         self.store.log.journal_bytes_max = 2000
         self._pair.checker.on_process_started(self)
         self._tick(self.process_generation)
+        self._supervise(self.process_generation, HangWatch(10 * SECOND, is_starved=lambda pid: False))
         self._pair.manager.on_connectivity_change()
         self.send_manager_report()
         self._pair.group.on_connectivity_change(is_noticed_at_once=True)
@@ -258,8 +263,19 @@ class Node:
     def _tick(self, process_generation: int) -> None:
         if self.process_generation == process_generation:
             if not self.is_paused:
+                self._ticked_at = self._world.now
                 self.deliver(ev.Tick())
             self._world.after(TICK_NS, lambda: self._tick(process_generation))
+
+    def _supervise(self, process_generation: int, watch: HangWatch) -> None:
+        """Restart the process if it hangs, as the supervisor does."""
+        if self.process_generation != process_generation:
+            return
+        if watch.hang_ns(process_generation, (process_generation, self._ticked_at), self._world.now, awake_since=0):
+            self._world.note(self.name, "its supervisor kills the store")
+            self.restart_process()
+        else:
+            self._world.after(SUPERVISOR_INTERVAL_NS, lambda: self._supervise(process_generation, watch))
 
     def send_manager_report(self) -> None:
         """Pass what the manager knows to the store, after a short delay."""

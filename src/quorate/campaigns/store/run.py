@@ -57,6 +57,7 @@ class StorePair:
         self.clients = {node.name: Client(node, self, self.rng) for node in self.nodes}
         self.outcome = StoreOutcome(seed=seed)
         self._scenario_names = kinds
+        self.is_only_scenario = False  # No other scenario runs in this round.
 
     def run(self, scenarios: Mapping[str, Scenario], single_faults: frozenset[str]) -> StoreOutcome:
         """Run the seed. `single_faults` names the scenarios after which one node must keep serving."""
@@ -69,6 +70,7 @@ class StorePair:
                     self.rng.choice(self._scenario_names or tuple(scenarios))
                     for _ in range(self.rng.choice((1, 1, 2, 3)))
                 ]
+                self.is_only_scenario = len(names) == 1
                 for name in names:
                     node = self.rng.choice(self.nodes)
                     self.outcome.scenario_counts[name] += 1
@@ -107,7 +109,8 @@ class StorePair:
         self.world.note("act", "all is mended")
         self.manager.is_fence_device_working = self.manager.reboots_after_fencing = True
         for node in self.nodes:
-            node.disk.hangs_until = node.disk.writes_to_fail = 0
+            node.disk.hangs_until = node.disk.writes_to_fail = node.disk.extra_latency_ns = 0
+            self.clients[node.name].is_leader = True
             node.enable_store()
         if not self.group.is_linked:
             self.group.is_linked = True

@@ -23,14 +23,12 @@ from quorate.store.core import data_loss
 from quorate.store.core.events import DataLossAccepted, LeaveRequested
 from quorate.store.core.replica import StoreMode
 
+from . import standby
 from .node import Disk, StoreFile
 
 if TYPE_CHECKING:
     from .node import Node
     from .run import Scenario, StorePair
-
-# After a node has left, its jobs may keep running under their claims for this long (`store/commands/holding`).
-COMMAND_GRACE_NS = 10 * SECOND
 
 
 def power(pair: StorePair, node: Node) -> str:
@@ -96,21 +94,23 @@ def disk_error(pair: StorePair, node: Node) -> str:
 
 
 def freeze(pair: StorePair, node: Node) -> str:
-    """Pause the node's store process for less than 3 s."""
+    """Pause the node's store process for about as long as the supervisor tolerates."""
     pause_ms = pair.rng.randint(500, 2900)
     node.pause(pause_ms * MILLISECOND)
     return f"its process stands still for {pause_ms} ms"
 
 
 def hang_killed(pair: StorePair, node: Node) -> str:
-    """Hang the store process. The supervisor kills it after 3 s."""
-    node.pause(60 * SECOND)
-    node.call_later(3 * SECOND, node.restart_process)
+    """Hang the store process, until the supervisor kills it. The peer must then accept changes again."""
+    is_calm = standby.is_calm(pair)
+    node.pause(600 * SECOND)
+    if is_calm:
+        standby.check_serves_undisturbed(pair, _peer_of(pair, node), after_s=8, for_s=3)
     return "its process hangs"
 
 
 def leave(pair: StorePair, node: Node) -> str:
-    """Let a node leave the cluster. It stays up, and its services have stopped.
+    """Let a node leave the cluster. It stays up, and the jobs under its claims keep running.
 
     This is skipped if the node's store process is paused. That process would not announce the departure in time, and
     the peer would wait for it.
@@ -121,6 +121,18 @@ def leave(pair: StorePair, node: Node) -> str:
     node.last_fault_at = pair.world.now
     node.call_later(800 * MILLISECOND, lambda: _complete_leave(pair, node))
     return "leaves the cluster"
+
+
+def leave_running(pair: StorePair, node: Node) -> str:
+    """Let a node leave the cluster with a job that runs on for a long time. The peer then asks for its claim."""
+    client = pair.clients[node.name]
+    client.keep_claims(40 * SECOND)
+    client.claim("job")
+    _run_for_seconds(pair, 1)
+    summary = leave(pair, node)
+    _run_for_seconds(pair, pair.rng.choice((3, 20, 35)))
+    pair.clients[node.peer.name].claim("job")
+    return f"{summary}, and its job runs on"
 
 
 def leave_store(pair: StorePair, node: Node) -> str:
@@ -520,7 +532,6 @@ def _restore_cable(pair: StorePair) -> None:
 def _complete_leave(pair: StorePair, node: Node) -> None:
     node.stop_process()
     node.has_left = True
-    node.call_later(COMMAND_GRACE_NS, pair.clients[node.name].claims.clear)
     pair.group.on_connectivity_change(is_noticed_at_once=True)
     pair.manager.on_node_left(node)
 
@@ -539,6 +550,7 @@ SCENARIOS: dict[str, Scenario] = {
         freeze,
         hang_killed,
         leave,
+        leave_running,
         leave_store,
         restore,
         no_fencing,
@@ -560,6 +572,7 @@ SCENARIOS: dict[str, Scenario] = {
         release_in_doubt,
         expiry_in_doubt,
         late_renewal,
+        *standby.SCENARIOS,
     )
 }
 # The scenarios that are single faults, after which one node must keep serving.
@@ -577,4 +590,5 @@ SINGLE_FAULTS = frozenset(SCENARIOS) - {
     "leave-meeting",
     "release-in-doubt",
     "expiry-in-doubt",
+    "dead-standby",
 }

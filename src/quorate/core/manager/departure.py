@@ -9,7 +9,8 @@ silent node runs no services. That would be wrong for a node that leaves with se
 must first be *released* from its promise: a majority of the voters must record that it no longer applies (rule 6 of
 docs/decisions/0500-self-fencing-promises.md). Until then, the promise *binds* the node.
 
-A node that has been let go also stays while other members need its vote to avoid a reset (`leave_consent`).
+A node that has been let go also stays while other members need its vote to avoid a reset (`leave_consent`),
+and until its key-value store has ended the jobs under its claims and has withdrawn (`store/departure`).
 """
 
 from __future__ import annotations
@@ -30,8 +31,10 @@ from quorate.core.replication.outbox import QUEUE_FULL_CAUSE
 from quorate.core.scheduler.outcome import filter_unmanaged
 from quorate.model import entries
 from quorate.model.cib import status
+from quorate.model.cib.private import get_any_attribute
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.store import notes
 
 from .arbitration_inputs import ArbitrationInputsForDeparture
 from .cluster import ClusterView, OutputCollector
@@ -42,6 +45,8 @@ from .restart_facts import RestartFactsForSaving
 
 DEPARTURE_TIMER = "node-departure"
 REJOIN_TIMER = "node-departure-rejoin"
+STORE_TIMER = "node-departure-store"
+STORE_WAIT_NS = 35 * SECOND  # longer than the store waits for jobs, in case its process must be restarted first
 REJOIN_WAIT_NS = 5 * SECOND  # how long a stop waits for a view after a restart of the manager or the engine
 
 
@@ -65,9 +70,11 @@ class NodeDeparture(ManagerPart):
         group.ViewChanged,
         group.EngineDied,
     )
-    TIMERS = (DEPARTURE_TIMER, CONSENT_TIMER, REJOIN_TIMER)
+    TIMERS = (DEPARTURE_TIMER, CONSENT_TIMER, REJOIN_TIMER, STORE_TIMER)
 
-    _awaits_rejoin = False  # This default is for recordings of earlier releases.
+    # These defaults are for recordings of earlier releases.
+    _awaits_rejoin = False
+    _store_deadline = 0
 
     def __init__(
         self,
@@ -95,6 +102,7 @@ class NodeDeparture(ManagerPart):
         self._is_let_go = False  # the DC has let this node go in this view
         self._has_reported_wait = False
         self._awaits_rejoin = False  # the stop waits for the next view
+        self._store_deadline = 0  # when the wait for the store ends, once it has begun
         self._signal: entries.StopSignal | None = None  # the signal that asked for the stop
         # `is_stop_requested`: this manager was asked to stop. `has_left`: it was let go and has left.
         self.is_stop_requested = self.has_left = False
@@ -130,7 +138,7 @@ class NodeDeparture(ManagerPart):
         outputs = self._consent.advance(now) if self._cluster.situation.needed_leaving_nodes else []
         if outputs:
             self._outputs.enqueue(outputs)  # They must be sent before this node leaves.
-        elif self._is_let_go and not self._is_bound_by_services():
+        elif self._is_let_go and not self._is_bound_by_services() and not self._awaits_store(now):
             self._leave_with_consent(now)
 
     def _on_stop_requested(self, event: ev.StopRequested, now: int) -> None:
@@ -276,10 +284,21 @@ class NodeDeparture(ManagerPart):
         self._is_let_go = True
         if self._is_bound_by_services():
             self._own_promise.is_leaving_with_services = True
-        elif not needed_leaving_nodes(self._cluster):
+        elif not needed_leaving_nodes(self._cluster) and not self._awaits_store(now):
             self._leave(now)
             return
         self._start_escalation_timer(now)  # An earlier manager of this node may have made the request.
+
+    def _awaits_store(self, now: int) -> bool:
+        """Return whether this node must stay for its store. The first such answer starts the time limit."""
+        cluster = self._cluster
+        text = get_any_attribute(cluster.state.cib, cluster.node, notes.ATTRIBUTE)
+        if not cluster.configuration.has_store or not notes.parse_attribute(text).delays_departure:
+            return False
+        if not self._store_deadline:
+            self._store_deadline = now + STORE_WAIT_NS
+            self._outputs.emit(fx.SetTimer(name=STORE_TIMER, at=self._store_deadline))
+        return now < self._store_deadline
 
     def _is_bound_by_services(self) -> bool:
         """Return whether this node would break its promise by leaving now.

@@ -11,19 +11,17 @@ Source: `__ha_log` in `ocf-shellfuncs`, and `ocf.py`, both of resource-agents 4.
 from __future__ import annotations
 
 import contextlib
-import ctypes
 import errno
 import os
 import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
+from quorate.host.linux.preallocation import preallocate
+
 DEBUG_LOG_VARIABLE = "HA_DEBUGLOG"
 LOG_BYTES_MAX = 1024 * 1024  # The file's size limit, checked before each action.
 PREALLOCATED_BYTES = 256 * 1024  # Preallocated past the end of the file before each action.
-_KEEP_SIZE = 1  # FALLOC_FL_KEEP_SIZE
-_LIBC = ctypes.CDLL(None, use_errno=True)
-_fallocate = getattr(_LIBC, "fallocate64", None) or _LIBC.fallocate
 READ_BYTES_MAX = 16 * 1024  # Only this much is read, from the end of what an action has logged.
 # The first line of an entry: "nginx(web)[12]:", a tab, "Dec 23 00:00:00 ERROR: text". The pattern allows no parentheses
 # in program and resource names. Otherwise a long line of parentheses would block the daemon for minutes.
@@ -73,10 +71,8 @@ class AgentsLog:
         try:
             with open(os.open(self.path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o600), "wb", buffering=0) as file:
                 size = os.fstat(file.fileno()).st_size
-                if _fallocate(file.fileno(), _KEEP_SIZE, ctypes.c_int64(size), ctypes.c_int64(PREALLOCATED_BYTES)) == 0:
-                    return True
-                if ctypes.get_errno() != errno.EOPNOTSUPP:
-                    return False
+                if (error := preallocate(file.fileno(), size, PREALLOCATED_BYTES)) != errno.EOPNOTSUPP:
+                    return not error
                 stats = os.fstatvfs(file.fileno())
                 return not stats.f_blocks or stats.f_bavail * stats.f_frsize >= PREALLOCATED_BYTES
         except OSError:

@@ -57,6 +57,27 @@ class StampWriter:
         self._memory[_TIME_OFFSET : _TIME_OFFSET + _TIME.size] = _TIME.pack(now)
 
 
+def try_create_stamp(path: Path, now: int) -> StampWriter | None:
+    """Create the stamp of a process that must also run without one, as when the run directory is full."""
+    try:
+        return StampWriter(path, now)
+    except OSError:
+        return None
+
+
+def read_stamp_once(path: Path) -> tuple[int, int] | None:
+    """Return the writer's PID and the timestamp, or None if there is no valid stamp.
+
+    This maps nothing, so an unprivileged writer cannot crash the reader by truncating the file.
+    """
+    try:
+        with open(path, "rb", buffering=0) as file:
+            magic, updated_at, pid, _ = _LAYOUT.unpack_from(file.read(_FILE_BYTES))
+    except (OSError, struct.error):
+        return None
+    return (pid, updated_at) if magic == _MAGIC else None
+
+
 class StampReader:
     """Reads another process's liveness timestamp. It follows the file when a restarted writer replaces it."""
 

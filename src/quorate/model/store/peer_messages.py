@@ -73,10 +73,11 @@ class EntryProposal(msgspec.Struct, frozen=True, kw_only=True, tag="entry"):
 
 
 class EntriesAck(msgspec.Struct, frozen=True, kw_only=True, tag="up-to"):
-    """The sender acknowledges that it has `log_length` entries on disk."""
+    """The sender acknowledges that it has `log_length` entries on disk, and that the receiver may commit them."""
 
     view: View
     log_length: int = msgspec.field(name="length")
+    saved_count: int = 0  # all entries on its disk, if it has more; releases up to 0.4.0 do not say
 
 
 class Withdrawal(msgspec.Struct, frozen=True, kw_only=True, tag="aside"):
@@ -89,9 +90,7 @@ class Withdrawal(msgspec.Struct, frozen=True, kw_only=True, tag="aside"):
 
 
 class ReleaseClaim(msgspec.Struct, frozen=True, kw_only=True, tag="release"):
-    """A node whose store is disabled asks the other node to release a claim (a named lock) for it. Earlier releases
-    ignore this, and keep the claim.
-    """
+    """A node that has withdrawn asks the other node to release a claim (a named lock) for it."""
 
     view: View
     name: str

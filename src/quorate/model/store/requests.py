@@ -10,7 +10,8 @@ set of in-sync disks changes.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import shlex
+from collections.abc import Iterator, Sequence
 from typing import Annotated, Union
 
 import msgspec
@@ -32,6 +33,7 @@ INTERNAL_PREFIX = b"quorate/"  # the prefix of the store's own keys, which all h
 FRAME_BYTES_MAX = 8 * 1024 * 1024  # a reply may contain the whole store
 JOB_PROCESSES_MAX = 5  # how many processes of a job are named
 PROCESS_NAME_LENGTH_MAX = 64
+CLAIMS_NAMED_MAX = 3  # how many claims a message names
 
 
 class TransactionRequest(msgspec.Struct, frozen=True, tag="do"):
@@ -93,6 +95,7 @@ class ReleaseClaimRequest(msgspec.Struct, frozen=True, tag="release"):
 
     name: str
     holder: str | None = None
+    is_forced: bool = False  # without a holder, it also applies to the other node, if that is not in the store
 
 
 class ListClaimsRequest(msgspec.Struct, frozen=True, tag="claims"):
@@ -195,6 +198,7 @@ class ClaimStatus(msgspec.Struct, frozen=True, tag="claimed"):
         name="is_mine"
     )  # In a `ClaimList` this means that any program on this node holds it.
     job: ClaimJob | None = None  # known only on the node that has the claim
+    is_stranded: bool = False  # `node` has left without releasing the claim
 
 
 class ClaimList(msgspec.Struct, frozen=True, tag="held"):
@@ -236,6 +240,7 @@ class StoreState(msgspec.Struct, frozen=True, kw_only=True, tag="looks"):
     leases_work: bool | None = None
     is_counted: bool = True  # False while the figures do not include the whole journal yet; the client asks again
     jobs: dict[str, ClaimJob] = {}  # the jobs on this node, by the name of their claim
+    stranded_claims: tuple[str, ...] = ()  # the claims that the other node has left without releasing
 
 
 class WatchStarted(msgspec.Struct, frozen=True, tag="watching"):
@@ -351,6 +356,17 @@ def unavailable_message(reply: UnavailableReply) -> Sentence:
     if reply.because is not None and reply.code == "not-off":
         reason = say("store.not-off-because", node=reply.subject, because=reply.because)
     return say("store.may-count", why=reason) if reply.may_take_effect else reason
+
+
+def stranded_message(node: str, names: Sequence[str], count: int = 0) -> Sentence:
+    """Return the message that names the claims with which a node has left, and how to free them.
+
+    `count` is their number, if `names` has only the first ones.
+    """
+    shown: list[str | Sentence] = [*names[:CLAIMS_NAMED_MAX]]
+    if hidden_count := max(count, len(names)) - len(shown):
+        shown.append(say("store.more-processes", count=hidden_count))
+    return say("store.stranded", node=node, names=tuple(shown), name=shlex.quote(names[0]))
 
 
 def job_message(name: str, job: ClaimJob) -> Sentence:

@@ -35,8 +35,8 @@ from .jobs import BlockJob, CommandJob
 from .releasing import release_with_retries
 
 POLL_SECONDS = 1.0
-# After this long without a reply from the store, this node is assumed to have left the cluster. Another node may get
-# the claim after 15 s.
+# A command is stopped if no store can be reached for this long. If this node has left the cluster, a peer with a release
+# up to 0.4.0 frees the claim after 15 s.
 STORE_SILENCE_SECONDS = 5.0
 # how long to wait, after the job's main process has exited, for its other processes to exit too
 GRACE_SECONDS = 0.3
@@ -53,10 +53,10 @@ class Guardian:
         self, channel: socket.socket, job_spec: JobSpec, job: CommandJob | BlockJob, connection: StoreConnection
     ) -> None:
         self._channel, self._job_spec, self._job, self._connection = channel, job_spec, job, connection
-        self._last_reply_at = 0.0  # when the store last answered a renewal
+        self._silent_since: float | None = None  # since when no store has answered a renewal
+        self._stop_at: float | None = None  # when the job must be stopped
         # Set when SIGTERM has arrived or the caller is waiting. Retries of the release are then cut short.
         self._should_exit_soon = False
-        self._is_store_disabled = False
 
     def run(self) -> None:
         """Guard the claim. Raises CommandFailed if it cannot be released."""
@@ -86,21 +86,17 @@ class Guardian:
         poller = select.poll()
         poller.register(wakeup_fd, select.POLLIN)
         poller.register(self._channel, select.POLLIN)
-        self._last_reply_at = holding.boottime_now()
-        renew_at = self._last_reply_at + POLL_SECONDS
+        renew_at = holding.boottime_now() + POLL_SECONDS
         # `has_main_ended`: the main process has exited, or the block was left. Other processes of the job may still
-        # run. `is_job_killed`: the job was killed because the store is disabled.
-        has_main_ended = is_claim_lost = is_job_killed = is_result_sent = False
+        # run.
+        has_main_ended = is_claim_lost = is_result_sent = False
         while self._job.is_running():
             if self._job.has_ended and not has_main_ended:
                 has_main_ended, renew_at = True, holding.boottime_now() + GRACE_SECONDS
             if holding.boottime_now() >= renew_at:
-                if not self._renew_claim() and not is_claim_lost:
+                self._renew_claim()
+                if self._stop_at is not None and holding.boottime_now() >= self._stop_at and not is_claim_lost:
                     is_claim_lost = True
-                    self._job.on_claim_lost()
-                    continue
-                if self._is_store_disabled and not is_job_killed:
-                    is_job_killed = True
                     self._job.stop()
                     continue
                 renew_at = holding.boottime_now() + POLL_SECONDS
@@ -132,29 +128,39 @@ class Guardian:
                 self._job.on_caller_done()
         return None if is_result_sent else JobFinished(returncode=self._job.returncode, is_claim_lost=is_claim_lost)
 
-    def _renew_claim(self) -> bool:
-        """Renew the claim, and return whether this node still holds it.
+    def _renew_claim(self) -> None:
+        """Renew the claim, and decide when the job must be stopped.
 
-        The claim is lost if the store is disabled, if this node is leaving the cluster, or if the store has not
-        answered for `STORE_SILENCE_SECONDS`. A store that is only waiting for the other node reports itself as
-        unavailable too, but the claim stays valid then.
+        That is at once if the claim is lost or the store is disabled, and soon if this node is leaving the cluster. A
+        store that is only waiting for the other node reports itself as unavailable too, but the claim stays valid then.
         """
         request = requests.ClaimRequest(self._job_spec.name, 0, self._job_spec.holder, self._job.describe())
         try:
             answer = self._connection.send_request(request)
         except CommandFailed:
-            return holding.boottime_now() - self._last_reply_at < STORE_SILENCE_SECONDS
+            self._on_silence()
+            return
         # With these codes, the store rejected the request without checking the claim. It has too many clients, or does
         # not know yet whether ACLs restrict this user.
         if isinstance(answer, requests.UnavailableReply) and answer.code in ("many-programs", "acls-unknown"):
-            return holding.boottime_now() - self._last_reply_at < STORE_SILENCE_SECONDS
-        self._last_reply_at = holding.boottime_now()
+            self._on_silence()
+            return
+        self._silent_since, now = None, holding.boottime_now()
         if isinstance(answer, requests.ClaimStatus):
-            return answer.is_held_by_requester
-        self._is_store_disabled |= isinstance(answer, requests.UnavailableReply) and requests.is_disabled(answer)
-        return not self._is_store_disabled and (
-            not isinstance(answer, requests.UnavailableReply) or answer.code != "leaving"
-        )
+            self._stop_at = None if answer.is_held_by_requester else now
+        elif isinstance(answer, requests.UnavailableReply) and requests.is_disabled(answer):
+            self._stop_at = now
+        elif isinstance(answer, requests.UnavailableReply) and answer.code == "leaving" and self._stop_at is None:
+            self._stop_at = now + self._job.departure_grace_seconds
+
+    def _on_silence(self) -> None:
+        """Stop a command if the store stays absent. The time for which a request has hung does not count, because the
+        supervisor replaces a store that hangs.
+        """
+        now = holding.boottime_now()
+        self._silent_since = self._silent_since or now
+        if isinstance(self._job, CommandJob) and now - self._silent_since >= STORE_SILENCE_SECONDS:
+            self._stop_at = now
 
     def _on_sigterm(self, *_: object) -> None:
         """On SIGTERM, keep guarding the job, but give up sooner if the claim cannot be released afterwards."""

@@ -76,12 +76,13 @@ def release(
     holder: str | None = None,
     keep_until: float = 0.0,
     is_single_try: bool = False,
+    is_forced: bool = False,
     on_delay: Callable[[CommandFailed], None] = lambda error: None,
 ) -> requests.ClaimStatus:
     """Release a claim, and return its owner afterwards.
 
     If `keep_until` (in seconds of CLOCK_BOOTTIME) is still in the future, the holder's claim is set to expire at that
-    time instead.
+    time instead. `is_forced` also releases the claim of a node that has left the store.
 
     A job's claim survives a restart of the store, so it stays held if the release fails during an outage. A release
     with a `holder` is therefore retried for longer, and `on_delay` is called once if it takes a while.
@@ -93,7 +94,7 @@ def release(
             answer = connection.send_request(
                 requests.ClaimRequest(name, ttl_ms, holder)
                 if holder and ttl_ms > 0
-                else requests.ReleaseClaimRequest(name, holder)
+                else requests.ReleaseClaimRequest(name, holder, is_forced)
             )
         except StoreUnreachable as error:  # the store's process is being replaced, or quorate is restarting
             last_error: CommandFailed = error

@@ -56,6 +56,8 @@ class CommandJob:
     descriptors and working directory, as under flock(1), while the guardian gives all of these up.
     """
 
+    departure_grace_seconds = 0.0
+
     def __init__(self, job_spec: JobSpec, channel: socket.socket) -> None:
         processes.set_subreaper(True)
         self.returncode = 0
@@ -114,9 +116,6 @@ class CommandJob:
     def on_caller_done(self) -> None:
         """Do nothing: the command keeps running if its caller is killed."""
 
-    def on_claim_lost(self) -> None:
-        self.stop()
-
     def stop(self) -> None:
         processes.terminate(lambda: processes.descendants(os.getpid()))
 
@@ -160,6 +159,8 @@ class BlockJob:
 
     main_pid = 0
     returncode = 0
+    # When the node leaves, the block gets this long to end by itself, because stopping it kills the whole program.
+    departure_grace_seconds = 15.0
 
     def __init__(self, job_spec: JobSpec, fork_pipe: int, channel: socket.socket) -> None:
         self.has_ended = False  # whether the block has ended
@@ -195,9 +196,6 @@ class BlockJob:
         if not self.has_ended:
             self._scan_processes()
             self.has_ended = True
-
-    def on_claim_lost(self) -> None:
-        """Do nothing: a library must not kill the program that uses it, unless the store is disabled (see `stop`)."""
 
     def stop(self) -> None:
         """Kill the processes of the block. Also kill the calling program if it is still inside the block."""

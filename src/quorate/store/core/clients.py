@@ -7,7 +7,8 @@ Terms:
 - change: a write. It is proposed (sent to both nodes), logged when it is delivered, and committed once it is saved.
 - view: one membership of the store's process group.
 
-A request that needs no write is answered from committed values. A change waits for at most `REQUEST_TIMEOUT_NS`; after
+A request that needs no write is answered from committed values. A linearizable read first waits for the entries that the
+other node may have committed. A change waits for at most `REQUEST_TIMEOUT_NS`; after
 that, its outcome is reported as unknown. A change that has not been sent to the other node yet is refused once that
 node has been absent for `PEER_GRACE_NS`.
 
@@ -151,12 +152,12 @@ class StoreClients:
                 yield AnswerClient(request_number, RefusedReply(code="many-leases"))
             case GrantLeaseRequest():
                 yield AnswerClient(request_number, self._grant(request.ttl_ms))
-            case ReadRequest() | ListClaimsRequest() if self._log.committed_count == self._log.length or (
+            case ReadRequest() | ListClaimsRequest() if self._log.committed_count >= self._log.offered_count or (
                 isinstance(request, ReadRequest) and not request.is_linearizable
             ):
                 yield AnswerClient(request_number, self._read(request))
             case ReadRequest() | ListClaimsRequest():
-                self._reads.append((self._log.length, request_number, request, now))
+                self._reads.append((self._log.offered_count, request_number, request, now))
             case ClaimRequest() if (
                 request.ttl_ms == 0 and availability.is_readable and self._holds_without_ttl(request)
             ):
@@ -222,6 +223,11 @@ class StoreClients:
             return row.value
         return claims.encode_holder(claims.ClaimHolder(self._node, self._boot, request.holder or ""))
 
+    def _peer_holder_value(self, request: ReleaseClaimRequest) -> bytes:
+        """Return the value of the claim if another node holds it, and otherwise nothing."""
+        row = self._log.table.rows.get(claims.claim_key(request.name))
+        return row.value if row is not None and claims.holder_of(row).node != self._node else b""
+
     def _holds_without_ttl(self, request: ClaimRequest) -> bool:
         """Return whether the requester already holds this claim without a TTL.
 
@@ -282,6 +288,8 @@ class StoreClients:
                 entry = TransactionEntry(request.transaction)
             case RestoreRequest():
                 entry = request.part
+            case ReleaseClaimRequest(holder=None, is_forced=True) if value := self._peer_holder_value(request):
+                entry = TransactionEntry(claims.release_transaction(request.name, value))
             case ReleaseClaimRequest():
                 entry = TransactionEntry(claims.release_transaction(request.name, self._holder_value(request)))
             case ClaimRequest():

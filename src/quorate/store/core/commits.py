@@ -2,9 +2,14 @@
 
 With both nodes present, a change is proposed to the process group, logged by both nodes in the order of delivery, and
 committed when both disks have it. A node that is alone logs a change at once, and commits it when its disk has it.
+
+A node commits its own entries first: it acknowledges one only when the other node has. So if the other node is lost,
+this one knows that no client has seen its uncommitted changes, and it can keep answering linearizable reads.
 """
 
 from __future__ import annotations
+
+from collections import deque
 
 from quorate.model.store.entries import Lease, LeasesEnded, ReplicaSet, TransactionEntry, decode_entry, encode
 from quorate.model.store.peer_messages import EntriesAck, EntryProposal
@@ -20,7 +25,10 @@ class Committer:
     def __init__(self, replica: Replica) -> None:
         self._replica = replica
         self._log, self._leases, self._clients = replica.log, replica.leases, replica.clients
-        self._peer_saved_count = 0  # The number of entries on the other node's disk.
+        self._peer_ack_count = 0  # The number of entries that the other node has acknowledged.
+        self.peer_saved_count = 0  # The number of entries that are known to be on its disk.
+        self._reported_saved_count = 0  # The number of entries that it knows to be on this disk.
+        self._own_positions: deque[int] = deque()  # This node's entries that it has not acknowledged yet.
         self._proposal_number = 0
         self._track_logged_leases()
 
@@ -29,7 +37,8 @@ class Committer:
         replica = self._replica
         replica.mode, replica.unavailable_reason, replica.peer_lost_at = mode, "", None
         replica.knows_commit_position = True
-        self._peer_saved_count = self._log.length
+        self._peer_ack_count = self.peer_saved_count = self._reported_saved_count = self._log.length
+        self._own_positions.clear()
         self.commit(self._log.saved_count)
         self._clients.claims_in_doubt.clear()
         had_leases_in_doubt = bool(self._leases.leases_in_doubt())
@@ -53,18 +62,45 @@ class Committer:
 
     def on_proposal(self, proposal: EntryProposal, now: int, *, is_own: bool) -> None:
         self.append(self._clients.proposed_changes.pop(proposal.number, None) if is_own else None, proposal.entry, now)
+        if is_own:
+            self._own_positions.append(self._log.length)
 
     def on_ack(self, ack: EntriesAck) -> None:
-        self._peer_saved_count = ack.log_length
-        self.commit(min(self._peer_saved_count, self._log.saved_count))
+        self._peer_ack_count, self.peer_saved_count = ack.log_length, max(ack.log_length, ack.saved_count)
+        self._commit_and_acknowledge()
 
     def on_saved(self) -> None:
         replica = self._replica
         if replica.mode is StoreMode.ALONE:
             self.commit(self._log.saved_count)
         elif replica.mode is StoreMode.REPLICATING:
-            replica.send(EntriesAck(view=replica.view, log_length=self._log.saved_count))
-            self.commit(min(self._peer_saved_count, self._log.saved_count))
+            self._commit_and_acknowledge()
+
+    def on_tick(self) -> None:
+        """Tell the other node if this disk is ahead of the acknowledgments. Its own disk may then be too slow."""
+        if self._replica.is_replicating and self._log.saved_count > self._reported_saved_count:
+            self._send_ack()
+
+    def _commit_and_acknowledge(self) -> None:
+        log = self._log
+        self.commit(min(self._peer_ack_count, log.saved_count))
+        if (count := self._count_to_acknowledge()) > log.offered_count:
+            log.offered_count = count
+            self._send_ack()
+
+    def _count_to_acknowledge(self) -> int:
+        """Return the number of saved entries before the first one of this node that it has not committed."""
+        positions = self._own_positions
+        while positions and positions[0] <= self._log.committed_count:
+            positions.popleft()
+        return min(self._log.saved_count, positions[0] - 1) if positions else self._log.saved_count
+
+    def _send_ack(self) -> None:
+        log = self._log
+        self._reported_saved_count = log.saved_count
+        self._replica.send(
+            EntriesAck(view=self._replica.view, log_length=log.offered_count, saved_count=log.saved_count)
+        )
 
     def append(self, change: PendingChange | None, entry: bytes, now: int) -> None:
         self._replica.effects.append(self._log.append(entry, now))

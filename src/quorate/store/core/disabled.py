@@ -13,22 +13,12 @@ granting it elsewhere never depends on a clock.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
-from quorate.model.store.entries import ENTRY_FORMAT_VERSION, REQUEST_BYTES_MAX, ReplicaSet, StoreSnapshot
-from quorate.model.store.peer_messages import ClaimReleased, ReleaseClaim, StoreHello
-from quorate.model.store.requests import (
-    ClaimRequest,
-    ClaimStatus,
-    RefusedReply,
-    ReleaseClaimRequest,
-    StoreRequest,
-    UnavailableReply,
-)
+from quorate.model.store.entries import ReplicaSet, StoreSnapshot
+from quorate.model.store.peer_messages import ClaimReleased
+from quorate.model.store.requests import ClaimRequest, ReleaseClaimRequest, UnavailableReply
 from quorate.model.store.won import DISABLED
 
-from .clients import PENDING_CHANGES_MAX, REQUEST_TIMEOUT_NS
-from .effects import AnswerClient, Effect, SendStoreMessage
+from .effects import AnswerClient, Effect
 from .events import ClientRequest, Event, MessageDelivered, ViewStarted
 from .machine import Store
 
@@ -43,68 +33,29 @@ class DisabledStore(Store):
         super().__init__(
             node, peer_name, boot, disk, StoreSnapshot(replica_set=replica_set), None, 0, now, load_error_code=DISABLED
         )
-        # Releases sent to the other node, by request number, with their arrival times.
-        self._forwarded_releases: dict[int, tuple[ReleaseClaimRequest, int]] = {}
 
     def handle(self, event: Event, now: int) -> list[Effect]:
-        effects: list[Effect] = []
         match event:
             case ViewStarted():
                 self.view, self.has_peer = event.view, event.has_peer
                 if event.has_peer:
-                    effects.append(SendStoreMessage(self._build_hello()))
+                    self._resync.send_hello()
             case MessageDelivered(message=ClaimReleased() as message) if message.view == self.view:
-                effects += self._on_released(message)
+                self._own_releases.on_released(message)
             case ClientRequest():
-                effects.append(self._on_request(event.request_number, event.request, now))
+                self._on_request(event, now)
             case _:
                 pass
-        for number in [
-            number
-            for number, (_, received_at) in self._forwarded_releases.items()
-            if now - received_at >= REQUEST_TIMEOUT_NS
-        ]:
-            del self._forwarded_releases[number]
-            effects.append(AnswerClient(number, UnavailableReply(DISABLED, may_take_effect=True)))
+        self._own_releases.time_out(now)
+        effects, self.effects = self.effects, []
         return effects
 
-    def _build_hello(self) -> StoreHello:
-        return StoreHello(
-            view=self.view,
-            node=self.node,
-            boot_id=self.boot,
-            disk_id=self.disk,
-            store_id=0,
-            replica_set=self.log.replica_set,
-            log_length=0,
-            digest=0,
-            is_unbroken=False,
-            is_withdrawn=True,
-            entry_format_version=ENTRY_FORMAT_VERSION,  # The newest log entry format that this release supports.
-        )
-
-    def _on_request(self, number: int, request: StoreRequest, now: int) -> Effect:
-        if isinstance(request, ClaimRequest) and request.holder:
-            # "leaving" is the only reason code that makes the guardians of every quorate version stop their jobs.
-            return AnswerClient(number, UnavailableReply("leaving"))
-        if (
-            not isinstance(request, ReleaseClaimRequest)
-            or not self.has_peer
-            or len(self._forwarded_releases) >= PENDING_CHANGES_MAX
-        ):
-            return AnswerClient(number, UnavailableReply(DISABLED))
-        holder = request.holder or ""
-        if len((request.name + holder).encode()) > REQUEST_BYTES_MAX // 2:
-            return AnswerClient(number, RefusedReply(code="too-large"))
-        self._forwarded_releases[number] = request, now
-        return SendStoreMessage(ReleaseClaim(view=self.view, name=request.name, holder=holder))
-
-    def _on_released(self, message: ClaimReleased) -> Iterator[AnswerClient]:
-        for number, (request, _) in list(self._forwarded_releases.items()):
-            if (request.name, request.holder or "") != (message.name, message.holder):
-                continue
-            del self._forwarded_releases[number]
-            if request.holder is None and message.node == self.node:
-                yield AnswerClient(number, RefusedReply(code="held-by-command", subject=request.name))
-            else:
-                yield AnswerClient(number, ClaimStatus(request.name, message.node, is_held_by_requester=False))
+    def _on_request(self, event: ClientRequest, now: int) -> None:
+        match event.request:
+            case ClaimRequest() as request if request.holder:
+                # "leaving" is the only reason code that makes the guardians of every quorate version stop their jobs.
+                self.effects.append(AnswerClient(event.request_number, UnavailableReply("leaving")))
+            case ReleaseClaimRequest(is_forced=False) as request:
+                self._own_releases.forward(event.request_number, request, now)
+            case _:
+                self.effects.append(AnswerClient(event.request_number, UnavailableReply(DISABLED)))

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from quorate.model.ids import SECOND
+from quorate.model.ids import MILLISECOND, SECOND
 
 from .log import StoreLog
 
 DISK_TIMEOUT_NS = 5 * SECOND  # A write that takes longer counts as a disk failure.
+# A write that takes longer makes the clients of both nodes time out (`clients.REQUEST_TIMEOUT_NS`).
+SLOW_WRITE_NS = 2500 * MILLISECOND
 RETRY_INTERVAL_NS = 5 * SECOND
 
 
@@ -27,9 +29,13 @@ class DiskHealth:
     def on_recovered(self) -> None:
         self._failed_at = None
 
-    def is_too_slow(self, log: StoreLog, now: int) -> bool:
-        started_at = log.oldest_write_started_at
-        return started_at is not None and now - started_at >= DISK_TIMEOUT_NS
+    def is_hung(self, log: StoreLog, now: int) -> bool:
+        return (write := log.oldest_write) is not None and now - write.started_at >= DISK_TIMEOUT_NS
+
+    def is_lagging(self, log: StoreLog, peer_saved_count: int, now: int) -> bool:
+        """Return whether a change is about to time out that only waits for this disk."""
+        write = log.oldest_write
+        return write is not None and now - write.started_at >= SLOW_WRITE_NS and peer_saved_count > log.saved_count
 
     def is_rewrite_due(self, log: StoreLog, now: int) -> bool:
         """Return whether the whole state must be written: to try a failed disk again, or to compact the journal."""

@@ -6,14 +6,13 @@ continues alone.
 
 from __future__ import annotations
 
-from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.ids import MILLISECOND
 from quorate.model.store.entries import LEASES_MAX, Lease, LeasesEnded
 
 from .clients import PendingChange
 from .replica import Replica, StoreMode
 
 CLOCK_DRIFT_FACTOR = 1.01  # The factor by which the other node's clock may run faster.
-LEAVE_GRACE_NS = 15 * SECOND
 
 
 def end_due_leases(replica: Replica, now: int) -> None:
@@ -37,7 +36,8 @@ def is_orphaned(replica: Replica, lease: Lease) -> bool:
     """Return whether this node must end a lease because the node that granted it can no longer do so.
 
     That is the case if the granting node has rebooted or is off. If it has only withdrawn and keeps running, this
-    node first waits for the TTL, with a margin for clock drift.
+    node first waits for the TTL, with a margin for clock drift. The lease of the claims has no TTL, so it stays. That
+    the node has left the cluster changes nothing, because its programs may still run.
     """
     peer = replica.peer
     if lease.node == replica.node:
@@ -46,7 +46,4 @@ def is_orphaned(replica: Replica, lease: Lease) -> bool:
         return False  # The other node ends the leases of its earlier boots itself.
     if peer.is_off or peer.boot not in ("", lease.boot_id):
         return True
-    if not lease.ttl_ms:
-        has_left = peer.report.has_left and peer.report.boot == lease.boot_id
-        return has_left and replica.leases.clock_ns - max(peer.withdrew_at, peer.left_at) > LEAVE_GRACE_NS
-    return replica.leases.clock_ns - peer.withdrew_at > lease.ttl_ms * MILLISECOND * CLOCK_DRIFT_FACTOR
+    return 0 < lease.ttl_ms * MILLISECOND * CLOCK_DRIFT_FACTOR < replica.leases.clock_ns - peer.withdrew_at

@@ -50,7 +50,8 @@ class StoreLog:
     """The log and the committed table of one node.
 
     `length` entries have been delivered, `saved_count` of them are on disk, and `committed_count` are committed.
-    `replica_set` is the in-sync replica set as saved on disk.
+    The other node may have committed `offered_count` entries, because this one has acknowledged them or has described
+    them in a hello. `replica_set` is the in-sync replica set as saved on disk.
     """
 
     def __init__(self, image: StoreSnapshot) -> None:
@@ -70,7 +71,7 @@ class StoreLog:
         )
         self.committed_count, self.digest = image.applied_count, image.digest
         self._uncommitted_tail = deque(image.tail)  # The encoded entries that are not committed yet.
-        self.saved_count = self.length
+        self.saved_count = self.offered_count = self.length
         self._journal_bytes = sum(map(len, self._uncommitted_tail))
 
     @property
@@ -78,9 +79,9 @@ class StoreLog:
         return self.committed_count + len(self._uncommitted_tail)
 
     @property
-    def oldest_write_started_at(self) -> int | None:
-        """The start time of the oldest write in flight, or None."""
-        return next((write.started_at for write in self.pending_writes.values()), None)
+    def oldest_write(self) -> PendingWrite | None:
+        """The oldest write in flight, or None."""
+        return next(iter(self.pending_writes.values()), None)
 
     @property
     def is_saving_replica_set(self) -> bool:

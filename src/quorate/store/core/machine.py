@@ -20,13 +20,15 @@ from __future__ import annotations
 from quorate.model.ids import MILLISECOND
 from quorate.model.store import peer_messages as messages
 from quorate.model.store.entries import ContinuityMarker, ReplicaSet, StoreSnapshot
+from quorate.model.store.requests import RefusedReply, ReleaseClaimRequest
 
 from . import data_loss, expiry
 from . import events as ev
 from . import replica_set as replica_rules
 from .commits import Committer
-from .effects import Effect, RejoinGroup
-from .releases import PeerReleases
+from .disk_health import SLOW_WRITE_NS
+from .effects import AnswerClient, Effect, RejoinGroup
+from .releases import OwnReleases, PeerReleases
 from .replica import Replica, StoreMode
 from .resync import Resync
 
@@ -51,6 +53,7 @@ class Store(Replica):
         super().__init__(node, peer_name, boot, disk, image, mark, seed, now, load_error_code)
         self._committer = Committer(self)
         self._resync, self._peer_releases = Resync(self, self._committer), PeerReleases(self)
+        self._own_releases = OwnReleases(self)
         # Why this node wants to withdraw. It can do so only while the other node is present.
         self._leave_reason = ""
         self._has_failed = False
@@ -83,15 +86,25 @@ class Store(Replica):
                 if not data_loss.reason_to_refuse(self):
                     data_loss.accept(self, event, now)
             case ev.ClientRequest():
-                self.effects += self.clients.on_request(event, now, self)
+                self._on_request(event, now)
             case ev.Tick():
                 self._check_disk(now)
+                self._committer.on_tick()
         self._do_pending_work(now)
         effects, self.effects, self._has_failed = self.effects, [], False
         return effects
 
+    def _on_request(self, event: ev.ClientRequest, now: int) -> None:
+        match event.request:
+            case ReleaseClaimRequest(is_forced=True) if self.has_peer:
+                self.effects.append(AnswerClient(event.request_number, RefusedReply(code="other-present")))
+            case ReleaseClaimRequest() as request if self.has_withdrawn:
+                self._own_releases.forward(event.request_number, request, now)
+            case _:
+                self.effects += self.clients.on_request(event, now, self)
+
     def _on_view_started(self, event: ev.ViewStarted, now: int) -> None:
-        self.view, self.has_peer = event.view, event.has_peer
+        self.view, self.has_peer, self.is_withdrawal_confirmed = event.view, event.has_peer, False
         self._resync, self._peer_releases = Resync(self, self._committer), PeerReleases(self)
         for number in list(self.clients.proposed_changes):
             self.effects += self.clients.abandon_proposal(number, now)
@@ -109,8 +122,10 @@ class Store(Replica):
         if is_current and self.has_withdrawn and isinstance(message, messages.JoinerReady):
             self.is_withdrawal_confirmed |= self.disk not in message.replica_set.disks
         match message:
-            case messages.ReleaseClaim() if is_current:
+            case messages.ReleaseClaim() if is_current and not is_own:
                 self._peer_releases.on_request(message, now)
+            case messages.ClaimReleased() if is_current and not is_own:
+                self._own_releases.on_released(message)
             case messages.EntryProposal() if is_served and self.is_replicating:
                 self._committer.on_proposal(message, now, is_own=is_own)
             case messages.EntryProposal() if is_own and not is_served:
@@ -126,7 +141,7 @@ class Store(Replica):
                 pass
 
     def _on_manager_report(self, report: ev.ManagerReport) -> None:
-        if self.peer.on_report(report, self.leases.clock_ns):
+        if self.peer.on_report(report):
             self.refresh_mark()
 
     def _on_saved(self, number: int, now: int) -> None:
@@ -137,7 +152,7 @@ class Store(Replica):
         if write is None:
             return
         if self.disk_health.has_failed:
-            self._on_disk_recovered()
+            self._on_retry_saved(now - write.started_at, now)
         if write.image is not None:
             self._committer.on_state_replaced(commit_count, old_replica_set, old_lease_ids)
         if write.replica_set is not None:
@@ -162,17 +177,29 @@ class Store(Replica):
         write = self.log.pending_writes.get(event.write_number)
         if write is None:
             return
-        self.log_event("error", "disk-error", cause=event.error_text)
+        if not self.disk_health.has_failed or event.code != self.disk_health.failure_code:
+            self.log_event("error", "disk-error", cause=event.error_text)
         if write.is_full_rewrite:
             self._on_disk_failed(event.code, now)
         else:
             self.effects.append(self.log.rewrite(now))  # A second fsync may succeed although the data was lost.
 
     def _check_disk(self, now: int) -> None:
-        if self.disk_health.is_too_slow(self.log, now):
+        if self.disk_health.is_hung(self.log, now) or self._holds_up_peer(now):
             self._on_disk_failed("disk-slow", now)
         elif self.disk_health.is_rewrite_due(self.log, now):
             self.effects.append(self.log.rewrite(now))
+
+    def _holds_up_peer(self, now: int) -> bool:
+        """Return whether this node must withdraw because its disk is much slower than the other's.
+
+        A node with a leader key does not: it could no longer renew the lease, and its primary would be demoted.
+        """
+        return (
+            self.is_replicating
+            and self.disk_health.is_lagging(self.log, self._committer.peer_saved_count, now)
+            and not self.log.table.contested_keys_without_claims(self.node)
+        )
 
     def _on_disk_failed(self, reason: str, now: int) -> None:
         """Abandon the writes in flight, and withdraw if the other node's disk has everything that this one has."""
@@ -185,7 +212,11 @@ class Store(Replica):
         if self._may_withdraw():
             self._withdraw(reason)
 
-    def _on_disk_recovered(self) -> None:
+    def _on_retry_saved(self, duration_ns: int, now: int) -> None:
+        """Use a failed disk again, unless it would only hold up the other node, which serves alone."""
+        if self.is_withdrawal_confirmed and duration_ns >= SLOW_WRITE_NS:
+            self._on_disk_failed("disk-slow", now)
+            return
         self.disk_health.on_recovered()
         was_withdrawn_for_disk = self.has_withdrawn and self.unavailable_reason == self.disk_health.failure_code
         if was_withdrawn_for_disk:
@@ -234,6 +265,7 @@ class Store(Replica):
             expiry.end_due_leases(self, now)
             self._committer.propose_queued_changes(now)
             self._peer_releases.confirm_committed()
+        self._own_releases.time_out(now)
         self.effects += self.clients.answer_due_requests(
             now, self.reason_to_refuse_writes(), self.peer_lost_at if self.mode is StoreMode.WAITING else None
         )

@@ -18,7 +18,6 @@ class Peer:
         self.is_off = mark is not None and mark.is_peer_off
         self.boot_reported_off = ""  # Its boot ID at the time it was reported as off.
         self.withdrew_at = 0  # A value of `LeaseTracker.clock_ns`.
-        self.left_at = 0
         # True once the manager has reported `boot`. A different ID after that means a reboot.
         self._has_manager_seen_boot = False
 
@@ -30,14 +29,12 @@ class Peer:
     def on_withdrawn(self, clock_ns: int) -> None:
         self.is_gone, self.withdrew_at = True, clock_ns
 
-    def on_report(self, report: ManagerReport, clock_ns: int) -> bool:
+    def on_report(self, report: ManagerReport) -> bool:
         """Record the manager's report, and return whether it is news that the node is off.
 
         A report that the node is off applies to one boot ID, and is final. It therefore does not matter whether the
         report arrives before or after the view change.
         """
-        if report.has_left and not self.report.has_left:
-            self.left_at = clock_ns
         self.report = report
         self._has_manager_seen_boot |= report.boot != "" and report.boot == self.boot
         has_rebooted = self._has_manager_seen_boot and report.boot not in ("", self.boot)

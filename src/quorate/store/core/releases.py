@@ -2,12 +2,54 @@
 
 from __future__ import annotations
 
-from quorate.model.store.entries import TransactionEntry
+from quorate.model.store.entries import REQUEST_BYTES_MAX, TransactionEntry
 from quorate.model.store.peer_messages import ClaimReleased, ReleaseClaim
+from quorate.model.store.requests import ClaimStatus, RefusedReply, ReleaseClaimRequest, UnavailableReply
 
 from . import claims
-from .clients import PendingChange
+from .clients import PENDING_CHANGES_MAX, REQUEST_TIMEOUT_NS, PendingChange
+from .effects import AnswerClient
 from .replica import Replica, StoreMode
+
+
+class OwnReleases:
+    """Forwards the releases of this node's clients to the other node."""
+
+    def __init__(self, replica: Replica) -> None:
+        self._replica = replica
+        # By request number: the request, the holder that it stands for, and its arrival time.
+        self._forwarded: dict[int, tuple[ReleaseClaimRequest, str, int]] = {}
+
+    def forward(self, number: int, request: ReleaseClaimRequest, now: int) -> None:
+        replica = self._replica
+        holder = replica.local_holder(request.name) if request.holder is None else request.holder
+        if not replica.has_peer or len(self._forwarded) >= PENDING_CHANGES_MAX:
+            replica.effects.append(AnswerClient(number, UnavailableReply(replica.unavailable_reason)))
+        elif len((request.name + holder).encode()) > REQUEST_BYTES_MAX // 2:
+            replica.effects.append(AnswerClient(number, RefusedReply(code="too-large")))
+        else:
+            self._forwarded[number] = request, holder, now
+            replica.clients.claims_in_doubt.add(request.name)
+            replica.send(ReleaseClaim(view=replica.view, name=request.name, holder=holder))
+
+    def on_released(self, message: ClaimReleased) -> None:
+        for number, (request, holder, _) in list(self._forwarded.items()):
+            if (request.name, holder) != (message.name, message.holder):
+                continue
+            del self._forwarded[number]
+            reply = (
+                RefusedReply(code="held-by-command", subject=request.name)
+                if request.holder is None and message.node == self._replica.node
+                else ClaimStatus(request.name, message.node, is_held_by_requester=False)
+            )
+            self._replica.effects.append(AnswerClient(number, reply))
+
+    def time_out(self, now: int) -> None:
+        for number, (_, _, received_at) in list(self._forwarded.items()):
+            if now - received_at >= REQUEST_TIMEOUT_NS:
+                del self._forwarded[number]
+                reply = UnavailableReply(self._replica.unavailable_reason or "slow", may_take_effect=True)
+                self._replica.effects.append(AnswerClient(number, reply))
 
 
 class PeerReleases:

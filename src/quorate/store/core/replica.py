@@ -18,6 +18,7 @@ import enum
 from quorate.model.store import peer_messages
 from quorate.model.store.entries import ContinuityMarker, StoreSnapshot
 
+from . import claims
 from . import replica_set as replica_rules
 from .clients import StoreClients
 from .disk_health import DiskHealth
@@ -122,6 +123,25 @@ class Replica:
             # other node is not known to be off.
             "meeting" if self.mode is StoreMode.SYNCING else "no-right" if self.peer.is_gone else "not-off"
         )
+
+    def local_holder(self, name: str) -> str:
+        """Return the holder of a claim if it is a job of this node and this boot, and "" otherwise."""
+        row = self.log.table.rows.get(claims.claim_key(name))
+        holder = claims.holder_of(row) if row is not None else None
+        return holder.name if holder is not None and (holder.node, holder.boot) == (self.node, self.boot) else ""
+
+    def is_stranded(self, name: str) -> bool:
+        """Return whether the other node has left the store with this claim, which has no TTL and so stays held."""
+        if self.mode is not StoreMode.ALONE or self.has_peer or self.peer.is_off:
+            return False
+        row = self.log.table.rows.get(claims.claim_key(name))
+        lease = self.log.table.leases.get(row.lease) if row is not None else None
+        return lease is not None and lease.node == self.peer_name and not lease.ttl_ms
+
+    def stranded_claims(self) -> list[str]:
+        rows = self.log.table.read_range(claims.CLAIM_KEY_PREFIX, claims.CLAIM_KEY_RANGE_END)
+        names = (key.removeprefix(claims.CLAIM_KEY_PREFIX).decode(errors="replace") for key, _ in rows)
+        return [name for name in names if self.is_stranded(name)]
 
     def set_unbroken(self, is_unbroken: bool) -> None:
         self.is_unbroken = is_unbroken and not self.has_withdrawn

@@ -50,6 +50,7 @@ class Resync:
     def send_hello(self) -> None:
         self.is_hello_due = False
         replica, log = self._replica, self._log
+        log.offered_count = log.length
         hello = StoreHello(
             view=replica.view,
             node=replica.node,
@@ -110,9 +111,7 @@ class Resync:
             replica.log_event("warning", "shunned", node=replica.peer_name)  # "shunned": its hello is ignored.
             return
         replica.peer.on_hello(peer_hello.boot_id)
-        if replica.peer.on_report(
-            replica.peer.report, replica.leases.clock_ns
-        ):  # The report may have arrived after the hello.
+        if replica.peer.on_report(replica.peer.report):  # The report may have arrived after the hello.
             replica.refresh_mark()
         if peer_hello.is_withdrawn and not own_hello.is_withdrawn:
             if _is_alone(peer_hello) and peer_hello.replica_set.generation > own_hello.replica_set.generation:

@@ -11,10 +11,11 @@ import socket
 from collections.abc import Mapping
 
 from quorate._version import FULL_VERSION
-from quorate.host import places
+from quorate.host import clock, places
 from quorate.host.log import Log
 from quorate.host.log_for_others import LogForOthers
 from quorate.host.process import unprivileged
+from quorate.host.shared_memory.stamp import StampWriter, try_create_stamp
 from quorate.host.sockets.listening import ETCD_LISTENER
 from quorate.host.web.server import make_server
 from quorate.model.access.confinement import Need
@@ -26,6 +27,14 @@ from quorate.model.store.requests import ETCD_SOCKET_NAME, ETCD_USER
 from .application import EtcdApplication, UserAuthorizer
 from .entrance import PerUserListener, find_uids
 from .link import StoreLink
+
+STAMP_INTERVAL_SECONDS = 0.5
+
+
+def _keep_stamping(stamp: StampWriter) -> None:
+    """Show the supervisor that the event loop runs."""
+    stamp.write_timestamp(clock.now())
+    asyncio.get_running_loop().call_later(STAMP_INTERVAL_SECONDS, _keep_stamping, stamp)
 
 
 def format_url(endpoint: tuple[str, int]) -> str:
@@ -47,6 +56,7 @@ async def serve(
     link, lease_link = StoreLink(paths.run / ETCD_SOCKET_NAME), StoreLink(paths.run / ETCD_SOCKET_NAME)
     server = make_server(EtcdApplication(settings.node, address, link, lease_link, users))
     allowed_uids = find_uids(settings.store.key_prefixes)
+    stamp = try_create_stamp(paths.child_stamp("etcd"), clock.now())
     unprivileged.drop_privileges(ETCD_USER)
     unprivileged.confine("etcd", [Need("run", str(paths.run)), Need("read", "/etc/passwd")], log)
     stop_requested = asyncio.Event()
@@ -54,6 +64,8 @@ async def serve(
     loop.add_reader(logs.fileno(), logs.take, log)  # The supervisor passes the open log file over `logs`.
     for signal_number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(signal_number, stop_requested.set)
+    if stamp is not None:
+        _keep_stamping(stamp)
     link_tasks = {asyncio.create_task(link.run()), asyncio.create_task(lease_link.run())}
     server_task = None
     if listening_socket is not None:  # otherwise the supervisor restarts this process when the port is free

@@ -23,7 +23,7 @@ from quorate.model.encoding.untrusted import decode_json
 from quorate.model.messages.peer_requests import MachineProblem
 from quorate.model.sentences import LocalizedText, say, with_remedy
 from quorate.model.settings import Settings
-from quorate.model.store.requests import job_message
+from quorate.model.store.requests import job_message, stranded_message
 from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import is_true
 
@@ -282,6 +282,8 @@ def store_problems(settings: Settings) -> Iterator[MachineProblem]:
     for name, job in store_status.jobs.items():
         if job.has_command_exited:
             yield _store_problem(with_remedy(job_message(name, job), say("store.stop-processes")), "claim-still-held")
+    if store_status.stranded_claims:
+        yield _store_problem(stranded_message(store_status.other, store_status.stranded_claims), "claim-still-held")
     for scope, database in databases.items():
         if database.retry_timeout < PATRONI_RETRY_TIMEOUT_SECONDS_MIN:
             description = say("store.impatient", scope=scope, seconds=f"{database.retry_timeout:g}")

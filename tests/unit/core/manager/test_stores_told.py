@@ -6,7 +6,7 @@ from quorate.core.manager.clients import store_status
 from quorate.core.quorum.conditions import Presence
 from quorate.model.cib import Cib
 from quorate.model.cib.private import set_private_attribute
-from quorate.model.store import won
+from quorate.model.store import notes, won
 from quorate.model.words import in_words
 from tests.messages import has_message
 
@@ -28,6 +28,19 @@ def test_a_closed_store_names_the_remedy_and_a_waiting_one_is_silent() -> None:
         and has_message(texts[0], "manager.store-closed", node="n1")
         and has_message(texts[0], "store.may-be-old", node="n2")
     )
+
+
+def test_a_wait_and_stranded_claims_are_shown_with_their_commands() -> None:
+    cib = Cib.parse(b"<cib><configuration/><status/></cib>")
+    store_notes = notes.StoreNotes(
+        other_node="n2", wait_code="presumed-stopped", stranded_claims=("my job", "b", "c"), stranded_count=5
+    )
+    set_private_attribute(cib, "n1", notes.ATTRIBUTE, notes.format_attribute(store_notes))
+    for text in ("", "[", '{"wait_code": "no-such"}', '{"stranded_claims": 1}'):
+        set_private_attribute(cib, "n3", notes.ATTRIBUTE, text)
+        wait, claims = map(in_words, store_status.store_banners(cib, ("n1", "n3")))
+        assert wait.endswith("stonith_admin --confirm n2")
+        assert "my job, b, c, 2 more" in claims and claims.endswith("quorate claim 'my job' --release --force")
 
 
 def test_a_foreign_value_in_the_attribute_is_ignored() -> None:

@@ -102,8 +102,8 @@ def test_a_closed_store_refuses_everything_also_its_version(tmp_path: Path) -> N
 def test_a_store_that_waits_answers_reads_and_leases_and_refuses_changes_at_once(store: Alone, client: Client) -> None:
     lease = client.ask("/v3/lease/grant", {"TTL": 20})[1]["ID"]
     client.ask("/v3/kv/txn", race("pg1", lease))
-    store.node.mode, store.node._is_peer_withdrawn_or_off = type(store.node.mode).WAITING, False
-    store.node._peer_lost_at = 0
+    store.node.mode, store.node.peer.is_gone = type(store.node.mode).WAITING, False
+    store.node.peer_lost_at = 0
     assert client.ask("/v3/lease/keepalive", {"ID": lease})[1]["result"]["TTL"] == "20"
     assert client.read("/service/", "/service0", serializable=True) == {LEADER: "pg1"}
     assert client.ask("/v3/lease/grant", {"TTL": 20})[0] == 200

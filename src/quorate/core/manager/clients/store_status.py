@@ -11,7 +11,8 @@ from quorate.core.quorum.conditions import Presence, stop_evidence
 from quorate.model.cib import Cib
 from quorate.model.cib.private import get_any_attribute
 from quorate.model.sentences import Sentence, say
-from quorate.model.store import won
+from quorate.model.store import notes, won
+from quorate.model.store.requests import stranded_message
 
 
 def store_holdings(cib: Cib, presences: Mapping[str, Presence]) -> Iterator[tuple[str, won.WonKeysReport]]:
@@ -28,7 +29,10 @@ def store_holdings(cib: Cib, presences: Mapping[str, Presence]) -> Iterator[tupl
 
 
 def store_banners(cib: Cib, online: Collection[str]) -> Iterator[Sentence]:
-    """Yield a banner for each online node on which the store is closed, and one with the cause if it has failed there."""
+    """Yield a banner for each online node on which the store is closed, and one with the cause if it has failed there.
+
+    Also yield one for each wait, and for claims that stay held, that only an operator can end.
+    """
     for name in online:
         store_state = won.parse_attribute(get_any_attribute(cib, name, won.ATTRIBUTE))
         if store_state.closed_reason:
@@ -39,3 +43,9 @@ def store_banners(cib: Cib, online: Collection[str]) -> Iterator[Sentence]:
             )
         if store_state.closed_reason == won.DISABLED and (cause := get_any_attribute(cib, name, won.FAULT_ATTRIBUTE)):
             yield say("store.failed", node=name, cause=cause[:200])
+        store_notes = notes.parse_attribute(get_any_attribute(cib, name, notes.ATTRIBUTE))
+        other_node = store_notes.other_node
+        if store_notes.wait_code in notes.WAIT_CODES:
+            yield say("manager.store-closed", node=name, why=say(f"store.{store_notes.wait_code}", node=other_node))
+        if store_notes.stranded_claims:
+            yield stranded_message(other_node, store_notes.stranded_claims, store_notes.stranded_count)

@@ -11,8 +11,15 @@ SENTENCES: Mapping[str, str] = {
     "unfenced-in-maintenance": "集群处于维护模式，因此不会隔离 {node}。请结束该模式，或输入：stonith_admin --reboot {node}",
     "fenced-with-power": "{node} 已被隔离，但无法确定所用设备切断了它的电源。请重新启动它；或将其关机后输入："
     "stonith_admin --confirm {node}",
+    "presumed-stopped": "{node} 被假定已停止其服务，但机器可能仍在运行。请重新启动它；或将其关机后输入："
+    "stonith_admin --confirm {node}",
     "left-silently": "{node} 已离开集群，但其存储没有声明退出。请在该节点上启动 quorate；或将其关机后输入："
     "stonith_admin --confirm {node}",
+    "peer-store-silent": "{node} 在线，但其存储没有应答。请查看该节点的日志，并检查其 quorate.toml 中的 [store] 表是否相同",
+    "second-level": "{because}。要让这样的等待自动结束，请添加一个使用 PDU 或仲裁磁盘毒丸的隔离级别",
+    "stranded": "{node} 离开时没有释放这些占用，因此它们仍被持有：{names:row}。请在该节点上启动 quorate；"
+    "或确认 {node} 上的作业已结束后输入：quorate claim {name} --release --force",
+    "other-present": "{node} 仍在存储中，因此不需要 --force。请在持有占用的节点上释放它",
     "meeting": "存储正在与 {node} 会合;请稍后再试",
     "starting": "存储正在启动;请稍后再试",
     "never-met": "本节点还没有存储的值。它从 {node} 得到这些值;两个节点的 quorate.toml 都写明存储并且相遇之后,"
@@ -28,7 +35,7 @@ SENTENCES: Mapping[str, str] = {
     "left-store": "本节点已离开存储,{node} 独自继续。要再次加入,请在本节点重新启动 quorate",
     "disk": "无法读写本节点上存储的文件。参见本节点的日志",
     "disk-full": "本节点的磁盘已满,无法写入存储的文件。请腾出空间:之后存储会自行继续",
-    "disk-slow": "本节点的磁盘已有 5 秒没有应答",
+    "disk-slow": "本节点的磁盘太慢。磁盘恢复后存储会自行继续",
     "disabled": "存储因 quorate 内部错误已停用。服务和隔离不受影响。请报告该节点日志中的错误；在该节点运行 `quorate reload` 可重新启用存储",
     "failed": "{node} 的存储因 {cause} 而出错",
     "slow": "{node} 或磁盘的应答太慢",
@@ -80,6 +87,8 @@ SENTENCES: Mapping[str, str] = {
     "shunned": "{node} 被视为已关机,却想加入存储:必须先重启它",
     "closed": "存储已关闭:{why}",
     "aside": "本节点的存储退到一旁:{why}。{node} 可以独自继续",
+    "ending-jobs": "本节点正在离开，因此停止这些占用下的作业：{names:row}",
+    "jobs-remain": "这些占用尚未释放，本节点离开后仍被持有：{names:row}",
     "disk-error": "无法写入存储的文件:{cause}。现在重新写入",
     "refused-user": "用户 {user} 请求了存储中不属于他的键。如果他应当拥有这些键,请把他加入 quorate.toml 中 [store] 表的 `allow`",
     "damaged": "存储的文件已损坏,现在位于 {kept}。本节点从 {node} 得到这些值",

@@ -120,6 +120,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     # the grace period has expired
     "manager-lapsed": ("The manager of {node} has been gone for {grace_ms} ms: the node counts as lost",),
     "manager-killed": ("The manager showed no sign of life for {age_ms} ms and is killed; it is restarted",),
+    "child-killed": ("{child} showed no sign of life for {age_ms} ms and is killed; it is restarted",),
     "manager-fails": (
         "The manager failed {times} times in a minute: this node goes down, so that the others fence it",
     ),

@@ -19,7 +19,7 @@ SENTENCES: Mapping[str, str] = {
     "no-right": "{node} is off, but this partition may not fail over yet. See `crm status`",
     # {because} is a sentence that says what the cluster is waiting for
     "not-off-because": "the store waits until {node} is known to be off. {because}",
-    "unfenced-in-maintenance": (  # This and the next two explain why the other node is not known to be off.
+    "unfenced-in-maintenance": (  # This and the next four explain why the other node is not known to be off.
         "The cluster is in maintenance mode, so it does not fence {node}. End maintenance mode, or run: "
         "stonith_admin --reboot {node}"
     ),
@@ -27,10 +27,28 @@ SENTENCES: Mapping[str, str] = {
         "{node} was fenced, but not by a device that is known to cut its power. Start it again. Or power it off, "
         "and then run: stonith_admin --confirm {node}"
     ),
+    "presumed-stopped": (
+        "{node} is presumed to have stopped its services, but the machine may still run. Start it again. Or power it "
+        "off, and then run: stonith_admin --confirm {node}"
+    ),
     "left-silently": (
         "{node} has left the cluster, and its store has not announced that it is leaving. Start quorate there. Or "
         "power it off, and then run: stonith_admin --confirm {node}"
     ),
+    "peer-store-silent": (
+        "{node} is online, but its store does not answer. See the log there, and check that its quorate.toml has the "
+        "same table [store]"
+    ),
+    "second-level": (
+        "{because}. To end such waits automatically, add a fencing level with a PDU or with the poison pill of a "
+        "quorum disk"
+    ),
+    # {name} is the first of the claims
+    "stranded": (
+        "{node} has left without releasing these claims, so they stay held: {names:row}. Start quorate there. Or "
+        "make sure that the job has ended on {node}, and then run: quorate claim {name} --release --force"
+    ),
+    "other-present": "{node} is in the store, so --force is not needed. Release a claim on the node that has it",
     # the two nodes are synchronizing
     "meeting": "the store is still joining {node}; try again in a moment",
     "starting": "the store is starting; try again in a moment",
@@ -66,7 +84,7 @@ SENTENCES: Mapping[str, str] = {
         "the disk of this node is full, so the store's files cannot be written. Free some space: the store then "
         "resumes automatically"
     ),
-    "disk-slow": "the disk of this node has not answered for 5 s",
+    "disk-slow": "the disk of this node is too slow. The store resumes automatically when it is fast again",
     "disabled": "the store is disabled after an error in quorate. Services and fencing are not affected. Report the error from the node's "
     "log; `quorate reload` there enables the store again",
     # here {node} is the node whose store has failed
@@ -138,6 +156,8 @@ SENTENCES: Mapping[str, str] = {
     "closed": "The store is closed: {why}",
     # the local copy stops taking part, and no longer counts as in sync
     "aside": "The store of this node withdraws: {why}. {node} may continue alone",
+    "ending-jobs": "This node is leaving, so it stops the jobs under these claims: {names:row}",
+    "jobs-remain": "These claims are not released yet, and stay held after this node has left: {names:row}",
     "disk-error": "The store's files cannot be written: {cause}. They are rewritten",
     "refused-user": (
         "The user {user} asked for keys of the store without permission. To grant access, add the user to `allow` "
