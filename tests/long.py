@@ -165,6 +165,7 @@ EXTENDED = {
     "contract/test_alerts.py": "s10_s12|s9_without",
     "contract/test_causes.py": "no_large_packets",
     "contract/test_late_imports.py": r"\[(?:dc975d0e|57665f1d)\]",
+    "contract/test_store_against_etcd.py": r"\[(?:steps|fields|watches)\]",
     "model/test_model.py": r"\[(?:promises change|the arbiter changes)\]",
     "simulation/test_absent_nodes.py": r"a_lock_ends|refresh_just_before|wait_for_their_node\[True|lost_node\[edge",
     "simulation/test_address_patience.py": r"(?:keepaliveds_fastest|changes_nothing)\[.*-3\]",

@@ -90,7 +90,7 @@ class Stage:
                 self._client.put(plain(body["key"]) + (str(number) if body.get("range_end") else ""))
         elif path.endswith("/txn"):
             for item in body.get("compare", ()):
-                self.compare(item, holds="succeeded" in first)
+                self.compare(item, holds="succeeded" in first or "error" in first)  # Only a step that runs can fail.
         elif path.endswith("/keepalive") and "TTL" in first.get("result", {}):
             body["ID"] = self.lease(body["ID"])
         _with_leases(body, self.lease)

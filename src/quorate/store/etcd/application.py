@@ -24,13 +24,16 @@ from quorate.model.access.table import GATEWAY
 from quorate.model.encoding.blake2 import blake2b
 from quorate.model.ids import SECOND
 from quorate.model.store import requests
+from quorate.model.store.entries import Put
 from quorate.model.store.requests import PUBLIC_PREFIX, is_within_prefix
 
 from . import messages as etcd
+from . import transactions
 from .link import StoreLink
 from .messages import (
     FAILED_PRECONDITION,
     INVALID_ARGUMENT,
+    NOT_FOUND,
     EtcdError,
     error_for_refusal,
     permission_error,
@@ -158,7 +161,8 @@ class EtcdApplication:
         ):  # a web page in a local browser would otherwise act with its user's permissions
             raise permission_error("from-browser")
         body = await _read_body(receive)
-        if (path := scope["path"]) != "/version" and scope["method"] != "POST":
+        path = scope["path"]
+        if scope["method"] != ("GET" if path == "/version" else "POST"):
             raise unimplemented_error("no-such-call", path=f"{scope['method']} {path[:60]}")
         self._users.check_path(user, path)
         if len(body) > LARGE_BODY_BYTES:
@@ -178,23 +182,17 @@ class EtcdApplication:
             case "/v3/kv/range":
                 return etcd.range_response(*await self._request(etcd.range_request(fields), requests.ReadResult, user))
             case "/v3/kv/put":
-                return etcd.put_response(*await self._request(etcd.put_request(fields), requests.TransactionDone, user))
+                return etcd.put_response(*await self._run_transaction(etcd.put_request(fields), user))
             case "/v3/kv/deleterange":
                 return etcd.delete_response(
                     *await self._request(etcd.delete_request(fields), requests.TransactionDone, user)
                 )
             case "/v3/kv/txn":
-                return etcd.transaction_response(
-                    *await self._request(etcd.transaction_request(fields), requests.TransactionDone, user)
-                )
+                return etcd.transaction_response(*await self._run_transaction(etcd.transaction_request(fields), user))
             case "/v3/lease/grant":
                 return etcd.lease_response(*await self._request(etcd.grant_request(fields), requests.LeaseReply, user))
             case "/v3/lease/keepalive":
-                return etcd.lease_response(
-                    *await self._request(
-                        requests.RenewLeaseRequest(etcd.parse_lease_id(fields)), requests.LeaseReply, user
-                    )
-                )
+                return etcd.lease_response(*await self._request(etcd.renew_request(fields), requests.LeaseReply, user))
             case "/v3/lease/revoke":
                 return etcd.put_response(
                     *await self._request(
@@ -208,6 +206,40 @@ class EtcdApplication:
                 await self._request(_SERVING_PROBE, requests.ReadResult)
                 raise EtcdError(412, FAILED_PRECONDITION, "etcdserver: authentication is not enabled")
         raise unimplemented_error("no-such-call", path=path[:60])
+
+    async def _run_transaction(
+        self, request: requests.TransactionRequest, user: str
+    ) -> tuple[etcd.ResponseHeader, requests.TransactionDone]:
+        """Run a transaction. Raises EtcdError.
+
+        The store refuses a lease that it cannot use, in whichever branch. etcd reports only a lease that does not exist,
+        and only in a branch that is taken. So after such a refusal, find out why the lease is unusable, and which
+        branches are taken.
+        """
+        try:
+            return await self._request(request, requests.TransactionDone, user)
+        except EtcdError as error:
+            if error.code != NOT_FOUND:
+                raise
+            not_found = error
+        transaction = request.transaction
+        leases = transactions.named_leases([transaction])
+        if len(leases) > 1:  # The store does not say which one it has refused.
+            raise unimplemented_error("no-such-lease-in-transaction")
+        # This raises an error if the lease belongs to the other node, or if its end is in doubt.
+        _, renewal = await self._request(requests.RenewLeaseRequest(*leases), requests.LeaseReply, user)
+        if renewal.ttl_ms >= 0:  # The lease was about to end, but did not.
+            raise error_for_refusal(requests.UnavailableReply("lease-ending"))
+        if not transaction.compare and transactions.named_leases(
+            step for step in transaction.then if isinstance(step, Put)
+        ):
+            raise not_found  # The lease is used unconditionally.
+        dry_run = requests.TransactionRequest(transactions.without_writes(transaction))
+        header, result = await self._request(dry_run, requests.TransactionDone, user)
+        writes = list(transactions.chosen_writes(transaction, result))
+        if not writes:
+            return header, result
+        raise not_found if transactions.named_leases(writes) else unimplemented_error("no-such-lease-in-transaction")
 
     async def _request(
         self, request: requests.StoreRequest, reply_type: type[T], user: str = ""

@@ -1,7 +1,8 @@
 """Pure functions that translate between etcd's JSON messages and the requests and replies of the store.
 
 As in etcd, keys and values are base64, 64-bit numbers are strings, and fields with a zero value are omitted from
-responses. A field that this store does not know is refused, unless it has its zero value.
+responses. A request that etcd would treat differently is refused with status 501. That includes a field that this
+store does not implement, unless it has its default value.
 
 Source: api/etcdserverpb/rpc.proto of etcd 3.4, and the JSON mapping of Protocol Buffers.
 """
@@ -9,8 +10,9 @@ Source: api/etcdserverpb/rpc.proto of etcd 3.4, and the JSON mapping of Protocol
 from __future__ import annotations
 
 import base64
-import binascii
 import functools
+import json
+import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -19,16 +21,28 @@ import msgspec
 from quorate.model.encoding.untrusted import decode_json
 from quorate.model.sentences import Field, LocalizedText, say
 from quorate.model.store import requests
-from quorate.model.store.entries import Compare, Delete, KeyEvent, KeyValue, Put, Transaction, TransactionStep
+from quorate.model.store.entries import (
+    Compare,
+    Delete,
+    KeyEvent,
+    KeyValue,
+    Put,
+    Transaction,
+    TransactionStep,
+    is_too_complex,
+)
 from quorate.model.store.requests import unavailable_message
 from quorate.model.words import in_words
+
+from . import transactions
 
 # An error response to an etcd client consists of an HTTP status, a gRPC code and one sentence. Patroni matches etcd's
 # own sentences first and the codes otherwise. It retries on code 14.
 
 
-INVALID_ARGUMENT, PERMISSION_DENIED, RESOURCE_EXHAUSTED, FAILED_PRECONDITION, UNIMPLEMENTED, UNAVAILABLE = (
+INVALID_ARGUMENT, NOT_FOUND, PERMISSION_DENIED, RESOURCE_EXHAUSTED, FAILED_PRECONDITION, UNIMPLEMENTED, UNAVAILABLE = (
     3,
+    5,
     7,
     8,
     9,
@@ -37,7 +51,8 @@ INVALID_ARGUMENT, PERMISSION_DENIED, RESOURCE_EXHAUSTED, FAILED_PRECONDITION, UN
 )
 
 _ERRORS_BY_REFUSAL = {  # the store's refusal code -> (HTTP status, gRPC code, etcd's message)
-    "no-lease": (404, 5, "etcdserver: requested lease not found"),
+    "no-lease": (404, NOT_FOUND, "etcdserver: requested lease not found"),
+    "no-such-lease-here": (501, UNIMPLEMENTED, ""),
     "too-large": (413, INVALID_ARGUMENT, "etcdserver: request is too large"),
     "too-complex": (400, INVALID_ARGUMENT, "etcdserver: too many operations in txn request"),
 }
@@ -80,7 +95,6 @@ def error_for_refusal(answer: requests.UnavailableReply | requests.RefusedReply)
 
 
 TTL_MIN, TTL_MAX = 2, 9_000_000_000  # seconds, as in etcd
-TXN_OPERATIONS_MAX = 128  # the most operations in one branch of a transaction
 _INT64_LIMIT = 2**63
 # etcd's compare target -> (the store's attribute, the JSON field with the operand)
 _COMPARE_TARGETS = {
@@ -88,6 +102,29 @@ _COMPARE_TARGETS = {
     "CREATE": ("created", "create_revision"),
     "MOD": ("changed", "mod_revision"),
 }
+# etcd's optional fields by type, which determines how their default value may be written.
+_BOOLEAN_FIELDS = frozenset(
+    ("keys_only", "count_only", "prev_kv", "ignore_value", "ignore_lease", "progress_notify", "fragment")
+)
+_NUMBER_FIELDS = frozenset(
+    (
+        "ID",
+        "limit",
+        "revision",
+        "watch_id",
+        "min_mod_revision",
+        "max_mod_revision",
+        "min_create_revision",
+        "max_create_revision",
+    )
+)
+_ENUM_DEFAULTS = {"sort_order": "NONE", "sort_target": "KEY", "result": "EQUAL"}
+# The members of a `oneof`. Such a field replaces the other members even if it has its default value.
+_OPERAND_FIELDS = ("version", "create_revision", "mod_revision", "value", "lease")
+_OTHER_WATCH_FIELDS = ("cancel_request", "progress_request")
+_INTEGER = re.compile(r"[ \t\r\n]*(-?(?:0|[1-9][0-9]{0,18})|null)[ \t\r\n]*")
+_BASE64 = re.compile(r"[A-Za-z0-9+/]*={0,2}")
+_CAMEL_CASE = re.compile(r"[a-z]+(?:[A-Z][a-z]+){1,2}")
 
 JsonMessage = Mapping[str, Any]
 
@@ -117,10 +154,19 @@ class ResponseHeader(msgspec.Struct, frozen=True):
 def parse_request(body: bytes) -> JsonMessage:
     """Decode the JSON of a request. Raises EtcdError."""
     try:
-        document = decode_json(body or b"{}")
+        document = decode_json(body.strip() or b"{}")
     except msgspec.DecodeError as error:
+        if _begins_with_object(body):  # etcd reads a stream of messages, and repairs text that is not Unicode.
+            raise unimplemented_error("no-such-body") from None
         raise invalid_argument_error(f"this is not JSON: {error}") from None
-    return _require_object(document, "the request")
+    return {} if document is None else _require_object(document, "the request")
+
+
+def _begins_with_object(body: bytes) -> bool:
+    try:
+        return isinstance(json.JSONDecoder().raw_decode(body.decode(errors="replace").lstrip())[0], dict)
+    except (ValueError, RecursionError):
+        return False
 
 
 def range_request(fields: JsonMessage) -> requests.ReadRequest:
@@ -138,7 +184,14 @@ def delete_request(fields: JsonMessage) -> requests.TransactionRequest:
 
 
 def transaction_request(fields: JsonMessage) -> requests.TransactionRequest:
-    return requests.TransactionRequest(_parse_transaction(fields, is_nested=False))
+    transaction = _parse_transaction(fields, is_nested=False)
+    if transactions.has_too_many_operations(transaction) or is_too_complex(transaction):
+        raise error_for_refusal(requests.RefusedReply(code="too-complex"))
+    if transactions.has_duplicate_key(transaction):
+        raise invalid_argument_error("etcdserver: duplicate key given in txn request")
+    if transactions.compares_own_write(transaction):
+        raise unimplemented_error("no-such-nested-compare")
+    return requests.TransactionRequest(transaction)
 
 
 def grant_request(fields: JsonMessage) -> requests.GrantLeaseRequest:
@@ -154,15 +207,24 @@ def parse_lease_id(fields: JsonMessage) -> int:
     return _number_field(fields, "ID")
 
 
+def renew_request(fields: JsonMessage) -> requests.RenewLeaseRequest:
+    if not fields:  # To etcd, an empty body is a stream without any request.
+        raise unimplemented_error("no-such-body")
+    return requests.RenewLeaseRequest(parse_lease_id(fields))
+
+
 def watch_request(fields: JsonMessage) -> requests.WatchRequest:
+    _refuse_fields(fields, _OTHER_WATCH_FIELDS)
     _check_fields(fields, "create_request")
-    create_request = _require_object(fields.get("create_request"), "create_request")
+    if fields.get("create_request") is None:
+        raise unimplemented_error("no-such-watch")
+    create_request = _require_object(fields["create_request"], "create_request")
     _check_fields(create_request, "key", "range_end", "start_revision")
-    return requests.WatchRequest(
-        _key_field(create_request),
-        _bytes_field(create_request, "range_end"),
-        _number_field(create_request, "start_revision"),
-    )
+    key, end = _bytes_field(create_request, "key"), _bytes_field(create_request, "range_end")
+    start_revision = _number_field(create_request, "start_revision")
+    if not key or (end not in (b"", b"\0") and end <= key) or start_revision < 0:
+        raise unimplemented_error("no-such-watch")
+    return requests.WatchRequest(key, end, start_revision)
 
 
 def _parse_transaction(fields: JsonMessage, *, is_nested: bool) -> Transaction:
@@ -174,10 +236,12 @@ def _parse_transaction(fields: JsonMessage, *, is_nested: bool) -> Transaction:
 
 def _parse_compare(fields: JsonMessage) -> Compare:
     target = fields.get("target", "VERSION")
-    if not isinstance(target, str) or target not in _COMPARE_TARGETS or fields.get("result", "EQUAL") != "EQUAL":
+    if not isinstance(target, str) or target not in _COMPARE_TARGETS or not _has_default(fields, "result"):
         raise unimplemented_error("no-such-compare")
     attribute, name = _COMPARE_TARGETS[target]
-    _check_fields(fields, "target", "result", "key", name)
+    if fields.get(name):
+        _refuse_fields(fields, [other for other in _OPERAND_FIELDS if other != name])
+    _check_fields(fields, "target", "key", name)
     return Compare(
         _key_field(fields),
         attribute,  # type: ignore[arg-type]
@@ -186,8 +250,6 @@ def _parse_compare(fields: JsonMessage) -> Compare:
 
 
 def _parse_steps(operations: Sequence[Any], *, is_nested: bool) -> tuple[TransactionStep, ...]:
-    if len(operations) > TXN_OPERATIONS_MAX:
-        raise invalid_argument_error("etcdserver: too many operations in txn request")
     steps: list[TransactionStep] = []
     for operation in operations:
         match _require_object(operation, "an operation"):
@@ -199,9 +261,6 @@ def _parse_steps(operations: Sequence[Any], *, is_nested: bool) -> tuple[Transac
                 steps.append(_parse_transaction(_require_object(fields, "request_txn"), is_nested=True))
             case _:
                 raise unimplemented_error("no-such-step")
-    keys = [step.key for step in steps if isinstance(step, Put)]
-    if len({*keys}) < len(keys):
-        raise invalid_argument_error("etcdserver: duplicate key given in txn request")
     return tuple(steps)
 
 
@@ -216,51 +275,87 @@ def _parse_delete(fields: JsonMessage) -> Delete:
 
 
 def _check_fields(fields: JsonMessage, *known_fields: str) -> None:
-    """Refuse all fields except `known_fields`, unless they have their zero value. Raises EtcdError."""
-    for name, value in fields.items():
-        if name not in known_fields and value not in (None, False, 0, "", "0", [], {}):
+    """Refuse all fields except `known_fields`, unless they have their default value. Raises EtcdError."""
+    for name in fields:
+        if name not in known_fields and not _has_default(fields, name):
             raise unimplemented_error("no-such-field", field=name[:60])
 
 
+def _refuse_fields(fields: JsonMessage, names: Sequence[str]) -> None:
+    """Refuse these fields whatever their value is. Raises EtcdError."""
+    for name in names:
+        if name in fields:
+            raise unimplemented_error("no-such-field", field=name)
+
+
+def _has_default(fields: JsonMessage, name: str) -> bool:
+    """Return whether a field is absent or has its default value. Raises EtcdError if the value has the wrong type."""
+    value = fields.get(name)
+    if value is None:
+        return True
+    if name in _ENUM_DEFAULTS:
+        return value == _ENUM_DEFAULTS[name] or (type(value) is int and value == 0)
+    if name in _BOOLEAN_FIELDS:
+        return not _boolean_field(fields, name)
+    if name in _NUMBER_FIELDS or (name in _OPERAND_FIELDS and name != "value"):
+        return not _number_field(fields, name)
+    if name in ("range_end", "value"):
+        return not _bytes_field(fields, name)
+    if name == "filters":
+        return not _list_field(fields, name)
+    return value in (False, "", "0", [], {})  # etcd ignores a field that it does not know.
+
+
 def _require_object(value: object, name: str) -> JsonMessage:
+    """Return the fields of a message. As in etcd, `rangeEnd` is another name for `range_end`, and takes precedence."""
+    if value is None:
+        raise unimplemented_error("no-such-encoding", field=name)
     if not isinstance(value, dict):
         raise invalid_argument_error(f"{name} is not a JSON object")
-    return value
+    fields: dict[str, Any] = dict(value)
+    for camel_name in filter(_CAMEL_CASE.fullmatch, value):
+        fields[re.sub("(?=[A-Z])", "_", camel_name).lower()] = fields.pop(camel_name)
+    return fields
 
 
 def _list_field(fields: JsonMessage, name: str) -> Sequence[Any]:
-    value = fields.get(name) or []
-    if not isinstance(value, list):
+    value = fields.get(name)
+    if not isinstance(value, list | None):
         raise invalid_argument_error(f"{name} is not a list")
-    return value
+    return value or []
 
 
 def _boolean_field(fields: JsonMessage, name: str) -> bool:
-    value = fields.get(name) or False
-    if not isinstance(value, bool):
+    value = fields.get(name)
+    if not isinstance(value, bool | None):
         raise invalid_argument_error(f"{name} is not true or false")
-    return value
+    return bool(value)
 
 
 def _number_field(fields: JsonMessage, name: str) -> int:
-    """Return a 64-bit number field, which may be written as a number or as a string."""
-    value = fields.get(name) or 0
-    try:
-        number = (
-            int(value) if isinstance(value, int | str) and not isinstance(value, bool) and len(str(value)) <= 20 else -1
-        )
-    except ValueError:
-        number = -1
-    if not 0 <= number < _INT64_LIMIT:
+    """Return a signed 64-bit number field. A string may contain the same JSON as the field itself."""
+    value = fields.get(name)
+    if isinstance(value, str) and (match := _INTEGER.fullmatch(value)):
+        value = None if match[1] == "null" else int(match[1])
+    if value is None:
+        return 0
+    if type(value) is not int or not -_INT64_LIMIT <= value < _INT64_LIMIT:
         raise invalid_argument_error(f"{name} is not a whole number")
-    return number
+    return value
 
 
 def _bytes_field(fields: JsonMessage, name: str) -> bytes:
-    try:
-        return base64.b64decode(fields.get(name) or "", validate=True)
-    except (TypeError, ValueError, binascii.Error):
-        raise invalid_argument_error(f"illegal base64 data in {name}") from None
+    """Return a field in base64, which may be broken into lines."""
+    value = fields.get(name)
+    if value is None or value == []:
+        return b""
+    if isinstance(value, list):  # etcd reads a list of numbers as bytes.
+        raise unimplemented_error("no-such-encoding", field=name)
+    if isinstance(value, str):
+        text = value.replace("\r", "").replace("\n", "")
+        if len(text) % 4 == 0 and _BASE64.fullmatch(text):
+            return base64.b64decode(text)
+    raise invalid_argument_error(f"illegal base64 data in {name}")
 
 
 def _key_field(fields: JsonMessage) -> bytes:
@@ -284,13 +379,14 @@ def delete_response(header: ResponseHeader, answer: requests.TransactionDone) ->
 
 
 def transaction_response(header: ResponseHeader, answer: requests.TransactionDone) -> JsonMessage:
-    return _transaction_json(header.to_json(), answer)
+    old_revision = answer.revision - 1 if _has_changed(answer) else answer.revision
+    return _transaction_json(header.to_json(), answer, old_revision, answer.revision)
 
 
 def lease_response(header: ResponseHeader, answer: requests.LeaseReply) -> JsonMessage:
     """Build the response to the grant or renewal of a lease. Without `TTL`, the lease does not exist."""
     ttl_field = {"TTL": str(answer.ttl_ms // 1000)} if answer.ttl_ms > 0 else {}
-    return {"header": header.to_json(), "ID": str(answer.lease), **ttl_field}
+    return {"header": header.to_json(), **({"ID": str(answer.lease)} if answer.lease else {}), **ttl_field}
 
 
 def members_response(header: ResponseHeader, name: str, address: str) -> JsonMessage:
@@ -305,13 +401,27 @@ def watch_response(header: ResponseHeader, answer: object) -> JsonMessage:
         case requests.WatchEvents():
             return {"header": header.to_json(), "events": _encode_events(answer.events)}
         case requests.WatchEnded():
+            header = msgspec.structs.replace(header, revision=0)
             return {"header": header.to_json(), "canceled": True, "compact_revision": str(answer.oldest_revision)}
         case _:
             return {"header": header.to_json(), "created": True}
 
 
-def _transaction_json(header: JsonMessage, answer: requests.TransactionDone) -> JsonMessage:
-    responses = [_step_json(step, answer.revision) for step in answer.steps]
+def _transaction_json(
+    header: JsonMessage, answer: requests.TransactionDone, revision: int, new_revision: int
+) -> JsonMessage:
+    """Build the response to a transaction. Its steps report `revision` until one changes a key, and then `new_revision`."""
+    responses: list[JsonMessage] = []
+    for step in answer.steps:
+        previous_revision, revision = revision, new_revision if _has_changed(step) else revision
+        step_header = {"header": {"revision": str(revision)}}
+        match step:
+            case None:
+                responses.append({"response_put": step_header})
+            case int():
+                responses.append({"response_delete_range": {**step_header, **_deleted_count_json(step)}})
+            case _:
+                responses.append({"response_txn": _transaction_json({}, step, previous_revision, new_revision)})
     return {
         "header": header,
         **({"succeeded": True} if answer.succeeded else {}),
@@ -319,17 +429,11 @@ def _transaction_json(header: JsonMessage, answer: requests.TransactionDone) -> 
     }
 
 
-def _step_json(step: requests.TransactionDone | int | None, revision: int) -> JsonMessage:
-    """Build the response to one step of a transaction. The step's result is None for a put, the number of deleted keys
-    for a delete, or the result of a nested transaction.
+def _has_changed(step: requests.TransactionDone | int | None) -> bool:
+    """Return whether a step of a transaction changed a key. The step's result is None for a put, the number of deleted
+    keys for a delete, or the result of a nested transaction.
     """
-    match step:
-        case None:
-            return {"response_put": {"header": {"revision": str(revision)}}}
-        case int():
-            return {"response_delete_range": {"header": {"revision": str(revision)}, **_deleted_count_json(step)}}
-        case _:
-            return {"response_txn": _transaction_json({}, step)}
+    return any(map(_has_changed, step.steps)) if isinstance(step, requests.TransactionDone) else step != 0
 
 
 def _deleted_count_json(step: requests.TransactionDone | int | None) -> JsonMessage:

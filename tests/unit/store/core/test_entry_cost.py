@@ -86,11 +86,11 @@ def test_the_etcd_gateway_counts_nested_operations_in_total(tmp_path: Path) -> N
     deletion = {"request_delete_range": {"key": coded("/service/"), "range_end": coded("/service/")}}
     with served(store, tmp_path) as client:
         status, answer = client.ask(
-            "/v3/kv/txn", {"success": [{"request_txn": {"compare": [], "success": [deletion] * 128}}] * 4}
+            "/v3/kv/txn", {"success": [{"request_txn": {"compare": [], "success": [deletion] * 124}}] * 4}
         )
         assert status == 200
         short = {"request_delete_range": {"key": coded("/a")}}
-        status, answer = client.ask("/v3/kv/txn", {"success": [{"request_txn": {"success": [short] * 128}}] * 9})
+        status, answer = client.ask("/v3/kv/txn", {"success": [{"request_txn": {"success": [short] * 119}}] * 9})
     assert (status, answer["error"]) == (400, "etcdserver: too many operations in txn request")
     assert store.node.log.length == 1
 

@@ -129,7 +129,7 @@ def test_users_have_only_their_keys(store: Alone, tmp_path: Path) -> None:
         ("/v3/kv/put", b"[" * 50_000, 400, 3, "not JSON"),
         ("/v3/kv/put", {"value": "eA=="}, 400, 3, "etcdserver: key is not provided"),
         ("/v3/kv/put", {"key": "!!"}, 400, 3, "base64"),
-        ("/v3/kv/put", {"key": "L2E=", "lease": "-1"}, 400, 3, "lease is not a whole number"),
+        ("/v3/kv/put", {"key": "L2E=", "lease": "1.5"}, 400, 3, "lease is not a whole number"),
         ("/v3/kv/put", {"key": "L2E=", "lease": "7"}, 404, 5, "etcdserver: requested lease not found"),
         ("/v3/kv/put", {"key": "L2E=", "prev_kv": True}, 501, 12, "no prev_kv"),
         ("/v3/kv/put", {"key": "L2E=", "value": coded("x" * 62_000)}, 413, 3, "too large"),

@@ -119,6 +119,17 @@ SENTENCES: Mapping[str, str] = {
     ),
     "no-such-compare": "this store compares VALUE, CREATE and MOD, and only with EQUAL",
     "no-such-step": "a transaction in this store may contain put, deleterange and one level of nested transactions",
+    "no-such-nested-compare": (
+        "a nested transaction in this store may not compare a key that an earlier step writes: put the nested transaction first"
+    ),
+    "no-such-lease-here": "this lease was granted by {node}, and only that node can use, renew or revoke it: send the request there",
+    "no-such-lease-in-transaction": (
+        "this transaction names a lease that has expired or that this node did not grant, and this store checks all branches: "
+        "use a living lease of this node"
+    ),
+    "no-such-watch": "a watch in this store needs a create_request with a key, a range that is not empty and no negative revision",
+    "no-such-body": "this store reads exactly one message per request: send one JSON object in UTF-8, with its fields",
+    "no-such-encoding": "this store does not read {field} in this form: write a message as a JSON object, and bytes in base64",
     "no-listen": 'this node has no store for Patroni. Write `listen = "127.0.0.1:{port}"` into the table [store] of its quorate.toml',
     "other-etcd": "port {port} of this node belongs to an etcd {version}, and not to the store: choose another port for `listen`",
     "other-program": (
