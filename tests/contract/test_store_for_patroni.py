@@ -71,6 +71,13 @@ def test_a_key_won_on_one_node_is_seen_on_the_other_and_survives_a_store_crash(
     assert until(lambda: tried(here, "/v3/kv/txn", race), said).get("succeeded")
     assert "succeeded" not in until(lambda: tried(there, "/v3/kv/txn", {**race, "success": []}), said)
     assert there.read("/service/", "/service0") == {KEY: "pg1"}
+    for path, body in (
+        ("/v3/lease/keepalive", {"ID": lease}),
+        ("/v3/lease/revoke", {"ID": lease}),
+        ("/v3/kv/put", {"key": coded(KEY), "lease": lease}),
+    ):
+        status, answer = there.ask(path, body)
+        assert status == 501 and "granted by n1" in answer["error"], (path, answer)
     members = until(lambda: tried(there, "/v3/cluster/member/list"), said)["members"]
     assert [member["clientURLs"] for member in members] == [[f"http://127.0.0.1:{there.port}"]]
     if os.geteuid() == 0:

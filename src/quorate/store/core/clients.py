@@ -171,6 +171,8 @@ class StoreClients:
                     yield AnswerClient(request_number, result)
 
     def _renew(self, lease_id: int) -> StoreReply:
+        if self._is_peers_lease(lease_id):
+            return RefusedReply(code="no-such-lease-here")
         tracked_lease = self._leases.renew(lease_id)
         # A TTL of -1 reports that the lease no longer exists.
         if tracked_lease is None or tracked_lease.has_ended:
@@ -180,6 +182,14 @@ class StoreClients:
             if tracked_lease.is_ending
             else LeaseReply(lease_id, tracked_lease.lease.ttl_ms)
         )
+
+    def _is_peers_lease(self, lease_id: int) -> bool:
+        """Return whether the other node granted this lease. This node knows such a lease only while a key uses it."""
+        if lease_id in self._leases.tracked_by_id:
+            return False
+        entries = (entry for entry in self._log.uncommitted_entries() if isinstance(entry, TransactionEntry))
+        leases = (self._log.table.leases.get(lease_id), *(lease for entry in entries for lease in entry.leases))
+        return any(lease is not None and lease.number == lease_id and lease.node != self._node for lease in leases)
 
     def _grant(self, ttl_ms: int) -> LeaseReply:
         """Grant a new lease, which only this node knows until a change uses it.
@@ -271,6 +281,8 @@ class StoreClients:
         if self._tokens < 1 or sum(1 for _ in self.pending_changes()) >= PENDING_CHANGES_MAX:
             return UnavailableReply("too-many")
         match request:
+            case RevokeLeaseRequest() if self._is_peers_lease(request.lease):
+                return RefusedReply(code="no-such-lease-here")
             case RevokeLeaseRequest():
                 if (tracked := self._leases.tracked_by_id.get(request.lease)) is None or tracked.has_ended:
                     return RefusedReply(code="no-lease")
