@@ -395,6 +395,29 @@ def reads_past_offers() -> list[Any]:
     return [mock.patch.object(StoreClients, "on_request", on_request)]
 
 
+@bug("a new process answers no read until it has met its peer", "dead-standby")
+def forgets_commit_position() -> list[Any]:
+    return [mock.patch.object(Committer, "resume_at", lambda *arguments: None)]
+
+
+@bug("the commit position at the loss of the peer outlasts the next meeting", "flap no-fencing process")
+def keeps_old_commit_position() -> list[Any]:
+    original = Store._on_view_started
+
+    def on_view_started(self: Store, *args: Any) -> None:
+        position = self.position_at_loss
+        original(self, *args)
+        self.position_at_loss = position or self.position_at_loss
+        self.refresh_mark()
+
+    return [mock.patch.object(Store, "_on_view_started", on_view_started)]
+
+
+@bug("a new process that waits for its peer confirms a claim whose release is in doubt", "release-in-doubt")
+def resumes_without_doubts() -> list[Any]:
+    return [mock.patch.object(Store, "claim_names", lambda self: [])]
+
+
 @bug("a slow disk holds up the peer until a write has taken 5 s", "slow-standby")
 def tolerates_slow_disk() -> list[Any]:
     return [mock.patch.object(DiskHealth, "is_lagging", lambda *arguments: False)]

@@ -25,6 +25,7 @@ from quorate.store.core.replica import StoreMode
 
 from . import standby
 from .node import Disk, StoreFile
+from .standby import peer_of
 
 if TYPE_CHECKING:
     from .node import Node
@@ -105,7 +106,7 @@ def hang_killed(pair: StorePair, node: Node) -> str:
     is_calm = standby.is_calm(pair)
     node.pause(600 * SECOND)
     if is_calm:
-        standby.check_serves_undisturbed(pair, _peer_of(pair, node), after_s=8, for_s=3)
+        standby.check_serves_undisturbed(pair, peer_of(pair, node), after_s=8, for_s=3)
     return "its process hangs"
 
 
@@ -198,7 +199,7 @@ def swapped_disk(pair: StorePair, node: Node) -> str:
     Later the original disk is put back, unless the empty one has joined the store by then. The scenario is skipped if
     the peer's disk has no values, because two empty disks would begin a new store.
     """
-    if not _peer_of(pair, node).disk.load().replica_set.disks:
+    if not peer_of(pair, node).disk.load().replica_set.disks:
         return "has the only disk with values"
     lost_disk, replacement = node.disk, Disk(f"disk-{node.name}-{pair.world.now}", pair.world, pair.rng)
     pair.manager.reboots_after_fencing = False
@@ -267,7 +268,7 @@ def late_word(pair: StorePair, node: Node) -> str:
     First the peer continues alone, and then it loses power too. This node boots first. The operator acts when the peer
     has booted and the two are synchronising.
     """
-    peer = _peer_of(pair, node)
+    peer = peer_of(pair, node)
     _power_off_peer(pair, peer)
     peer.power_off()
     node.switch_on()
@@ -292,7 +293,7 @@ def leave_meeting(pair: StorePair, node: Node) -> str:
     First the peer continues alone. When this node returns, the peer's disk hangs while it saves the new replica set,
     which has both disks.
     """
-    peer = _peer_of(pair, node)
+    peer = peer_of(pair, node)
     _power_off_peer(pair, peer)
     node.switch_on()
 
@@ -308,7 +309,7 @@ def leave_meeting(pair: StorePair, node: Node) -> str:
 
 def lost_disk(pair: StorePair, node: Node) -> str:
     """Power off both nodes and lose the peer's disk for good. An operator accepts the loss."""
-    peer = _peer_of(pair, node)
+    peer = peer_of(pair, node)
     pair.manager.reboots_after_fencing = False
     node.power_off()
     peer.power_off()
@@ -323,7 +324,7 @@ def lost_disk(pair: StorePair, node: Node) -> str:
 
 def found_disk(pair: StorePair, node: Node) -> str:
     """Lose the peer after it has continued alone. An operator gives up its values, but later it comes back anyway."""
-    peer = _peer_of(pair, node)
+    peer = peer_of(pair, node)
     _power_off_peer(pair, peer)
     peer.power_off()
     node.switch_on()
@@ -346,7 +347,7 @@ def boot_abandoned_node(pair: StorePair, abandoned_node: Node) -> None:
 
 def _try_accept_loss(pair: StorePair, node: Node) -> bool:
     """Try to accept the loss of the peer's values as an operator does. Return whether the store allows it."""
-    peer = _peer_of(pair, node)
+    peer = peer_of(pair, node)
     if not peer.is_on:
         pair.manager.confirm_peer_off(node)
     _run_for_seconds(pair, 1)
@@ -363,7 +364,7 @@ def broken_meeting(pair: StorePair, node: Node) -> str:
 
     The peer continues alone if it may. Then the peer loses power, and this node comes back alone.
     """
-    peer = _peer_of(pair, node)
+    peer = peer_of(pair, node)
     if pair.rng.random() < 0.7:
         _power_off_peer(pair, node)
         peer.switch_on()
@@ -439,6 +440,10 @@ def release_in_doubt(pair: StorePair, node: Node) -> str:
     no_fencing(pair, node)
     peer_client.write_burst(2)
     pair.world.run_until(pair.world.now + pair.group.token_ns + SECOND)
+    if pair.rng.random() < 0.3:
+        node.restart_process()
+        _run_for_seconds(pair, 1)
+        client.claim("job")
     _restore_cable(pair)
     store = node.store
     old_table = store and store.log.table
@@ -484,11 +489,6 @@ def exception(pair: StorePair, node: Node) -> str:
     failure_point = node.failure_point = pair.rng.choice(("entry", "entry", "event"))
     _run_for_seconds(pair, pair.rng.choice((0, 5, 25)))
     return f"its store fails in the next {failure_point}"
-
-
-def _peer_of(pair: StorePair, node: Node) -> Node:
-    first, second = pair.nodes
-    return second if node is first else first
 
 
 def _power_off_peer(pair: StorePair, node: Node) -> None:

@@ -21,7 +21,10 @@ SETTLING_NS = 31 * SECOND
 
 
 def dead_standby(pair: StorePair, node: Node) -> str:
-    """Cut the power of a node and of its fence device, while the peer writes. The peer must keep answering reads."""
+    """Cut the power of a node and of its fence device, while the peer writes.
+
+    The peer must keep answering reads, also after a restart of its process.
+    """
     is_checked, survivor = is_calm(pair), pair.clients[node.peer.name]
     for _ in range(1000):
         if all(map(_is_idle, pair.nodes)):
@@ -33,6 +36,9 @@ def dead_standby(pair: StorePair, node: Node) -> str:
     node.power_off()
     survivor.write_burst(3)
     pair.world.run_until(pair.world.now + pair.group.token_ns + 2 * SECOND)
+    if pair.rng.random() < 0.5:
+        peer_of(pair, node).restart_process()
+        pair.world.run_until(pair.world.now + SECOND)
     asked_at = pair.world.now
     survivor.read()
     if is_checked and survivor.last_fresh_read_at < asked_at:
@@ -105,6 +111,10 @@ def check_serves_undisturbed(pair: StorePair, node: interfaces.Node, *, after_s:
     pair.world.run_until(pair.world.now + int(for_s * SECOND))
     if client.last_refusal_at > began_at or client.change_count == change_count:
         raise Violation("held-up", f"{node.name} refuses requests, though only its peer is in trouble")
+
+
+def peer_of(pair: StorePair, node: Node) -> Node:
+    return next(other for other in pair.nodes if other is not node)
 
 
 def _is_idle(node: Node) -> bool:

@@ -200,6 +200,8 @@ class ContinuityMarker(msgspec.Struct, frozen=True, kw_only=True):
     is_peer_gone: bool = msgspec.field(default=False, name="is_gone")  # that node has since left the store, or is off
     is_peer_off: bool = msgspec.field(default=False, name="is_off")  # that node was powered off or reset
     leases_in_doubt: tuple[int, ...] = ()  # that node may have logged the end of these leases
+    # The committed and the acknowledged number of entries when that node was lost, if the two have not met since.
+    position_at_loss: tuple[int, int] | None = None
 
 
 class EntryRecord(msgspec.Struct, frozen=True, array_like=True, tag="entry"):

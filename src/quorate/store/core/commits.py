@@ -46,6 +46,15 @@ class Committer:
         if had_leases_in_doubt:
             replica.refresh_mark()
 
+    def resume_at(self, committed_count: int, offered_count: int) -> None:
+        """Continue where the previous process was when it lost the other node.
+
+        That process may have proposed the release of any claim.
+        """
+        self.commit(committed_count)
+        self._clients.claims_in_doubt.update(self._replica.claim_names())
+        self._log.offered_count, self._replica.knows_commit_position = offered_count, True
+
     def propose_queued_changes(self, now: int) -> None:
         replica = self._replica
         while self._clients.queued_changes:

@@ -65,6 +65,8 @@ class Store(Replica):
             raise RuntimeError("the store's machine is used after an exception")
         self._has_failed = True  # Cleared when this call returns normally.
         self.leases.advance_clock(now)
+        if self.position_at_loss is not None and not self.knows_commit_position:
+            self._committer.resume_at(*self.position_at_loss)
         match event:
             case ev.ViewStarted():
                 self._on_view_started(event, now)
@@ -109,12 +111,18 @@ class Store(Replica):
         for number in list(self.clients.proposed_changes):
             self.effects += self.clients.abandon_proposal(number, now)
         self.clients.drop_internal_changes()
+        position_at_loss = self.position_at_loss
+        if self.is_replicating:
+            position_at_loss = self.log.committed_count, self.log.offered_count
         if event.has_peer:
-            self.mode = StoreMode.SYNCING
+            self.mode, position_at_loss = StoreMode.SYNCING, None
         elif self.mode not in (StoreMode.ALONE, StoreMode.GOING_ALONE):
             self.mode = StoreMode.WAITING
         if self.mode is not StoreMode.ALONE and self.peer_lost_at is None:
             self.peer_lost_at = now
+        if position_at_loss != self.position_at_loss:
+            self.position_at_loss = position_at_loss
+            self.refresh_mark()
 
     def _on_message(self, message: messages.StorePeerMessage, is_own: bool, now: int) -> None:
         is_current = message.view == self.view

@@ -72,8 +72,10 @@ class Replica:
         self.has_withdrawn = load_error_code != ""  # If True, the other node may continue alone.
         self.is_withdrawal_confirmed = False  # The other node has confirmed that it continues without this one.
         self.is_unbroken = mark is not None
-        # False until the store opens, because the commit position is not stored on disk.
+        # False at the start, because the commit position is not stored on disk.
         self.knows_commit_position = False
+        # See `ContinuityMarker`. With it, a new process can answer reads while it waits for the other node.
+        self.position_at_loss = mark.position_at_loss if mark is not None else None
         self.view: peer_messages.View = ()
         self.has_peer = False  # The view contains both nodes.
         self.peer_lost_at: int | None = now  # When the other node was lost, or None while changes are possible.
@@ -139,9 +141,11 @@ class Replica:
         return lease is not None and lease.node == self.peer_name and not lease.ttl_ms
 
     def stranded_claims(self) -> list[str]:
+        return [name for name in self.claim_names() if self.is_stranded(name)]
+
+    def claim_names(self) -> list[str]:
         rows = self.log.table.read_range(claims.CLAIM_KEY_PREFIX, claims.CLAIM_KEY_RANGE_END)
-        names = (key.removeprefix(claims.CLAIM_KEY_PREFIX).decode(errors="replace") for key, _ in rows)
-        return [name for name in names if self.is_stranded(name)]
+        return [key.removeprefix(claims.CLAIM_KEY_PREFIX).decode(errors="replace") for key, _ in rows]
 
     def set_unbroken(self, is_unbroken: bool) -> None:
         self.is_unbroken = is_unbroken and not self.has_withdrawn
@@ -152,6 +156,7 @@ class Replica:
             is_peer_gone=self.peer.is_gone,
             is_peer_off=self.peer.is_off,
             leases_in_doubt=self.leases.leases_in_doubt(),
+            position_at_loss=self.position_at_loss if self.mode is StoreMode.WAITING else None,
         )
         self.effects.append(SetUnbrokenMark(mark if self.is_unbroken else None))
 

@@ -52,11 +52,25 @@ def pair():
     return HeldDiskPair()
 
 
-def test_a_write_that_a_dead_peer_never_saved_does_not_block_reads(pair):
+@pytest.mark.parametrize("restarts", [0, 2])
+def test_a_write_that_a_dead_peer_never_saved_does_not_block_reads(pair, restarts):
     pair.ask("n1", WRITE)
     pair.deliver_next(("n1",))
     pair.cut_cable()
+    for _ in range(restarts):
+        pair.restart("n1")
+        pair.start_view(3, has_peer=False)
     assert pair.await_reply(pair.ask("n1", READ)).rows == ()
+
+
+def test_a_new_process_confirms_no_claim_whose_release_the_lost_peer_may_have_logged(pair):
+    pair.ask("n1", rq.ReleaseClaimRequest("job"))
+    pair.deliver_next(("n2",))
+    pair.cut_cable()
+    pair.restart("n1")
+    claim = pair.ask("n1", CLAIM)
+    pair.wait(4)
+    assert isinstance(pair.replies[claim], rq.UnavailableReply)
 
 
 def test_the_peer_shows_a_write_only_after_its_proposer_has_committed_it(pair):
