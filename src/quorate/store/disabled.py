@@ -25,7 +25,7 @@ from quorate.store.core.disabled import DisabledStore
 from quorate.store.core.machine import TICK_NS
 
 from .acls import AclState
-from .facts import FaultReporter
+from .fault_reporter import FaultReporter
 from .faults import StoreFault
 from .programs import ClientServer
 from .service import StoreService

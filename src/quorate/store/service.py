@@ -60,8 +60,9 @@ from . import faults
 from .acls import AclState
 from .claim_jobs import ClaimJobs
 from .disk_contents import DiskContents
-from .facts import ManagerStatusFollower, local_holdings
 from .files import BackgroundStoreWriter, StoreFiles
+from .holdings import local_holdings
+from .manager_follower import ManagerStatusFollower
 from .programs import ClientRequest, ClientServer
 
 GROUP_PREFIX = "quorate.store"

@@ -115,7 +115,7 @@ JOBS = {
             "console/live/connection.py": "asks the courier, for many visitors at once on one connection",
             "peer_requests/visitors/console_socket.py": "reads some of the answers that `manager_client` passes on",
             "host/alerts/receiver.py": "loads the decoder before it gives up its rights",
-            "store/facts.py": "asks on the connection of its subscription, so that answers and news come in one order",
+            "store/manager_follower.py": "asks on the connection of its subscription, so that answers and news come in one order",
         },
     ),
     "answer": Job(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+from functools import partial
 from pathlib import Path
 from unittest.mock import AsyncMock
 
@@ -22,7 +23,9 @@ from quorate.model.store import won
 from quorate.model.store.requests import UnavailableReply, unavailable_message
 from quorate.model.words import in_words
 from quorate.store.core.events import ManagerReport
-from quorate.store.facts import ANSWER_TIMEOUT_SECONDS, ManagerStatusFollower, peer_report, store_wait_reason
+from quorate.store.manager_follower import ANSWER_TIMEOUT_SECONDS, ManagerStatusFollower
+from quorate.store.peer_evidence import peer_report
+from quorate.store.wait_reason import store_wait_reason
 
 
 def status(presence: str, device: str = "power", state: str = "success", boot: str = "b2") -> StatusReply:
@@ -142,10 +145,8 @@ class Asked(ManagerStatusFollower):
         return protocol.Reply(serial=1, data=data.encode())
 
     def learns(self, reply: StatusReply) -> bool:
-        asyncio.run(self._classify_fencings(None, reply))  # type: ignore[arg-type]
-        return peer_report(
-            reply, "n2", is_power_fencing=lambda fence: self._cuts_power_by_fencing_id.get(fence.id, False)
-        ).is_off
+        queries = partial(self._query_cib, None), partial(self._query_metadata, None)
+        return asyncio.run(self._peer_evidence.evaluate(reply, *queries)).is_off
 
 
 def fenced(number: str, device: str) -> StatusReply:

@@ -7,7 +7,7 @@ from __future__ import annotations
 import asyncio
 
 from quorate.model.store.won import INDEX_ATTRIBUTE
-from quorate.store.facts import PublishedKeys, attribute_names
+from quorate.store.holdings import PublishedKeys, attribute_names
 
 LEADER = "service-main-leader"
 

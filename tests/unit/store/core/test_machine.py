@@ -33,7 +33,7 @@ from quorate.model.store.won import WonKeysReport
 from quorate.store.core import effects as fx
 from quorate.store.core import events as ev
 from quorate.store.core.machine import Store, StoreMode
-from quorate.store.facts import local_holdings
+from quorate.store.holdings import local_holdings
 
 CREW = ReplicaSet(3, ("d1", "d2"))
 LOST = ev.ManagerReport(boot="b2", is_off=True, may_fail_over=True)
