@@ -174,5 +174,5 @@ def test_a_survivor_that_would_not_fence_keeps_waiting(option: str) -> None:
 
 
 def test_a_device_that_leaves_the_peer_running_gives_no_mark() -> None:
-    with mock.patch.object(survivor_mark, "stops_node_immediately", lambda *_: False):
+    with mock.patch.object(survivor_mark, "is_refutable", lambda *_: False):
         assert outlive_n2().nodes["n1"].machine.disk.lone_starts == 0

@@ -449,3 +449,12 @@ def test_a_store_based_primary_moves_when_its_node_is_off(resources: tuple[str, 
     effects = worst_store_effects(("db1", "db2"), played(inputs, "db1 loses power", "db2 loses power").verdicts)
     assert [effect.lost_node for effect in effects] == ["db1", "db2"]
     assert all(effect.outage_ms is not None and ELECTION_MS < effect.outage_ms < 30_000 for effect in effects)
+
+
+@pytest.mark.parametrize(
+    ("agent", "values"), [("fence_brocade", {}), ("fence_azure_arm", {"network_fencing": "on"})], ids=["san", "network"]
+)
+def test_a_store_based_primary_waits_while_its_node_is_only_cut_off(agent: str, values: dict[str, str]) -> None:
+    inputs = given(cib(devices(agent=agent, **values), WEB), settings(more='[store]\nnodes = ["db1", "db2"]\n'))
+    effects = worst_store_effects(("db1", "db2"), played(inputs, "db1 loses power").verdicts)
+    assert [(effect.lost_node, effect.outage_ms) for effect in effects] == [("db1", None)]

@@ -123,7 +123,7 @@ def _config_warnings(configuration: WitnessConfig) -> Iterator[str]:
         if nodes_without_device:
             yield f"cluster {cluster.name}: no fence device for {', '.join(nodes_without_device)}: the witness cannot fence them"
         for node in cluster.nodes:
-            if node.outlives_fencing:
+            if node.power and node.outlives_fencing:
                 yield (
                     f"cluster {cluster.name}: fencing leaves {node.name} running, so a virtual IP can exist twice, "
                     "and claims and Patroni leaders cannot fail over safely; add a power device"

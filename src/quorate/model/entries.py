@@ -120,6 +120,7 @@ MINORITY_OFFERS = 21  # A majority that has changed nothing takes the changes th
 WHOLE_DENIALS = 21  # An ACL denial covers whole elements, even if it or a grant names an attribute.
 FAILED_MIGRATIONS = 21  # A failed migration shows no monitor as running, and its cleanup is followed by a probe.
 MACHINE_KINDS = 22  # The status section records whether each node is a physical or a virtual machine.
+FENCE_OUTCOMES = 22  # The result of a fencing says what it proves about the target.
 # The newest rule version that this release supports. Each shared setting has a rule version too.
 RULES = max(MACHINE_KINDS, *(key.rules for key in SHARED_KEYS.values()))
 
@@ -522,6 +523,7 @@ class FenceResult(msgspec.Struct, frozen=True, kw_only=True, tag="fenced"):
     localized_reason: Sentence | msgspec.UnsetType = msgspec.field(
         default=msgspec.UNSET, name="said"
     )  # `reason` as a localized message.
+    outcome: str | msgspec.UnsetType = msgspec.UNSET  # The `FenceOutcome` of the steps that have succeeded.
 
     @property
     def why(self) -> Sentence | str:

@@ -1,8 +1,7 @@
 """Decides from the manager's status whether the other node of the store is off.
 
-"Off" means that a fence device or an operator has confirmed a power cut or a reset. A device that only takes away a
-disk or a network port says nothing about the node's memory, and does not count. Neither does the expiry of a watchdog
-wait.
+"Off" is defined in `model/fencing/outcomes`. The node that executes a fencing records its outcome. Where it cannot,
+because the device is a witness or because a member runs 0.4.0 or older, the outcome is derived from the configuration.
 
 In the manager's status, a node's `presence` is "lost" if it must still be fenced, "down" if it was fenced or confirmed
 off, and "left" if it has shut down cleanly.
@@ -17,9 +16,17 @@ from pathlib import Path
 from quorate.host.secrets import SecretError, SecretStore, with_secrets
 from quorate.model.agents import AgentError
 from quorate.model.cib import Cib
-from quorate.model.fencing.agents import is_fabric_device
+from quorate.model.fencing.agents import WITNESS_AGENT
 from quorate.model.fencing.configuration import fencing_levels, node_attributes, read_devices
-from quorate.model.fencing.devices import FenceDevice, parse_agent_capabilities
+from quorate.model.fencing.devices import UNKNOWN_AGENT, AgentCapabilities, FenceDevice, parse_agent_capabilities
+from quorate.model.fencing.outcomes import (
+    FenceOutcome,
+    agent_outcome,
+    combine_outcomes,
+    device_outcome,
+    is_helper_level,
+    step_action,
+)
 from quorate.model.messages import protocol
 from quorate.model.state.fencings import MANUAL_DEVICE
 from quorate.store import witness
@@ -28,6 +35,7 @@ from quorate.store.core.events import ManagerReport
 # Both return None if the answer cannot be read now.
 QueryCib = Callable[[], Awaitable[Cib | None]]
 QueryMetadata = Callable[[str], Awaitable[bytes | None]]  # takes the name of a fence agent
+_Answers = dict[tuple[str, bool], FenceOutcome]  # by device, and by whether it is alone on its level
 
 
 def peer_report(
@@ -35,7 +43,7 @@ def peer_report(
 ) -> ManagerReport:
     """Return what the manager's status says about the node `peer`.
 
-    `is_power_fencing` returns whether a fencing has cut the power or reset the machine.
+    `is_power_fencing` returns whether a fencing proves that the node is off.
     """
     node = next((node for node in status.nodes if node.name == peer), None)
     if node is None or not status.configuration_synced:
@@ -57,19 +65,20 @@ def successful_fencings(status: protocol.StatusReply, peer: str) -> list[protoco
     return [fence for fence in successful_records if fence.action != "on" and fence.device]
 
 
-def devices_by_fencing_level(cib: Cib, fence: protocol.FenceRecord, own_node: str) -> list[list[FenceDevice]]:
+def possible_levels(cib: Cib, fence: protocol.FenceRecord, own_node: str) -> list[list[FenceDevice | None]]:
     """Return the devices of each fencing level that may have performed this fencing.
 
-    The record names only one device, and several levels may contain it. A device that is no longer configured, or
-    that leaves the node running, is left out.
+    The record names only the last device, and several levels may end with it. None stands for a device that is not
+    configured.
     """
-    devices = [device for device in read_devices(cib, own_node or None) if not is_fabric_device(device)]
+    devices = {device.id: device for device in read_devices(cib, own_node or None)}
     levels = [
-        level
-        for level in fencing_levels(cib, fence.target, node_attributes(cib, fence.target))
-        if fence.device in level
+        names
+        for names in fencing_levels(cib, fence.target, node_attributes(cib, fence.target))
+        if names[-1:] == (fence.device,)
+        and not (all(name in devices for name in names) and is_helper_level([devices[name] for name in names]))
     ]
-    return [[device for device in devices if device.id in level] for level in levels or [(fence.device,)]]
+    return [[devices.get(name) for name in names] for names in levels or [(fence.device,)]]
 
 
 class PeerEvidence:
@@ -77,7 +86,7 @@ class PeerEvidence:
 
     def __init__(self, peer: str, secret_store: SecretStore | None = None, state_dir: Path | None = None) -> None:
         self._peer, self._secret_store, self._state_dir = peer, secret_store, state_dir
-        self._cuts_power_by_fencing_id: dict[str, bool] = {}
+        self._is_off_by_fencing_id: dict[str, bool] = {}
 
     async def evaluate(
         self, status: protocol.StatusReply, query_cib: QueryCib, query_metadata: QueryMetadata
@@ -85,70 +94,83 @@ class PeerEvidence:
         """Return what the manager's status says about the other node."""
         await self._classify_fencings(status, query_cib, query_metadata)
         return peer_report(
-            status, self._peer, is_power_fencing=lambda fence: self._cuts_power_by_fencing_id.get(fence.id, False)
+            status, self._peer, is_power_fencing=lambda fence: self._is_off_by_fencing_id.get(fence.id, False)
         )
 
     async def _classify_fencings(
         self, status: protocol.StatusReply, query_cib: QueryCib, query_metadata: QueryMetadata
     ) -> None:
-        """Determine whether each new fencing of the other node has cut its power.
+        """Determine whether each new fencing of the other node proves that it is off.
 
-        The result is cached, because the device may be given another agent later.
+        The result is cached, because the devices and levels may be changed later.
         """
         records = successful_fencings(status, self._peer)
-        cached_results = {
-            fence.id: self._cuts_power_by_fencing_id[fence.id]
+        self._is_off_by_fencing_id = {
+            fence.id: is_off
             for fence in records
-            if fence.id in self._cuts_power_by_fencing_id
+            if (is_off := self._is_off_by_fencing_id.get(fence.id, _is_recorded_as_off(fence))) is not None
         }
-        self._cuts_power_by_fencing_id = cached_results | {
-            fence.id: True for fence in records if fence.device == MANUAL_DEVICE
-        }
-        if any(self._cuts_power_by_fencing_id.values()):
+        if any(self._is_off_by_fencing_id.values()):
             return  # The node is off. A silent witness would only delay each report and each published key.
-        unclassified = [fence for fence in records if fence.id not in self._cuts_power_by_fencing_id]
+        unclassified = [fence for fence in records if fence.id not in self._is_off_by_fencing_id]
         if not unclassified or (cib := await query_cib()) is None:
             return
-        answers: dict[str, bool | None] = {}
+        answers: _Answers = {}
         for fence in unclassified:
-            verdicts = [
-                await self._any_cuts_power(query_metadata, level, answers)
-                for level in devices_by_fencing_level(cib, fence, status.node)
-            ]
-            if False in verdicts or None not in verdicts:  # otherwise it is queried again later
-                self._cuts_power_by_fencing_id[fence.id] = all(verdicts)
+            outcomes = {
+                await self._find_level_outcome(level, fence.action, query_metadata, answers)
+                for level in possible_levels(cib, fence, status.node)
+            }
+            if outcomes - {FenceOutcome.OFF} != {FenceOutcome.UNKNOWN}:  # otherwise it is queried again later
+                self._is_off_by_fencing_id[fence.id] = outcomes == {FenceOutcome.OFF}
 
-    async def _any_cuts_power(
-        self, query_metadata: QueryMetadata, devices: list[FenceDevice], answers: dict[str, bool | None]
-    ) -> bool | None:
-        """Return whether any of these devices cuts the power, or None if that is not known now. The answers are cached
-        in `answers`, by device.
-        """
-        for device in devices:
-            if device.id not in answers:
-                answers[device.id] = await (
-                    self._witness_cuts_power(device)
-                    if device.agent == witness.AGENT
-                    else self._cuts_power(query_metadata, device.agent)
-                )
-            if answers[device.id]:
-                return True
-        return None if any(answers[device.id] is None for device in devices) else False
+    async def _find_level_outcome(
+        self, level: list[FenceDevice | None], action: str, query_metadata: QueryMetadata, answers: _Answers
+    ) -> FenceOutcome:
+        """Return the outcome of a level. No further device is queried once one proves that the node is off."""
+        outcomes: list[FenceOutcome] = []
+        for device in filter(None, level):
+            key = device.id, len(level) == 1
+            if key not in answers:
+                answers[key] = await self._find_device_outcome(device, action, len(level), query_metadata)
+            outcomes.append(answers[key])
+            if answers[key] is FenceOutcome.OFF:
+                break
+        return combine_outcomes(outcomes)
 
-    async def _witness_cuts_power(self, device: FenceDevice) -> bool | None:
-        """Return whether the witness behind this device cuts the power, or None if it cannot be asked now."""
+    async def _find_device_outcome(
+        self, device: FenceDevice, action: str, level_size: int, query_metadata: QueryMetadata
+    ) -> FenceOutcome:
+        needs_metadata = agent_outcome(device.agent) is FenceOutcome.OFF
+        capabilities = await _query_capabilities(query_metadata, device.agent) if needs_metadata else None
+        step = step_action(device, action, level_size, capabilities or UNKNOWN_AGENT)
+        outcome = device_outcome(device, step, capabilities)
+        if outcome is FenceOutcome.UNKNOWN and device.agent == WITNESS_AGENT:
+            return await self._ask_witness(device)
+        return outcome
+
+    async def _ask_witness(self, device: FenceDevice) -> FenceOutcome:
+        """Return the outcome of the witness behind this device, which is unknown while it cannot be asked."""
         try:
             parameters = await asyncio.to_thread(with_secrets, self._secret_store, device.id, device.parameters)
         except SecretError:
-            return None
-        return await witness.cuts_power(parameters, self._peer, self._state_dir)
+            return FenceOutcome.UNKNOWN
+        cuts_power = await witness.cuts_power(parameters, self._peer, self._state_dir)
+        return FenceOutcome.UNKNOWN if cuts_power is None else FenceOutcome.OFF if cuts_power else FenceOutcome.CUT_OFF
 
-    async def _cuts_power(self, query_metadata: QueryMetadata, agent: str) -> bool | None:
-        """Return whether a fence agent cuts the power, or None if its metadata cannot be read now."""
-        if (metadata := await query_metadata(agent)) is None:
-            return None
-        try:
-            # An agent with automatic unfencing takes away a disk or a port, not the power.
-            return not parse_agent_capabilities(metadata, agent).unfences_on_join
-        except AgentError:
-            return None
+
+def _is_recorded_as_off(fence: protocol.FenceRecord) -> bool | None:
+    """Return whether the record itself says that the fencing left the node off, or None if it does not tell."""
+    if not fence.outcome:
+        return True if fence.device == MANUAL_DEVICE else None
+    return None if fence.outcome == FenceOutcome.UNKNOWN.value else fence.outcome == FenceOutcome.OFF.value
+
+
+async def _query_capabilities(query_metadata: QueryMetadata, agent: str) -> AgentCapabilities | None:
+    """Return the capabilities of a fence agent, or None if its metadata cannot be read now."""
+    if (metadata := await query_metadata(agent)) is None:
+        return None
+    try:
+        return parse_agent_capabilities(metadata, agent)
+    except AgentError:
+        return None

@@ -15,7 +15,6 @@ from quorate.host.arbiters.http import HttpClient, HttpError, split_url
 from quorate.host.arbiters.lock import read_token
 from quorate.model.encoding.untrusted import decode_json
 
-AGENT = "fence_quorate_witness"
 TIMEOUT_SECONDS = 5.0
 
 

@@ -15,7 +15,7 @@ from quorate.base import frames
 from quorate.host.arbiters.http import HttpAnswer, HttpClient
 from quorate.host.secrets import SecretStore
 from quorate.model.messages import protocol
-from quorate.model.messages.protocol import FenceRecord, NodeInfo, StatusReply
+from quorate.model.messages.protocol import StatusReply
 from quorate.model.secrets import MARK, Secret
 from quorate.model.sentences import say
 from quorate.model.state.fencings import MANUAL_DEVICE
@@ -27,37 +27,7 @@ from quorate.store.manager_follower import ANSWER_TIMEOUT_SECONDS, ManagerStatus
 from quorate.store.peer_evidence import peer_report
 from quorate.store.wait_reason import store_wait_reason
 
-
-def status(presence: str, device: str = "power", state: str = "success", boot: str = "b2") -> StatusReply:
-    node = NodeInfo(
-        id=2,
-        name="n2",
-        in_view=False,
-        has_manager=False,
-        synced=False,
-        boot_id="b2",
-        feature_set="",
-        votes=1,
-        presence=presence,
-    )
-    fence = FenceRecord(
-        id="1",
-        target="n2",
-        action="reboot",
-        origin="n1",
-        client="",
-        executor="n1",
-        device=device,
-        state=state,
-        reason="",
-        cause="",
-        began_at=0,
-        ended_at=1,
-        boot_id=boot,
-    )
-    return StatusReply(
-        serial=1, nodes=(node,), fences=(fence,), rights=("keep", "take-over"), configuration_synced=True
-    )
+from .status_helpers import status
 
 
 def is_off(reply: StatusReply) -> bool:

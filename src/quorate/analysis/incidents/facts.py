@@ -27,7 +27,7 @@ from quorate.core.recording import moments
 from quorate.core.recording.reading import CheckpointError
 from quorate.core.recording.restoring import restore_manager
 from quorate.core.replication.outbox import MessageCodec
-from quorate.core.replication.refuted import STILL_RUNNING_REASON, stops_node_immediately
+from quorate.core.replication.refuted import STILL_RUNNING_REASON, is_refutable
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.replication.stored import apply_stored_change
 from quorate.core.scheduler import unpack
@@ -236,7 +236,7 @@ class FactReader:
                 and not message.is_obsolete  # a result is void if a newer boot id of the target arrived first
                 and message.action != "on"
             ):
-                if self._cib is None or stops_node_immediately(self._cib, message.device):
+                if self._cib is None or is_refutable(self._cib, message.device):
                     self._confirmed_fencings[message.target, message.boot_id] = message.id
             if isinstance(message, entries.Change) and not message.changes_only_status:
                 yield from self._on_change(at, message)

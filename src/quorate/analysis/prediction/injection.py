@@ -9,7 +9,6 @@ from quorate.analysis.proof.agents import ACTION_FAILS
 from quorate.analysis.proof.configured import read_services
 from quorate.analysis.proof.proved_cluster import (
     DEFAULT_FENCING_RANGE_NS,
-    DISK_AGENT,
     SimulatedUserCluster,
     attributes_to_restore,
     initial_cib,
@@ -27,6 +26,7 @@ from quorate.diagnosis.prediction import (
 )
 from quorate.diagnosis.prediction.injection import add_move, override_attribute
 from quorate.model.cib import Cib
+from quorate.model.fencing.agents import DISK_AGENT
 from quorate.model.ids import MILLISECOND
 from quorate.model.messages import protocol
 from quorate.simulation.faults.nodes import PowerCut

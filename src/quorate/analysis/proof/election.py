@@ -10,8 +10,10 @@ from collections.abc import Sequence
 from typing import Protocol
 
 from quorate.core import effects as fx
+from quorate.core.replication.refuted import proven_outcome
 from quorate.diagnosis.prediction import LiveState, leader_keys
 from quorate.model.cib import Cib, status
+from quorate.model.fencing.outcomes import FenceOutcome
 from quorate.model.ids import MILLISECOND
 from quorate.model.settings import Settings
 from quorate.model.store import won
@@ -83,6 +85,17 @@ def leader_attributes(cib: Cib, settings: Settings) -> list[str]:
     return list(dict.fromkeys(names)) if settings.store.nodes else []
 
 
+def reports_node_off(node: SimulatedNode, report: fx.Report) -> bool:
+    """Return whether this report of `node` is that of a fencing after which the store takes the target for off.
+
+    A witness is assumed to cut the power, because its devices are not part of the cluster's configuration.
+    """
+    if report.code != "fenced" or node.manager is None:
+        return False
+    fence = node.manager.state.fences.get(report.fields["request"])
+    return fence is not None and proven_outcome(fence.result) in (FenceOutcome.OFF, FenceOutcome.UNKNOWN)
+
+
 class SimulatedElection(Observer):
     """One leader key. `holder` is the node that has it, or had it last."""
 
@@ -105,7 +118,7 @@ class SimulatedElection(Observer):
             self._lost_at = self._cluster.world.now
 
     def on_report(self, node: str, report: fx.Report) -> None:
-        if report.code == "fenced" and report.fields["target"] == self.holder:
+        if reports_node_off(self._cluster.nodes[node], report) and report.fields["target"] == self.holder:
             self._release(self._cluster.world.now)
 
     def _release(self, at: int) -> None:

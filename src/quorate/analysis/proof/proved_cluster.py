@@ -29,6 +29,7 @@ from quorate.model.cib.machine_kinds import machine_kind_of
 from quorate.model.cib.overlap import has_only_harmless_services
 from quorate.model.cib.private import without_private_attributes
 from quorate.model.cib.remotes import remote_nodes
+from quorate.model.fencing.agents import DISK_AGENT, WITNESS_AGENT
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.fencing.devices import FenceDevice
 from quorate.model.ids import MILLISECOND, SECOND
@@ -79,7 +80,6 @@ FENCE_QUERY_RANGE_NS = (50 * MILLISECOND, 300 * MILLISECOND)
 DEVICE_TIMEOUT_NS = 10 * SECOND  # after this time, an agent gives up on a device that does not answer
 FOREVER_NS = 10**6 * SECOND
 FAILURE_EXPIRY_NS_MAX = 900 * SECOND  # the longest time that a run waits for a `failure-timeout` to expire
-DISK_AGENT, WITNESS_AGENT = "fence_quorate_disk", "fence_quorate_witness"
 # prefixes of the node attributes that are not copied from the real cluster's status
 _SKIPPED_ATTRIBUTES = ("master-", "last-failure-", "#", "shutdown", "terminate", "probe_complete")
 _HEALTH_PREFIX = "#health"

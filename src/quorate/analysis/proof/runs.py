@@ -130,6 +130,7 @@ class CaseRun(msgspec.Struct, kw_only=True):
     )  # lost nodes that could not be fenced, and why
     # lost node -> the time from the fault until the other nodes knew that it was off
     known_off_after_ms: dict[str, int] = msgspec.field(default={}, name="off_ms")
+    possibly_running_nodes: tuple[str, ...] = ()  # fenced nodes that the fencing has not proved to be off
     were_all_nodes_off: bool = msgspec.field(default=False, name="was_dark")  # at some moment, no node had power
     is_quorate: bool = True  # some node has quorum at the end
     pending_fence_targets: tuple[str, ...] = msgspec.field(
@@ -312,6 +313,7 @@ def _record_outcome(cluster: SimulatedUserCluster, fault: FaultCase, serving_bef
     run.wrongly_fenced, run.refused_starts = dict(watch.wrongly_fenced), dict(watch.refused_starts)
     run.unfenced_nodes = cluster.unfenced_nodes
     run.known_off_after_ms = {name: ns // MILLISECOND for name, ns in watch.known_off_after_ns.items()}
+    run.possibly_running_nodes = tuple(sorted(watch.possibly_running_nodes))
     run.were_all_nodes_off = watch.were_all_nodes_off
     run.is_quorate = bool(cluster.quorate_nodes)
     if run.down_services:

@@ -165,7 +165,8 @@ def store_effects(nodes: Sequence[str], verdicts: Sequence[FaultVerdict]) -> Ite
     """Yield the effects of the single faults that cost the store one of its two nodes."""
     for verdict in verdicts:
         run = verdict.worst_run
-        lost_nodes = [name for name in nodes if name in run.known_off_after_ms or name in run.unfenced_nodes]
+        absent_nodes = {*run.known_off_after_ms, *run.unfenced_nodes, *run.possibly_running_nodes}
+        lost_nodes = [name for name in nodes if name in absent_nodes]
         if verdict.fault_count != 1 or verdict.is_advisory or not verdict.is_simulated or len(lost_nodes) != 1:
             continue
         other_node = next(name for name in nodes if name != lost_nodes[0])

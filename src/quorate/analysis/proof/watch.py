@@ -22,6 +22,7 @@ from quorate.simulation.observers import Observer
 from quorate.simulation.services import primitive_id
 
 from .configured import ConfiguredService, ServingMode
+from .election import reports_node_off
 
 # A node refuses to start a service that a lost node might still run. Its `action-refused` report then has this text.
 _FAILOVER_REFUSED_TEXT = "no right to take over"
@@ -74,6 +75,7 @@ class OutageTracker(Observer):
         self.unfenced_nodes: dict[str, str] = {}  # lost node that could not be fenced -> why
         # lost node -> the time from the fault until the others knew that it was off
         self.known_off_after_ns: dict[str, int] = {}
+        self.possibly_running_nodes: set[str] = set()  # fenced nodes that the fencing has not proved to be off
         # service -> the nodes that ran it at once, although only one may
         self.duplicate_owners: dict[str, tuple[str, ...]] = {}
         # Since the fault, in order: each (service, operation) that changes a state, and each fence device that was used.
@@ -104,6 +106,7 @@ class OutageTracker(Observer):
         self.refused_starts.clear()
         self.unfenced_nodes.clear()
         self.known_off_after_ns.clear()
+        self.possibly_running_nodes.clear()
         self.were_all_nodes_off = False
 
     def restart_measuring(self) -> None:
@@ -269,7 +272,11 @@ class OutageTracker(Observer):
             self.unfenced_nodes.setdefault(fields.get("command", "").rpartition(" ")[2], fields.get("text", ""))
         elif report.code == "fenced":
             self.unfenced_nodes.pop(fields["target"], None)
-            if self.fault_started_at is not None:
+            if self.fault_started_at is None or fields["action"] == "on":
+                return
+            if not reports_node_off(self._cluster.nodes[node], report):
+                self.possibly_running_nodes.add(fields["target"])
+            else:
                 self.known_off_after_ns.setdefault(fields["target"], self._cluster.world.now - self.fault_started_at)
 
     def on_power_lost(self, node: str) -> None:

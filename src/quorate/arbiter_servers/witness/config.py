@@ -23,7 +23,7 @@ from quorate.arbiter_servers.lock_service.config import (
     TokenClient,
 )
 from quorate.model.agents.programs import is_valid_name
-from quorate.model.fencing.agents import FABRIC_AGENTS, agent_limitation
+from quorate.model.fencing.outcomes import FenceOutcome, combine_outcomes, configured_outcome
 from quorate.model.files import problems
 from quorate.model.files import toml as toml_file
 
@@ -54,9 +54,9 @@ class ServedNode(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_field
 
     @property
     def outlives_fencing(self) -> bool:
-        """Whether its devices are known to cut it off from its storage or network, and to leave it running."""
-        agents = {device.agent for device in self.power}
-        return bool(agents & FABRIC_AGENTS) and all(map(agent_limitation, agents - FABRIC_AGENTS))
+        """Whether the success of its devices does not prove that it is off."""
+        outcomes = (configured_outcome(device.agent, device.parameters) for device in self.power)
+        return combine_outcomes(outcomes) is not FenceOutcome.OFF
 
 
 class ServedCluster(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

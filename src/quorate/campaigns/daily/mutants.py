@@ -536,7 +536,7 @@ def restarts_wait_for_fencing() -> list[Any]:
 @mutant("a fence device is trusted although it does not stop the node", "feigned-fencing", "plain")
 def feigned_fencing_counts() -> list[Any]:
     """Trust a fence device that reports success without stopping the node."""
-    return [mock.patch.object(plan, "proves_node_off", lambda devices, cib, node: True)]
+    return [mock.patch.object(plan, "permits_failover", lambda devices, cib, node: True)]
 
 
 @mutant("a remote node that is lost counts as fenced before it is", "remote-cut", "remote")

@@ -18,9 +18,9 @@ from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.private import get_any_attribute
 from quorate.model.encoding.untrusted import decode_attribute
-from quorate.model.fencing.agents import is_power_device
 from quorate.model.fencing.configuration import nodes_running_device
 from quorate.model.fencing.devices import FenceDevice
+from quorate.model.fencing.outcomes import is_power_device
 
 from .device_times import is_passive
 from .plan import FenceLevel

@@ -813,6 +813,7 @@ class FenceExecution:
             device=device,
             reason=say("reasons.ran-on") if is_alive else "",
             took_ms=0 if job.was_off else device_ms,
+            outcome=job.outcome(self._agent_capabilities),
         )
         self._restore_power(job, now, state)
 
@@ -885,6 +886,7 @@ class FenceExecution:
         reason: LocalizedText = "",
         is_obsolete: bool = False,
         took_ms: int = 0,
+        outcome: str = "",
     ) -> None:
         request = job.request
         result = entries.FenceResult(
@@ -899,6 +901,7 @@ class FenceExecution:
             at=self._wall.seconds(now),
             is_obsolete=is_obsolete,
             took_ms=took_ms or msgspec.UNSET,
+            outcome=outcome or msgspec.UNSET,
             localized_reason=entries.localized_field(truncate_reason(reason)),  # The reason as a localized message.
         )
         job.is_result_submitted = True

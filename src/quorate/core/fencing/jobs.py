@@ -8,10 +8,11 @@ import msgspec
 
 from quorate.core import events as ev
 from quorate.core.quorum.conditions import Presence
-from quorate.core.replication.refuted import stops_node_immediately
+from quorate.core.replication.refuted import is_refutable
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.fencing.devices import RETRY_TIME_FRACTION, UNKNOWN_AGENT, AgentCapabilities, FenceDevice
+from quorate.model.fencing.outcomes import combine_outcomes, device_outcome
 from quorate.model.ids import MILLISECOND
 from quorate.model.sentences import LocalizedText
 
@@ -200,13 +201,23 @@ class FenceJob(msgspec.Struct):
             or self.steps[0].device.self_fence_wait_ms
         ):
             return False
-        if not record.id or not stops_node_immediately(state.cib, self.successful_device):
+        if not record.id or not is_refutable(state.cib, self.successful_device):
             # A remote node (id 0) is never in a view, so its loss cannot be checked here.
             return False
         if capabilities.get(self.steps[self.step_index - 1].device.agent, UNKNOWN_AGENT).unfences_on_join:
             return False
         view = situation.view if situation is not None else None
         return record.presence is Presence.ONLINE or (view is not None and record.id in view.nodes)
+
+    def outcome(self, capabilities: Mapping[str, AgentCapabilities]) -> str:
+        """Return the value of the `FenceOutcome` of the current level's success, or "" for an unfencing."""
+        if self.request.action == "on":
+            return ""
+        return combine_outcomes(
+            device_outcome(step.device, step.action, capabilities.get(step.device.agent))
+            for step in self.steps
+            if step.is_essential
+        ).value
 
     def awaits_ordered_reset(self, state: ReplicatedState) -> bool:
         """Return whether the job only waits for a member that its request has ordered to reset."""

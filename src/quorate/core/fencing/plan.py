@@ -22,7 +22,7 @@ from quorate.core.events import ClusterSituation
 from quorate.core.replication.refuted import distrusted_devices_for
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import Cib
-from quorate.model.fencing.agents import device_limitation, format_device_problem, proves_node_off
+from quorate.model.fencing.agents import device_limitation, format_device_problem, permits_failover
 from quorate.model.fencing.configuration import fencing_levels, node_attributes, nodes_running_device, read_devices
 from quorate.model.fencing.devices import (
     UNKNOWN_AGENT,
@@ -120,7 +120,7 @@ def levels_for(
 
     def is_sufficient(level: Sequence[FenceDevice]) -> bool:
         return action == "on" or (
-            proves_node_off(level, cib, target) and all(device.id not in distrusted for device in level)
+            permits_failover(level, cib, target) and all(device.id not in distrusted for device in level)
         )
 
     def capabilities_of(device: FenceDevice) -> AgentCapabilities:

@@ -25,9 +25,10 @@ from quorate.core.replication.refuted import refuted_devices
 from quorate.model import entries
 from quorate.model.cib import options_at
 from quorate.model.engine import group
-from quorate.model.fencing.agents import allows_many_sessions, is_power_device
+from quorate.model.fencing.agents import allows_many_sessions
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.fencing.devices import CHECK_TIMEOUT_MS, UNKNOWN_AGENT, AgentCapabilities, FenceDevice
+from quorate.model.fencing.outcomes import is_power_device
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.words import in_words
 

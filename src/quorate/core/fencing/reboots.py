@@ -18,8 +18,8 @@ from quorate.model.cib.machine_kinds import PHYSICAL, machine_kind_of
 from quorate.model.cib.status import find_node_state
 from quorate.model.cib.status_marks import is_never_seen
 from quorate.model.entries import FenceRequest
-from quorate.model.fencing.agents import is_power_device
 from quorate.model.fencing.machines import is_hypervisor_device, switches_physical_power
+from quorate.model.fencing.outcomes import is_power_device
 from quorate.model.settings.patience import pace_ms
 
 from .device_times import is_passive

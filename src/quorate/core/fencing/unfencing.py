@@ -17,8 +17,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.entries import FenceRequest
-from quorate.model.fencing.agents import may_leave_node_running
 from quorate.model.fencing.devices import UNKNOWN_AGENT, AgentCapabilities, FenceDevice
+from quorate.model.fencing.outcomes import may_leave_node_running
 from quorate.model.sentences import LocalizedText, say
 
 from .plan import FenceLevel, FenceStep

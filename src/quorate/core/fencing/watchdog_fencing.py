@@ -19,10 +19,11 @@ from collections.abc import Mapping, Sequence
 import msgspec
 
 from quorate.core import events as ev
-from quorate.core.promises.choice import WATCHDOG_AGENT as WATCHDOG_AGENT
 from quorate.core.quorum.conditions import Presence, is_present, stop_evidence
 from quorate.core.replication.apply import SELF_FENCING_DEVICE
 from quorate.model.cib import Cib, status
+from quorate.model.fencing.agents import DISK_AGENT as DISK_AGENT
+from quorate.model.fencing.agents import WATCHDOG_AGENT as WATCHDOG_AGENT
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.fencing.devices import FenceDevice
 from quorate.model.ids import MILLISECOND
@@ -33,7 +34,6 @@ from quorate.model.state.fencings import WATCHDOG_DEVICE as WATCHDOG_DEVICE
 # The devices of a request that orders a member to reset. A target of any release obeys the first.
 RESET_ORDER = (WATCHDOG_DEVICE, SELF_FENCING_DEVICE)
 _ORDER_OPTION = "orders-reset"
-DISK_AGENT = "fence_quorate_disk"
 # The transient attribute of a node whose watchdog could not be armed. It is used for nodes that state no promise of
 # their own.
 WATCHDOG_UNARMED_ATTRIBUTE = "#watchdog-unarmed"

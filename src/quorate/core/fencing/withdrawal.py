@@ -18,15 +18,15 @@ import msgspec
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib.status import find_node_state
-from quorate.model.fencing.agents import is_power_device
+from quorate.model.fencing.agents import WITNESS_AGENT
 from quorate.model.fencing.devices import UNKNOWN_AGENT, AgentCapabilities
+from quorate.model.fencing.outcomes import is_power_device
 from quorate.model.ids import MILLISECOND, SECOND
 
 from .device_times import is_passive, power_off_time
 from .jobs import FenceJob
 from .plan import FenceStep
 
-WITNESS_AGENT = "fence_quorate_witness"  # The command runs on the witness, and outlives this agent.
 REQUEST_WAIT_NS = 5 * SECOND  # A partition that may fence has requested that within this time of a loss.
 
 
@@ -43,6 +43,7 @@ def is_unwanted(job: FenceJob, state: ReplicatedState) -> bool:
     return (
         step.is_essential
         and state.presence(target) is Presence.ONLINE
+        # The command of a witness outlives its agent.
         and (is_passive(device) or (is_power_device(device) and device.agent != WITNESS_AGENT))
         and not _has_failed_stop(state, target)
     )

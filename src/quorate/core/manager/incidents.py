@@ -24,7 +24,7 @@ from quorate.core.incidents.record import STALL_NS, IncidentRecord
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import stop_evidence
 from quorate.core.replication.interface import ReplicaForIncidents
-from quorate.core.replication.refuted import stops_node_immediately
+from quorate.core.replication.refuted import is_refutable
 from quorate.model import entries
 from quorate.model.bounded import put_bounded
 from quorate.model.dates.zones import LocalTime
@@ -349,9 +349,7 @@ class IncidentKeeper(ManagerPart):
                 self._add(fact, f"{self._view_origin} began")
             boots = {(name, hello.boot_id) for name, hello in hellos.items()}
             self._record.refute_fencings(
-                lambda fact: (
-                    (fact.node, fact.boot_id) in boots and stops_node_immediately(cluster.state.cib, fact.actor)
-                )
+                lambda fact: (fact.node, fact.boot_id) in boots and is_refutable(cluster.state.cib, fact.actor)
             )
             tracker.set_placements(cluster_state.find_placements(cluster.state, tracker.list_placements()))
             tracker.close_unseen_gaps(at)

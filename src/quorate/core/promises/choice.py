@@ -18,6 +18,7 @@ from quorate.core.quorum.stop_timeouts import clean_stop_ms, longest_configured_
 from quorate.model.cib import Cib
 from quorate.model.cib.remotes import remote_names
 from quorate.model.fencing.advice import ways_to_fence
+from quorate.model.fencing.agents import WATCHDOG_AGENT
 from quorate.model.fencing.configuration import node_attributes, read_devices
 from quorate.model.options import ClusterOptions
 from quorate.model.self_fencing.promises import AUTO, Promise, has_feeder, off_ms_within
@@ -25,7 +26,6 @@ from quorate.model.values import is_true
 
 from .times import RENEWAL_FRESH_MS_MIN, WATCHDOG_MS_MIN, PromiseTiming, SelfFenceTimes, derive_times
 
-WATCHDOG_AGENT = "fence_watchdog"  # Pacemaker's pseudo fence agent for watchdog self-fencing
 # A node with an older quorate version (without promises) notices within this many token timeouts that it is cut off.
 _DETECTION_TOKENS = 4
 

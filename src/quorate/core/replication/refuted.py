@@ -19,6 +19,7 @@ from quorate.model.entries import FABRIC_FENCES, RULES, FenceResult
 from quorate.model.fencing.agents import GUARD_SCRIPT_PREFIXES, is_fabric_device
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.fencing.devices import UNKNOWN_AGENT
+from quorate.model.fencing.outcomes import FenceOutcome
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.state.fencings import STILL_RUNNING_REASON as STILL_RUNNING_REASON
 
@@ -29,13 +30,24 @@ def is_refuted(result: FenceResult | None) -> bool:
     return result is not None and result.confirmed and result.reason == STILL_RUNNING_REASON
 
 
+def proven_outcome(result: FenceResult | None) -> FenceOutcome:
+    """Return what a result proves about its target. That is unknown if a member of 0.4.0 or older has seen the result."""
+    if result is None or not result.confirmed or result.action == "on" or is_refuted(result):
+        return FenceOutcome.NO_EFFECT
+    if result.by_hand:
+        return FenceOutcome.OFF
+    return next((outcome for outcome in FenceOutcome if outcome.value == result.outcome), FenceOutcome.UNKNOWN)
+
+
 def result_reason(result: FenceResult) -> LocalizedText:
     """Return the reason of a fencing result as a message for the operator."""
     return say("reasons.ran-on") if is_refuted(result) else result.why
 
 
-def stops_node_immediately(cib: Cib, device: str, rules_version: int = RULES) -> bool:
-    """Return whether the node must be down as soon as this device reports a successful fencing."""
+def is_refutable(cib: Cib, device: str, rules_version: int = RULES) -> bool:
+    """Return whether a node that still runs contradicts this device's success. That does not mean that the success
+    proves the node off (`model/fencing/outcomes`).
+    """
     return not any(
         is_fabric_device(configured) if rules_version >= FABRIC_FENCES else configured.agent in GUARD_SCRIPT_PREFIXES
         for configured in read_devices(cib)
@@ -52,7 +64,7 @@ def presumed_device(cib: Cib, node: str) -> str:
 def own_fencing_report(cib: Cib, device: str, executor: str) -> fx.Report:
     """Return the report of a running node that learns that it was fenced, and goes down."""
     fields = {"device": device, "executor": executor}
-    if not stops_node_immediately(cib, device):
+    if not is_refutable(cib, device):
         return fx.Report(severity="critical", code="fenced-from-storage", fields=fields)
     remedy = "the node goes down by itself; test the device: it confirmed what did not happen"
     return fx.Report(severity="critical", code="fenced-and-alive", fields=fields | {"remedy": remedy})
@@ -70,7 +82,7 @@ def refute_fencing(state: ReplicatedState, node: str, boot_id: str, rules_versio
             if (
                 not result.by_hand
                 and result.boot_id == boot_id
-                and stops_node_immediately(state.cib, result.device, rules_version)
+                and is_refutable(state.cib, result.device, rules_version)
             ):
                 fence.result = msgspec.structs.replace(
                     result, reason=STILL_RUNNING_REASON, localized_reason=msgspec.UNSET
@@ -99,4 +111,4 @@ def refuted_devices(state: ReplicatedState) -> dict[str, str]:
         elif result.confirmed and not result.is_obsolete and devices.get(result.device) == result.target:
             del devices[result.device]
     # Earlier releases have marked the results of fabric devices too.
-    return {device: node for device, node in devices.items() if stops_node_immediately(state.cib, device)}
+    return {device: node for device, node in devices.items() if is_refutable(state.cib, device)}

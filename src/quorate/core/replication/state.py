@@ -89,6 +89,8 @@ def fence_result_for_rules(rules_version: int, result: entries.FenceResult) -> e
     supported_result = (
         result if rules_version >= entries.MEASURED_FENCINGS else msgspec.structs.replace(result, took_ms=msgspec.UNSET)
     )
+    if rules_version < entries.FENCE_OUTCOMES:
+        supported_result = msgspec.structs.replace(supported_result, outcome=msgspec.UNSET)
     return entry_for_rules(rules_version, supported_result)
 
 

@@ -17,8 +17,9 @@ from quorate.model.cib.machine_kinds import PHYSICAL, machine_kind_of
 from quorate.model.entries import FenceResult
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.fencing.machines import switches_physical_power
+from quorate.model.fencing.outcomes import FenceOutcome
 
-from .refuted import stops_node_immediately
+from .refuted import is_refutable, proven_outcome
 from .state import ReplicatedState
 
 LONE_STARTS_MAX = 3
@@ -36,7 +37,8 @@ def count_lone_starts(state: ReplicatedState, result: FenceResult, lone_starts: 
     is_fenced = result.confirmed and not result.is_obsolete and result.action != "on" and not result.by_hand
     if not is_fenced or state.presence(result.target) is not Presence.DOWN:
         return lone_starts
-    if not stops_node_immediately(state.cib, result.device):
+    may_still_run = proven_outcome(result) not in (FenceOutcome.OFF, FenceOutcome.UNKNOWN)
+    if may_still_run or not is_refutable(state.cib, result.device):
         return 0
     if not has_seen_peer or not result.boot_id:
         return lone_starts

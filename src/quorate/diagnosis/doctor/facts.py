@@ -17,7 +17,7 @@ from quorate.model.arbiters import Nature
 from quorate.model.boot import BootFacts
 from quorate.model.cib import Cib, options_at
 from quorate.model.fencing.configuration import read_devices
-from quorate.model.fencing.devices import FenceDevice
+from quorate.model.fencing.devices import AgentCapabilities, FenceDevice
 from quorate.model.messages import protocol
 from quorate.model.messages.peer_requests import MachineProblem as MachineProblem
 from quorate.model.options import DEFAULT_CLUSTER_OPTIONS, ClusterOptions
@@ -97,6 +97,7 @@ class DoctorFacts(msgspec.Struct, frozen=True, kw_only=True):
     readiness_problems: tuple[ReadinessProblem, ...] = ()  # what a comparison of the nodes has just found
     boot_by_node: Mapping[str, BootFacts] = {}  # what the nodes that answered start at boot
     advised_stop_ms: Mapping[str, int] = {}  # the stop timeout that each agent advises, by its full name
+    fence_agents: Mapping[str, AgentCapabilities] = {}  # by name; read only if the cluster has a store
     unasked_nodes: tuple[str, ...] = ()  # the nodes whose facts and records are missing
 
     @property

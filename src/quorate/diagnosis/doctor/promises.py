@@ -16,10 +16,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from quorate.core.fencing.watchdog_fencing import may_be_armed
-from quorate.core.promises.choice import WATCHDOG_AGENT, times_for
+from quorate.core.promises.choice import times_for
 from quorate.diagnosis.promise_summary import summarize_promises
 from quorate.model.cib import Cib, effective_option_name
 from quorate.model.cib.options import literal_option_values
+from quorate.model.fencing.agents import WATCHDOG_AGENT
 from quorate.model.fencing.machines import is_hypervisor_device
 from quorate.model.messages.protocol import NodePromise
 from quorate.model.self_fencing.promises import CLEAN_STOP, FAILOVER_TIME, wait_ms

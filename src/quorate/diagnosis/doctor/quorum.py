@@ -9,13 +9,18 @@ from __future__ import annotations
 
 import ipaddress
 import itertools
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from urllib.parse import urlsplit
 
 from quorate.model.arbiters import Arbiter, Nature
-from quorate.model.fencing.agents import is_fabric_device
-from quorate.model.sentences import say
+from quorate.model.cib import Cib
+from quorate.model.fencing.advice import ways_to_fence
+from quorate.model.fencing.agents import WATCHDOG_AGENT
+from quorate.model.fencing.devices import UNKNOWN_AGENT, FenceDevice
+from quorate.model.fencing.outcomes import FenceOutcome, combine_outcomes, device_outcome, step_action
+from quorate.model.sentences import Sentence, say
 from quorate.model.settings import Advice, NetworkLink, SerialLink, Settings
+from quorate.model.state.fencings import WATCHDOG_DEVICE
 
 from .facts import DoctorFacts, NetworkInterface, SplitBrainProtection
 from .findings import Finding, Severity, as_sentence
@@ -115,7 +120,7 @@ def _check_arbiters(facts: DoctorFacts, protection: SplitBrainProtection) -> Ite
     )
 
 
-# The two-node store continues without a lost node only when that node is certainly powered off.
+# The two-node store continues without a lost node only when that node is off (`model/fencing/outcomes`).
 
 NO_POWER_CODE, NO_WAIT_CODE = "store-no-power", "store-no-wait"
 STORE_CODES = (
@@ -136,15 +141,41 @@ def store_findings(facts: DoctorFacts, protection: SplitBrainProtection) -> Iter
         yield Finding(
             code=NO_WAIT_CODE, severity=Severity.WARNING, problem=description, location="[store]", remedy=remedy
         )
-    if protection.is_fencing_enabled and not all(map(is_fabric_device, protection.devices)):
+    for problem, remedy in _find_power_problems(facts, facts.cib, protection):
+        yield Finding(code=NO_POWER_CODE, severity=Severity.WARNING, problem=problem, location="[store]", remedy=remedy)
+
+
+def _find_power_problems(
+    facts: DoctorFacts, cib: Cib, protection: SplitBrainProtection
+) -> Iterator[tuple[Sentence, Sentence]]:
+    """Yield a problem and its remedy for each way in which a lost node of the store may never be known to be off."""
+    has_watchdogs = protection.watchdog_wait_ms > 0
+    devices = [device for device in protection.devices if has_watchdogs or device.agent != WATCHDOG_AGENT]
+    members = {node.name for node in facts.settings.nodes}
+    ways_by_node = {
+        node: ways_to_fence(cib, node, devices, has_watchdogs=has_watchdogs) if protection.is_fencing_enabled else []
+        for node in facts.settings.store.nodes
+        if node in members
+    }
+    if not any(_may_prove_off(way, facts) for ways in ways_by_node.values() for way in ways):
+        yield say("store.stops-with-a-node"), say("store.add-power-device")
         return
-    yield Finding(
-        code=NO_POWER_CODE,
-        severity=Severity.WARNING,
-        problem=say("store.stops-with-a-node"),
-        location="[store]",
-        remedy=say("store.add-power-device"),
-    )
+    for node, ways in ways_by_node.items():
+        if not any(_may_prove_off(way, facts) for way in ways):
+            yield say("doctor.store-node-never-off", node=node), say("store.add-power-device")
+        elif (weak_way := next((way for way in ways if not _may_prove_off(way, facts)), None)) is not None:
+            names = tuple(device.id for device in weak_way) or (WATCHDOG_DEVICE,)
+            yield say("doctor.store-level-not-off", node=node, devices=names), say("doctor.add-power-to-level")
+
+
+def _may_prove_off(way: Sequence[FenceDevice], facts: DoctorFacts) -> bool:
+    """Return whether this level leaves a node off, or has a witness. `quorate-witness check` judges the witness."""
+    outcomes: list[FenceOutcome] = []
+    for device in way:
+        capabilities = facts.fence_agents.get(device.agent, UNKNOWN_AGENT)
+        step = step_action(device, facts.options.stonith_action, len(way), capabilities)
+        outcomes.append(device_outcome(device, step, capabilities))
+    return combine_outcomes(outcomes) in (FenceOutcome.OFF, FenceOutcome.UNKNOWN)
 
 
 # Findings about paths that heartbeats and arbiters share: two paths through one switch are really one. The doctor

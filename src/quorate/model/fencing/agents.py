@@ -4,7 +4,7 @@ stopped.
 Some agents report "off" although nothing has stopped the node. For example, fence_sbd needs the sbd daemon, and
 fence_heuristics_ping only checks whether fencing makes sense. `AgentLimitation` gives the reason. This module also
 decides whether a set of devices can fence a node despite that. An agent that is not listed is assumed to cut the power
-or stop the machine itself.
+or stop the machine itself. Whether a fenced node is *off* is decided in `outcomes`.
 
 - A *helper* agent confirms a fencing that it has not performed. It is useful on a fencing level together with a device
   that stops the node.
@@ -27,6 +27,9 @@ from quorate.model.sentences import Sentence, say
 
 from .devices import FenceDevice
 
+DISK_AGENT = "fence_quorate_disk"  # It writes a poison pill to the quorum disk.
+WITNESS_AGENT = "fence_quorate_witness"  # It asks a witness, which can run any agent.
+WATCHDOG_AGENT = "fence_watchdog"  # Pacemaker's pseudo agent for self-fencing. No program of this name is ever run.
 # A transient node attribute that lists the disk fence agents whose watchdog script is missing on that node.
 UNGUARDED_DISK_AGENTS_ATTRIBUTE = "#disk-unguarded"
 # For each disk fence agent, the name prefix of its watchdog script.
@@ -76,24 +79,8 @@ def allows_many_sessions(device: FenceDevice) -> bool:
 
 
 def is_fabric_device(device: FenceDevice) -> bool:
-    """Return whether the device cuts a node off from its storage or network, and leaves it running."""
+    """Return whether the device has a fabric agent or `provides=unfencing`, and so is run like a storage fence."""
     return device.provides_unfencing or device.agent in FABRIC_AGENTS
-
-
-def may_leave_node_running(device: FenceDevice) -> bool:
-    """Return whether this is a fabric device, and not a known power device that has `provides=unfencing`."""
-    is_power_agent = (
-        device.agent in KNOWN_AGENTS
-        and device.agent not in (*FABRIC_AGENTS, "fence_quorate_witness")  # A witness can run any agent.
-        and agent_limitation(device.agent) is None
-        and device.parameters.keys().isdisjoint(("network-fencing", "network_fencing"))  # of fence_azure_arm
-    )
-    return is_fabric_device(device) and not is_power_agent
-
-
-def is_power_device(device: FenceDevice) -> bool:
-    """Return whether the device switches a node's power. A poison pill is only an order to self-fence."""
-    return not (device.agent == "fence_quorate_disk" or is_fabric_device(device) or agent_limitation(device.agent))
 
 
 def device_limitation(device: FenceDevice, cib: Cib, node: str) -> AgentLimitation | None:
@@ -119,8 +106,8 @@ def agent_limitation(agent: str) -> AgentLimitation | None:
     return AgentLimitation.ONLY_CHECKS if agent.startswith(_HEURISTICS_PREFIX) else _LIMITATIONS.get(agent)
 
 
-def proves_node_off(devices: Iterable[FenceDevice], cib: Cib, node: str) -> bool:
-    """Return whether the node is certainly off if all these devices report success."""
+def permits_failover(devices: Iterable[FenceDevice], cib: Cib, node: str) -> bool:
+    """Return whether services may fail over if all these devices report success. The node need not be off then."""
     return any(
         device_limitation(device, cib, node) in (None, AgentLimitation.ONLY_CONFIRMS_CRASH) for device in devices
     )

@@ -13,10 +13,10 @@ from collections.abc import Collection
 from quorate.model.cib import Cib
 from quorate.model.values import boolean
 
-from .agents import is_power_device
 from .configuration import disabled_devices, fencing_levels, node_attributes, read_devices
 from .devices import UNKNOWN_AGENT, AgentCapabilities, FenceDevice, HostCheck
 from .machines import switches_physical_power
+from .outcomes import is_power_device
 
 # The warnings of the status that a failover may not get past a fence device.
 DOUBTED_DEVICE_MESSAGES = ("manager.device-lied", "manager.device-says-off", "manager.device-unreachable")

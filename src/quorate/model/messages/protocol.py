@@ -331,6 +331,7 @@ class FenceRecord(msgspec.Struct, frozen=True, kw_only=True):
     boot_id: str = ""  # The target's boot ID in the request.
     said_cause: Sentence | None = None  # `cause` as a localized message.
     said_reason: Sentence | None = None  # `reason` as a localized message.
+    outcome: str = ""  # The `FenceOutcome` that the action proves. A manager of 0.4.0 or older does not say.
 
     @property
     def cause_message(self) -> LocalizedText:

@@ -13,9 +13,10 @@ from quorate.diagnosis.doctor.fencing import SINGLE_HOST_BMC_AGENTS
 from quorate.model.cib import Cib
 from quorate.model.cib.resolved import META, PARAMETERS, resolved
 from quorate.model.fencing.advice import ineffective_devices, ways_to_fence
-from quorate.model.fencing.agents import GUARD_SCRIPT_PREFIXES, KNOWN_AGENTS, is_fabric_device, may_leave_node_running
+from quorate.model.fencing.agents import GUARD_SCRIPT_PREFIXES, KNOWN_AGENTS, is_fabric_device
 from quorate.model.fencing.configuration import disabled_devices, fencing_levels, node_attributes
 from quorate.model.fencing.devices import UNKNOWN_AGENT, FenceDevice
+from quorate.model.fencing.outcomes import may_leave_node_running
 from quorate.model.values import is_true
 
 from .facts import UpgradeFacts, Violation

@@ -22,6 +22,7 @@ from quorate.model.alerts import read_alerts
 from quorate.model.cib import Cib, options_at
 from quorate.model.cib.remotes import remote_names
 from quorate.model.cib.resolved import resolved
+from quorate.model.fencing.agents import WATCHDOG_AGENT, WITNESS_AGENT
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.fencing.devices import UNKNOWN_AGENT, FenceDevice, device_address
 from quorate.model.messages.peer_requests import MachineProblem
@@ -37,8 +38,7 @@ from .stored import read_stored_cib
 
 LACK_CODE, NAME_CODE, NAME_ON_CLUSTER_CODE = "failover-lacks", "name-needs-dns", "name-server-on-node"
 HOSTS_FILE, RESOLVER_FILE = "/etc/hosts", "/etc/resolv.conf"
-_LOCK_AGENT, _WITNESS_AGENT = "ocf:quorate:lock", "fence_quorate_witness"
-_WATCHDOG_AGENT = "fence_watchdog"  # No program of this name is ever run.
+_LOCK_AGENT = "ocf:quorate:lock"
 # The parameters of fence-agents and of quorate's agents that name a file to read, or a command that prints a password.
 _FILE_PARAMETERS = ("identity_file", "token_file", "server_ca", "serviceaccount", "kubeconfig", "openrc")
 _SCRIPT_PARAMETERS = ("password_script", "passwd_script", "snmp_priv_passwd_script")
@@ -62,7 +62,7 @@ def find_failover_problems(
         host = _host_of(device.parameters.get("url") or device_address(device.parameters))
         # The witness's agent shares the addresses that the manager keeps for an arbiter.
         arbiter_hosts = (_host_of(arbiter.option("url")) for arbiter in settings.arbiters)
-        if device.agent != _WITNESS_AGENT or host not in arbiter_hosts:
+        if device.agent != WITNESS_AGENT or host not in arbiter_hosts:
             hosts.append((device.id, host))
     for resource in resolved(cib, now).primitives():
         if resource.agent == _LOCK_AGENT and len(settings.nodes) > 1:
@@ -101,7 +101,7 @@ def _usable_devices(cib: Cib, settings: Settings, now: int) -> Iterator[FenceDev
     targets = {*(node.name for node in settings.nodes), *remote_names(cib)} - {settings.node}
     for device in read_devices(cib, settings.node, now) if options_at(cib, now).stonith_enabled else ():
         has_target = not all(device.excludes_node(target, UNKNOWN_AGENT) for target in targets)
-        if has_target and settings.node not in device.banned_nodes and device.agent != _WATCHDOG_AGENT:
+        if has_target and settings.node not in device.banned_nodes and device.agent != WATCHDOG_AGENT:
             yield device
 
 

@@ -22,7 +22,7 @@ from quorate.core.manager.signs_of_life import SignsOfLife
 from quorate.core.quorum.conditions import Presence
 from quorate.core.remotes.hosts import RemoteConnectionsView
 from quorate.core.replication.guard import hide_internal_sets
-from quorate.core.replication.refuted import is_refuted, result_reason
+from quorate.core.replication.refuted import is_refuted, proven_outcome, result_reason
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import status
 from quorate.model.cib.fencing_needs import fencing_needs
@@ -424,6 +424,7 @@ def fence_records(state: ReplicatedState) -> list[protocol.FenceRecord]:
                 boot_id=request.boot_id,
                 said_cause=_localized_or_none(request.why),
                 said_reason=_localized_or_none(result_reason(result)) if result else None,
+                outcome=proven_outcome(result).value,
             )
         )
     return records

@@ -156,7 +156,7 @@ SENTENCES: Mapping[str, str] = {
     "was-twice": "{name} 曾被发现同时在 {nodes:listed} 上运行：数据可能已损坏",
     "mark-lost": "{node} 失联",
     "mark-fencing": "{by} 开始隔离 {node}（{action}）：{cause}",
-    "mark-fenced": "{device} 报告 {node} 已断电",
+    "mark-fenced": "{device} 报告 {node} 已被隔离",
     "mark-confirmed": "有人确认 {node} 已断电",
     "mark-fencing-failed": "隔离 {node} 失败：{reason}",
     "mark-now": "{by} 已允许接管 {node} 的服务",

@@ -251,7 +251,7 @@ SENTENCES: Mapping[str, str] = {
     # Events ("marks") on an incident's timeline.
     "mark-lost": "{node} was lost",
     "mark-fencing": "{by} begins to fence {node} ({action}): {cause}",
-    "mark-fenced": "{node} is off, as confirmed by {device}",
+    "mark-fenced": "{node} is fenced, as confirmed by {device}",
     "mark-confirmed": "An operator confirmed that {node} is off",
     "mark-fencing-failed": "The fencing of {node} failed: {reason}",
     "mark-now": "{by} approved the failover of the services of {node}",

@@ -222,6 +222,12 @@ SENTENCES: Mapping[str, str] = {
     "arbiter-delays-only": (
         "{names:listed} cannot decide between the two nodes: it only delays, and in the end both run the services"
     ),
+    "store-node-never-off": "No fence device powers off or resets {node}. So the store accepts no changes while it is lost",
+    "store-level-not-off": (
+        "A fencing by {devices:row} can leave {node} running. The store then accepts no changes until that node "
+        "returns, or you confirm that it is off"
+    ),
+    "add-power-to-level": "Put a device that cuts the power in the same fencing level, or remove this way to fence the node",
     "add-defence": (  # remedy for the two findings above
         "Configure fencing, or an arbiter that grants its vote to one partition at a time: a lock service outside "
         "the two nodes (`quorate-arbiter`), a quorum disk or a witness, in place of two_node"
