@@ -11,12 +11,14 @@ from __future__ import annotations
 import functools
 import random
 
+from quorate.model.fencing import outcomes
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.world import World
 from quorate.store.core.events import ManagerReport
 
 from .interfaces import Node, StorePair
 
+POWER_AGENT = "fence_ipmilan"
 DETECTION_MARGIN_NS = 500 * MILLISECOND  # A manager reacts at least this long after the token timeout.
 
 
@@ -30,6 +32,7 @@ class Managers:
         self._detection_ns = token_ns + DETECTION_MARGIN_NS
         self._waits_for_all = waits_for_all
         self.is_fence_device_working = True  # False while the fence device is broken
+        self.fence_agents: tuple[str, ...] = (POWER_AGENT,)  # the agents of the only fencing level
         # boot ID of a node -> the newest boot ID of its peer that it has seen
         self._seen_peer_boots: dict[str, str] = {}
         self.reboot_delay_range_ns = (4 * SECOND, 20 * SECOND)
@@ -87,11 +90,16 @@ class Managers:
         if not self.is_fence_device_working or self._is_barred(fencing_node):
             fencing_node.call_later(SECOND, lambda: self._check_peer(fencing_node))
             return
-        self._world.note("device", f"cuts the power of {target.name} for {fencing_node.name}")
-        target.power_off()
+        cuts_power = POWER_AGENT in self.fence_agents
+        self._world.note(
+            "device", f"cuts the {'power' if cuts_power else 'storage'} of {target.name} for {fencing_node.name}"
+        )
+        if cuts_power:
+            target.power_off()
         boot = self._seen_peer_boots.get(fencing_node.boot_id, "")
-        self._update_report(fencing_node, ManagerReport(boot=boot, is_off=True, may_fail_over=True))
-        if self.reboots_after_fencing:
+        is_off = outcomes.combine_outcomes(map(outcomes.agent_outcome, self.fence_agents)) is outcomes.FenceOutcome.OFF
+        self._update_report(fencing_node, ManagerReport(boot=boot, is_off=is_off, may_fail_over=True))
+        if cuts_power and self.reboots_after_fencing:
             self._world.after(self._rng.randint(*self.reboot_delay_range_ns), target.switch_on)
 
     def _update_report(self, node: Node, report: ManagerReport) -> None:

@@ -27,6 +27,7 @@ from unittest import mock
 import msgspec
 
 from quorate.campaigns.runner import ScenarioMutant, register_mutant
+from quorate.model.fencing import outcomes
 from quorate.model.ids import SECOND
 from quorate.model.store.entries import (
     ContinuityMarker,
@@ -174,6 +175,11 @@ def disk_fence_is_off() -> list[Any]:
             )
 
     return [mock.patch.object(Managers, "_fence", fence)]
+
+
+@bug("the success of a helper agent counts as power fencing", "storage-fence")
+def helper_is_power() -> list[Any]:
+    return [mock.patch.object(outcomes, "agent_limitation", lambda agent: None)]
 
 
 @bug("a node counts as broken when it briefly lacks the permission to fail over", "cable")

@@ -19,7 +19,7 @@ from quorate.simulation.world import Violation, World, format_violation
 from .checks import StoreChecker
 from .client import Client
 from .group import GroupLayer
-from .manager import Managers
+from .manager import POWER_AGENT, Managers
 from .node import BOOT_DELAY_RANGE_NS, NO_HELD_ARRIVAL, Node
 
 OPEN_TIMEOUT_NS = 10 * SECOND
@@ -108,6 +108,7 @@ class StorePair:
         self.world.drop_fault_steps()
         self.world.note("act", "all is mended")
         self.manager.is_fence_device_working = self.manager.reboots_after_fencing = True
+        self.manager.fence_agents = (POWER_AGENT,)
         for node in self.nodes:
             node.disk.hangs_until = node.disk.writes_to_fail = node.disk.extra_latency_ns = 0
             self.clients[node.name].is_leader = True

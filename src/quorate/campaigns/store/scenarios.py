@@ -159,6 +159,14 @@ def no_fencing(pair: StorePair, node: Node) -> str:
     return "the cable is cut, and the fence device does not work"
 
 
+def storage_fence(pair: StorePair, node: Node) -> str:
+    """Cut the cable while the fencing level has a helper and a switch that only closes a storage port."""
+    pair.manager.fence_agents = ("fence_heuristics_ping", "fence_ifmib")
+    _cut_cable(pair)
+    pair.world.run_until(pair.world.now + pair.group.token_ns + 6 * SECOND)
+    return "the cable is cut, and fencing leaves the nodes running"
+
+
 def stays_off(pair: StorePair, node: Node) -> str:
     """Cut the power of a node, and later that of its peer. Only the first node comes back, with stale data."""
     pair.manager.reboots_after_fencing = False
@@ -554,6 +562,7 @@ SCENARIOS: dict[str, Scenario] = {
         leave_store,
         restore,
         no_fencing,
+        storage_fence,
         stays_off,
         new_disk,
         swapped_disk,
@@ -579,6 +588,7 @@ SCENARIOS: dict[str, Scenario] = {
 SINGLE_FAULTS = frozenset(SCENARIOS) - {
     "power-both",
     "no-fencing",
+    "storage-fence",
     "stays-off",
     "swapped-disk",
     "short-reign",

@@ -31,6 +31,9 @@ from quorate.model.agents import AgentError, parse_metadata
 from quorate.model.cib import Cib, CibError
 from quorate.model.cib.machine_kinds import VIRTUAL
 from quorate.model.cib.stop_timeouts import resources_that_must_stop
+from quorate.model.fencing.configuration import read_devices
+from quorate.model.fencing.devices import AgentCapabilities, parse_agent_capabilities
+from quorate.model.fencing.outcomes import FenceOutcome, agent_outcome
 from quorate.model.messages import peer_requests, protocol
 from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings, SettingsError
@@ -129,7 +132,12 @@ def gather_facts(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> G
     unchecked = list(_unchecked_nodes(facts))
     uninspected += (f"{node}: {boot.problem}" for node, boot in facts.boot_by_node.items() if boot.problem)
     advised_stop_ms = _read_advised_stop_ms(facts, environ, unchecked)
-    facts = msgspec.structs.replace(facts, machine=machine_facts, advised_stop_ms=advised_stop_ms)
+    facts = msgspec.structs.replace(
+        facts,
+        machine=machine_facts,
+        advised_stop_ms=advised_stop_ms,
+        fence_agents=_query_fence_agents(facts, environ, unchecked),
+    )
     return GatheredFacts(
         facts=facts,
         sources=sources,
@@ -163,6 +171,23 @@ def _read_advised_stop_ms(facts: DoctorFacts, environ: Mapping[str, str], unchec
         else:
             advised_ms[agent] = (stop.timeout_ms or 0) if stop is not None else 0
     return advised_ms
+
+
+def _query_fence_agents(
+    facts: DoctorFacts, environ: Mapping[str, str], unchecked: list[str]
+) -> dict[str, AgentCapabilities]:
+    """Return the capabilities of the fence agents on which the store relies. Agents without metadata are added to
+    `unchecked`.
+    """
+    devices = read_devices(facts.cib) if facts.cib is not None and facts.settings.store.nodes else ()
+    capabilities = {}
+    for agent in dict.fromkeys(device.agent for device in devices if agent_outcome(device.agent) is FenceOutcome.OFF):
+        try:
+            metadata = agents.metadata(environ, f"stonith:{agent}")
+            capabilities[agent] = parse_agent_capabilities(metadata.encode(errors="replace"), agent)
+        except (CommandFailed, AgentError, OSError):
+            unchecked.append(f"whether {agent} cuts the power: its metadata cannot be read on this node")
+    return capabilities
 
 
 def _unmeasured_memory(facts: DoctorFacts) -> Unmeasured:

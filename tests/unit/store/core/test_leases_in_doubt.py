@@ -17,6 +17,9 @@ ENDING = rq.UnavailableReply("lease-ending")
 MARK_OF_0_3_0 = (
     b"\x85\xa4boot\xa7boot-n1\xaageneration\x01\xa3met\xa7boot-n2\xa7is_gone\xc2\xa6is_off\xc2"  # by 25be449b0
 )
+MARK_OF_0_4_0 = (  # by c1dfdbae3
+    b"\x86\xa4boot\xa7boot-n1\xaageneration\x01\xa3met\xa7boot-n2\xa7is_gone\xc2\xa6is_off\xc2\xafleases_in_doubt\x90"
+)
 
 
 def take_leader_key(pair, node):
@@ -84,10 +87,11 @@ def test_a_new_process_renews_a_lease_whose_proposed_ending_was_lost():
     assert renew(pair, lease) == rq.LeaseReply(lease, 1000 * TTL_SECONDS)
 
 
-def test_a_new_process_renews_with_the_mark_of_release_0_3_0():
+@pytest.mark.parametrize("mark", [MARK_OF_0_3_0, MARK_OF_0_4_0], ids=["0.3.0", "0.4.0"])
+def test_a_new_process_renews_with_the_mark_of_an_earlier_release(mark):
     pair = Pair()
     lease = take_leader_key(pair, "n1")
-    pair.marks["n1"] = decode_msgpack(MARK_OF_0_3_0, ContinuityMarker)
+    pair.marks["n1"] = decode_msgpack(mark, ContinuityMarker)
     pair.restart("n1")
     assert renew(pair, lease) == rq.LeaseReply(lease, 1000 * TTL_SECONDS)
 

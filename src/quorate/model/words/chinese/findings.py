@@ -68,7 +68,7 @@ SENTENCES: Mapping[str, str] = {
     "even-votes": "票数是偶数，因此分裂为相等的两半时，任何一侧都达不到法定票数",
     "one-node": "集群只有一个节点",
     "store-nodes": "`[store]` 写了一个集群没有的节点,所以存储不工作",
-    "store-no-power": "没有能关闭或重置节点的隔离设备,所以失去一个节点时存储会停止",
+    "store-no-power": "隔离可能不会关闭或重置节点，所以失去该节点时存储会停止",
     "store-no-wait": "没有 wait_for_all 时，一次线缆中断就可能使存储关闭",
     "store-impatient": "Patroni 等待存储的时间太短，`quorate reload` 可能使其主库变为备库",
     "claim-still-held": "`quorate claim NAME` 的命令已退出，但它启动的进程仍占用该名称",

@@ -87,7 +87,7 @@ SENTENCES: Mapping[str, str] = {
     "one-node": "the cluster has only one node",
     # The store is quorate's two-node key-value store. It is "closed" when it accepts no changes.
     "store-nodes": "`[store]` names a node that the cluster does not have, so the store does not work",
-    "store-no-power": "no fence device powers off or resets a node, so the store stops when a node is lost",
+    "store-no-power": "a fencing may not power off or reset a node, so the store stops when that node is lost",
     "store-no-wait": "without wait_for_all, one network split can close the store",
     # Patroni's timeout is too short
     "store-impatient": "Patroni's retry_timeout is so short that `quorate reload` can demote its primary",
