@@ -13,6 +13,8 @@ gets to the disk before the reply is sent, is up to the service, `quorate.arbite
 Rules:
 * A lease is active until its duration has passed, counted from the moment of the decision. Meanwhile only its owner may
   extend it. No request ever shortens it.
+* A lease belongs to an owner *of one client*, because two clusters may have the same node names. If the lease's client
+  is unknown, the owner must present the lease's token, and its client is then recorded.
 * Every acquisition gets a new token, higher than any earlier token of any lock. This also applies to an owner that
   acquires again: its release of the previous lease may still be in flight, and must not end the new one.
 * A lock's (lineage, epoch) only increases, except by a reset. A request with a lower pair is refused (`STALE`) before
@@ -49,6 +51,7 @@ class Lock(msgspec.Struct, frozen=True, kw_only=True):
 
     name: str
     owner: str = ""  # the owner of the most recent lease, even if that has expired
+    client: str = ""  # the client that asked for that lease, or "" if it is unknown
     token: int = 0
     # the lease's whole length from its last grant or extension; 0 if released or never granted
     lease_ms: int = 0
@@ -70,6 +73,7 @@ class LockRequest(msgspec.Struct, frozen=True, kw_only=True):
     lock: str
     operation: Operation
     owner: str
+    client: str = ""  # the authenticated client; "" in the witness, where an owner has only one
     ttl_ms: int = 0
     token: int = 0
     epoch: int = 0
@@ -134,12 +138,19 @@ def is_stale(lock: Lock, request: LockRequest) -> bool:
     return (request.lineage, request.epoch) < (lock.lineage, lock.epoch)
 
 
+def is_owner(lock: Lock, request: LockRequest) -> bool:
+    """Return whether the request comes from the owner of the lock's most recent lease."""
+    is_same_client = lock.client == request.client or (not lock.client and lock.token == request.token)
+    return is_same_client and lock.owner == request.owner
+
+
 def grant_lease(lock: Lock, request: LockRequest, context: LockContext, *, new_token: bool) -> Lock:
     """Return the lock with a lease for the requester, under a new token if `new_token` is true."""
     expires_at = max(context.now + request.ttl_ms * NS_PER_MS, lock.expires_at)
     return msgspec.structs.replace(
         lock,
         owner=request.owner,
+        client=request.client,
         token=context.last_token + 1 if new_token else lock.token,
         lease_ms=max(1, _remaining_ms(expires_at, context.now)),
         expires_at=expires_at,
@@ -152,7 +163,7 @@ def _acquire(lock: Lock, request: LockRequest, context: LockContext) -> LockRepl
     if is_stale(lock, request):
         return LockReply(outcome=LockOutcome.STALE, lock=lock)
     if lock.is_leased(context.now) and (not context.is_in_doubt or _has_current_token(lock, request)):
-        if lock.owner != request.owner:
+        if not is_owner(lock, request):
             return LockReply(outcome=LockOutcome.HELD, lock=lock, wait_ms=_remaining_ms(lock.expires_at, context.now))
     elif context.now < context.restart_wait_ends_at:
         return LockReply(
@@ -178,7 +189,7 @@ def _release(lock: Lock, request: LockRequest, context: LockContext) -> LockRepl
 
 
 def _has_current_token(lock: Lock, request: LockRequest) -> bool:
-    return lock.owner == request.owner and lock.token == request.token
+    return is_owner(lock, request) and lock.token == request.token
 
 
 def _remaining_ms(end: int, now: int) -> int:

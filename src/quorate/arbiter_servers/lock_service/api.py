@@ -219,6 +219,7 @@ class JsonApi:
             lock=name,
             operation=operation,
             owner=owner,
+            client=client.name,
             ttl_ms=body.ttl_ms,
             token=body.token,
             epoch=body.epoch,
@@ -229,12 +230,17 @@ class JsonApi:
     async def _on_get(self, request: Request, client: TokenClient) -> Response:
         name = self._lock_name(request, client)
         # LOOK only queries the lock
-        return await self._execute_request(locks.LockRequest(lock=name, operation=Operation.LOOK, owner=client.name))
+        query = locks.LockRequest(lock=name, operation=Operation.LOOK, owner=client.name, client=client.name)
+        return await self._execute_request(query)
 
     async def _execute_request(self, lock_request: locks.LockRequest) -> Response:
         reply = await self._service.decide_request(lock_request)
         lock, outcome = reply.lock, reply.outcome
         self._metrics.requests.labels("json", lock_request.operation.value, outcome.value).inc()
+        if lock.owner == lock_request.owner and lock.client not in ("", lock_request.client):
+            # A client that reads its own owner's name takes the lease for its own, and goes on with its token.
+            lock = msgspec.structs.replace(lock, owner=f"{lock.client}/{lock.owner}")
+            reply = msgspec.structs.replace(reply, lock=lock)
         is_held_query = lock_request.operation is Operation.LOOK and outcome is LockOutcome.HELD
         status = 200 if lock_request.operation is Operation.LOOK else STATUS_BY_OUTCOME[outcome]
         message = f"{lock.owner} holds it" if is_held_query else MESSAGE_BY_OUTCOME[outcome]

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import fnmatch
 import ipaddress
+import itertools
 import re
 from collections.abc import Iterator
 from typing import Annotated, Any, Literal
@@ -200,6 +201,19 @@ def _validate_clients(clients: tuple[TokenClient, ...]) -> Iterator[toml_file.Fi
             )
         seen_names.add(client.name)
         seen_hashes.add(client.token_sha256)
+
+
+def find_namesakes(clients: tuple[TokenClient, ...]) -> Iterator[tuple[str, str, str]]:
+    """Yield (earlier client, client, owner) for each client that shares an owner and a lock pattern with an earlier one."""
+    for index, client in enumerate(clients):
+        namesakes = (
+            (earlier.name, client.name, owner)
+            for earlier in clients[:index]
+            for owner in client.owners or (client.name,)
+            if earlier.may_act_for(owner)
+            and (any(map(earlier.may_request, client.locks)) or any(map(client.may_request, earlier.locks)))
+        )
+        yield from itertools.islice(namesakes, 1)
 
 
 def _validate_plain(interface: PlainConfig) -> Iterator[toml_file.Finding]:

@@ -215,11 +215,13 @@ class _StoredLock(msgspec.Struct, frozen=True, kw_only=True):
     # `epoch` and `lineage` together are the newest version of the cluster configuration that a client has sent.
     epoch: int
     lineage: int
+    client: str = ""  # Earlier releases ignore it, and drop it when they write the lock.
 
     def to_lock(self) -> Lock:
         return Lock(
             name=self.name,
             owner=self.owner,
+            client=self.client,
             token=self.token,
             lease_ms=self.lease_ms,
             epoch=self.epoch,
@@ -239,6 +241,7 @@ def _encode_lock(lock: Lock) -> bytes:
         _StoredLock(
             name=lock.name,
             owner=lock.owner,
+            client=lock.client,
             token=lock.token,
             lease_ms=lock.lease_ms,
             epoch=lock.epoch,

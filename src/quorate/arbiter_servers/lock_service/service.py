@@ -19,10 +19,11 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import TypeVar
 
+import msgspec
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, generate_latest
 
 from quorate.arbiter_servers.core import plain_locks as core_plain_locks
-from quorate.arbiter_servers.core.locks import NS_PER_MS, LockReply, LockRequest, LockTable, ResetRequest
+from quorate.arbiter_servers.core.locks import NS_PER_MS, Lock, LockReply, LockRequest, LockTable, ResetRequest
 from quorate.arbiter_servers.core.plain_locks import PlainAnswer, PlainOperation
 from quorate.host import clock
 from quorate.model.arbiters import LEASE_MS_DEFAULT
@@ -118,7 +119,7 @@ class LockService:
         self._metrics = metrics
         locks_max, settle_ms = configuration.locks_max, _settling_ms(contents, configuration.ttl_max_ms)
         self.table = LockTable(
-            locks=contents.locks,
+            locks=[_forget_former_client(lock, configuration) for lock in contents.locks],
             last_token=contents.last_token,
             now=started_at,
             locks_max=locks_max,
@@ -264,6 +265,14 @@ class LockService:
     async def close(self) -> None:
         await asyncio.get_running_loop().run_in_executor(self._store_executor, self._store.close)
         self._store_executor.shutdown()
+
+
+def _forget_former_client(lock: Lock, configuration: ArbiterConfig) -> Lock:
+    """Return the lock without its client if that may no longer ask for it, so that a renamed client keeps its lease."""
+    for client in configuration.clients:
+        if client.name == lock.client and client.may_act_for(lock.owner) and client.may_request(lock.name):
+            return lock
+    return msgspec.structs.replace(lock, client="")
 
 
 def _settling_ms(contents: StoreContents, ttl_max_ms: int) -> int:

@@ -39,6 +39,9 @@ CREATE TABLE IF NOT EXISTS counter (name TEXT PRIMARY KEY, value NOT NULL) WITHO
 _WRITE_LOCK_SQL = "INSERT OR REPLACE INTO lock VALUES (?, ?, ?, ?, ?, ?, ?)"
 # the namespaces of the locks of the JSON interface and of the plain text interface
 _JSON_SPACE, _PLAIN_SPACE = "locks", "plain"
+# A lease's client is the `owner` of a row in this namespace, because earlier releases cannot write to a table with
+# another column. They leave the row as it is, so it counts only if its token is the lock's.
+_CLIENT_SPACE = "clients"
 
 
 class SqliteStore:
@@ -147,10 +150,12 @@ class SqliteStore:
         except sqlite3.Error as error:
             raise self._to_store_error(error) from None
         locks_by_space: dict[str, list[Lock]] = {_JSON_SPACE: [], _PLAIN_SPACE: []}
+        clients = {(name, token): client for space, name, client, token, *_ in rows if space == _CLIENT_SPACE}
         for space, name, owner, token, lease_ms, epoch, lineage in rows:
             if space in locks_by_space:
+                client = clients.get((name, token), "") if space == _JSON_SPACE else ""
                 locks_by_space[space].append(
-                    Lock(name=name, owner=owner, token=token, lease_ms=lease_ms, epoch=epoch, lineage=lineage)
+                    Lock(name=name, owner=owner, client=client, token=token, lease_ms=lease_ms, epoch=epoch, lineage=lineage)
                 )
         return StoreContents(
             locks=tuple(locks_by_space[_JSON_SPACE]),
@@ -163,6 +168,9 @@ class SqliteStore:
     def write(self, batch: WriteBatch) -> None:
         changed_locks = [(_JSON_SPACE, lock) for lock in batch.locks] + [
             (_PLAIN_SPACE, lock) for lock in batch.plain_locks
+        ]
+        changed_locks += [
+            (_CLIENT_SPACE, Lock(name=lock.name, owner=lock.client, token=lock.token)) for lock in batch.locks
         ]
         deleted_keys = [(space, lock.name) for space, lock in changed_locks if not lock.owner]
         rows = [
