@@ -14,7 +14,6 @@ The columns `lineage` and `epoch` hold the newest version of the client cluster'
 
 from __future__ import annotations
 
-import contextlib
 import os
 import sqlite3
 import time
@@ -24,12 +23,12 @@ from quorate.arbiter_servers.core.locks import Lock
 from quorate.base import atomic_file, directories
 from quorate.host import clock
 
+from . import disk_reserve
 from .store import FORMAT, Doubt, RunMarker, StoreContents, StoreError, WriteBatch
 
 FILE_NAME = "locks.sqlite"
 SCHEMA_VERSION = 1  # A release refuses a higher number, so a compatible change raises only `FORMAT`.
 FREE_BYTES_MIN = 64 << 20  # warn if less disk space is free
-LOG_BYTES = 5 << 20  # SQLite reuses its write-ahead log from the beginning after 1,000 pages of 4 KiB.
 _SCHEMA = """
 CREATE TABLE IF NOT EXISTS lock (
     space TEXT NOT NULL, name TEXT NOT NULL, owner TEXT NOT NULL, token INTEGER NOT NULL, lease_ms INTEGER NOT NULL,
@@ -63,20 +62,32 @@ class SqliteStore:
             raise StoreError(
                 f"{directory}: cannot be made: {error.strerror}; choose another state_dir", is_fatal=True
             ) from None
+        if os.statvfs(directory).f_flag & os.ST_RDONLY:
+            raise StoreError(
+                f"{directory}: is on a read-only file system; mount it for writing, or add it to the unit's ReadWritePaths",
+                is_fatal=True,
+            )
         if not os.access(directory, os.W_OK | os.X_OK):
             raise StoreError(f"{directory}: cannot be written; make the service's user its owner", is_fatal=True)
         self._is_first_use = is_first_use
         self._run_marker = RunMarker(run_directory)
         self._batch_count = 0
+        self._reserve_warnings: tuple[str, ...] = ()
         try:
-            self._connection = sqlite3.connect(self._path, isolation_level=None, check_same_thread=False, timeout=1)
-            try:
-                self._open()
-            except BaseException:
-                self._connection.close()
-                raise
+            with disk_reserve.reusing_log(self._path):
+                self._connection = sqlite3.connect(self._path, isolation_level=None, check_same_thread=False, timeout=1)
+                try:
+                    self._open()
+                except BaseException:
+                    self._connection.close()
+                    raise
         except sqlite3.Error as error:
             raise self._to_store_error(error) from None
+        except OSError as error:
+            raise StoreError(
+                f"{error.filename or self._path}: cannot be used: {error.strerror}; check the disk and the file's owner",
+                is_fatal=True,
+            ) from None
 
     def _open(self) -> None:
         execute = self._connection.execute
@@ -116,16 +127,19 @@ class SqliteStore:
         }
         self._connection.executemany("INSERT OR REPLACE INTO counter VALUES (?, ?)", counters.items())
         execute("COMMIT")
-        self._reserve_log_space()
+        self._reserve_space()
         atomic_file.sync_directory(self._path.parent)
         if not is_created:
             self._run_marker.write(self._batch_count)
 
-    def _reserve_log_space(self) -> None:
-        """Allocate the whole write-ahead log, so that locks are granted on a full disk. SQLite ignores the zeros."""
-        with contextlib.suppress(OSError, sqlite3.OperationalError), open(f"{self._path}-wal", "r+b") as log:
-            self._connection.execute("PRAGMA wal_checkpoint")  # This allocates the tables of a new file.
-            os.posix_fallocate(log.fileno(), 0, LOG_BYTES)
+    def _reserve_space(self) -> None:
+        try:
+            disk_reserve.reserve_space(self._path, self._connection)
+        except (OSError, sqlite3.OperationalError) as error:
+            self._reserve_warnings = (
+                f"{self._path}: no disk space could be reserved ({error}), so grants can fail on a full disk. Make room, "
+                "and restart the service",
+            )
 
     def _format_damage(self, detail: str) -> str:
         return (
@@ -139,6 +153,8 @@ class SqliteStore:
             return StoreError(f"{self._path}: another process uses it; only one service may run on it", is_fatal=True)
         if name.startswith(("SQLITE_CORRUPT", "SQLITE_NOTADB")):
             return StoreError(self._format_damage(str(error)), is_fatal=True)
+        if name == "SQLITE_FULL":
+            return StoreError(f"{self._path}: cannot be used: {error}; make room on the disk", is_fatal=True)
         return StoreError(f"{self._path}: cannot be used: {error} ({name})", is_fatal=True)
 
     def load(self) -> StoreContents:
@@ -204,6 +220,8 @@ class SqliteStore:
         self._run_marker.write(self._batch_count)
 
     def maintain(self) -> tuple[str, ...]:
+        if self._reserve_warnings:
+            return self._reserve_warnings
         try:
             usage = os.statvfs(self._path.parent)
         except OSError:

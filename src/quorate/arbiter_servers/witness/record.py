@@ -6,9 +6,11 @@ Each event is one JSON line, which is durable before the request is answered. Th
 
 from __future__ import annotations
 
+import errno
 import json
 import os
 from pathlib import Path
+from typing import BinaryIO
 
 from quorate.base import atomic_file
 from quorate.host import clock
@@ -22,24 +24,38 @@ class AuditLog:
     """Appends events to the audit log."""
 
     def __init__(self, directory: Path) -> None:
-        """Open the audit log. Raises OSError."""
+        """Create the audit log, or leave that to the first event if the disk is full. Raises OSError."""
         self._path = directory / FILE_NAME
-        self._descriptor = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
-        atomic_file.sync_directory(directory)
+        try:
+            self._open().close()
+        except OSError as error:
+            if error.errno not in (errno.ENOSPC, errno.EDQUOT):
+                raise
 
     def write(self, event: str, cluster: str, **fields: str | int) -> None:
         """Append an event. Raises OSError if it cannot be made durable."""
         line = json.dumps({"at": clock.wall(), "what": event, "cluster": cluster, **fields}, separators=(",", ":"))
-        os.write(self._descriptor, line.encode() + b"\n")
-        os.fdatasync(self._descriptor)
-        if os.fstat(self._descriptor).st_size > ROTATION_BYTES:
+        with self._open() as file:
+            size = os.fstat(file.fileno()).st_size
+            if size and os.pread(file.fileno(), 1, size - 1) != b"\n":  # A full disk has cut the last line short.
+                line = "\n" + line
+            file.write(line.encode() + b"\n")
+            file.flush()
+            os.fdatasync(file.fileno())
+        if size + len(line) >= ROTATION_BYTES:
             os.replace(self._path, self._path.with_suffix(".record.old"))
-            os.close(self._descriptor)
-            self._descriptor = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
-            atomic_file.sync_directory(self._path.parent)
+            self._open().close()
 
-    def close(self) -> None:
-        os.close(self._descriptor)
+    def _open(self) -> BinaryIO:
+        is_new = not self._path.exists()
+        descriptor = os.open(self._path, os.O_RDWR | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
+        try:
+            if is_new:
+                atomic_file.sync_directory(self._path.parent)
+        except OSError:
+            os.close(descriptor)
+            raise
+        return open(descriptor, "ab")
 
 
 def last_lines(directory: Path) -> list[str]:

@@ -84,7 +84,6 @@ async def serve(
             with contextlib.suppress(asyncio.CancelledError):
                 await task
         await service.close()
-        audit_log.close()
         if service.fatal_error.done():
             log_line("critical", str(service.fatal_error.result()))
             return 1

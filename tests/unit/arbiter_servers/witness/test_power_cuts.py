@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from contextlib import closing
 
 from quorate.arbiter_servers.witness import record
 from tests.power_cuts import assert_durable
@@ -14,10 +13,10 @@ def test_events_before_and_after_a_rotation(tmp_path, monkeypatch):
 
     def write(root):
         yield []
-        with closing(record.AuditLog(root)) as log:
-            for number in range(3):
-                log.write("grant", "c", number=number)
-                yield list(range(number + 1))
+        log = record.AuditLog(root)
+        for number in range(3):
+            log.write("grant", "c", number=number)
+            yield list(range(number + 1))
         assert len(record.last_lines(root)) == 1
 
     def read(root):

@@ -149,7 +149,6 @@ def test_the_record_is_bounded_and_survives(tmp_path: Path, monkeypatch: pytest.
     one = record.AuditLog(tmp_path)
     for number in range(100):
         one.write("granted", "pair", token=number)
-    one.close()
     again = record.AuditLog(tmp_path)
     again.write("cut", "pair", node="n2")
     again.close()
