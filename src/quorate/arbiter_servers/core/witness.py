@@ -25,6 +25,10 @@ Rules:
   the requester's partition must contain the target (a misbehaving member) or be a majority, and the witness must not
   have just started. So if two partitions try to fence each other, one is refused.
 * Once the cluster has monitored the witness as its fence device, nodes are powered off only on request.
+* A node that is being fenced gets no grant and no extension, and may have no other node powered off. So one node always
+  stays on. This holds while the command is in flight. If it is not confirmed, or the witness restarts, the device may
+  still act, so it holds for the node's `doubt_ns` more. If it is confirmed, the node's last requests may still arrive,
+  so it holds until the node reports another boot, or for `RECENT_POWER_OFF_NS`.
 """
 
 from __future__ import annotations
@@ -87,12 +91,18 @@ class Witness:
     """The witness's state for one cluster."""
 
     def __init__(
-        self, nodes: tuple[str, ...], *, settle_ns: int, stale_after_ns: int, powers_off_losers: bool = True
+        self,
+        nodes: tuple[str, ...],
+        *,
+        settle_ns: int,
+        stale_after_ns: int,
+        doubt_ns: Mapping[str, int],
+        powers_off_losers: bool = True,
     ) -> None:
         """Start with no knowledge of the nodes.
 
         Reports older than `stale_after_ns` are stale. With `powers_off_losers`, losing nodes are powered off without a
-        request.
+        request. `doubt_ns` says for each node how long its fence devices may still act on an unconfirmed command.
         """
         self.nodes = nodes
         self._settle_ns = settle_ns
@@ -103,6 +113,29 @@ class Witness:
         self._grant: _Grant | None = None
         self._powered_off: dict[str, tuple[str, int]] = {}  # By node: the boot that is confirmed off, and the time.
         self._powering_off: set[str] = set()  # Nodes whose power-off is in flight.
+        self._doubt_ns = doubt_ns
+        self._doubt_ends_at: dict[str, int] = {}  # By node: until when an unconfirmed command may take effect.
+        self._ended_boots: dict[str, tuple[str, int]] = {}  # By node: its boot when a command was confirmed, and the time.
+
+    def on_restarted(self, targets: Iterable[str], now: int) -> None:
+        """Record the nodes that a command could still hit when the witness last ran."""
+        for node in targets:
+            self._begin_doubt(node, now)
+
+    def _begin_doubt(self, node: str, now: int) -> None:
+        self._doubt_ends_at[node] = now + self._doubt_ns[node]
+
+    def command_targets(self, now: int) -> set[str]:
+        """Return the nodes that a command may still power off. They must be on disk before an agent starts."""
+        return self._powering_off | {node for node, ends_at in self._doubt_ends_at.items() if now < ends_at}
+
+    def is_being_fenced(self, node: str, now: int) -> bool:
+        """Return whether the node may be about to lose its power, or may have lost it since it sent a request."""
+        if node in self._ended_boots:
+            boot_id, confirmed_at = self._ended_boots[node]
+            if boot_id == self.boot_id_of(node) and now < confirmed_at + RECENT_POWER_OFF_NS:
+                return True
+        return node in self.command_targets(now)
 
     def record_report(self, state: NodeState, now: int) -> None:
         """Record a node's report. `state.node` must belong to this cluster."""
@@ -163,7 +196,7 @@ class Witness:
         """Record that the lock has given or extended the grant. Return the nodes to power off now."""
         self._grant = _Grant(partition=partition, expires_at=expires_at)
         contest, self._contest = self._contest, None
-        if not self._powers_off_losers:
+        if not self._powers_off_losers or now >= expires_at:  # A slow disk can outlast the lease.
             return ()
         for name in {name for rival in (contest.partitions.values() if contest else ()) for name in rival.members}:
             if name in self._reports:
@@ -213,14 +246,16 @@ class Witness:
         """Return whether the node `requester` may have the target powered off."""
         if target == requester:
             return PowerOffPermission(is_allowed=False, reason=say("witness.own-power"))
-        grant = self._grant
-        if grant is not None and now < grant.expires_at:
-            if requester not in grant.partition.members:
-                return PowerOffPermission(
-                    # The requester is outside the partition that has the grant.
-                    is_allowed=False,
-                    reason=say("witness.not-of-side", holder=grant.partition.holder, node=requester),
-                )
+        grant = self._grant if self._grant is not None and now < self._grant.expires_at else None
+        if grant is not None and requester not in grant.partition.members:
+            return PowerOffPermission(
+                # The requester is outside the partition that has the grant.
+                is_allowed=False,
+                reason=say("witness.not-of-side", holder=grant.partition.holder, node=requester),
+            )
+        if self.is_being_fenced(requester, now):
+            return PowerOffPermission(is_allowed=False, reason=say("witness.being-fenced", node=requester))
+        if grant is not None:
             return PowerOffPermission(is_allowed=True, reason=say("witness.by-holder", node=requester))
         if not is_startup_wait_over:
             return PowerOffPermission(is_allowed=False, reason=say("witness.just-started"))
@@ -250,6 +285,10 @@ class Witness:
         grant.
         """
         self._powering_off.discard(node)
+        if is_off:
+            self._ended_boots[node] = (self.boot_id_of(node), now)
+        else:
+            self._begin_doubt(node, now)
         last_report = self._reports.get(node)
         if is_off and (last_report is None or last_report.state.boot_id == boot_id or not boot_id):
             self._powered_off[node] = (boot_id, now)

@@ -142,11 +142,11 @@ class LockService:
 
     async def decide_request(self, request: LockRequest) -> LockReply:
         """Decide a request, and return when the result is durable. Raises `ServiceUnavailable`."""
-        return await self._enqueue(lambda: self.table.handle(request, self._now()))
+        return await self.commit(lambda: self.table.handle(request, self._now()))
 
     async def decide_reset(self, request: ResetRequest) -> LockReply:
         """Decide a reset, and return when the result is durable. Raises `ServiceUnavailable`."""
-        return await self._enqueue(lambda: self.table.reset(request, self._now()))
+        return await self.commit(lambda: self.table.reset(request, self._now()))
 
     async def decide_plain_request(
         self, name: str, operation: PlainOperation, client: str, lease_ms: int = 0
@@ -155,7 +155,7 @@ class LockService:
 
         `lease_ms` can only lengthen the configured lease.
         """
-        return await self._enqueue(
+        return await self.commit(
             lambda: core_plain_locks.handle_plain(
                 self.plain_table, name, operation, client, max(lease_ms, self._plain_lease_ms), self._now()
             )
@@ -176,7 +176,11 @@ class LockService:
             self._metrics.leases.labels(interface).set(table.count_active_leases(self._now()))
         self._metrics.settling_seconds.set(self.remaining_settling_ms() / 1000)
 
-    async def _enqueue(self, make_decision: Callable[[], T]) -> T:
+    async def commit(self, make_decision: Callable[[], T]) -> T:
+        """Call `make_decision` in the next batch, and return its result when the tables are durable.
+
+        At any other time, a table may hold changes that a failed write will undo. Raises `ServiceUnavailable`.
+        """
         if self.fatal_error.done():
             raise ServiceUnavailable(str(self.fatal_error.result()))
         if len(self._pending_decisions) >= QUEUE_MAX:

@@ -6,6 +6,7 @@ The nodes report their state to the witness over HTTP/JSON with TLS, each with i
 
 The grant is implemented as a lock with a lease, using the code of the lock service in `../lock_service`.
 
-The modules are `config` (the configuration file), `api` (the HTTP interface), `power` (the fence agents), `record` (the
-audit log) and `server` (the process). The command is in `cli/quorate_witness`.
+The modules are `config` (the configuration file), `api` (the HTTP interface), `power` (the fence agents),
+`fencing_marks` (the stored targets of power commands), `record` (the audit log) and `server` (the process). The command
+is in `cli/quorate_witness`.
 """

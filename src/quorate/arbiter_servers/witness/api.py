@@ -18,6 +18,7 @@ and the audit log call a partition a "side".
 from __future__ import annotations
 
 import asyncio
+import contextlib
 from collections.abc import Callable
 from typing import Annotated, Literal
 
@@ -34,7 +35,7 @@ from quorate.arbiter_servers.lock_service import openapi
 from quorate.arbiter_servers.lock_service.api import EXCEPTION_HANDLERS, HttpRefusal, JsonApi, json_response
 from quorate.arbiter_servers.lock_service.config import TokenClient
 from quorate.arbiter_servers.lock_service.openapi import JSON_SAFE_INTEGER, STATUS_BY_OUTCOME
-from quorate.arbiter_servers.lock_service.service import LockService, LockServiceMetrics
+from quorate.arbiter_servers.lock_service.service import LockService, LockServiceMetrics, ServiceUnavailable
 from quorate.host import clock
 from quorate.host.web.access import RateLimiter
 from quorate.host.web.listed import allowed_routes
@@ -42,9 +43,10 @@ from quorate.model.access.rules import Role
 from quorate.model.access.table import WITNESS
 from quorate.model.arbiters import Operation
 from quorate.model.ids import MILLISECOND
+from quorate.model.sentences import say
 from quorate.model.words import in_words
 
-from . import power
+from . import fencing_marks, power
 from .config import ServedCluster, WitnessConfig, client_name
 from .record import AuditLog
 
@@ -111,6 +113,10 @@ class _ClusterState:
             tuple(self.nodes),
             settle_ns=cluster.settle_ms * MILLISECOND,
             stale_after_ns=cluster.silent_ms * MILLISECOND,
+            doubt_ns={
+                node.name: max((device.timeout_ms for device in node.power), default=0) * MILLISECOND
+                for node in cluster.nodes
+            },
             powers_off_losers=cluster.cut,
         )
         # power cuts in flight, by target; each task is named after its action
@@ -120,6 +126,11 @@ class _ClusterState:
 
     async def run_action(self, target: str, action: str) -> power.PowerResult:
         return await self._agent_runner.run_action(self.cluster.name, self.nodes[target], action)
+
+    def fencing_refusal(self, node: str) -> str:
+        """Return why the node gets no grant while it is being fenced, or "" if it is not."""
+        is_refused = self.witness.is_being_fenced(node, clock.now())
+        return in_words(say("witness.being-fenced", node=node)) if is_refused else ""
 
     async def device_problems(self) -> str:
         return "; ".join(
@@ -154,6 +165,9 @@ class WitnessApi(JsonApi):
         self._audit_log = audit_log
         self._refusal_limiter = RateLimiter()
         self._clusters = {cluster.name: _ClusterState(cluster, agent_runner) for cluster in configuration.clusters}
+        for cluster_state in self._clusters.values():
+            targets = fencing_marks.marked_nodes(service.table, cluster_state.cluster)
+            cluster_state.witness.on_restarted(targets, clock.now())
         self._node_by_client = {
             client_name(cluster.name, node.name): node.name
             for cluster in configuration.clusters
@@ -196,6 +210,7 @@ class WitnessApi(JsonApi):
             leaving=body.leaving,
         )
         cluster_state.witness.record_report(state, clock.now())
+        await self._clear_old_marks(cluster_state)
         return json_response({"outcome": "written"})
 
     async def _on_grant_request(self, request: Request, client: TokenClient) -> Response:
@@ -213,15 +228,18 @@ class WitnessApi(JsonApi):
             lineage=body.lineage,
         )
         partition = Partition(holder=node, members=self._validate_members(cluster_state, node, body.members))
-        if operation is Operation.ACQUIRE:
-            refusal = await self._contest_grant(cluster_state, partition, lock_request)
-            if refusal:
-                return self._lock_response(
-                    lock_request, LockOutcome.HELD, locks.Lock(name=lock_request.lock), 0, refusal
-                )
+        await self._clear_old_marks(cluster_state)
+        if operation in (Operation.ACQUIRE, Operation.RENEW):
+            refusal = cluster_state.fencing_refusal(node)
+            if not refusal and operation is Operation.ACQUIRE:
+                refusal = await self._contest_grant(cluster_state, partition, lock_request)
+            if refusal := refusal or cluster_state.fencing_refusal(node):
+                return self._refusal_response(lock_request, refusal)
         previous_lock = self._service.table.lock(lock_request.lock)
         reply = await self._service.decide_request(lock_request)
         if reply.outcome is LockOutcome.GRANTED:
+            if refusal := cluster_state.fencing_refusal(node):  # The command has begun during the write.
+                return self._refusal_response(lock_request, refusal)
             if previous_lock.token != reply.lock.token:
                 self._record_event(
                     "granted", cluster_state, side=" ".join(partition.members), holder=node, token=reply.lock.token
@@ -265,6 +283,9 @@ class WitnessApi(JsonApi):
             await asyncio.sleep(POLL_SECONDS)
         return "" if outcome.wins else in_words(outcome.reason)
 
+    def _refusal_response(self, lock_request: locks.LockRequest, reason: str) -> Response:
+        return self._lock_response(lock_request, LockOutcome.HELD, locks.Lock(name=lock_request.lock), 0, reason)
+
     def _lock_response(
         self, lock_request: locks.LockRequest, outcome: LockOutcome, lock: locks.Lock, wait_ms: int, message: str
     ) -> Response:
@@ -285,8 +306,8 @@ class WitnessApi(JsonApi):
 
     async def _on_status_request(self, request: Request, client: TokenClient) -> Response:
         cluster_state, _ = self._resolve_client(request, client)
+        lock = await self._service.commit(lambda: self._service.table.lock(cluster_state.cluster.name))
         now = clock.now()
-        lock = self._service.table.lock(cluster_state.cluster.name)
         fresh_states = cluster_state.witness.fresh_states(now)
         partition = cluster_state.witness.granted_partition
         return json_response(
@@ -366,6 +387,12 @@ class WitnessApi(JsonApi):
     ) -> power.PowerResult:
         is_off = False
         try:
+            if powering_on := cluster_state.pending_actions.get((power_off.node, "on")):
+                await asyncio.wait([powering_on])  # It would undo a confirmed "off".
+            if not await self._store_marks(cluster_state):
+                if self._service.fatal_error.done():
+                    return power.PowerResult(is_confirmed=False, message="the witness's store has failed, so it exits")
+                self._log("error", f"a restart would forget that {power_off.node} is being fenced: check the disk")
             self._record_event(
                 "cutting",
                 cluster_state,
@@ -383,10 +410,27 @@ class WitnessApi(JsonApi):
                 action=action,
                 result=result.message,
             )
-            return result
         finally:
             cluster_state.power_cuts.pop(power_off.node, None)
             cluster_state.witness.on_power_off_finished(power_off.node, power_off.boot_id, is_off, clock.now())
+        await self._clear_old_marks(cluster_state)
+        return result
+
+    async def _store_marks(self, cluster_state: _ClusterState) -> bool:
+        """Store which nodes a power command may still hit, and return whether that is durable."""
+        with contextlib.suppress(ServiceUnavailable):
+            return await self._service.commit(
+                lambda: fencing_marks.put_marks(
+                    self._service.table, cluster_state.cluster, cluster_state.witness.command_targets(clock.now())
+                )
+            )
+        return False
+
+    async def _clear_old_marks(self, cluster_state: _ClusterState) -> None:
+        """Clear the marks that would keep a node from the grant after a restart. After a failure, the next request does it."""
+        marked_nodes = fencing_marks.marked_nodes(self._service.table, cluster_state.cluster)
+        if marked_nodes - cluster_state.witness.command_targets(clock.now()):
+            await self._store_marks(cluster_state)
 
     def _resolve_client(self, request: Request, client: TokenClient) -> tuple[_ClusterState, str]:
         """Return the cluster that a request names, and the client's node name. The token must belong to that cluster."""

@@ -23,7 +23,9 @@ ONE, TWO = Partition(holder="n1", members=("n1",)), Partition(holder="n2", membe
 
 
 def witness(*nodes: str, cuts: bool = True) -> Witness:
-    return Witness(nodes or ("n1", "n2"), settle_ns=SETTLE, stale_after_ns=SILENT, powers_off_losers=cuts)
+    nodes = nodes or ("n1", "n2")
+    doubt_ns = dict.fromkeys(nodes, 60 * SECOND)
+    return Witness(nodes, settle_ns=SETTLE, stale_after_ns=SILENT, doubt_ns=doubt_ns, powers_off_losers=cuts)
 
 
 def state(

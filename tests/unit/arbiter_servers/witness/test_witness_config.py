@@ -151,7 +151,6 @@ def test_the_record_is_bounded_and_survives(tmp_path: Path, monkeypatch: pytest.
         one.write("granted", "pair", token=number)
     again = record.AuditLog(tmp_path)
     again.write("cut", "pair", node="n2")
-    again.close()
     assert json.loads(record.last_lines(tmp_path)[-1])["what"] == "cut"
     assert sum(path.stat().st_size for path in tmp_path.glob("witness.record*")) < 5_000
 

@@ -13,6 +13,7 @@ SENTENCES: Mapping[str, str] = {
     "is-alone": "它报告没有其他节点与它在一起",
     "own-power": "节点不能在这里切断自己的电源",
     "cut-already": "{node} 的电源已被切断，此后没有消息",
+    "being-fenced": "{node} 正在被隔离或刚被隔离，或者一次失败的隔离仍可能生效",
     "not-of-side": "授权由 {holder} 所在的一侧持有，而 {node} 不属于该侧",
     "by-holder": "由 {node} 请求，它所在的一侧持有授权",
     "just-started": "见证服务刚刚启动：可能存在它已不知道的授权",

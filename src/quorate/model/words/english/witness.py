@@ -28,6 +28,8 @@ SENTENCES: Mapping[str, str] = {
     "own-power": "a node does not cut its own power here",
     # the target has already been powered off, and has not contacted the witness since
     "cut-already": "{node} was cut already and has not been heard since",
+    # a power command against the requester is in flight, has just ended, or was never confirmed
+    "being-fenced": "{node} is being fenced or has just been, or a failed attempt may still take effect",
     # the requester is not in the holder's partition
     "not-of-side": "the side of {holder} holds the grant, and {node} is not of it",
     "by-holder": "asked for by {node}, whose side holds the grant",
