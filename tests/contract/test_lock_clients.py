@@ -11,6 +11,9 @@ import urllib.request
 
 import pytest
 
+from quorate.arbiter_servers.lock_service.server import EXIT_STORE_TAKEN
+from tests.waiting import PATIENCE_SECONDS
+
 from .etcd_process import EtcdProcess
 from .late_imports_helpers import modules_of
 from .lock_service import LockServiceProcess
@@ -97,3 +100,17 @@ def test_check_warns_of_clients_that_share_owners_and_locks(tmp_path, has_own_lo
         edit(service, f'name = "{name}"', f'name = "{name}"\nowners = ["n1"]\nlocks = ["{locks}"]')
     command = [sys.executable, "-m", "quorate.cli.quorate_arbiter", "check", "-c", service.config]
     assert ("db and web" in subprocess.check_output(command, text=True)) != has_own_locks
+
+
+@pytest.mark.parametrize("service", ["etcd"], indirect=True)
+def test_a_replaced_service_does_not_report_a_held_lock_as_free(service, tmp_path):
+    service.start()
+    assert ask(service, "db", "look")["outcome"] == "free"
+    (tmp_path / "second").mkdir()
+    with LockServiceProcess(tmp_path / "second", [], is_tls=False) as second:
+        second.config.write_text(service.config.read_text().replace(f"port = {service.port}", f"port = {second.port}"))
+        second.tokens, second.run = service.tokens, service.run
+        second.start()
+        assert ask(second, "db", "acquire")["outcome"] == "granted"
+        assert ask(service, "db", "look").get("error") == "unavailable"
+        assert service.process.wait(PATIENCE_SECONDS) == EXIT_STORE_TAKEN

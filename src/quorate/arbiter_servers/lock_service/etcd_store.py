@@ -11,7 +11,7 @@ The keys under the configured prefix are:
 
 A write succeeds only if `instance` still has the id of this run, and `token` is as the previous write left it. This has
 three consequences:
-- If a second service starts, the first one exits.
+- If a second service starts, the first one exits at its next request. A query checks the same conditions.
 - If etcd is restored from a backup, the service exits. The next start detects the restore by comparing etcd with a
   marker file on the service's machine (`store.RunMarker`).
 - A request that one endpoint does not answer can be repeated at the next. If it is executed twice or late, it changes
@@ -318,38 +318,52 @@ class EtcdStore:
 
     def _write_transaction(self, puts: dict[str, bytes], last_token: int) -> None:
         """Write values in one transaction, unless another service has written meanwhile. Raises `StoreError`."""
-        run_id = self._run_marker.run_id.encode()
-        compare = [
-            {"key": self._encoded_key("instance"), "target": "VALUE", "value": _b64(run_id)},
-            {"key": self._encoded_key("token"), "target": "MOD", "mod_revision": str(self._revision)},
-        ]
         success = [
             self._write_operation(name, value) for name, value in {**puts, "token": str(last_token).encode()}.items()
         ]
+        response = self._call_if_unchanged(success)
+        self._revision = (
+            int(response["header"]["revision"]) if response.get("succeeded") else self._own_revision(response)
+        )
+
+    def confirm(self) -> None:
+        try:
+            response = self._call_if_unchanged([])
+        except StoreError as error:
+            raise StoreError(str(error), is_fatal=False) from None  # No write is in doubt.
+        if not response.get("succeeded"):
+            self._revision = self._own_revision(response)
+
+    def _call_if_unchanged(self, success: list[dict[str, Any]]) -> dict[str, Any]:
+        """Run the operations if the store is as this run has left it, and return the response. Raises `StoreError`."""
+        compare = [
+            {"key": self._encoded_key("instance"), "target": "VALUE", "value": _b64(self._run_marker.run_id)},
+            {"key": self._encoded_key("token"), "target": "MOD", "mod_revision": str(self._revision)},
+        ]
         read_back = [{"request_range": {"key": self._encoded_key(name)}} for name in ("instance", "token")]
-        txn_response = self._call("/v3/kv/txn", {"compare": compare, "success": success, "failure": read_back})
-        if txn_response.get("succeeded"):
-            self._revision = int(txn_response["header"]["revision"])
-            return
+        return self._call("/v3/kv/txn", {"compare": compare, "success": success, "failure": read_back})
+
+    def _own_revision(self, txn_response: dict[str, Any]) -> int:
+        """Return the revision of this run's write that has made a transaction fail. Raises `StoreError` if there is none."""
+        run_id = self._run_marker.run_id.encode()
         instance_entries, token_entries = (
             self._entries(response["response_range"]) for response in txn_response["responses"]
         )
         stored_run_id, instance_revision = instance_entries.get("instance", (b"", 0))
         _, token_revision = token_entries.get("token", (b"", 0))
         if stored_run_id == run_id and token_revision > self._revision:
-            self._revision = token_revision  # an earlier attempt of this request has succeeded
-        elif stored_run_id != run_id and instance_revision > self._revision:
+            return token_revision  # an earlier attempt of this request has succeeded
+        if stored_run_id != run_id and instance_revision > self._revision:
             raise StoreError(
                 f"etcd: another service has started on {self._prefix}; this one exits, and must not be started again: one service "
                 "for each prefix",
                 is_fatal=True,
                 is_taken=True,
             )
-        else:
-            raise StoreError(
-                f"etcd: an old state of {self._prefix} was restored; the service exits, and reads it again when started",
-                is_fatal=True,
-            )
+        raise StoreError(
+            f"etcd: an old state of {self._prefix} was restored; the service exits, and reads it again when started",
+            is_fatal=True,
+        )
 
     def _encoded_key(self, name: str) -> str:
         return _b64(self._prefix + name)

@@ -233,7 +233,7 @@ class LockService:
         # A cluster may only query its lock for months, so the end of the doubt is written even if no lock has changed.
         is_settled = self._is_unsettled and now >= self._doubt_ends_at and self.remaining_settling_ms() == 0
         if not (old_locks or old_plain_locks or is_settled):
-            return None
+            return await self._confirm_store()
         batch = WriteBatch(
             locks=[self.table.lock(lock.name) for lock in old_locks],
             plain_locks=[self.plain_table.lock(lock.name) for lock in old_plain_locks],
@@ -250,6 +250,13 @@ class LockService:
             return error
         self._is_unsettled = self._is_unsettled and not is_settled
         self._metrics.write_seconds.observe((self._now() - now) / 1e9)
+        return None
+
+    async def _confirm_store(self) -> StoreError | None:
+        try:
+            await asyncio.get_running_loop().run_in_executor(self._store_executor, self._store.confirm)
+        except StoreError as error:
+            return error
         return None
 
     async def maintain_store(self, warn: Callable[[str], None]) -> None:

@@ -219,6 +219,9 @@ class SqliteStore:
             raise StoreError(f"{self._path}: cannot be written: {error}; {remedy}", is_fatal=not is_full) from None
         self._run_marker.write(self._batch_count)
 
+    def confirm(self) -> None:
+        """Do nothing, because this process has locked the file."""
+
     def maintain(self) -> tuple[str, ...]:
         if self._reserve_warnings:
             return self._reserve_warnings

@@ -88,6 +88,9 @@ class LockStore(Protocol):
     def write(self, batch: WriteBatch) -> None:
         """Write a batch, and return when all of it is durable. Raises `StoreError`."""
 
+    def confirm(self) -> None:
+        """Check that nobody else has written the store, for answers that need no write. Raises `StoreError`."""
+
     def maintain(self) -> tuple[str, ...]:
         """Maintain the store, and return warnings of one sentence each. This is called every few minutes."""
 

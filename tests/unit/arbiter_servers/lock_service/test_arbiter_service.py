@@ -44,6 +44,9 @@ class FakeStore:
             raise self.error
         self.batches.append(batch)
 
+    def confirm(self) -> None:
+        pass
+
     def maintain(self) -> tuple[str, ...]:
         return self.troubles.pop(0) if self.troubles else ()
 

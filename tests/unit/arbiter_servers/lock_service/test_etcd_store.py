@@ -151,3 +151,15 @@ def test_login_problems_are_reported(etcd: EtcdMock, password_file: Path, tmp_pa
     assert "cannot be read: No such file" in reason(user="quorate", password_file=str(tmp_path / "none"))
     password_file.write_text("\n")
     assert "holds no password" in reason(**known)
+
+
+def test_a_query_without_etcd_fails_and_does_not_end_the_service():
+    with etcd_mock() as server:
+        store = EtcdStore(EtcdConfig(endpoints=(server.url,)))
+        store.load()
+        store.confirm()
+        grant(store, 5)
+        store.close()
+    with pytest.raises(StoreError) as caught:
+        store.confirm()
+    assert not caught.value.is_fatal

@@ -162,7 +162,6 @@ def test_a_node_report_cannot_forge_log_lines(tmp_path: Path, capsys: pytest.Cap
     assert capsys.readouterr().err.count("\n") == 1
     written = record.AuditLog(tmp_path)
     written.write("cutting", "pair", node="n2", boot=boot)
-    written.close()
     path = tmp_path / "witness.toml"
     path.write_text(config.EXAMPLE_CONFIG.replace(config.STATE_DIR_DEFAULT, str(tmp_path)))
     path.chmod(0o600)
