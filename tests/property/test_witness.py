@@ -29,7 +29,9 @@ steps = st.lists(
 
 @given(steps)
 def test_one_winner_and_no_cut_without_proof(story: list[tuple[str, str, tuple[str, ...], int, bool]]) -> None:
-    witness = Witness(NODES, settle_ns=500 * MILLISECOND, stale_after_ns=3 * SECOND, doubt_ns=dict.fromkeys(NODES, SECOND))
+    witness = Witness(
+        NODES, settle_ns=500 * MILLISECOND, stale_after_ns=3 * SECOND, doubt_ns=dict.fromkeys(NODES, SECOND)
+    )
     now = SECOND
     last: dict[str, NodeState] = {}
     member_boots: set[tuple[str, str]] = set()

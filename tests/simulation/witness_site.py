@@ -154,7 +154,9 @@ class Site(AgentRunner):
         return (await self._send(self._api._on_grant_request, node, body)).get("outcome")
 
     async def power(self, node, action, target):
-        return (await self._send(self._api._on_power_request, node, {"action": action, "target": target})).get("is_done")
+        return (await self._send(self._api._on_power_request, node, {"action": action, "target": target})).get(
+            "is_done"
+        )
 
     async def holder(self):
         return (await self._send(self._api._on_status_request, self.names[0], {})).get("holder")

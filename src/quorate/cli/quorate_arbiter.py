@@ -131,9 +131,9 @@ def _config_warnings(configuration: ArbiterConfig) -> Iterator[str]:
             yield f"listen: {problem}"
     if listen.insecure and not listen.certificate:
         yield "listen.insecure: tokens can be read in transit; give certificate and key"
-    for earlier_client, client, owner in config.find_namesakes(configuration.clients):
+    for earlier_name, name, owner in config.find_namesakes(configuration.clients):
         yield (
-            f"clients: {earlier_client} and {client} may both ask for the same locks as {owner}. If they are two clusters, "
+            f"clients: {earlier_name} and {name} may both ask for the same locks as {owner}. If they are two clusters, "
             "one can keep the other from its lock; give each its own `locks`"
         )
     etcd = configuration.etcd

@@ -52,6 +52,7 @@ JOBS = {
             "console/actions/changes.py": "keeps the new file open, to append to it without root's rights",
             "host/services/keeper_program.py": "runs apart, with the standard library alone",
             "host/run_reserve.py": "renames a spare file when there is no room for a new one",
+            "arbiter_servers/lock_service/disk_reserve.py": "renames a spare file when there is no room for a new one",
             "tools/server/__init__.py": "a socket",
             "host/agents/commands.py": "symbolic links",
             "host/process/builds.py": "renames a whole directory, after one flush of its file system",
@@ -81,6 +82,7 @@ JOBS = {
         {
             "base/atomic_file.py": "the way",
             "tools/backends/offline.py": "writes a user's CIB_file in place, so that it keeps its owner and its links",
+            "arbiter_servers/lock_service/disk_reserve.py": "erases a header in place, so that the file keeps its blocks",
             **dict.fromkeys(
                 (
                     "host/alerts/journal.py",

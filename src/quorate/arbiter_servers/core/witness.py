@@ -115,7 +115,9 @@ class Witness:
         self._powering_off: set[str] = set()  # Nodes whose power-off is in flight.
         self._doubt_ns = doubt_ns
         self._doubt_ends_at: dict[str, int] = {}  # By node: until when an unconfirmed command may take effect.
-        self._ended_boots: dict[str, tuple[str, int]] = {}  # By node: its boot when a command was confirmed, and the time.
+        self._ended_boots: dict[
+            str, tuple[str, int]
+        ] = {}  # By node: its boot when a command was confirmed, and the time.
 
     def on_restarted(self, targets: Iterable[str], now: int) -> None:
         """Record the nodes that a command could still hit when the witness last ran."""

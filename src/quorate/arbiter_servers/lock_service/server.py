@@ -60,7 +60,9 @@ def log_line(severity: str, text: str) -> None:
     prefix = (
         f"<{_SYSLOG_PRIORITIES[severity]}>" if is_read_by_journal() else f"{timestamp()} quorate-arbiter {severity}: "
     )
-    with contextlib.suppress(OSError):  # A log file on a full disk must not stop grants, and there is nowhere to report it.
+    with contextlib.suppress(
+        OSError
+    ):  # A log file on a full disk must not stop grants, and there is nowhere to report it.
         sys.stderr.write(f"{prefix}{escape_one_line(text)}\n")
         sys.stderr.flush()
 

@@ -171,7 +171,15 @@ class SqliteStore:
             if space in locks_by_space:
                 client = clients.get((name, token), "") if space == _JSON_SPACE else ""
                 locks_by_space[space].append(
-                    Lock(name=name, owner=owner, client=client, token=token, lease_ms=lease_ms, epoch=epoch, lineage=lineage)
+                    Lock(
+                        name=name,
+                        owner=owner,
+                        client=client,
+                        token=token,
+                        lease_ms=lease_ms,
+                        epoch=epoch,
+                        lineage=lineage,
+                    )
                 )
         return StoreContents(
             locks=tuple(locks_by_space[_JSON_SPACE]),

@@ -50,7 +50,8 @@ def run_on_small_disk(directory, program):
 
 
 @pytest.mark.namespaces
-def test_new_and_old_locks_are_stored_on_a_full_disk_after_stops_and_crashes(tmp_path):
+def test_locks_are_stored_after_the_disk_has_filled_up(tmp_path):
+    """That includes new locks, and starts after a stop or a crash."""
     program = """
 SqliteStore(directory).close()
 for run in range(6):

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from contextlib import closing
 
+from quorate.arbiter_servers.lock_service import disk_reserve
 from quorate.arbiter_servers.lock_service.sqlite_store import FILE_NAME, SqliteStore
-from tests.power_cuts import assert_durable
+from tests.power_cuts import assert_durable, read_file
 
 SYNCHRONOUS_FULL = 2
 
@@ -24,3 +25,17 @@ def test_the_file_keeps_its_name_and_each_commit_is_flushed(tmp_path):
         write,
         lambda root: (root / "locks" / FILE_NAME).exists(),
     )
+
+
+def test_the_spare_never_becomes_a_log_with_its_old_header(tmp_path):
+    def write(root):
+        (root / "locks-spare").write_bytes(b"header")
+        yield False
+        with disk_reserve.reusing_log(root / "locks"):
+            assert (root / "locks-wal").exists()
+            yield False
+
+    def has_header(root):
+        return any(read_file(root / "locks-wal") or b"")
+
+    assert_durable("arbiter_servers/lock_service/disk_reserve.py", tmp_path, write, has_header)
