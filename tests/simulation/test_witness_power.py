@@ -10,6 +10,7 @@ import pytest
 from quorate.arbiter_servers.core import witness
 from quorate.arbiter_servers.core.witness import Witness
 from quorate.arbiter_servers.lock_service.store import StoreError
+from quorate.arbiter_servers.witness import api
 
 from .regressions import assert_catches
 from .witness_site import LEASE_S, TIMEOUT_S, Site
@@ -36,6 +37,10 @@ def test_one_node_stays_on_and_each_mutant_is_caught(name):
     assert_catches(mock.patch.object(*patch), run_seeds, failure)
 
 
+def test_a_request_that_outlives_a_late_command_powers_off_nobody():
+    assert_catches(mock.patch.object(api, "LATE_REQUEST_MS", 0), lambda: run_seeds([852]), "all nodes")
+
+
 @pytest.mark.soak
 def test_one_node_stays_on_in_many_seeds():
     run_seeds(range(2000))
@@ -53,7 +58,7 @@ def test_the_victim_of_a_failed_command_waits_for_one_timeout(is_restarted):
         if is_restarted:
             await site.restart_witness()
         assert await site.ask("n1", "n2", operation="renew") == "granted"
-        await asyncio.sleep(TIMEOUT_S - 1)
+        await asyncio.sleep(TIMEOUT_S + api.LATE_REQUEST_MS / 1000 - 1)
         assert await site.ask("n2") == "held"
         await asyncio.sleep(1.1)
         assert await site.ask("n2") == "granted"

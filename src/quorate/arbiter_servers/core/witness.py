@@ -102,7 +102,8 @@ class Witness:
         """Start with no knowledge of the nodes.
 
         Reports older than `stale_after_ns` are stale. With `powers_off_losers`, losing nodes are powered off without a
-        request. `doubt_ns` says for each node how long its fence devices may still act on an unconfirmed command.
+        request. `doubt_ns` says for each node how long an unconfirmed command may still take effect, plus the time in
+        which its last request arrives.
         """
         self.nodes = nodes
         self._settle_ns = settle_ns

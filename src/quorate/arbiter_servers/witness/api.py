@@ -57,6 +57,7 @@ RECORDED_REFUSALS_PER_S = (
     1 / 60
 )
 MEMBERS_MAX = 64
+LATE_REQUEST_MS = 5_000  # how long after its power has gone a node's last request may still be decided
 
 Name = Annotated[str, msgspec.Meta(max_length=64)]
 
@@ -114,7 +115,7 @@ class _ClusterState:
             settle_ns=cluster.settle_ms * MILLISECOND,
             stale_after_ns=cluster.silent_ms * MILLISECOND,
             doubt_ns={
-                node.name: max((device.timeout_ms for device in node.power), default=0) * MILLISECOND
+                node.name: max((device.timeout_ms + LATE_REQUEST_MS for device in node.power), default=0) * MILLISECOND
                 for node in cluster.nodes
             },
             powers_off_losers=cluster.cut,
