@@ -19,10 +19,11 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import TypeVar
 
+import msgspec
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, generate_latest
 
 from quorate.arbiter_servers.core import plain_locks as core_plain_locks
-from quorate.arbiter_servers.core.locks import NS_PER_MS, LockReply, LockRequest, LockTable, ResetRequest
+from quorate.arbiter_servers.core.locks import NS_PER_MS, Lock, LockReply, LockRequest, LockTable, ResetRequest
 from quorate.arbiter_servers.core.plain_locks import PlainAnswer, PlainOperation
 from quorate.host import clock
 from quorate.model.arbiters import LEASE_MS_DEFAULT
@@ -118,7 +119,7 @@ class LockService:
         self._metrics = metrics
         locks_max, settle_ms = configuration.locks_max, _settling_ms(contents, configuration.ttl_max_ms)
         self.table = LockTable(
-            locks=contents.locks,
+            locks=[_forget_former_client(lock, configuration) for lock in contents.locks],
             last_token=contents.last_token,
             now=started_at,
             locks_max=locks_max,
@@ -141,11 +142,11 @@ class LockService:
 
     async def decide_request(self, request: LockRequest) -> LockReply:
         """Decide a request, and return when the result is durable. Raises `ServiceUnavailable`."""
-        return await self._enqueue(lambda: self.table.handle(request, self._now()))
+        return await self.commit(lambda: self.table.handle(request, self._now()))
 
     async def decide_reset(self, request: ResetRequest) -> LockReply:
         """Decide a reset, and return when the result is durable. Raises `ServiceUnavailable`."""
-        return await self._enqueue(lambda: self.table.reset(request, self._now()))
+        return await self.commit(lambda: self.table.reset(request, self._now()))
 
     async def decide_plain_request(
         self, name: str, operation: PlainOperation, client: str, lease_ms: int = 0
@@ -154,7 +155,7 @@ class LockService:
 
         `lease_ms` can only lengthen the configured lease.
         """
-        return await self._enqueue(
+        return await self.commit(
             lambda: core_plain_locks.handle_plain(
                 self.plain_table, name, operation, client, max(lease_ms, self._plain_lease_ms), self._now()
             )
@@ -175,7 +176,11 @@ class LockService:
             self._metrics.leases.labels(interface).set(table.count_active_leases(self._now()))
         self._metrics.settling_seconds.set(self.remaining_settling_ms() / 1000)
 
-    async def _enqueue(self, make_decision: Callable[[], T]) -> T:
+    async def commit(self, make_decision: Callable[[], T]) -> T:
+        """Call `make_decision` in the next batch, and return its result when the tables are durable.
+
+        At any other time, a table may hold changes that a failed write will undo. Raises `ServiceUnavailable`.
+        """
         if self.fatal_error.done():
             raise ServiceUnavailable(str(self.fatal_error.result()))
         if len(self._pending_decisions) >= QUEUE_MAX:
@@ -228,7 +233,7 @@ class LockService:
         # A cluster may only query its lock for months, so the end of the doubt is written even if no lock has changed.
         is_settled = self._is_unsettled and now >= self._doubt_ends_at and self.remaining_settling_ms() == 0
         if not (old_locks or old_plain_locks or is_settled):
-            return None
+            return await self._confirm_store()
         batch = WriteBatch(
             locks=[self.table.lock(lock.name) for lock in old_locks],
             plain_locks=[self.plain_table.lock(lock.name) for lock in old_plain_locks],
@@ -245,6 +250,13 @@ class LockService:
             return error
         self._is_unsettled = self._is_unsettled and not is_settled
         self._metrics.write_seconds.observe((self._now() - now) / 1e9)
+        return None
+
+    async def _confirm_store(self) -> StoreError | None:
+        try:
+            await asyncio.get_running_loop().run_in_executor(self._store_executor, self._store.confirm)
+        except StoreError as error:
+            return error
         return None
 
     async def maintain_store(self, warn: Callable[[str], None]) -> None:
@@ -264,6 +276,14 @@ class LockService:
     async def close(self) -> None:
         await asyncio.get_running_loop().run_in_executor(self._store_executor, self._store.close)
         self._store_executor.shutdown()
+
+
+def _forget_former_client(lock: Lock, configuration: ArbiterConfig) -> Lock:
+    """Return the lock without its client if that may no longer ask for it, so that a renamed client keeps its lease."""
+    for client in configuration.clients:
+        if client.name == lock.client and client.may_act_for(lock.owner) and client.may_request(lock.name):
+            return lock
+    return msgspec.structs.replace(lock, client="")
 
 
 def _settling_ms(contents: StoreContents, ttl_max_ms: int) -> int:

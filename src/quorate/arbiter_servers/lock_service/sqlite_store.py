@@ -14,7 +14,6 @@ The columns `lineage` and `epoch` hold the newest version of the client cluster'
 
 from __future__ import annotations
 
-import contextlib
 import os
 import sqlite3
 import time
@@ -24,12 +23,12 @@ from quorate.arbiter_servers.core.locks import Lock
 from quorate.base import atomic_file, directories
 from quorate.host import clock
 
+from . import disk_reserve
 from .store import FORMAT, Doubt, RunMarker, StoreContents, StoreError, WriteBatch
 
 FILE_NAME = "locks.sqlite"
 SCHEMA_VERSION = 1  # A release refuses a higher number, so a compatible change raises only `FORMAT`.
 FREE_BYTES_MIN = 64 << 20  # warn if less disk space is free
-LOG_BYTES = 5 << 20  # SQLite reuses its write-ahead log from the beginning after 1,000 pages of 4 KiB.
 _SCHEMA = """
 CREATE TABLE IF NOT EXISTS lock (
     space TEXT NOT NULL, name TEXT NOT NULL, owner TEXT NOT NULL, token INTEGER NOT NULL, lease_ms INTEGER NOT NULL,
@@ -39,6 +38,9 @@ CREATE TABLE IF NOT EXISTS counter (name TEXT PRIMARY KEY, value NOT NULL) WITHO
 _WRITE_LOCK_SQL = "INSERT OR REPLACE INTO lock VALUES (?, ?, ?, ?, ?, ?, ?)"
 # the namespaces of the locks of the JSON interface and of the plain text interface
 _JSON_SPACE, _PLAIN_SPACE = "locks", "plain"
+# A lease's client is the `owner` of a row in this namespace, because earlier releases cannot write to a table with
+# another column. They leave the row as it is, so it counts only if its token is the lock's.
+_CLIENT_SPACE = "clients"
 
 
 class SqliteStore:
@@ -60,20 +62,32 @@ class SqliteStore:
             raise StoreError(
                 f"{directory}: cannot be made: {error.strerror}; choose another state_dir", is_fatal=True
             ) from None
+        if os.statvfs(directory).f_flag & os.ST_RDONLY:
+            raise StoreError(
+                f"{directory}: is on a read-only file system; mount it for writing, or add it to the unit's ReadWritePaths",
+                is_fatal=True,
+            )
         if not os.access(directory, os.W_OK | os.X_OK):
             raise StoreError(f"{directory}: cannot be written; make the service's user its owner", is_fatal=True)
         self._is_first_use = is_first_use
         self._run_marker = RunMarker(run_directory)
         self._batch_count = 0
+        self._reserve_warnings: tuple[str, ...] = ()
         try:
-            self._connection = sqlite3.connect(self._path, isolation_level=None, check_same_thread=False, timeout=1)
-            try:
-                self._open()
-            except BaseException:
-                self._connection.close()
-                raise
+            with disk_reserve.reusing_log(self._path):
+                self._connection = sqlite3.connect(self._path, isolation_level=None, check_same_thread=False, timeout=1)
+                try:
+                    self._open()
+                except BaseException:
+                    self._connection.close()
+                    raise
         except sqlite3.Error as error:
             raise self._to_store_error(error) from None
+        except OSError as error:
+            raise StoreError(
+                f"{error.filename or self._path}: cannot be used: {error.strerror}; check the disk and the file's owner",
+                is_fatal=True,
+            ) from None
 
     def _open(self) -> None:
         execute = self._connection.execute
@@ -113,16 +127,19 @@ class SqliteStore:
         }
         self._connection.executemany("INSERT OR REPLACE INTO counter VALUES (?, ?)", counters.items())
         execute("COMMIT")
-        self._reserve_log_space()
+        self._reserve_space()
         atomic_file.sync_directory(self._path.parent)
         if not is_created:
             self._run_marker.write(self._batch_count)
 
-    def _reserve_log_space(self) -> None:
-        """Allocate the whole write-ahead log, so that locks are granted on a full disk. SQLite ignores the zeros."""
-        with contextlib.suppress(OSError, sqlite3.OperationalError), open(f"{self._path}-wal", "r+b") as log:
-            self._connection.execute("PRAGMA wal_checkpoint")  # This allocates the tables of a new file.
-            os.posix_fallocate(log.fileno(), 0, LOG_BYTES)
+    def _reserve_space(self) -> None:
+        try:
+            disk_reserve.reserve_space(self._path, self._connection)
+        except (OSError, sqlite3.OperationalError) as error:
+            self._reserve_warnings = (
+                f"{self._path}: no disk space could be reserved ({error}), so grants can fail on a full disk. Make room, "
+                "and restart the service",
+            )
 
     def _format_damage(self, detail: str) -> str:
         return (
@@ -136,6 +153,8 @@ class SqliteStore:
             return StoreError(f"{self._path}: another process uses it; only one service may run on it", is_fatal=True)
         if name.startswith(("SQLITE_CORRUPT", "SQLITE_NOTADB")):
             return StoreError(self._format_damage(str(error)), is_fatal=True)
+        if name == "SQLITE_FULL":
+            return StoreError(f"{self._path}: cannot be used: {error}; make room on the disk", is_fatal=True)
         return StoreError(f"{self._path}: cannot be used: {error} ({name})", is_fatal=True)
 
     def load(self) -> StoreContents:
@@ -147,10 +166,20 @@ class SqliteStore:
         except sqlite3.Error as error:
             raise self._to_store_error(error) from None
         locks_by_space: dict[str, list[Lock]] = {_JSON_SPACE: [], _PLAIN_SPACE: []}
+        clients = {(name, token): client for space, name, client, token, *_ in rows if space == _CLIENT_SPACE}
         for space, name, owner, token, lease_ms, epoch, lineage in rows:
             if space in locks_by_space:
+                client = clients.get((name, token), "") if space == _JSON_SPACE else ""
                 locks_by_space[space].append(
-                    Lock(name=name, owner=owner, token=token, lease_ms=lease_ms, epoch=epoch, lineage=lineage)
+                    Lock(
+                        name=name,
+                        owner=owner,
+                        client=client,
+                        token=token,
+                        lease_ms=lease_ms,
+                        epoch=epoch,
+                        lineage=lineage,
+                    )
                 )
         return StoreContents(
             locks=tuple(locks_by_space[_JSON_SPACE]),
@@ -163,6 +192,9 @@ class SqliteStore:
     def write(self, batch: WriteBatch) -> None:
         changed_locks = [(_JSON_SPACE, lock) for lock in batch.locks] + [
             (_PLAIN_SPACE, lock) for lock in batch.plain_locks
+        ]
+        changed_locks += [
+            (_CLIENT_SPACE, Lock(name=lock.name, owner=lock.client, token=lock.token)) for lock in batch.locks
         ]
         deleted_keys = [(space, lock.name) for space, lock in changed_locks if not lock.owner]
         rows = [
@@ -195,7 +227,12 @@ class SqliteStore:
             raise StoreError(f"{self._path}: cannot be written: {error}; {remedy}", is_fatal=not is_full) from None
         self._run_marker.write(self._batch_count)
 
+    def confirm(self) -> None:
+        """Do nothing, because this process has locked the file."""
+
     def maintain(self) -> tuple[str, ...]:
+        if self._reserve_warnings:
+            return self._reserve_warnings
         try:
             usage = os.statvfs(self._path.parent)
         except OSError:

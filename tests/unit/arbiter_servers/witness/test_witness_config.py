@@ -149,10 +149,8 @@ def test_the_record_is_bounded_and_survives(tmp_path: Path, monkeypatch: pytest.
     one = record.AuditLog(tmp_path)
     for number in range(100):
         one.write("granted", "pair", token=number)
-    one.close()
     again = record.AuditLog(tmp_path)
     again.write("cut", "pair", node="n2")
-    again.close()
     assert json.loads(record.last_lines(tmp_path)[-1])["what"] == "cut"
     assert sum(path.stat().st_size for path in tmp_path.glob("witness.record*")) < 5_000
 
@@ -164,7 +162,6 @@ def test_a_node_report_cannot_forge_log_lines(tmp_path: Path, capsys: pytest.Cap
     assert capsys.readouterr().err.count("\n") == 1
     written = record.AuditLog(tmp_path)
     written.write("cutting", "pair", node="n2", boot=boot)
-    written.close()
     path = tmp_path / "witness.toml"
     path.write_text(config.EXAMPLE_CONFIG.replace(config.STATE_DIR_DEFAULT, str(tmp_path)))
     path.chmod(0o600)
