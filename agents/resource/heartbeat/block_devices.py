@@ -16,6 +16,7 @@ SECTOR = 512  # the unit of the kernel and of md, regardless of the disk's own s
 
 MD_MAGIC = 0xA92B4EFC
 MD_ROLE_MAX = 0xFF00  # roles from here up are spares, faulty disks and journals
+MD_RECOVERING = 0x02  # the feature bit of a disk that is being rebuilt
 MD_PLAIN = (
     0x01 | 0x02 | 0x08 | 0x40 | 0x400 | 0x800
 )  # features that the kernel handles without mdadm: bitmap, recovering disk, bad blocks, partial parity log
@@ -118,6 +119,7 @@ class Superblock:
         self.version = version
         (features,) = struct.unpack_from("<I", data, 8)
         self.is_plain = not features & ~MD_PLAIN
+        self.is_recovering = bool(features & MD_RECOVERING)
         (self.level,) = struct.unpack_from("<i", data, 72)
         self.uuid = data[16:32].hex()
         self.name = data[32:64].rstrip(b"\0").decode(errors="replace").rpartition(":")[2]
@@ -136,6 +138,16 @@ class Superblock:
         A lag of one event is allowed, since a power failure can cause it.
         """
         return self.events + 1 < other.events
+
+    def has_diverged_from(self, other: Superblock) -> bool:
+        """Return whether this disk and another one of its array have each run without the other.
+
+        They have if they name no common position. They also have if this disk ran alone and the other one went on
+        afterwards, which a spare may have made complete again. A disk that merely dropped out names all positions.
+        """
+        if None in (self.slot, other.slot) or self.slot == other.slot or self.is_recovering or other.is_recovering:
+            return False
+        return self.slots.isdisjoint(other.slots) or (self.slots == {self.slot} and other.events > self.events)
 
     def is_of(self, *arrays: str) -> bool:
         """Return whether the disk belongs to one of these arrays. By default mdadm names /dev/md11 `11`."""

@@ -8,6 +8,7 @@ else.
 from __future__ import annotations
 
 import os
+from itertools import permutations
 
 from block_devices import Array, Superblock, all_disks, device, kernel_name, kind, list_directory, superblock, user_of
 from controllers import ReservationKeys
@@ -73,6 +74,7 @@ def examine(
                 disks[name], blocks[name] = path, block
                 missing_slots.discard(block.slot)
                 log(f"{path} belongs to {array} too, and is not in disks=")
+    check_not_split(array, {disks[name]: block for name, block in blocks.items()})
     if missing_slots and refused:
         raise next(iter(refused.values()))
     for path, failure in refused.items():
@@ -83,6 +85,20 @@ def examine(
         if missing_slots or block.slot is None or not block.is_older_than(newest)
     }
     return members, not missing_slots, offline_keys
+
+
+def check_not_split(array: str, blocks: dict[str, Superblock]) -> None:
+    """Raise Failure if two of the disks, which are given by path, are halves of a split mirror.
+
+    The kernel would run both as if they were equal when their event counters are close, and otherwise drop the half
+    with the lower counter, which need not have the older data. Only the administrator can choose.
+    """
+    for (path, block), (other_path, other) in permutations(blocks.items(), 2):
+        if block.uuid == other.uuid and block.has_diverged_from(other):
+            raise Failure(
+                GENERIC,
+                f"{array} is a split mirror (see quorate doctor): {path} and {other_path} have each run without the other",
+            )
 
 
 def examine_disk(

@@ -516,13 +516,15 @@ class RaidSet:
                 f"there is no disk {self.absent[0]} here: both controllers must see every disk of {self.name}",
             )
         reservation_keys = ReservationKeys()
-        blocks = [
-            members.examine_disk(self.name, name, path, reservation_keys, self.old_name)[0]
+        blocks = {
+            path: block
             for name, path in self.disks.items()
-        ]
+            if (block := members.examine_disk(self.name, name, path, reservation_keys, self.old_name)[0])
+        }
+        members.check_not_split(self.name, blocks)
         sizes = {name: sectors(name) for name in self.disks}
         needed = max(
-            (block.start + block.size for block in blocks if block),
+            (block.start + block.size for block in blocks.values()),
             default=int(max(sizes.values()) * (1 - SIZE_TOLERANCE)),
         )
         for name, size in sizes.items():

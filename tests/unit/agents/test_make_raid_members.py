@@ -219,3 +219,43 @@ def test_an_interrupted_rename_is_resumed(storage: Storage) -> None:
     )
     storage.c1.breaks()
     assert storage(storage.c1, "start", set="md12", former="md11") == (0, "")
+
+
+def mirror(storage: Storage, *halves: tuple[int, tuple[int, ...], int]) -> str:
+    """Write superblocks, each given as (device number, roles, events), and return the value of `disks=`."""
+    (storage.shelf.root / "array.json").write_text(json.dumps({"disks": 2}))
+    write(storage, 2, b"")
+    for disk, (number, roles, events) in enumerate(halves):
+        write(storage, disk, md_superblock("md11", "u11", number, roles, events))
+    return " ".join(storage.c2.disk(disk) for disk in range(len(halves)))
+
+
+@pytest.mark.parametrize(
+    "halves",
+    [
+        [(0, (0, BROKEN), 50), (1, (BROKEN, 1), 50)],
+        [(0, (0, BROKEN), 50), (1, (BROKEN, 1), 900)],
+        [(0, (0, BROKEN, 1), 90), (1, (BROKEN, 1), 50), (2, (0, BROKEN, 1), 90)],  # A spare completed one half.
+    ],
+)
+def test_a_split_mirror_is_not_started(storage: Storage, halves: list[tuple[int, tuple[int, ...], int]]) -> None:
+    disks = mirror(storage, *halves)
+    for action in ("start", "validate-all"):
+        code, reason = storage(storage.c2, action, disks=disks)
+        assert code == 1 and "split mirror" in reason and "wwn-0" in reason and "wwn-1" in reason
+    assert is_clean(storage, storage.c2) and not any("mdadm" in call for call in storage.c2.calls())
+
+
+@pytest.mark.parametrize("events", [50, 51, 900])
+def test_a_disk_that_has_only_dropped_out_is_no_split(storage: Storage, events: int) -> None:
+    disks = mirror(storage, (0, (0, 1), 50), (1, (BROKEN, 1), events))
+    assert storage(storage.c2, "validate-all", disks=disks) == (0, "")
+
+
+def test_a_rebuild_that_a_crash_has_cut_short_is_no_split(storage: Storage) -> None:
+    """Only the new disk has got the superblock that names both."""
+    disks = mirror(storage, (0, (0, BROKEN), 50), (2, (0, BROKEN, 1), 51))
+    block = bytearray(storage.shelf.disks[1].path.read_bytes()[4096:])
+    block[8] = storage.modules["block_devices"].MD_RECOVERING
+    write(storage, 1, bytes(block))
+    assert storage(storage.c2, "start", disks=disks) == (0, "")
