@@ -94,6 +94,13 @@ with cibsecret, as `quorate storage password` does.</longdesc>
       <shortdesc lang="en">Password for CHAP</shortdesc>
       <content type="string"/>
     </parameter>
+    <parameter name="reservations" reloadable="1">
+      <longdesc lang="en">Accept the clients' SCSI reservations. A reservation holds on one controller only, and is lost when the export
+restarts, so it cannot keep a client from writing. `quorate storage` sets this to false for a new volume. It can be changed while the
+volume is used.</longdesc>
+      <shortdesc lang="en">Accept SCSI reservations</shortdesc>
+      <content type="boolean" default="true"/>
+    </parameter>
     <parameter name="target">
       <longdesc lang="en">What the names of the iSCSI targets begin with. The set, the volume and the node follow.</longdesc>
       <shortdesc lang="en">Beginning of the target names</shortdesc>
@@ -167,6 +174,11 @@ def checked_parameter(name, pattern, expected, default=""):
     return value
 
 
+def boolean_parameter(name, default):
+    value = checked_parameter(name, r"(?i:true|yes|on|1|false|no|off|0)", "true or false", default)
+    return value.lower() in ("true", "yes", "on", "1")
+
+
 def milliseconds(name, default, low, high):
     """Return a duration parameter such as 6, 6s or 1500ms in milliseconds. `default`, `low` and `high` are seconds."""
     text = parameter(name, str(default))
@@ -238,12 +250,7 @@ def export_settings(raid):
         settings["known_as"] = checked_parameter(
             "known_as", r"[A-Za-z][A-Za-z0-9_-]{0,64}", "a letter, then letters, digits, _ and -"
         )
-    if checked_parameter("strict_names", r"(?i:true|yes|on|1|false|no|off|0)", "true or false", "false").lower() in (
-        "true",
-        "yes",
-        "on",
-        "1",
-    ):
+    if boolean_parameter("strict_names", "false"):
         settings["strict_names"] = True
     inner = addresses("inner", INNER_PORT)
     if any(len(entry) != 1 for entry in inner.values()) or len(inner) == 1:
@@ -258,7 +265,7 @@ def export_settings(raid):
 
 
 def access():
-    """Return who may log in: the client names and the CHAP credentials. Raises Failure(CONFIGURED)."""
+    """Return the client names, the CHAP credentials, and whether clients may reserve. Raises Failure(CONFIGURED)."""
     clients, user, password = parameter("clients").replace(",", " ").split(), parameter("user"), parameter("password")
     for client in clients:
         if not re.fullmatch(r"(iqn|eui|naa)\.[a-z0-9.:-]{1,219}", client.lower()):
@@ -282,7 +289,12 @@ def access():
     ):
         requirement = f"letters, digits and signs without blanks, {SECRET_CHARS_MIN} to {SECRET_CHARS_MAX}"
         raise Failure(CONFIGURED, f"the password for CHAP must have {requirement}")
-    return {"clients": sorted({client.lower() for client in clients}), "user": user, "password": password}
+    return {
+        "clients": sorted({client.lower() for client in clients}),
+        "user": user,
+        "password": password,
+        "refuses_reservations": not boolean_parameter("reservations", "true"),
+    }
 
 
 def node_name():
@@ -361,12 +373,13 @@ def ask_keeper(action, export):
     request = {"action": action, "node": node_name(), "volume": export, "environment": notices}
     if action in ("start", "monitor"):
         request["access"] = access()
+    is_restricted = any(request.get("access", {}).get(name) for name in ("clients", "user"))
     with connect(deadline) as connection:
         connection.sendall(json.dumps(request).encode() + b"\n")
         with connection.makefile("rb") as file:
             answer = file.readline(ANSWER_BYTES_MAX)
     code, reason = parse_reply(answer)
-    if any(request.get("access", {}).values()) and code in (SUCCESS, PROMOTED) and not json.loads(answer).get("admits"):
+    if is_restricted and code in (SUCCESS, PROMOTED) and not json.loads(answer).get("admits"):
         warning = (
             "everybody may use the volume here, because its keeper is of an earlier release; "
             "move all sets away, and put this node into standby for a moment"

@@ -188,6 +188,7 @@ def iscsi_export_lines(
         f"volume={volume}",
         f"serial={serial}",
         *extra_parameters,
+        "reservations=false",
         *_recurring_op("monitor", 10, MONITOR_TIMEOUT_SECONDS),
         "role=Promoted",
         *_recurring_op("monitor", 11, MONITOR_TIMEOUT_SECONDS),

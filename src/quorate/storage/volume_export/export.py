@@ -131,6 +131,7 @@ class LioExport:
         initiator. ACLs for the allowed clients are added before the others are locked out.
         """
         system, access, portal_group = self._system, self._access, f"{self._target}/tpgt_1"
+        self._apply_reservations()
         self._set_chap(portal_group, access)
         for client in access.clients:
             self._add_acl(portal_group, client)
@@ -155,6 +156,16 @@ class LioExport:
             # The allowed ones log in again.
             self.close()
             self.open()
+
+    def _apply_reservations(self) -> None:
+        """Make LIO refuse or accept the clients' SCSI reservations.
+
+        A reservation lives in this backstore alone. The other controller does not enforce it, and it is lost with the
+        backstore, even with APTPL. The attribute is written only to change it, because old kernels lack it.
+        """
+        attribute, refuses = f"{self._backstore}/attrib/emulate_pr", self._access.refuses_reservations
+        if refuses != (self._system.read(attribute) == "0"):
+            self._system.write(attribute, "0" if refuses else "1")
 
     def _set_chap(self, directory: str, access: InitiatorAccess) -> None:
         for name, value in (("userid", access.user), ("password", access.password)):

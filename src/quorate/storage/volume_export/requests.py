@@ -88,11 +88,13 @@ class Volume(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
 
 
 class InitiatorAccess(msgspec.Struct, frozen=True, kw_only=True):
-    """The initiators that may log in."""
+    """The initiators that may log in, and what they may do."""
 
     clients: tuple[str, ...] = ()  # Initiator names; empty allows all.
     user: str = ""  # The CHAP user name; empty for no authentication.
     password: str = ""  # The CHAP password.
+    # This is not in `Volume`, because the holder of an earlier release would refuse to start a volume with it.
+    refuses_reservations: bool = False
 
 
 class Request(msgspec.Struct, frozen=True, kw_only=True):

@@ -82,6 +82,27 @@ def test_a_changed_password_reaches_the_kernel_at_the_next_monitor(node: Node) -
     assert node.agent("stop") == (0, "")
 
 
+def test_reservations_can_be_refused_while_the_volume_is_used(node: Node) -> None:  # noqa: F811
+    node.start_keeper()
+    assert node.agent("start") == (0, "")
+    (backstore,) = node.system.list(f"{LIO}/core/iblock_0")
+    attribute = f"{LIO}/core/iblock_0/{backstore}/attrib/emulate_pr"
+    assert not node.system.exists(attribute)  # An existing volume keeps the kernel's default.
+    assert node.agent("reload-agent", reservations="false") == (0, "")
+    until(lambda: node.system.read(attribute) == "0")
+    assert node.agent("reload-agent", reservations="true") == (0, "")
+    until(lambda: node.system.read(attribute) == "1")
+    assert node.agent("stop") == (0, "")
+
+
+def test_reservations_are_refused_before_a_client_can_log_in(front: tuple[FakeSystem, LinuxKernelOperations]) -> None:
+    system, operations = front
+    operations.set_access(InitiatorAccess(refuses_reservations=True))
+    take(operations, interface.CreateExport())
+    assert system.read(f"{LIO}/core/iblock_0/{VOLUME.name}/attrib/emulate_pr") == "0"
+    assert not operations.read_state().is_open
+
+
 def test_a_check_of_the_configuration_does_not_see_the_password(node: Node) -> None:  # noqa: F811
     parameters = {"user": "web", "password": "lrm://"}
     assert node.agent("validate-all", **parameters) == (0, "")
@@ -93,6 +114,7 @@ def test_a_check_of_the_configuration_does_not_see_the_password(node: Node) -> N
     [
         ({"clients": "10.0.0.1"}, "'10.0.0.1' is no iSCSI name"),
         ({"clients": "iqn.2026-01.x:a/../b"}, "is no iSCSI name"),
+        ({"reservations": "never"}, "true or false"),
         ({"user": "web"}, "user and password belong together"),
         ({"user": "web", "password": "short"}, "12 to 255"),
         ({"user": "two words", "password": "long-enough-for-it"}, "without blanks"),
