@@ -381,6 +381,13 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "migration.core.sbd:parse_sbd_header": (b"SBD_SBD_\x02\xff\0\0\0\0\x02\0\0\0\0\x05",),
     "migration.core.sbd:parse_sbd_settings": ('SBD_DEVICE="/dev/a;/dev/b"\nSBD_OPTS="-1 9"\n',),
     "model.storage.drbd:parse_settings": (b'<config><resource name="data"/></config>',),
+    "model.storage.drbd_links:parse_configured_links": (
+        b'<config><resource name="data"><host floating="1"/><host name="b"/></resource></config>',
+    ),
+    "model.storage.drbd_links:parse_running_links": (b'resource "a" {\nnet {\nprotocol A;\n_name "b";\n}\n}\n',),
+    "model.storage.mirrors:parse_examination": (
+        "/dev/a:\n Events : 6\n Device Role : Active device 0\n Array State : A. (legend)\n",
+    ),
     "host.alerts.answering:parse_fields": ("a=1&b=%C3%A4",),
     "detector.probes:parse_addresses": ("    inet 127.0.0.1/8 scope host lo\n::1\n",),
     "host.manager.icmp_refusals:parse_ipv4_refusal": (

@@ -23,6 +23,7 @@ from . import (
     dependencies,
     dlm,
     drbd,
+    drbd_protocol,
     drills,
     fenced_guests,
     fencing,
@@ -201,6 +202,7 @@ FINDING_CODES = (
     *dependencies.CODES,
     dependencies.LOCAL_DATA_CODE,
     *drbd.CODES,
+    *drbd_protocol.CODES,
     "lock-guards-nothing",
     "lock-lease-short",
     "lock-without-reboot",
@@ -222,6 +224,8 @@ FINDING_CODES = (
     "zones-differ",
     *storage.CODES,
     storage.NFS_CLIENTS_CODE,
+    "mirror-split",
+    "mirror-unknown",
     "accepted-unknown",  # the list of accepted findings has an unknown code
 )
 # The codes that `[doctor.accepted]` may name: those above, and those that only earlier releases report.
@@ -290,6 +294,7 @@ def examine_cluster(facts: DoctorFacts) -> DoctorDiagnosis:
         *dependencies.local_data_findings(facts),
         *dlm.findings(facts, protection),
         *drbd.findings(facts),
+        *drbd_protocol.findings(facts),
         *services.placement_findings(facts),
         *boot.findings(facts),
         *drills.findings(facts),

@@ -72,7 +72,7 @@ def findings(facts: DoctorFacts) -> Iterator[Finding]:
     """Yield the findings for all DRBD resources. There are none if the caller has not inspected DRBD."""
     if facts.cib is None or facts.machine.drbd is None:
         return
-    reports_by_node = _reports_by_node(facts)
+    reports_by_node = drbd_reports_by_node(facts)
     for resource in drbd_resources(facts.cib):
         reports = {
             node: report
@@ -87,7 +87,7 @@ def findings(facts: DoctorFacts) -> Iterator[Finding]:
         yield from _ban_findings(facts.cib, resource, is_in_sync=not gaps and not replication)
 
 
-def _reports_by_node(facts: DoctorFacts) -> dict[str, tuple[DrbdReport, ...] | None]:
+def drbd_reports_by_node(facts: DoctorFacts) -> dict[str, tuple[DrbdReport, ...] | None]:
     """Return the reports of this node and of the other online nodes. They are None if a node has not answered."""
     reports_by_node = {facts.settings.node: facts.machine.drbd}
     if (cluster := facts.running_cluster) is not None:

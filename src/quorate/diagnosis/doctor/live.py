@@ -47,8 +47,10 @@ from .findings import (
 CLOCK_SKEW_MS_MAX = 2_000
 CANNOT_RUN_CODE = "cannot-run"  # the finding code of a problem that keeps a node from running
 # the other nodes rely on the watchdog, and DRBD relies on the commands
-_UNSAFE_CODES = frozenset({"watchdog-missing", "watchdog-unfit", "old-stack", "dlm-fencing"})
-_ADVICE_CODES = frozenset({"no-service-groups", "unconfined", "name-needs-dns"})
+_UNSAFE_CODES = frozenset(
+    {"watchdog-missing", "watchdog-unfit", "old-stack", "dlm-fencing", "storage-reservations-used", "mirror-split"}
+)
+_ADVICE_CODES = frozenset({"no-service-groups", "unconfined", "name-needs-dns", "storage-reservations-offered"})
 _DUPLICATE_ADDRESS_CODES = ("cause-own-address-twice", "cause-peer-address-twice")
 _REMEDIES = {  # by finding code, or by the problem's reason
     "arbiter-faulty": "doctor.see-arbiter",

@@ -56,6 +56,8 @@ CODES = (
     "storage-port-slow",
     "storage-hold-long",  # `hold_limit` is not below the clients' timeout
     *SYSTEM_FILE_CODES,
+    "storage-reservations-offered",  # an exported volume accepts SCSI reservations
+    "storage-reservations-used",
 )
 
 

@@ -17,6 +17,8 @@ from quorate.model.encoding.untrusted import decode_json
 from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import parse_digits
 
+from .drbd_links import DrbdReplication
+
 AGENT = ("ocf", "linbit", "drbd")
 BAN_ID_PREFIX = DRBD_BAN_ID_PREFIX
 NO_FENCING_POLICY = "dont-care"  # DRBD's default.
@@ -100,13 +102,14 @@ class DrbdSettings(msgspec.Struct, frozen=True, kw_only=True):
 class DrbdReport(msgspec.Struct, frozen=True, kw_only=True):
     """What a node knows about one DRBD resource of the cluster."""
 
-    resource: str  # The name in DRBD's configuration.
+    resource: str  # The name in DRBD's configuration or, for the write cache of a storage set, the device's path.
     settings: DrbdSettings | None = None  # None if the node does not have the resource, or `errors` says why not.
     # Empty if the resource is down. DRBD 8.4 without udev's symlinks has one entry for each volume.
     states: tuple[DrbdResource, ...] = ()
     is_split_brain: bool = False
     major_version: int = 0  # The version of the kernel module, or 0 if it is unknown.
     errors: tuple[str, ...] = ()  # Each command that failed, with its message.
+    replication: DrbdReplication | None = None  # None if the node lacks DRBD's tools, or runs release 0.4.0 or earlier.
 
 
 def parse_settings(dump: bytes, host_name: str = "") -> dict[str, DrbdSettings] | None:

@@ -16,6 +16,7 @@ import click
 from lxml import etree
 
 from quorate.model.cib.resolved import Resolver
+from quorate.model.storage.drbd_links import SYNCHRONOUS
 from quorate.model.storage.storage_sets import StorageLayout, iscsi_name, storage_of
 from quorate.model.values import parse_digits
 from quorate.tools.command_line.staging import ask_confirmation, print_lines, show_change
@@ -168,6 +169,25 @@ def _check_journal(request: CreateSetRequest, devices: LocalDevices) -> None:
         raise refusal_error(
             f"the write cache {request.journal} is too small: it has {_format_size(size)}, "
             f"and needs {_format_size(JOURNAL_BYTES_MIN)} at least"
+        )
+    if request.journal:
+        _check_journal_is_synchronous(request.journal, devices)
+
+
+def _check_journal_is_synchronous(journal: str, devices: LocalDevices) -> None:
+    """Check that DRBD mirrors the write cache with protocol C, both now and after its next start."""
+    replication = devices.replication(journal)
+    links = (*replication.running, *replication.configured)
+    if protocol := next((link.protocol for link in links if link.protocol != SYNCHRONOUS), None):
+        raise refusal_error(
+            f"DRBD mirrors the write cache {journal} with protocol {protocol}, so a takeover could lose acknowledged "
+            f"writes; set protocol {SYNCHRONOUS} on both controllers, and run `drbdadm adjust` for the resource",
+            Exit.CONFIG,
+        )
+    if replication.errors or not links:
+        reason = "; ".join(replication.errors) or "DRBD has no peer for it"
+        click.echo(
+            f"warning: it is unknown whether {journal} is mirrored with protocol {SYNCHRONOUS}: {reason}", err=True
         )
 
 

@@ -6,6 +6,7 @@ import os
 from pathlib import Path
 
 from quorate.base import kernel
+from quorate.model.storage.drbd_links import DrbdReplication
 
 
 class LocalDevices:
@@ -45,6 +46,12 @@ class LocalDevices:
             )
         except (OSError, ValueError):
             return None
+
+    def replication(self, device: str) -> DrbdReplication:
+        """Return how DRBD replicates a device."""
+        from quorate.tools.doctor.drbd import read_device_replication  # imported late, because it loads the doctor
+
+        return read_device_replication(device, self._root)
 
     def md_attribute(self, array: str, attribute: str) -> str:
         """Return a sysfs attribute of an md array, or "" if the array is not running here."""

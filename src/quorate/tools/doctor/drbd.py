@@ -1,13 +1,14 @@
 """Reads DRBD's configuration and state on this node for `quorate doctor`.
 
-This changes nothing, and runs no program unless the cluster has a resource of the agent `ocf:linbit:drbd`.
+This changes nothing, and runs no program unless the cluster has a resource of the agent `ocf:linbit:drbd`, or a
+storage set with a write cache.
 """
 
 from __future__ import annotations
 
 import os
 import shutil
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 
 from quorate.base.checks.programs import DEFAULT_PATH, NotChecked, run
@@ -15,9 +16,19 @@ from quorate.base.drbd import drbd8_resources
 from quorate.diagnosis.doctor import ClusterDrbdResource, drbd_resources
 from quorate.model.cib import Cib
 from quorate.model.storage.drbd import DrbdReport, DrbdResource, DrbdSettings, parse_resources, parse_settings
+from quorate.model.storage.drbd_links import (
+    DrbdLink,
+    DrbdReplication,
+    identify_peers,
+    parse_configured_links,
+    parse_running_links,
+)
+from quorate.model.storage.storage_sets import storage_of
 from quorate.model.text.patterns import lazy_pattern
 
 from .stored import read_stored_cib
+
+_Links = Mapping[str, tuple[DrbdLink, ...]]  # The links of this node, by resource.
 
 _TIMEOUT_SECONDS = 5
 _ERROR_LENGTH_MAX = 200
@@ -36,19 +47,47 @@ def is_installed() -> bool:
 
 
 def read_reports(cib: Cib | None, root: Path = Path("/")) -> tuple[DrbdReport, ...]:
-    """Return a report for each DRBD resource in the configuration."""
-    resources = drbd_resources(cib)
+    """Return a report for each DRBD resource in the configuration, and for each write cache of a storage set."""
+    journals = [each.journal for each in storage_of(cib.root).sets if each.journal] if cib is not None else []
+    return (
+        *_read_resource_reports(drbd_resources(cib), root),
+        *(DrbdReport(resource=journal, replication=read_device_replication(journal, root)) for journal in journals),
+    )
+
+
+def read_device_replication(device: str, root: Path = Path("/")) -> DrbdReplication:
+    """Return how the DRBD device with this path is replicated."""
+    errors: list[str] = []
+    settings, links = _query_configuration("", errors)
+    kernel_name = os.path.basename(os.path.realpath(root / device.lstrip("/")))
+    for name, resource in settings.items():
+        # The symlinks in by-res exist only while the resource is up.
+        if kernel_name in (f"drbd{minor}" for minor in resource.minors) or f"/by-res/{name}/" in f"{device}/":
+            return _replication(name, links, _query_running_links(root, errors), errors)
+    return _replication("", {}, {}, errors or [f"drbdadm dump-xml: no resource has the device {device}"])
+
+
+def _read_resource_reports(resources: Sequence[ClusterDrbdResource], root: Path) -> tuple[DrbdReport, ...]:
     if not resources or not is_installed():
         return tuple(DrbdReport(resource=resource.name) for resource in resources)
     state_errors: list[str] = []
     states = _read_states(root, state_errors)
     major_version = _query_major_version(state_errors)
+    link_errors: list[str] = []
+    running_links = _query_running_links(root, link_errors)
     reports = []
     for config_file in sorted({resource.config_file for resource in resources}):
         errors: list[str] = []
-        settings = _query_settings(config_file, errors)
+        settings, links = _query_configuration(config_file, errors)
         reports += [
-            _report(resource, settings.get(resource.name), states, major_version, [*errors, *state_errors])
+            _report(
+                resource,
+                settings.get(resource.name),
+                states,
+                major_version,
+                [*errors, *state_errors],
+                _replication(resource.name, links, running_links, link_errors),
+            )
             for resource in resources
             if resource.config_file == config_file
         ]
@@ -75,6 +114,7 @@ def _report(
     all_states: Sequence[DrbdResource],
     major_version: int,
     errors: list[str],
+    replication: DrbdReplication,
 ) -> DrbdReport:
     minors = settings.minors if settings is not None else ()
     # Without udev's symlinks, DRBD 8.4 shows a volume under the name of its device.
@@ -92,6 +132,16 @@ def _report(
         states=states,
         is_split_brain=is_split_brain,
         major_version=major_version,
+        errors=tuple(errors),
+        replication=replication,
+    )
+
+
+def _replication(name: str, configured: _Links, running: _Links, errors: Sequence[str]) -> DrbdReplication:
+    return DrbdReplication(
+        host_name=os.uname().nodename,
+        configured=configured.get(name, ()),
+        running=identify_peers(running.get(name, ()), configured.get(name, ())),
         errors=tuple(errors),
     )
 
@@ -111,12 +161,21 @@ def _has_split_brain(kernel_log: str, resource: str, devices: Collection[str]) -
     return bool(unresolved)
 
 
-def _query_settings(config_file: str, errors: list[str]) -> dict[str, DrbdSettings]:
+def _query_configuration(config_file: str, errors: list[str]) -> tuple[dict[str, DrbdSettings], _Links]:
     dump = _output(["drbdadm", *(("-c", config_file) if config_file else ()), "dump-xml"], errors)
-    settings = {} if dump is None else parse_settings(dump, os.uname().nodename)
-    if settings is None:
+    if dump is None:
+        return {}, {}
+    settings, links = parse_settings(dump, os.uname().nodename), parse_configured_links(dump, os.uname().nodename)
+    if settings is None or links is None:
         errors.append("drbdadm dump-xml: unexpected output")
-    return settings or {}
+        return {}, {}
+    return settings, links
+
+
+def _query_running_links(root: Path, errors: list[str]) -> _Links:
+    if not (root / "proc/drbd").exists():  # The module is not loaded, and `drbdsetup` would load it.
+        return {}
+    return parse_running_links(_output(["drbdsetup", "show"], errors) or b"")
 
 
 def _query_major_version(errors: list[str]) -> int:

@@ -49,13 +49,15 @@ from ..failure import CommandFailed
 from ..node.boot_units import read_boot_facts
 from ..node.node_files import is_manager_running, read_settings
 from ..setup.check import examine_machine, relax_for_startup
-from . import dlm, drbd, failover_needs, firewall, imported_scripts, machine, old_stack, storage_files, stored
+from . import dlm, drbd, failover_needs, firewall, imported_scripts, machine, mirrors, old_stack, storage_files, stored
 from .machine import local_interfaces, local_zone_facts
 from .stored import read_stored_cib
 
 PEERS_TIMEOUT_SECONDS = 20.0  # timeout for the other nodes; each also probes its arbiters (quorum tie-breakers)
 
 QUERY_TIMEOUT_SECONDS = 5.0
+# Release 0.4.0 lacks the messages of these problems.
+_PLAIN_TEXT_CODES = ("mirror-split", "mirror-unknown", "storage-reservations-offered", "storage-reservations-used")
 
 
 class GatheredFacts(msgspec.Struct, frozen=True, kw_only=True):
@@ -124,6 +126,7 @@ def gather_facts(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> G
         problems = (
             *problems,
             *failover_needs.find_failover_problems(facts.cib, settings, facts.now, environ, uninspected),
+            *mirrors.mirror_problems(facts.cib),
         )
     machine_facts = msgspec.structs.replace(facts.machine, problems=problems, drbd=drbd.read_reports(facts.cib))
     unchecked = list(_unchecked_nodes(facts))
@@ -394,6 +397,7 @@ def examine_for_peer(config: Path) -> peer_requests.NodeExamination:
             *dlm.dlm_problems(settings),
             *firewall.firewall_problems(settings, local_interfaces(), has_dlm=dlm.is_dlm_loaded(settings)),
             *confinement.confinement_problems(),
+            *mirrors.mirror_problems_for_peer(Path(settings.state_dir)),
         ]
         if storage_files.has_storage_sets(Path(settings.state_dir)):
             problems += storage_files.storage_problems()
@@ -413,7 +417,7 @@ def examine_for_peer(config: Path) -> peer_requests.NodeExamination:
         digest=digest,
         wall_ms=int(time.time() * 1000),
         took_ms=max(0, int((time.time() - start_time) * 1000)),
-        problems=tuple(problem.with_english_texts() for problem in problems),
+        problems=tuple(map(_for_any_release, problems)),
         fencing_attempts=dict(fencing_attempts or {}),
         action_stats=action_durations,
         is_virtual=find_machine_kind() == VIRTUAL,
@@ -424,6 +428,13 @@ def examine_for_peer(config: Path) -> peer_requests.NodeExamination:
         boot=boot,
         **local_zone_facts(os.environ.get("TZ")),
     )
+
+
+def _for_any_release(problem: peer_requests.MachineProblem) -> peer_requests.MachineProblem:
+    """Return a problem in a form that the doctor of an earlier release can show."""
+    if problem.code in _PLAIN_TEXT_CODES:
+        problem = msgspec.structs.replace(problem, localized_message=in_words(problem.localized_message))
+    return problem.with_english_texts()
 
 
 def _own_status(settings: Settings) -> protocol.StatusReply:

@@ -33,6 +33,7 @@ _UDEV_RULE_DIRECTORIES = (
 _DISABLE_RULES_FLAG = "DM_UDEV_DISABLE_OTHER_RULES_FLAG"
 _MDADM_FILES = ("etc/mdadm/mdadm.conf", "etc/mdadm.conf")
 _ASSEMBLY_RULES_FILE = "64-md-raid-assembly.rules"
+_BACKSTORES = "sys/kernel/config/target/core/iblock_0"
 
 
 def storage_problems(root: Path = Path("/")) -> Iterator[MachineProblem]:
@@ -42,6 +43,7 @@ def storage_problems(root: Path = Path("/")) -> Iterator[MachineProblem]:
         "storage-udev-rules": _check_udev,
         "storage-assembled-at-boot": _check_raid_assembly,
         "storage-reservations": _check_reservations,
+        "storage-reservations-offered": _check_client_reservations,
     }
     for code, check in checks.items():
         try:
@@ -193,3 +195,28 @@ def _check_reservations(root: Path) -> Iterator[MachineProblem]:
         yield _problem(
             "storage-reservations", f"/{directory}", description, say("machine.make-it"), f"mkdir -p /{directory}/pr"
         )
+
+
+def _check_client_reservations(root: Path) -> Iterator[MachineProblem]:
+    """Check that the exported volumes refuse SCSI reservations, which would hold on this controller only."""
+    for backstore in sorted((root / _BACKSTORES).glob("*/")):
+        is_export = (_read_text(backstore / "udev_path") or "").strip() == f"/dev/mapper/front-{backstore.name}"
+        if not is_export or (_read_text(backstore / "attrib/emulate_pr") or "").strip() == "0":
+            continue
+        registrations, holder = (
+            _read_text(backstore / "pr" / name) or "" for name in ("res_pr_registered_i_pts", "res_holder")
+        )
+        if " Key: " in registrations or " Initiator: " in holder:
+            code, description, remedy = (
+                "storage-reservations-used",
+                "machine.reservations-used",
+                "machine.fence-clients-otherwise",
+            )
+        else:
+            code, description, remedy = (
+                "storage-reservations-offered",
+                "machine.reservations-offered",
+                "machine.refuse-reservations",
+            )
+        command = "crm resource param FRONT set reservations false"
+        yield _problem(code, backstore.name, say(description), say(remedy), command)

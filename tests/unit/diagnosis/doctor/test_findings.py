@@ -21,6 +21,7 @@ from quorate.diagnosis.doctor import (
     dependencies,
     disk_space_problem,
     drbd,
+    drbd_protocol,
     drills,
     examine_cluster,
     harmless,
@@ -475,6 +476,9 @@ def test_every_finding_has_a_case() -> None:
         "denied",
         *promises.CODES,
         *drbd.CODES,
+        *drbd_protocol.CODES,
+        "mirror-split",
+        "mirror-unknown",
     }
     elsewhere |= {"no-service-groups", *operation_timeouts.CODES, live.NODE_UNHEALTHY_CODE, storage.NFS_CLIENTS_CODE}
     elsewhere |= {*addresses.CODES, harmless.REFUSED_CODE}

@@ -76,7 +76,8 @@ def test_problems_in_files_count_only_where_there_are_sets() -> None:
 
 
 def test_every_finding_has_a_case() -> None:
-    assert {*BITES, *SYSTEM_FILE_CODES} == set(OWN) and set(OWN) <= set(FINDING_CODES)
+    from_kernel = ("storage-reservations-offered", "storage-reservations-used")
+    assert {*BITES, *SYSTEM_FILE_CODES, *from_kernel} == set(OWN) and set(OWN) <= set(FINDING_CODES)
 
 
 FILTER = 'devices {\n global_filter = [ "a|^/dev/md|", "r|.*|" ]\n}\nglobal { system_id_source = "uname" }\n'
@@ -131,6 +132,48 @@ def test_the_directory_of_reservations_is_where_the_kernel_looks_for_it(controll
     (controller / "sys/kernel/config/target").mkdir(parents=True)
     (controller / "sys/kernel/config/target/dbroot").write_text("/var/target\n")
     assert found(controller) == []
+
+
+# LIO's texts, from Linux 6.1.
+FREE, NO_KEYS = "No SPC-3 Reservation holder\n", "SPC-3 PR Registrations:\nNone\n"
+KEY = "SPC-3 PR Registrations:\niSCSI Node: iqn.2000-01.lab:c1,i,0x00023d000002 Key: 0x0000000000000001 PRgen: 0x00000000\n"
+
+
+@pytest.mark.parametrize(
+    ("device", "emulate_pr", "holder", "keys", "expected"),
+    [
+        ("front-md11-lun", "0", "SPC_RESERVATIONS_DISABLED\n", NO_KEYS, {}),
+        ("front-md11-lun", "1", FREE, NO_KEYS, {"storage-reservations-offered": Severity.ADVICE}),
+        ("front-md11-lun", "1", FREE, KEY, {"storage-reservations-used": Severity.UNSAFE}),
+        (
+            "front-md11-lun",
+            "1",
+            "SPC-2 Reservation: iSCSI Initiator: iqn.2000-01.lab:c1\n",
+            NO_KEYS,
+            {"storage-reservations-used": Severity.UNSAFE},
+        ),
+        ("foreign", "1", FREE, KEY, {}),
+    ],
+)
+def test_reservations_of_clients_are_read_from_the_kernel(
+    controller: Path, device: str, emulate_pr: str, holder: str, keys: str, expected: dict[str, Severity]
+) -> None:
+    backstore = controller / "sys/kernel/config/target/core/iblock_0/md11-lun"
+    for name, text in {
+        "../hba_info": "",
+        "udev_path": f"/dev/mapper/{device}\n",
+        "attrib/emulate_pr": f"{emulate_pr}\n",
+        "pr/res_holder": holder,
+        "pr/res_pr_registered_i_pts": keys,
+    }.items():
+        (backstore / name).parent.mkdir(parents=True, exist_ok=True)
+        (backstore / name).write_text(text)
+    given = facts(configuration=storage(), machine=MachineFacts(problems=tuple(storage_problems(controller))))
+    assert codes(given) == expected
+
+
+def test_a_new_volume_refuses_reservations() -> None:
+    assert storage().root.xpath("//primitive[@id='front-md11']//nvpair[@name='reservations']/@value") == ["false"]
 
 
 def test_the_udev_rule_for_fronts_comes_after_those_of_the_device_mapper(controller: Path) -> None:

@@ -77,6 +77,7 @@ PARTS = {
         "tools/node/node_files.py",
         "tools/doctor/old_stack.py",
         "tools/doctor/machine.py",
+        "tools/doctor/mirrors.py",
         "tools/doctor/storage_files.py",
     ),
     "manager": (

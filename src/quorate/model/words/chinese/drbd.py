@@ -32,6 +32,19 @@ SENTENCES: Mapping[str, str] = {
     "unreadable": "无法在 {node} 上检查 DRBD 资源 {resource}：{errors:clauses}",
     "down": "DRBD 资源 {resource} 未在 {nodes:listed} 上启动，因此无法得知其副本是否最新",
     "inspect": "请在该节点上以 root 身份检查",
+    "asynchronous": "DRBD 在集群节点之间异步复制 {resource}，因此故障转移可能丢失已确认的写入（{links:clauses}）",
+    "asynchronous-in-file": (
+        "DRBD 的配置文件让 {resource} 在集群节点之间异步复制。"
+        "配置生效后，故障转移可能丢失已确认的写入（{links:clauses}）"
+    ),
+    "set-protocol": (
+        "请在所有节点上把这一行写入该资源；如果连接有自己的协议，则写入该连接。"
+        "删除 `on-congestion`，并对该资源运行 `drbdadm adjust`"
+    ),
+    "protocol-not-reported": "无法确定 DRBD 在 {node} 上是否同步复制 {resource}：该节点没有应答、缺少 drbdadm，或运行的是较早的版本",
+    "protocol-unreadable": "无法确定 DRBD 在 {node} 上是否同步复制 {resource}：{errors:clauses}",
+    "peer-unidentified": "DRBD 异步复制 {resource}，且无法确定对端是否为集群节点（{links:clauses}）",
+    "inspect-protocol": "请在该节点上以 root 身份确认集群节点之间的每个连接都使用协议 C",
     "node-banned": "DRBD 的隔离处理程序已用 {constraint} 禁止提升 {node}，因为其数据可能已过期",
     "node-no-score": "DRBD 没有给 {node} 提升分数：它没有确知为最新的数据，或没有法定票数",
     "node-behind": "DRBD 的提升分数表明 {node} 的磁盘不是最新的",

@@ -91,6 +91,23 @@ SENTENCES: Mapping[str, str] = {
     "assembles-all": "此控制器启动时会组装它看到的每个 RAID，包括正在另一个控制器上运行的 RAID",
     "name-own-raids": "请在 ARRAY 行中写明这台机器自身的 RAID，添加这一行，然后运行 `update-initramfs -u`",
     "no-reservations": "缺少 {path}：LIO 会执行客户端的预留请求，却以错误作答",
+    "reservations-offered": "此卷接受 SCSI 预留，但预留只在一个控制器上有效：依赖预留的客户端得不到保护",
+    "refuse-reservations": (
+        "除非有客户端需要，否则请拒绝预留。"
+        "FRONT 是该卷的 VolumeFront 资源。如果已经这样设置，请移走所有存储集，并让该节点短暂进入待机状态"
+    ),
+    "reservations-used": "有客户端预留了此卷或注册了密钥。另一个控制器对此并不知情，重启后预留也会丢失，因此被隔离的客户端仍能写入",
+    "fence-clients-otherwise": (
+        "如果多个客户端共用此卷，请改用其他方式隔离它们。"
+        "然后拒绝预留，现有的预留会随之失效。FRONT 是该卷的 VolumeFront 资源"
+    ),
+    "mirror-split": "镜像已分裂：{first} 和 {second} 曾各自单独运行，因此每块磁盘都可能有另一块没有的写入",
+    "choose-half": (
+        "请决定放弃哪块磁盘上的修改，并先备份；下面用 VICTIM 表示该磁盘。"
+        "切勿使用 `--re-add` 或 `--force`，它们可能把两半混在一起"
+    ),
+    "mirror-unknown": "无法确定 md 镜像是否分裂：{error}",
+    "examine-mirror": "请检查磁盘，并以 root 身份运行此命令",
     "old-commands": "{names:several} 仍属于原来的集群软件，因此 DRBD 的隔离脚本和监控检查访问不到 quorate",
     "no-commands": "缺少 cibadmin，因此 DRBD 的隔离脚本和监控检查访问不到 quorate",
     "old-units": "{names:several} 未被屏蔽，可能在 quorate 之外再启动一套集群软件",

@@ -53,6 +53,28 @@ SENTENCES: Mapping[str, str] = {
     "unreadable": "DRBD resource {resource} could not be inspected on {node}: {errors:clauses}",
     "down": "DRBD resource {resource} is not up on {nodes:listed}, so it is unknown whether its copies are up to date",
     "inspect": "Check it there as root",
+    "asynchronous": (
+        "DRBD replicates {resource} asynchronously between nodes of the cluster, so a failover can lose acknowledged "
+        "writes ({links:clauses})"
+    ),
+    "asynchronous-in-file": (
+        "DRBD's files make {resource} asynchronous between nodes of the cluster. Once they apply, a failover can lose "
+        "acknowledged writes ({links:clauses})"
+    ),
+    "set-protocol": (
+        "On all nodes, put this line into the resource, or into the connection if that has its own protocol. Remove "
+        "`on-congestion`, and run `drbdadm adjust` for the resource"
+    ),
+    "protocol-not-reported": (
+        "It is unknown whether DRBD replicates {resource} synchronously on {node}: the node has not answered, lacks "
+        "drbdadm, or runs an earlier release"
+    ),
+    "protocol-unreadable": "It is unknown whether DRBD replicates {resource} synchronously on {node}: {errors:clauses}",
+    "peer-unidentified": (
+        "DRBD replicates {resource} asynchronously, and it is unknown whether the peer is a node of the cluster "
+        "({links:clauses})"
+    ),
+    "inspect-protocol": "Check there as root that every connection between two nodes of the cluster has protocol C",
     # Why a node cannot safely be promoted, according to the CIB.
     "node-banned": (
         "DRBD's fence handler has banned {node} from promotion with {constraint}, because its data may be outdated"

@@ -123,6 +123,32 @@ SENTENCES: Mapping[str, str] = {
     ),
     "name-own-raids": "name the machine's own RAIDs in ARRAY lines, add this line, and run `update-initramfs -u`",
     "no-reservations": "{path} is missing: LIO answers clients' reservations with an error, though it applies them",
+    "reservations-offered": (
+        "this volume accepts SCSI reservations, which hold on one controller only: a client that relied on them would "
+        "not be protected"
+    ),
+    "refuse-reservations": (
+        "unless a client needs them, refuse them. FRONT is the volume's VolumeFront resource. If that is set already, "
+        "move all sets away and put the node into standby for a moment"
+    ),
+    "reservations-used": (
+        "a client has reserved this volume or registered a key. The other controller does not know that, and a restart "
+        "forgets it, so a fenced client can write"
+    ),
+    "fence-clients-otherwise": (
+        "if several clients share the volume, fence them by other means. Then refuse reservations, which lifts the "
+        "present ones. FRONT is the volume's VolumeFront resource"
+    ),
+    "mirror-split": (
+        "the mirror is split: {first} and {second} have each run without the other, so each may have writes that the "
+        "other lacks"
+    ),
+    "choose-half": (
+        "decide which disk's changes to give up, and back it up. That disk is VICTIM below. Never use `--re-add` or "
+        "`--force`, which can mix the two halves"
+    ),
+    "mirror-unknown": "it is unknown whether an md mirror is split: {error}",
+    "examine-mirror": "check the disks, and run this as root",
     "old-commands": (
         "{names:several} still {names:belongs|belong} to the old stack, "
         "so DRBD's fence handler and monitoring checks do not reach quorate"
