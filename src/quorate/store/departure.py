@@ -48,13 +48,18 @@ class StoreDeparture:
         await _wait_while(lambda: True, jobs_known_at)
         if names := self._jobs.guarded_claims():
             self._log("ending-jobs", names)
-        await _wait_while(
-            lambda: bool(self._jobs.guarded_claims()) and (store.has_peer or store.is_open), clock.now() + JOBS_WAIT_NS
-        )
+        await _wait_while(lambda: self._has_jobs() and (store.has_peer or store.is_open), clock.now() + JOBS_WAIT_NS)
         if names := self._jobs.guarded_claims():
             self._log("jobs-remain", names)
         self._dispatch(LeaveRequested())
         await _wait_while(lambda: store.mode is StoreMode.SYNCING, clock.now() + SYNC_WAIT_NS)
+
+    def _has_jobs(self) -> bool:
+        """Return whether a job has a claim, or may be about to get one."""
+        changes = self._store.clients.pending_changes()
+        return bool(self._jobs.guarded_claims()) or any(
+            isinstance(change.request, requests.ClaimRequest) and not self._store.has_withdrawn for change in changes
+        )
 
 
 async def _wait_while(condition: Callable[[], bool], deadline: int) -> None:

@@ -150,8 +150,6 @@ class StoreService:
                 )
         self._disk_and_replica_set = disk_id, image.replica_set
         mark = None if disk_problem else self._read_unbroken_mark()
-        if disk_problem:
-            self._write_unbroken_mark(None)  # the other node may continue alone as soon as it learns of this
         self._store = Store(
             self._node,
             self._peer,
@@ -239,7 +237,7 @@ class StoreService:
         self._manager_follower.set_notes(
             notes.StoreNotes(
                 other_node=self._peer,
-                delays_departure=not self._has_departed,
+                delays_departure=not self._has_departed and store.unavailable_reason != "left-store",
                 wait_code=wait_code(reason) if has_waited else "",
                 stranded_claims=tuple(
                     name[:NAME_CHARACTERS_MAX] for name in self._stranded_claims[: requests.CLAIMS_NAMED_MAX]

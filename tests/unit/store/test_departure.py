@@ -51,3 +51,20 @@ def test_a_store_that_cannot_release_anything_does_not_wait(leaving):
     leaving.pair.cut_cable()
     asyncio.run(leaving.departure.run(jobs_known_at=0))
     assert not leaving.store.has_withdrawn and leaving.lines[-1] == ("jobs-remain", ["backup"])
+
+
+def test_a_claim_in_flight_is_awaited(leaving):
+    pair = leaving.pair
+    pair.await_reply(pair.ask("n1", rq.ReleaseClaimRequest("backup", "guardian")))
+    pair.ask("n1", JOB)
+
+    async def leave():
+        task = asyncio.create_task(leaving.departure.run(jobs_known_at=0))
+        await asyncio.sleep(0)
+        assert not leaving.store.has_withdrawn
+        pair.deliver_all()
+        pair.await_reply(pair.ask("n1", rq.ReleaseClaimRequest("backup", "guardian")))
+        await task
+
+    asyncio.run(leave())
+    assert leaving.store.has_withdrawn

@@ -90,6 +90,16 @@ class PendingChange(msgspec.Struct):
         return None
 
     @property
+    def may_win_key(self) -> bool:
+        """Whether this change may take a leader key: it attaches a lease on a condition."""
+        entry = self.entry
+        return (
+            self.request is None
+            and isinstance(entry, TransactionEntry)
+            and bool(entry.leases and entry.transaction.compare)
+        )
+
+    @property
     def leases(self) -> tuple[Lease, ...]:
         """The leases to which this change attaches keys."""
         return self.entry.leases if isinstance(self.entry, TransactionEntry) else ()

@@ -10,6 +10,9 @@ DISK_TIMEOUT_NS = 5 * SECOND  # A write that takes longer counts as a disk failu
 # A write that takes longer makes the clients of both nodes time out (`clients.REQUEST_TIMEOUT_NS`).
 SLOW_WRITE_NS = 2500 * MILLISECOND
 RETRY_INTERVAL_NS = 5 * SECOND
+# A disk that works, but slowly, stays out for this long. Each synchronization with it holds up the other node for
+# seconds, but without it nothing can fail over.
+SLOW_DISK_PAUSE_NS = 120 * SECOND
 
 
 class DiskHealth:
@@ -17,6 +20,7 @@ class DiskHealth:
 
     def __init__(self) -> None:
         self._failed_at: int | None = None
+        self._failing_since = 0
         self.failure_code = "disk"  # The message code of the last failure.
 
     @property
@@ -24,6 +28,8 @@ class DiskHealth:
         return self._failed_at is not None
 
     def on_failed(self, code: str, now: int) -> None:
+        if self._failed_at is None:
+            self._failing_since = now
         self._failed_at, self.failure_code = now, code
 
     def on_recovered(self) -> None:
@@ -36,6 +42,10 @@ class DiskHealth:
         """Return whether a change is about to time out that only waits for this disk."""
         write = log.oldest_write
         return write is not None and now - write.started_at >= SLOW_WRITE_NS and peer_saved_count > log.saved_count
+
+    def is_still_slow(self, duration_ns: int, now: int) -> bool:
+        """Return whether a failed disk must stay out, although a rewrite has succeeded in this time."""
+        return duration_ns >= SLOW_WRITE_NS and now - self._failing_since < SLOW_DISK_PAUSE_NS
 
     def is_rewrite_due(self, log: StoreLog, now: int) -> bool:
         """Return whether the whole state must be written: to try a failed disk again, or to compact the journal."""

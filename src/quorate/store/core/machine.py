@@ -20,13 +20,12 @@ from __future__ import annotations
 from quorate.model.ids import MILLISECOND
 from quorate.model.store import peer_messages as messages
 from quorate.model.store.entries import ContinuityMarker, ReplicaSet, StoreSnapshot
-from quorate.model.store.requests import RefusedReply, ReleaseClaimRequest
+from quorate.model.store.requests import RefusedReply, ReleaseClaimRequest, UnavailableReply
 
 from . import data_loss, expiry
 from . import events as ev
 from . import replica_set as replica_rules
 from .commits import Committer
-from .disk_health import SLOW_WRITE_NS
 from .effects import AnswerClient, Effect, RejoinGroup
 from .releases import OwnReleases, PeerReleases
 from .replica import Replica, StoreMode
@@ -100,6 +99,9 @@ class Store(Replica):
         match event.request:
             case ReleaseClaimRequest(is_forced=True) if self.has_peer:
                 self.effects.append(AnswerClient(event.request_number, RefusedReply(code="other-present")))
+            case ReleaseClaimRequest(is_forced=True) if reason := self.reason_to_refuse_writes():
+                # It must not wait in the queue, because the holder may be back by then.
+                self.effects.append(AnswerClient(event.request_number, UnavailableReply(reason)))
             case ReleaseClaimRequest() as request if self.has_withdrawn:
                 self._own_releases.forward(event.request_number, request, now)
             case _:
@@ -201,12 +203,13 @@ class Store(Replica):
     def _holds_up_peer(self, now: int) -> bool:
         """Return whether this node must withdraw because its disk is much slower than the other's.
 
-        A node with a leader key does not: it could no longer renew the lease, and its primary would be demoted.
+        A node that has or is taking a leader key does not: it could no longer renew the lease, and its primary would be demoted.
         """
         return (
             self.is_replicating
             and self.disk_health.is_lagging(self.log, self._committer.peer_saved_count, now)
             and not self.log.table.contested_keys_without_claims(self.node)
+            and not any(change.may_win_key for change in self.clients.pending_changes())
         )
 
     def _on_disk_failed(self, reason: str, now: int) -> None:
@@ -222,7 +225,7 @@ class Store(Replica):
 
     def _on_retry_saved(self, duration_ns: int, now: int) -> None:
         """Use a failed disk again, unless it would only hold up the other node, which serves alone."""
-        if self.is_withdrawal_confirmed and duration_ns >= SLOW_WRITE_NS:
+        if self.is_withdrawal_confirmed and self.disk_health.is_still_slow(duration_ns, now):
             self._on_disk_failed("disk-slow", now)
             return
         self.disk_health.on_recovered()

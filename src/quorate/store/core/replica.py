@@ -133,7 +133,7 @@ class Replica:
         return holder.name if holder is not None and (holder.node, holder.boot) == (self.node, self.boot) else ""
 
     def is_stranded(self, name: str) -> bool:
-        """Return whether the other node has left the store with this claim, which has no TTL and so stays held."""
+        """Return whether the other node is out of the store and has this claim, which has no TTL and so stays held."""
         if self.mode is not StoreMode.ALONE or self.has_peer or self.peer.is_off:
             return False
         row = self.log.table.rows.get(claims.claim_key(name))
@@ -161,8 +161,12 @@ class Replica:
         self.effects.append(SetUnbrokenMark(mark if self.is_unbroken else None))
 
     def refresh_mark(self) -> None:
-        """Write the `ContinuityMarker` again, after something that it records has changed."""
-        self.set_unbroken(self.is_unbroken)
+        """Write the `ContinuityMarker` again, after something that it records has changed.
+
+        A process that could not read its files leaves the mark to the next one, unless it has told the other node.
+        """
+        if not self.has_withdrawn:
+            self.set_unbroken(self.is_unbroken)
 
     def close(self, reason: str) -> None:
         """Stop serving. This node must synchronize with the other before it serves again."""

@@ -51,6 +51,8 @@ class Resync:
         self.is_hello_due = False
         replica, log = self._replica, self._log
         log.offered_count = log.length
+        if replica.has_withdrawn:  # The other node may continue alone as soon as it learns that.
+            replica.set_unbroken(False)
         hello = StoreHello(
             view=replica.view,
             node=replica.node,

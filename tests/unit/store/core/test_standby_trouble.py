@@ -4,10 +4,11 @@ import pytest
 
 from quorate.model.ids import SECOND
 from quorate.model.store import requests as rq
-from quorate.model.store.entries import Compare, Put, Transaction
+from quorate.model.store.entries import Compare, Put, StoreSnapshot, Transaction
 from quorate.model.store.peer_messages import EntriesAck, EntryProposal, JoinerReady, ReleaseClaim
 from quorate.store.core import effects as fx
 from quorate.store.core import events as ev
+from quorate.store.core.machine import Store
 from tests.unit.store.core.pair import CLAIM, NODES, Pair
 
 WRITE = rq.TransactionRequest(Transaction((), (Put(b"key", b"value"),)))
@@ -128,6 +129,40 @@ def test_a_slow_node_stays_if_it_leads_or_its_peer_is_no_faster(pair, slow_nodes
     assert all(store.is_replicating for store in pair.stores.values())
 
 
+def test_a_disk_that_stays_slow_but_works_rejoins_after_a_pause(pair):
+    pair.fail_disk_of_n1()
+    pair.nodes_with_failed_disk.clear()
+    pair.held_nodes.add("n1")
+    while pair.stores["n1"].has_withdrawn and pair.now < 300 * SECOND:
+        pair.wait(8)
+        pair.complete_writes()
+    assert pair.now == 120 * SECOND
+
+
+def test_a_slow_node_stays_while_it_takes_a_leader_key(pair):
+    lease = pair.await_reply(pair.ask("n2", rq.GrantLeaseRequest(30_000))).lease
+    pair.held_nodes.add("n2")
+    election = Transaction((Compare(b"leader", "created", 0),), (Put(b"leader", b"n2", lease),))
+    pair.ask("n2", rq.TransactionRequest(election))
+    pair.deliver_all()
+    pair.wait(4)
+    assert pair.stores["n2"].is_replicating
+
+
+@pytest.mark.parametrize("meets_peer", [False, True])
+def test_a_process_without_its_files_deletes_the_mark_only_before_the_peer_hears_of_it(pair, meets_peer):
+    pair.stores["n1"] = Store("n1", "n2", "boot-n1", "", StoreSnapshot(), None, 5, pair.now, "disk-slow")
+    pair.start_view(2, has_peer=meets_peer)
+    assert (pair.marks["n1"] is None) == meets_peer
+    pair.deliver_all()
+    is_off = ev.ManagerReport(boot="boot-n2", is_off=True, may_fail_over=True)
+    pair.handle("n1", is_off)
+    pair.restart("n1")
+    pair.stores["n1"].disk = "disk-n1"
+    pair.handle("n1", is_off)
+    assert pair.stores["n1"].is_open != meets_peer
+
+
 def test_a_withdrawal_lasts_beyond_a_reboot(pair):
     pair.fail_disk_of_n1()
     pair.nodes_with_failed_disk.clear()
@@ -167,8 +202,11 @@ def test_the_claim_of_a_node_that_has_left_is_free_when_that_boot_has_ended(pair
 
 def test_a_release_cannot_be_forced_while_the_holder_is_present_or_unfenced(pair):
     assert pair.await_reply(pair.ask("n2", FORCED_RELEASE)) == rq.RefusedReply(code="other-present")
-    pair.cut_cable()
-    assert pair.await_reply(pair.ask("n2", FORCED_RELEASE)) == rq.UnavailableReply("not-off")
+    pair.start_view(2, has_peer=False)
+    release = pair.ask("n2", FORCED_RELEASE)
+    pair.start_view(3, has_peer=True)
+    assert pair.await_reply(release) == rq.UnavailableReply("not-off")
+    assert not pair.is_granted(pair.ask("n2", CLAIM))
 
 
 @pytest.mark.parametrize("holder", ["guardian", None])

@@ -45,7 +45,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     # {name} is the first of the claims
     "stranded": (
-        "{node} has left without releasing these claims, so they stay held: {names:row}. Start quorate there. Or "
+        "{node} is offline or has left, and still holds these claims: {names:row}. Start quorate there. Or "
         "make sure that the job has ended on {node}, and then run: quorate claim {name} --release --force"
     ),
     "other-present": "{node} is in the store, so --force is not needed. Release a claim on the node that has it",
