@@ -44,6 +44,14 @@ def test_a_claim_moves_when_its_node_is_off_or_has_left(nodes: Nodes) -> None:
     says(nodes, "n1", f"{remedy} && quorate claim backup", 0)
 
 
+def test_a_removed_store_does_not_delay_a_stop(nodes: Nodes) -> None:
+    query = "attrd_updater --query --name '#store-notes'"
+    says(nodes, "n2", query, 0, "delays_departure")
+    nodes.on("n2", "sed", "-i", r"/^\[store\]/,$d", "/etc/quorate/quorate.toml")
+    says(nodes, "n2", query, 0, "{}")
+    says(nodes, "n1", "crm status", None, "n2 is online, but its store does not answer")
+
+
 @pytest.mark.parametrize("name", ["store", "etcd"])
 def test_a_process_that_hangs_is_replaced(nodes: Nodes, name: str) -> None:
     nodes.on("n2", "sh", "-c", """echo 'listen = "127.0.0.1:2379"' >>/etc/quorate/quorate.toml""")

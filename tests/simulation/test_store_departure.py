@@ -7,8 +7,6 @@ from quorate.model.store import notes
 
 from .outages import Outage
 
-STORE = '[store]\nnodes = ["n1", "n2"]\n'
-
 
 def set_notes(outage, *, delays_departure):
     serial, request = outage.cluster.new_request("store")
@@ -18,8 +16,8 @@ def set_notes(outage, *, delays_departure):
     )
 
 
-def stop_n2(tables):
-    outage = Outage(2, tables=tables)
+def stop_n2():
+    outage = Outage(2)
     set_notes(outage, delays_departure=True)
     outage.nodes["n2"].ask_to_stop()
     outage.wait(20)
@@ -32,13 +30,9 @@ def has_left(outage):
 
 @pytest.mark.parametrize("is_store_done", [True, False])
 def test_a_node_waits_for_its_store(is_store_done):
-    outage = stop_n2(STORE)
+    outage = stop_n2()
     assert not has_left(outage)
     if is_store_done:
         set_notes(outage, delays_departure=False)
     outage.wait(1 if is_store_done else 20)
     assert has_left(outage)
-
-
-def test_the_note_of_a_removed_store_is_ignored():
-    assert has_left(stop_n2(""))

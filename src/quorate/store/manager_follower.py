@@ -31,6 +31,7 @@ POLL_SECONDS = 5.0  # the longest interval; a change is notified at once
 FAST_POLL_SECONDS = 0.5  # the interval while a node is offline
 ANSWER_TIMEOUT_SECONDS = 10.0
 MAINTENANCE_QUERY_INTERVAL_NS = 3 * SECOND  # how often the CIB is read to check for maintenance mode
+CLEARING_WAIT_NS = SECOND // 4
 HOLDINGS_DAMPENING_MS = 500  # the holdings are written to the manager's replicated log at most this often
 
 
@@ -59,7 +60,7 @@ class ManagerStatusFollower:
         self._holdings: won.WonKeysReport | None = None
         self._reported_holdings_text = ""  # the attribute text that the manager has for them
         self._published_keys = PublishedKeys()
-        self._notes = notes.StoreNotes()
+        self._notes, self._are_notes_final = notes.StoreNotes(), False
         self._reported_notes_text: str | None = None  # the attribute text that the manager has for them, if it is known
         self.waiting_reason: Sentence | None = None  # the reason why the store waits, if it does
         self._last_maintenance_query: tuple[int, bool] | None = (
@@ -77,9 +78,17 @@ class ManagerStatusFollower:
             self._change_event.set()
 
     def set_notes(self, store_notes: notes.StoreNotes) -> None:
-        if store_notes != self._notes:
+        if store_notes != self._notes and not self._are_notes_final:
             self._notes = store_notes
             self._change_event.set()
+
+    async def clear_notes(self) -> None:
+        """Clear the notes for good, and wait briefly for the manager to get that. No store may follow this one."""
+        self.set_notes(notes.StoreNotes())
+        self._are_notes_final = True
+        deadline = clock.now() + CLEARING_WAIT_NS
+        while self._reported_notes_text != notes.format_attribute(self._notes) and clock.now() < deadline:
+            await asyncio.sleep(0.01)
 
     async def run(self) -> None:
         while True:

@@ -175,6 +175,7 @@ class StoreService:
             directory, image_number, lambda answer: _post_to_loop(loop, self._dispatch, answer)
         )
         self._started_at = self._ticked_at = clock.now()  # loading the files may have taken a long time
+        loop.add_signal_handler(signal.SIGTERM, lambda: self._spawn(self._terminate()))
         start_thread_when_possible(loop, "store-watch", self._exit_on_stall)
         async with self._listening(), asyncio.TaskGroup() as tasks:
             tasks.create_task(self._disable_on_error(self._tick()))
@@ -237,7 +238,7 @@ class StoreService:
         self._manager_follower.set_notes(
             notes.StoreNotes(
                 other_node=self._peer,
-                delays_departure=not self._has_departed and store.unavailable_reason != "left-store",
+                delays_departure=not self._has_departed,
                 wait_code=wait_code(reason) if has_waited else "",
                 stranded_claims=tuple(
                     name[:NAME_CHARACTERS_MAX] for name in self._stranded_claims[: requests.CLAIMS_NAMED_MAX]
@@ -262,6 +263,11 @@ class StoreService:
             await asyncio.wait(sends, timeout=VIEW_CHANGE_WAIT_SECONDS)
         self._has_departed = True
         self._report_notes()
+
+    async def _terminate(self) -> None:
+        await self._manager_follower.clear_notes()
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)
+        signal.raise_signal(signal.SIGTERM)
 
     def _update_stamp(self) -> None:
         """Show the supervisor that this process runs."""
@@ -501,7 +507,7 @@ class StoreService:
     def _leave_store(self) -> requests.RefusedReply | requests.UnavailableReply | requests.StoreState:
         """Make this node leave the store, if that is allowed."""
         store = self._store
-        if store.has_withdrawn and store.unavailable_reason != "left-store":
+        if store.has_withdrawn:
             return requests.UnavailableReply(store.unavailable_reason)
         if not store.has_withdrawn:
             if not store.is_replicating:

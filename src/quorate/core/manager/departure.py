@@ -293,7 +293,7 @@ class NodeDeparture(ManagerPart):
         """Return whether this node must stay for its store. The first such answer starts the time limit."""
         cluster = self._cluster
         text = get_any_attribute(cluster.state.cib, cluster.node, notes.ATTRIBUTE)
-        if not cluster.configuration.has_store or not notes.parse_attribute(text).delays_departure:
+        if not notes.parse_attribute(text).delays_departure:
             return False
         if not self._store_deadline:
             self._store_deadline = now + STORE_WAIT_NS

@@ -75,7 +75,7 @@ SENTENCES: Mapping[str, str] = {
     "store-no-power": "隔离可能不会关闭或重置节点，所以失去该节点时存储会停止",
     "store-no-wait": "没有 wait_for_all 时，一次线缆中断就可能使存储关闭",
     "store-impatient": "Patroni 等待存储的时间太短，`quorate reload` 可能使其主库变为备库",
-    "claim-still-held": "`quorate claim NAME` 的命令已退出，但它启动的进程仍占用该名称",
+    "claim-still-held": "`quorate claim NAME` 的命令已退出，但它启动的进程仍占用该名称；或者另一个节点离开时没有释放占用",
     "store-trouble": "某个节点的存储已关闭,或有需要人工查看的文件",
     "one-path": "只有一条心跳链路",
     "addresses-crossed": "一个节点在两条链路上的地址分别属于对方链路的网络",
