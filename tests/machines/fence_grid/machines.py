@@ -10,7 +10,6 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from quorate.lab import Laboratory
-from quorate.lab.kernel import boottime_ns
 from tests.machines import guest_clock
 
 from .cells import State
@@ -20,10 +19,6 @@ DEVICE_HOST = "dev"  # This machine runs the emulated devices and the third vote
 NETWORKS = DEVICE_NETWORK, CLIENT_NETWORK = ("devices", "clients")  # The heartbeats use the second.
 BMC_OFF_S = 5  # A BMC cuts the power this long after it has accepted the command.
 RESTORE_S = 3  # vCenter needs this long to read a guest's memory.
-
-
-def now_s() -> float:
-    return boottime_ns() / 1e9
 
 
 class Machines:

@@ -11,17 +11,16 @@ import time
 from pathlib import Path
 from xml.etree import ElementTree
 
-import msgspec
-
 from quorate.core.fencing.power_evidence import CHECKS_INTERVAL_NS, STAGGER_NS
 from quorate.lab import LaboratoryError
 from quorate.model.ids import SECOND
+from tests.machines.grids import now_s, write_outcome
 from tests.machines.parity.stacks import STATUS, run_script
 
 from .cells import CELLS, Cell
-from .machines import CLIENT_NETWORK, NODES, STANDBY, TARGET, now_s
+from .machines import CLIENT_NETWORK, NODES, STANDBY, TARGET
 from .site import STUCK_FILE, Site
-from .verdict import RESULT_FILE, Call, Outcome
+from .verdict import Call, Outcome
 
 CHECKED_S = (CHECKS_INTERVAL_NS + 2 * STAGGER_NS) / SECOND  # quorate trusts a device only after it has checked it.
 SAMPLE_S = 0.05
@@ -157,7 +156,7 @@ def play(cell: Cell, checkout: Path | None, directory: Path, *, awaits_checks: b
 def main(name: str, directory: str, checkout: str = "") -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # The lab is then removed.
     outcome = play(CELLS[name], Path(checkout) if checkout else None, Path(directory))
-    Path(directory, RESULT_FILE).write_bytes(msgspec.json.format(msgspec.json.encode(outcome)))
+    write_outcome(Path(directory), outcome)
 
 
 if __name__ == "__main__":

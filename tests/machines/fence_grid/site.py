@@ -22,6 +22,7 @@ from quorate.lab.stacks import QuorateCorosyncStack, QuorateStack
 from quorate.lab.stacks.quorate import BIN
 from quorate.model.settings.options import TOKEN_MS_DEFAULT
 from tests.machines import ROOT, guest_clock
+from tests.machines.grids import now_s
 from tests.machines.parity import devices as parity_devices
 from tests.machines.parity.emulators import ADDRESS, SSH_CONFIG
 from tests.machines.parity.scenario import Setup
@@ -41,7 +42,6 @@ from .machines import (
     BmcServers,
     Machines,
     VcenterGuests,
-    now_s,
 )
 
 DAEMONS = Path(ROOT, "build/daemons")  # tests/machines/packages.sh unpacks BIND here.

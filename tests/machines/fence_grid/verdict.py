@@ -8,7 +8,6 @@ import msgspec
 
 from .cells import Cell
 
-RESULT_FILE = "outcome.json"
 # Pacemaker has these faults too, but quorate promises to be better.
 _NEVER_ACCEPTED = {"cables": {"no-failover"}, "switch": {"both-were-off", "both-stay-off"}}
 
