@@ -69,6 +69,12 @@ need_test_tools() {
     need ansible-playbook ansible-core ansible-core ansible-core ansible-core
     need_managers
 }
+need_patroni() {
+    need /usr/lib/postgresql postgresql postgresql-server postgresql-server postgresql
+    need patroni patroni patroni patroni patroni
+    need /usr/lib/python3/dist-packages/psycopg2 python3-psycopg2 python3-psycopg2 python3-psycopg2 python-psycopg2
+}
+
 need_all() { # Some of these tests have Debian's paths.
     need_test_tools
     need_peers
@@ -78,7 +84,7 @@ need_all() { # Some of these tests have Debian's paths.
     need ipmi_sim openipmi - - -
     need ipmitool ipmitool ipmitool ipmitool ipmitool
     need etcd etcd-server - - -
-    need /usr/lib/postgresql postgresql - - -
+    need_patroni
     need mariadbd mariadb-server - - -
     need /usr/lib/galera/libgalera_smm.so galera-4 - - -
     need rsync rsync rsync rsync rsync
@@ -185,9 +191,7 @@ else
     [ "$engine" != daemons ] || unpacked="$unpacked daemons"
     [ "$engine" != all ] || need_all
     if [ "$engine" = patroni ]; then
-        need /usr/lib/postgresql postgresql postgresql-server postgresql-server postgresql
-        need patroni patroni patroni patroni patroni
-        need /usr/lib/python3/dist-packages/psycopg2 python3-psycopg2 python3-psycopg2 python3-psycopg2 python-psycopg2
+        need_patroni
         /usr/bin/python3 -I -c 'import ensurepip' 2>/dev/null || need ensurepip python3-venv - - -
     fi
     if [ "$engine" = services ]; then # bench/stock_services.py has Debian's paths

@@ -15,6 +15,7 @@ NODES = ("n1", "n2")
 WRITTEN = "/var/log/written"
 HERE = Path(__file__).resolve().parent
 DATABASE = "/etc/laboratory/database"
+ETCD_DATA = "/var/lib/etcd-laboratory"
 
 _DATABASE = """\
 #!/bin/sh
@@ -64,19 +65,20 @@ def plan(patroni: str, *, with_etcd: bool = False, rate: int = 0) -> LabPlan:
         *((("/etc/laboratory/load",),) if rate else ()),
     )
     node_files = {node: {page.CONFIG: (page.patroni_config(base, node, postgres()), 0o644)} for node in NODES}
-    node_boot = {node: ((_etcd_command(base, node),) if with_etcd else base.boot) + boot for node in NODES}
+    node_boot = {node: ((etcd_command(base, node),) if with_etcd else base.boot) + boot for node in NODES}
     environment = {**base.environment, "PATH": f"{postgres()}:{base.environment['PATH']}"}
     return dataclasses.replace(base, files=files, node_files=node_files, node_boot=node_boot, environment=environment)
 
 
-def _etcd_command(plan: LabPlan, node: str) -> tuple[str, ...]:
-    urls = {member: f"http://{plan.address(member)}" for member in NODES}
+def etcd_command(plan: LabPlan, node: str) -> tuple[str, ...]:
+    """Return the command of one etcd member. Each machine of the plan runs one."""
+    urls = {member: f"http://{plan.address(member)}" for member in plan.nodes}
     return (
         str(ETCD),
         "--name",
         node,
         "--data-dir",
-        "/var/lib/etcd-laboratory",
+        ETCD_DATA,
         "--initial-cluster-state",
         "new",
         "--listen-client-urls",

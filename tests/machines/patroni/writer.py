@@ -1,7 +1,8 @@
-"""Write to the local PostgreSQL whenever it accepts writes, and log each acknowledged commit: `writer.py FILE`.
+"""Write to the local PostgreSQL whenever it accepts writes, and log each acknowledged commit: `writer.py FILE [PAUSE]`.
 
 This runs on a node, with Debian's Python. Each line of FILE has the times at which a commit began and was acknowledged
-(nanoseconds of BOOTTIME), the commit's number, and the database's timeline.
+(nanoseconds of BOOTTIME), the commit's number, and the database's timeline. PAUSE is the time between
+two commits, in seconds.
 """
 
 import contextlib
@@ -23,7 +24,7 @@ def is_standby(cursor: Any) -> bool:
     return bool(cursor.fetchone()[0])
 
 
-def write(file: TextIO) -> None:
+def write(file: TextIO, pause_s: float) -> None:
     """Insert rows until the database fails. No number is reused, as a commit of unknown outcome may be in the table."""
     connection = psycopg2.connect(host="localhost", user="postgres", dbname="postgres", connect_timeout=3)
     connection.autocommit = True
@@ -41,16 +42,17 @@ def write(file: TextIO) -> None:
                 continue  # the server warns that the commit may exist only on this node
             file.write(f"{began} {now()} {number} {timeline}\n")
             file.flush()
-            time.sleep(PAUSE)
+            time.sleep(pause_s)
     finally:
         connection.close()
 
 
 def main() -> None:
+    pause_s = float(sys.argv[2]) if sys.argv[2:] else PAUSE
     with open(sys.argv[1], "a") as file:
         while True:
             with contextlib.suppress(psycopg2.Error):  # the database is not running, or has just stopped
-                write(file)
+                write(file, pause_s)
             time.sleep(0.3)
 
 

@@ -1,0 +1,1 @@
+"""The programs that run on the nodes of `make store-grid`."""
