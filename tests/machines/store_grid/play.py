@@ -11,6 +11,7 @@ import signal
 import sys
 import time
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 from quorate.host import clock
@@ -90,7 +91,7 @@ def follow_status(site: Site, watch: Watch, directory: Path) -> tuple[tuple[str,
         if command := choose_command(commands, [node for node in NODES if not site.lab.is_on(node)]):
             ran_at, result = clock.now(), site.lab.run(node, command.split(), check=False)
             site.note(f"`{command}` on {node} exits with {result.returncode} {result.stderr.strip()}")
-            return named, watch.wait(lambda since=ran_at: site.keys.list_writers(since), ADVICE_S)
+            return named, watch.wait(partial(site.keys.list_writers, ran_at), ADVICE_S)
     return named, None
 
 
@@ -114,7 +115,9 @@ def await_recovery(site: Site, watch: Watch) -> bool:
         if (site.shared / f"closed-{node}").exists():
             reboot(node)
     if not watch.wait(has_recovered, REBOOT_S):
-        for node in sorted(set(NODES) - site.keys.list_writers(clock.now() - GAP_S * SECOND), key=site.victim.__ne__)[:1]:
+        for node in sorted(set(NODES) - site.keys.list_writers(clock.now() - GAP_S * SECOND), key=site.victim.__ne__)[
+            :1
+        ]:
             reboot(node)
     watch.wait(has_recovered, RECOVERY_S)
     watch.wait(lambda: False, GAP_S)  # A node that returns may still disturb the other.

@@ -10,6 +10,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable, Mapping
+from functools import partial
 from pathlib import Path
 
 from quorate.host import clock
@@ -121,7 +122,7 @@ class Site:
         for node in NODES:
             numbers = {write.number for write in self.keys.read()}
             output = STATUS.wait_until(
-                "the store lists its keys", lambda node=node: self.lab.run(node, [*machines.KEYS, "list"])
+                "the store lists its keys", partial(self.lab.run, node, [*machines.KEYS, "list"])
             ).stdout
             missing |= numbers.difference(map(int, output.split()))
         return len(missing)
