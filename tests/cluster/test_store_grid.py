@@ -18,6 +18,6 @@ def test_the_power_cut_of_the_primary_doubles_no_job_and_loses_no_write(tmp_path
     if not (Path(DEBIAN).exists() and postgresql.is_installed()):
         pytest.skip("not installed: patroni, postgresql")
     cell = CELLS["bmc.power.primary.sync"]
-    ours = play(cell, tmp_path, REPO_ROOT)
+    ours = play(cell, tmp_path, DEBIAN, REPO_ROOT)
     assert list_failures(cell, ours, Outcome(demoted_s=0)) == [], ours.timeline
     assert not ours.commits_wait and not ours.store_waits, ours.timeline

@@ -24,22 +24,24 @@ def summarize(directory: Path) -> str:
 
 def main() -> int:
     parser = grids.make_parser(__doc__, "store-grid", PEER, examples="hang, bmc.standby.sync, mixed", jobs=5)
+    parser.add_argument("--patroni", default="debian", help="debian, newest, or a version on PyPI")
     options = parser.parse_args()
     cells = grids.select_cells(parser, options.patterns, CELLS.values(), "tests/machines/store_grid/cells.py")
     results, stacks = options.results.resolve(), (options.stack,) if options.stack else (PEER, QUORATE)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # The labs are then removed.
     try:
-        programs.install("debian", with_etcd=PEER in stacks)
+        patroni = programs.install(options.patroni, with_etcd=PEER in stacks)
         checkouts = [grids.find_checkout(parser, options)]
         if QUORATE in stacks and any(cell.old_side for cell in cells):
             checkouts.append(install_release(OLD_RELEASE, results))
     except (ScenarioError, programs.Missing) as error:
         parser.exit(1, f"store grid: {error}\n")
+    results /= f"patroni-{options.patroni}"
     our_results, their_results = results / grids.name_results(checkouts[0]), results / PEER
     runs: dict[Path, list[Path]] = {their_results / cell.peer.name: [] for cell in cells if PEER in stacks}
     runs |= {our_results / cell.name: checkouts for cell in cells if QUORATE in stacks}
     commands = {
-        directory: python.module(f"{__package__}.play", directory.name, *map(str, (directory, *arguments)))
+        directory: python.module(f"{__package__}.play", directory.name, str(directory), patroni, *map(str, arguments))
         for directory, arguments in runs.items()
         if options.again or not grids.read_outcome(directory, Outcome)
     }

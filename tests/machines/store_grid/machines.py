@@ -69,9 +69,12 @@ def format_configuration(cell: Cell, shared: Path) -> str:
     return _DEVICES[cell.protection].replace("{snmp}", str(shared / "snmp.sh")) + "property failover-time=auto\n"
 
 
-def plan_lab(cell: Cell, shared: Path, checkouts: Iterable[Path], state_device: int | None) -> LabPlan:
-    """Return the plan. `state_device` is the number of a block device for the state of the node that has the fault."""
-    base, protected = nodes.plan(programs.DEBIAN), nemesis.plan_lab(choose_recipe(cell))
+def plan_lab(cell: Cell, patroni: str, shared: Path, checkouts: Iterable[Path], state_device: int | None) -> LabPlan:
+    """Return the plan. `patroni` is the path of the executable.
+
+    `state_device` is the number of a block device for the state of the node that has the fault.
+    """
+    base, protected = nodes.plan(patroni), nemesis.plan_lab(choose_recipe(cell))
     has_third = cell.is_peer or cell.protection == "fabric" or THIRD in protected.nodes
     plan = dataclasses.replace(
         protected,

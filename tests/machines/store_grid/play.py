@@ -1,4 +1,4 @@
-"""Run one cell, and note what is seen: `python -m tests.machines.store_grid.play CELL DIRECTORY [CHECKOUT [OLD]]`.
+"""Run one cell, and note what is seen: `python -m tests.machines.store_grid.play CELL DIRECTORY PATRONI [CHECKOUT [OLD]]`.
 
 The fault lasts until the cluster has settled, or until an operator would come. If the store then waits, the operator
 follows the status. After the repair, every acknowledged write is looked up.
@@ -124,7 +124,9 @@ def await_recovery(site: Site, watch: Watch) -> bool:
     return watch.wait(has_recovered, REBOOT_S)
 
 
-def play(cell: Cell, directory: Path, checkout: Path | None = None, old_checkout: Path | None = None) -> Outcome:
+def play(
+    cell: Cell, directory: Path, patroni: str, checkout: Path | None = None, old_checkout: Path | None = None
+) -> Outcome:
     """Return what happens in a cell. etcd needs no checkout, and a mixed pair both. The logs are kept in `directory`."""
     checkouts = dict.fromkeys((*NODES, THIRD), checkout) if checkout else {}
     if cell.old_side:
@@ -132,7 +134,7 @@ def play(cell: Cell, directory: Path, checkout: Path | None = None, old_checkout
             raise ValueError(f"{cell.name} needs a checkout of the old release")
         checkouts[NODE_OF[cell.old_side]] = old_checkout
     with contextlib.ExitStack() as cleanup:
-        site = Site(cell, checkouts, cleanup)
+        site = Site(cell, patroni, checkouts, cleanup)
         cleanup.callback(site.keep_logs, directory)
         site.start()
         time.sleep(WARM_S)
@@ -165,9 +167,10 @@ def play(cell: Cell, directory: Path, checkout: Path | None = None, old_checkout
         )
 
 
-def main(name: str, directory: str, *checkouts: str) -> None:
+def main(name: str, directory: str, patroni: str, *checkouts: str) -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # The lab is then removed.
-    write_outcome(Path(directory), play({**CELLS, **PEER_CELLS}[name], Path(directory), *map(Path, checkouts)))
+    cell = {**CELLS, **PEER_CELLS}[name]
+    write_outcome(Path(directory), play(cell, Path(directory), patroni, *map(Path, checkouts)))
 
 
 if __name__ == "__main__":

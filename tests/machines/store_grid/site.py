@@ -51,14 +51,15 @@ class Acknowledgements:
 class Site:
     """One cell's machines. `checkouts` has the quorate of each, and is empty for etcd. `cleanup` removes them."""
 
-    def __init__(self, cell: Cell, checkouts: Mapping[str, Path], cleanup: contextlib.ExitStack) -> None:
+    def __init__(self, cell: Cell, patroni: str, checkouts: Mapping[str, Path], cleanup: contextlib.ExitStack) -> None:
         self.cell, self.victim = cell, NODE_OF[cell.side]
         self.notes: list[tuple[int, str]] = []
         self.shared = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="store-", dir=LABS_DIRECTORY)))
         (self.shared / "jobs").touch()
         shutil.copy(machines.INSIDE / "snmp.sh", self.shared)
         device = self._make_state_disk(cleanup) if cell.fault in ("full", "frozen") else None
-        self.lab = cleanup.enter_context(Laboratory(machines.plan_lab(cell, self.shared, checkouts.values(), device)))
+        plan = machines.plan_lab(cell, patroni, self.shared, checkouts.values(), device)
+        self.lab = cleanup.enter_context(Laboratory(plan))
         make_shared_files(self.lab, machines.choose_recipe(cell))
         for machine in checkouts.keys() & self.lab.plan.nodes:
             environment = sys.prefix if checkouts[machine] == Path(ROOT) else checkouts[machine] / ".venv"
