@@ -151,7 +151,9 @@ class Site:
         self.note(description)
 
     def _is_replicated(self) -> bool:
-        """Return whether Patroni has recorded the standby in the store as one that it could promote."""
+        """Return whether the standby streams, and Patroni has recorded it in the store as one that it could promote."""
+        if self.databases.query(PRIMARY, "SELECT state FROM pg_stat_replication").strip() != "streaming":
+            return False
         url = f"http://{self.lab.plan.address(PRIMARY)}:8008/cluster"
         members = json.loads(self.lab.run(PRIMARY, ["curl", "-s", "-m", "20", url]).stdout or "{}").get("members", ())
         role = "sync_standby" if self.cell.mode == "sync" else "replica"
