@@ -23,10 +23,11 @@ Protection = Literal["bmc", "fabric", "watchdog", "disk", "witness", "none"]
 #   networks    The node reaches no other machine and no fence device, but still the quorum disk. It keeps its carrier.
 #   full        Another program fills the state disk, and takes all space that becomes free.
 #   frozen      No write to the state disk returns.
+#   slow        The state disk works only for a moment every 4 s.
 #   stop        `systemctl stop quorate`
 #   firewall    quorate is stopped, and started behind a rule that drops the heartbeats.
 #   switchover  `patronictl switchover`, without any fault
-Fault = Literal["hang", "blackout", "power", "networks", "full", "frozen", "stop", "firewall", "switchover"]
+Fault = Literal["hang", "blackout", "power", "networks", "full", "frozen", "slow", "stop", "firewall", "switchover"]
 Side = Literal["primary", "standby"]
 Mode = Literal["sync", "async"]
 
@@ -40,13 +41,14 @@ _OTHER_PROTECTIONS: dict[Fault, tuple[Protection, ...]] = {
     "networks": ("fabric", "watchdog", "disk", "witness", "none"),
     "full": ("none",),
     "frozen": ("watchdog",),
+    "slow": ("disk",),
     "stop": ("witness",),
     "firewall": ("watchdog",),
 }
 # By the side that runs the old release. A fault that it is known to mishandle is only on the other node.
 _MIXED: dict[Side, tuple[tuple[Fault, Side], ...]] = {
-    "primary": (("switchover", "primary"), ("power", "primary"), ("full", "standby")),
-    "standby": (("switchover", "primary"), ("power", "primary"), ("stop", "primary")),
+    "primary": (("switchover", "primary"), ("power", "primary"), ("full", "standby"), ("slow", "standby")),
+    "standby": (("switchover", "primary"), ("power", "primary"), ("stop", "primary"), ("hang", "primary")),
 }
 
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import contextlib
 import errno
 import fcntl
+import functools
+import math
 import os
 import signal
 import threading
@@ -22,6 +24,7 @@ from .site import Site
 _FIFREEZE, _FITHAW = 0xC0045877, 0xC0045878  # linux/fs.h
 _BLOCK_BYTES = 4096
 _POLL_S = 0.1
+_THAW_S = 0.001
 
 
 @contextlib.contextmanager
@@ -80,18 +83,23 @@ def _fill_disk(site: Site) -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def _freeze_disk(site: Site) -> Iterator[None]:
-    """The disk thaws when its node loses power, because the kernel cannot kill a process that waits for it."""
+def _freeze_disk(site: Site, period_s: float = math.inf) -> Iterator[None]:
+    """The disk thaws for a moment after each period.
+
+    It also thaws when its node loses power, because the kernel cannot kill a process that waits for it.
+    """
     root = f"/proc/{site.lab.state(site.victim)['pid']}/root"
     disk = os.open(root + STATE_DISK, os.O_RDONLY)
 
     def freeze(is_over: threading.Event) -> None:
-        fcntl.ioctl(disk, _FIFREEZE)
-        try:
-            while os.path.exists(root) and not is_over.wait(_POLL_S):
-                pass
-        finally:
-            fcntl.ioctl(disk, _FITHAW)
+        while os.path.exists(root) and not is_over.wait(_THAW_S):
+            fcntl.ioctl(disk, _FIFREEZE)
+            frozen_s = 0.0
+            try:
+                while frozen_s < period_s and os.path.exists(root) and not is_over.wait(_POLL_S):
+                    frozen_s += _POLL_S
+            finally:
+                fcntl.ioctl(disk, _FITHAW)
 
     try:
         with _in_background(freeze):
@@ -136,6 +144,7 @@ FAULTS: dict[Fault, Callable[[Site], contextlib.AbstractContextManager[None]]] =
     "networks": _cut_networks,
     "full": _fill_disk,
     "frozen": _freeze_disk,
+    "slow": functools.partial(_freeze_disk, period_s=4),
     "stop": _stop_service,
     "firewall": _restart_behind_firewall,
     "switchover": _switch_over,

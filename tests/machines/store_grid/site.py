@@ -57,7 +57,7 @@ class Site:
         self.shared = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="store-", dir=LABS_DIRECTORY)))
         (self.shared / "jobs").touch()
         shutil.copy(machines.INSIDE / "snmp.sh", self.shared)
-        device = self._make_state_disk(cleanup) if cell.fault in ("full", "frozen") else None
+        device = self._make_state_disk(cleanup) if cell.fault in ("full", "frozen", "slow") else None
         plan = machines.plan_lab(cell, patroni, self.shared, checkouts.values(), device)
         self.lab = cleanup.enter_context(Laboratory(plan))
         make_shared_files(self.lab, machines.choose_recipe(cell))

@@ -53,7 +53,8 @@ def list_failures(cell: Cell, ours: Outcome | None, theirs: Outcome | None) -> l
         "lost-keys": ours.lost_keys > 0,
         "lost-commits": ours.lost_commits > 0 and cell.mode == "sync",
         "no-recovery": not ours.has_recovered,
-        "healthy-primary-demoted": cell.side == "standby" and _is_only_ours_demoted(ours, theirs),
+        "healthy-primary-demoted": (cell.side == "standby" or cell.fault == "hang")
+        and _is_only_ours_demoted(ours, theirs),
         "stays-hung": cell.fault == "hang" and ours.store_waits,
         "no-advice": ours.store_waits and not ours.advice,
         "advice-fails": ours.has_advice_helped is False,
