@@ -22,12 +22,34 @@ def run_seeds(seeds=range(40)):
         site.run(site.inject_faults)
 
 
+def finish_with_doubt(adds_doubt):
+    """Return a mutant of `on_power_off_finished` that also doubts whenever `adds_doubt(is_off, was_in_doubt)` holds."""
+    finish = Witness.on_power_off_finished
+
+    def mutant(self, node, boot_id, is_off, now, **options):
+        was_in_doubt = now < self._doubt_ends_at.get(node, 0)
+        finish(self, node, boot_id, is_off, now, **options)
+        if adds_doubt(is_off, was_in_doubt):
+            self._begin_doubt(node, now)
+
+    return Witness, "on_power_off_finished", mutant
+
+
 MUTANTS = {
-    "a victim is granted": (Witness, "is_being_fenced", lambda *_: False, "victim|all nodes"),
-    "a failed command is harmless": (Witness, "_begin_doubt", lambda *_: None, "victim|all nodes"),
-    "a restart forgets the command": (Witness, "on_restarted", lambda *_: None, "victim|all nodes"),
-    "a dead node's request counts": (witness, "RECENT_POWER_OFF_NS", 0, "all nodes"),
-    "the doubt never ends": (Witness, "_begin_doubt", lambda w, node, _: w._powering_off.add(node), "locked out"),
+    "a victim is granted": (Witness, "is_losing_power", lambda *_: False, "victim|all nodes"),
+    "a victim fences": (Witness, "is_being_fenced", lambda *_: False, "all nodes"),
+    "a doubt refuses the grant": (Witness, "is_losing_power", lambda w, n, now: n in w.command_targets(now), "gets no"),
+    "a holder is refused": (api.WitnessApi, "_holds_grant", lambda *_: False, "loses the grant"),
+    "an agent that never started counts": (*finish_with_doubt(lambda is_off, _: not is_off), "without need"),
+    "the doubt outlives a confirmed retry": (*finish_with_doubt(lambda is_off, was: is_off and was), "without need"),
+    "a failed command is harmless": (Witness, "_begin_doubt", lambda *_: None, "all nodes"),
+    "a restart forgets the command": (Witness, "on_restarted", lambda *_: None, "all nodes"),
+    "the doubt never ends": (
+        Witness,
+        "_begin_doubt",
+        lambda w, node, _: w._doubt_ends_at.update({node: 2**62}),
+        "without need",
+    ),
 }
 
 
@@ -37,8 +59,11 @@ def test_one_node_stays_on_and_each_mutant_is_caught(name):
     assert_catches(mock.patch.object(*patch), run_seeds, failure)
 
 
-def test_a_request_that_outlives_a_late_command_powers_off_nobody():
-    assert_catches(mock.patch.object(api, "LATE_REQUEST_MS", 0), lambda: run_seeds([852]), "all nodes")
+@pytest.mark.parametrize(
+    ("module", "wait", "seed"), [(witness, "RECENT_POWER_OFF_NS", 110), (api, "LATE_REQUEST_MS", 1508)]
+)
+def test_a_request_that_outlives_its_node_powers_off_nobody(module, wait, seed):
+    assert_catches(mock.patch.object(module, wait, 0), lambda: run_seeds([seed]), "all nodes")
 
 
 @pytest.mark.soak
@@ -47,7 +72,7 @@ def test_one_node_stays_on_in_many_seeds():
 
 
 @pytest.mark.parametrize("is_restarted", [False, True])
-def test_the_victim_of_a_failed_command_waits_for_one_timeout(is_restarted):
+def test_the_victim_of_a_failed_command_is_granted_but_fences_only_after_one_timeout(is_restarted):
     site = Site()
     site.draw_command = lambda: (1, False, None)
 
@@ -58,12 +83,46 @@ def test_the_victim_of_a_failed_command_waits_for_one_timeout(is_restarted):
         if is_restarted:
             await site.restart_witness()
         assert await site.ask("n1", "n2", operation="renew") == "granted"
+        await site.report("n1", "n1")
         await asyncio.sleep(TIMEOUT_S + api.LATE_REQUEST_MS / 1000 - 1)
-        assert await site.ask("n2") == "held"
-        await asyncio.sleep(1.1)
         assert await site.ask("n2") == "granted"
-        await site.restart_witness()
+        assert await site.power("n2", "off", "n1") is None
+        await asyncio.sleep(1.1)
+        assert [target for _, target, _ in site.actions] == ["n2"]
         assert await site.ask("n2", operation="renew") == "granted"
+        await asyncio.sleep(0.1)
+        assert [target for _, target, _ in site.actions] == ["n2", "n1"]
+
+    site.run(scenario)
+
+
+def test_a_holder_keeps_the_grant_during_and_after_its_failed_fencing():
+    site = Site(cut=False)
+    site.draw_command = lambda: (TIMEOUT_S, False, None)
+
+    async def scenario():
+        await site.ask("n1", "n2")
+        fencing = asyncio.create_task(site.power("n2", "reboot", "n1"))
+        for operation in ("renew", "acquire") * TIMEOUT_S:
+            await asyncio.sleep(1)
+            assert await site.ask("n1", "n2", operation=operation) == "granted"
+        assert await fencing is False
+
+    site.run(scenario)
+
+
+def test_a_node_may_fence_after_a_confirmed_retry_and_a_reboot():
+    site = Site(cut=False)
+    site.draw_command = iter([(1, False, None), (1, True, 1), (1, True, 1)]).__next__
+
+    async def scenario():
+        await site.ask("n1", "n2")
+        assert [await site.power("n1", "reboot", "n2") for _ in range(2)] == [False, True]
+        site.boot("n2")
+        await site.report("n2", "n1", "n2")
+        await site.ask("n1", operation="release")
+        assert await site.ask("n2") == "granted"
+        assert await site.power("n2", "off", "n1")
 
     site.run(scenario)
 

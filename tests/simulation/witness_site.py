@@ -1,17 +1,17 @@
 """The witness's real handlers, request queue and decisions in virtual time, among simulated nodes, devices and a disk.
 
 The nodes make any report and request that a node could make, whatever the answers. Requests are delayed, the disk is
-slow, and the witness is killed. A fence device may act after its agent has failed, timed out or been killed.
+slow, and the witness is killed. A fence device may act after its agent has failed, timed out or been killed, but
+not after it has confirmed a later command. The site also checks that the witness refuses no node without need.
 """
 
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import json
 import random
 import selectors
-from collections import Counter
+from collections import Counter, defaultdict
 from unittest import mock
 
 from starlette.requests import Request
@@ -19,12 +19,15 @@ from starlette.requests import Request
 from quorate.arbiter_servers.lock_service.api import HttpRefusal
 from quorate.arbiter_servers.lock_service.service import LockService, LockServiceMetrics, ServiceUnavailable
 from quorate.arbiter_servers.lock_service.store import Doubt, StoreContents
-from quorate.arbiter_servers.witness.api import WitnessApi
+from quorate.arbiter_servers.witness import api, fencing_marks
 from quorate.arbiter_servers.witness.config import FenceDeviceConfig, ServedCluster, ServedNode, WitnessConfig
 from quorate.arbiter_servers.witness.power import AgentRunner, PowerResult
 from quorate.host import clock
+from quorate.model.sentences import say
+from quorate.model.words import in_words
 
 TIMEOUT_S, LEASE_S = 20, 4
+DOUBT_S, ENDED_BOOT_S = TIMEOUT_S + 5, 30
 
 
 class _VirtualLoop(asyncio.SelectorEventLoop):
@@ -77,9 +80,9 @@ class Site(AgentRunner):
         self._configuration = WitnessConfig(clusters=(ServedCluster(name="c", nodes=nodes, cut=cut),))
         self._clients = dict(zip(names, self._configuration.as_lock_service().clients, strict=True))
         self.boots, self.off_nodes, self.tokens = Counter(), set(), Counter()
-        self.commands = Counter()  # by node: the commands that a device has accepted and not yet executed
+        self.commands = defaultdict(list)  # by node: the commands that a device has accepted and not yet executed
         self.actions, self.violations = [], []
-        # the seconds until the agent exits, whether it succeeds, and the seconds until the device acts or None
+        # the seconds until the agent exits (None if it cannot start), whether it succeeds, and the seconds until the device acts or None
         self.draw_command = lambda: (1, True, 1)
 
     def run(self, scenario):
@@ -95,30 +98,58 @@ class Site(AgentRunner):
     def start_witness(self):
         metrics, configuration = LockServiceMetrics(), self._configuration
         service = LockService(self.disk, configuration.as_lock_service(), metrics, now=clock.now)
-        self._api = WitnessApi(configuration, service, metrics, mock.Mock(), lambda *_: None, self)
+        self._api = api.WitnessApi(configuration, service, metrics, mock.Mock(), lambda *_: None, self)
+        self._table, self._cluster = service.table, self._api._clusters["c"]
+        marked_nodes = fencing_marks.marked_nodes(service.table, self._cluster.cluster)
+        self._doubt_ends_at = dict.fromkeys(marked_nodes, self.loop.time() + DOUBT_S)
+        self._ended_boots = {}
         self._tasks = [asyncio.create_task(service.run())]
 
     async def restart_witness(self):
-        api = self._api
+        former_api = self._api
         for task in self._tasks:
             task.cancel()
         self.start_witness()
-        await api.close()
+        await former_api.close()
 
     async def run_action(self, cluster, node, action):
         exit_s, is_confirmed, effect_s = self.draw_command()
+        if exit_s is None:
+            return PowerResult(is_confirmed=False, message="", may_have_acted=False)
         self.actions.append((action, node.name, self.loop.time()))
         if effect_s is not None and action != "on":
-            self.commands[node.name] += 1
-            self.loop.call_later(effect_s, self._cut, node.name)
+            self.commands[node.name].append(command := object())
+            self.loop.call_later(effect_s, self._cut, node.name, command)
             if all(self.commands[name] or name in self.off_nodes for name in self.names):
                 self.violations.append(f"all nodes go off at {self.loop.time():.1f} s")
         await asyncio.sleep(exit_s + 0.001)
+        if action != "on":
+            self._doubt_ends_at[node.name] = 0 if is_confirmed else self.loop.time() + DOUBT_S
+            if is_confirmed:
+                self.commands[node.name].clear()
+                self._ended_boots[node.name, self._cluster.witness.boot_id_of(node.name)] = self.loop.time()
         return PowerResult(is_confirmed=is_confirmed, message="")
 
-    def _cut(self, name):
-        self.commands[name] -= 1
-        self.off_nodes.add(name)
+    def _cut(self, name, command):
+        if command in self.commands[name]:
+            self.commands[name].remove(command)
+            self.off_nodes.add(name)
+
+    def _is_holder(self, node):
+        lock = self._table.lock("c")
+        return lock.owner == node and lock.is_leased(clock.now())
+
+    def _check_refusal(self, node, message, *, is_power_request=False, is_extension=False):
+        """Record a violation if the node is refused as a target of fencing, although it could be served safely."""
+        if message != in_words(say("witness.being-fenced", node=node)):
+            return
+        now = self.loop.time() - 1e-6
+        ended_at = self._ended_boots.get((node, self._cluster.witness.boot_id_of(node)), -ENDED_BOOT_S - 1)
+        is_victim = node in self._cluster.power_cuts or now < ended_at + ENDED_BOOT_S
+        if is_power_request and not is_victim and now >= self._doubt_ends_at.get(node, -1):
+            self.violations.append(f"{node} may not fence, without need, at {now:.1f} s")
+        elif not is_power_request and (is_extension or not is_victim):
+            self.violations.append(f"{node} {'loses the' if is_extension else 'gets no'} grant at {now:.1f} s")
 
     def boot(self, name):
         self.off_nodes.discard(name)
@@ -132,14 +163,18 @@ class Site(AgentRunner):
 
         async def handle():
             request = Request({"type": "http", "headers": [], "path_params": {"name": "c"}}, receive)
-            with contextlib.suppress(HttpRefusal, ServiceUnavailable):
+            power_cut, was_holder = self._cluster.power_cuts.get(node), self._is_holder(node)
+            try:
                 answer = json.loads((await handler(request, self._clients[node])).body)
-                if answer.get("outcome") == "granted":
-                    self.tokens[node] = answer["token"]
-                    if self.commands[node]:
-                        self.violations.append(f"the victim {node} is granted at {self.loop.time():.1f} s")
-                return answer
-            return {}
+            except (HttpRefusal, ServiceUnavailable) as refusal:
+                self._check_refusal(node, str(refusal), is_power_request=True)
+                return {}
+            self._check_refusal(node, answer.get("message"), is_extension=self._is_holder(node))
+            if answer.get("outcome") == "granted":
+                self.tokens[node] = answer["token"]
+                if power_cut and not power_cut.done() and not was_holder and body["operation"] == "acquire":
+                    self.violations.append(f"the victim {node} is granted at {self.loop.time():.1f} s")
+            return answer
 
         self._tasks.append(task := asyncio.create_task(handle()))
         await asyncio.wait([task])
@@ -185,13 +220,15 @@ class Site(AgentRunner):
     def _draw_faulty_command(self):
         exit_s = self.rng.choice((0.1, 5, TIMEOUT_S))
         late_s = self.rng.uniform(exit_s, TIMEOUT_S)
-        return self.rng.choice(((exit_s, True, exit_s), (exit_s, False, None), (exit_s, False, late_s)))
+        return self.rng.choice(
+            ((exit_s, True, exit_s), (exit_s, False, None), (exit_s, False, late_s), (None, False, None))
+        )
 
     async def _send_random_request(self, node):
-        rng, boot, api = self.rng, self.boots[node], self._api
+        rng, boot, first_api = self.rng, self.boots[node], self._api
         members = [name for name in self.names if name == node or rng.random() < 0.4]
         await asyncio.sleep(rng.choice((0, 0, 0, 0.5, 3)))
-        if api is not self._api:  # The connection has ended with the witness.
+        if first_api is not self._api:  # The connection has ended with the witness.
             return
         await self.report(node, *members, boot=boot)
         if rng.random() < 0.25:

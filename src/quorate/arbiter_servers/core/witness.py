@@ -25,10 +25,13 @@ Rules:
   the requester's partition must contain the target (a misbehaving member) or be a majority, and the witness must not
   have just started. So if two partitions try to fence each other, one is refused.
 * Once the cluster has monitored the witness as its fence device, nodes are powered off only on request.
-* A node that is being fenced gets no grant and no extension, and may have no other node powered off. So one node always
-  stays on. This holds while the command is in flight. If it is not confirmed, or the witness restarts, the device may
-  still act, so it holds for the node's `doubt_ns` more. If it is confirmed, the node's last requests may still arrive,
-  so it holds until the node reports another boot, or for `RECENT_POWER_OFF_NS`.
+* No node is powered off for a node that is being fenced, neither on its request nor for its grant. So one node always
+  stays on. A node is being fenced while it is losing power, and while it is in doubt.
+* A node is *losing power* while the command is in flight. Its last requests may arrive after the confirmation, so this
+  lasts until it reports another boot, or for `RECENT_POWER_OFF_NS`. It gets no new grant, but may extend its own.
+* A node is *in doubt* for its `doubt_ns` after an agent has started without confirming, or after the witness has
+  restarted meanwhile, because the device may still act. A device executes commands in order, so a confirmed retry ends
+  the doubt. The node is probably healthy, so it may get the grant.
 """
 
 from __future__ import annotations
@@ -134,11 +137,15 @@ class Witness:
 
     def is_being_fenced(self, node: str, now: int) -> bool:
         """Return whether the node may be about to lose its power, or may have lost it since it sent a request."""
+        return self.is_losing_power(node, now) or node in self.command_targets(now)
+
+    def is_losing_power(self, node: str, now: int) -> bool:
+        """Return whether a command against the node is in flight, or has just ended the boot that it last reported."""
         if node in self._ended_boots:
             boot_id, confirmed_at = self._ended_boots[node]
             if boot_id == self.boot_id_of(node) and now < confirmed_at + RECENT_POWER_OFF_NS:
                 return True
-        return node in self.command_targets(now)
+        return node in self._powering_off
 
     def record_report(self, state: NodeState, now: int) -> None:
         """Record a node's report. `state.node` must belong to this cluster."""
@@ -204,7 +211,7 @@ class Witness:
         for name in {name for rival in (contest.partitions.values() if contest else ()) for name in rival.members}:
             if name in self._reports:
                 self._reports[name].has_lost_contest = name not in partition.members
-        return tuple(self._power_off_orders(partition, now))
+        return () if self.is_being_fenced(partition.holder, now) else tuple(self._power_off_orders(partition, now))
 
     def on_released(self, holder: str) -> None:
         if self._grant is not None and self._grant.partition.holder == holder:
@@ -281,16 +288,19 @@ class Witness:
         self._powering_off.add(node)
         return True
 
-    def on_power_off_finished(self, node: str, boot_id: str, is_off: bool, now: int) -> None:
+    def on_power_off_finished(
+        self, node: str, boot_id: str, is_off: bool, now: int, *, may_have_acted: bool = True
+    ) -> None:
         """Record that a node's power-off has finished.
 
-        `is_off` means that the fence device confirmed it. A failed attempt is retried at the next extension of the
-        grant.
+        `is_off` means that the fence device confirmed it. `may_have_acted` is false if no agent has started. A failed
+        attempt is retried at the next extension of the grant.
         """
         self._powering_off.discard(node)
         if is_off:
             self._ended_boots[node] = (self.boot_id_of(node), now)
-        else:
+            self._doubt_ends_at.pop(node, None)
+        elif may_have_acted:
             self._begin_doubt(node, now)
         last_report = self._reports.get(node)
         if is_off and (last_report is None or last_report.state.boot_id == boot_id or not boot_id):

@@ -128,11 +128,6 @@ class _ClusterState:
     async def run_action(self, target: str, action: str) -> power.PowerResult:
         return await self._agent_runner.run_action(self.cluster.name, self.nodes[target], action)
 
-    def fencing_refusal(self, node: str) -> str:
-        """Return why the node gets no grant while it is being fenced, or "" if it is not."""
-        is_refused = self.witness.is_being_fenced(node, clock.now())
-        return in_words(say("witness.being-fenced", node=node)) if is_refused else ""
-
     async def device_problems(self) -> str:
         return "; ".join(
             filter(
@@ -230,17 +225,14 @@ class WitnessApi(JsonApi):
         )
         partition = Partition(holder=node, members=self._validate_members(cluster_state, node, body.members))
         await self._clear_old_marks(cluster_state)
-        if operation in (Operation.ACQUIRE, Operation.RENEW):
-            refusal = cluster_state.fencing_refusal(node)
-            if not refusal and operation is Operation.ACQUIRE:
-                refusal = await self._contest_grant(cluster_state, partition, lock_request)
-            if refusal := refusal or cluster_state.fencing_refusal(node):
+        if operation is Operation.ACQUIRE and not self._holds_grant(cluster_state, node):
+            if cluster_state.witness.is_losing_power(node, clock.now()):
+                return self._refusal_response(lock_request, in_words(say("witness.being-fenced", node=node)))
+            if refusal := await self._contest_grant(cluster_state, partition, lock_request):
                 return self._refusal_response(lock_request, refusal)
         previous_lock = self._service.table.lock(lock_request.lock)
         reply = await self._service.decide_request(lock_request)
         if reply.outcome is LockOutcome.GRANTED:
-            if refusal := cluster_state.fencing_refusal(node):  # The command has begun during the write.
-                return self._refusal_response(lock_request, refusal)
             if previous_lock.token != reply.lock.token:
                 self._record_event(
                     "granted", cluster_state, side=" ".join(partition.members), holder=node, token=reply.lock.token
@@ -258,6 +250,10 @@ class WitnessApi(JsonApi):
         return self._lock_response(
             lock_request, reply.outcome, reply.lock, reply.wait_ms, openapi.MESSAGE_BY_OUTCOME[reply.outcome]
         )
+
+    def _holds_grant(self, cluster_state: _ClusterState, node: str) -> bool:
+        lock = self._service.table.lock(cluster_state.cluster.name)
+        return lock.owner == node and lock.is_leased(clock.now())
 
     async def _on_reset(self, request: Request, client: TokenClient) -> Response:
         cluster_state, node = self._resolve_client(request, client)
@@ -386,7 +382,7 @@ class WitnessApi(JsonApi):
     async def _cut_power(
         self, cluster_state: _ClusterState, power_off: PowerOffOrder, action: str
     ) -> power.PowerResult:
-        is_off = False
+        is_off, may_have_acted = False, True
         try:
             if powering_on := cluster_state.pending_actions.get((power_off.node, "on")):
                 await asyncio.wait([powering_on])  # It would undo a confirmed "off".
@@ -403,7 +399,7 @@ class WitnessApi(JsonApi):
                 why=in_words(power_off.reason),
             )
             result = await cluster_state.run_action(power_off.node, action)
-            is_off = result.is_confirmed
+            is_off, may_have_acted = result.is_confirmed, result.may_have_acted
             self._record_event(
                 "cut" if is_off else "cut-failed",
                 cluster_state,
@@ -413,7 +409,9 @@ class WitnessApi(JsonApi):
             )
         finally:
             cluster_state.power_cuts.pop(power_off.node, None)
-            cluster_state.witness.on_power_off_finished(power_off.node, power_off.boot_id, is_off, clock.now())
+            cluster_state.witness.on_power_off_finished(
+                power_off.node, power_off.boot_id, is_off, clock.now(), may_have_acted=may_have_acted
+            )
         await self._clear_old_marks(cluster_state)
         return result
 
@@ -428,7 +426,7 @@ class WitnessApi(JsonApi):
         return False
 
     async def _clear_old_marks(self, cluster_state: _ClusterState) -> None:
-        """Clear the marks that would keep a node from the grant after a restart. After a failure, the next request does it."""
+        """Clear the marks that would keep a node from fencing after a restart. After a failure, the next request does it."""
         marked_nodes = fencing_marks.marked_nodes(self._service.table, cluster_state.cluster)
         if marked_nodes - cluster_state.witness.command_targets(clock.now()):
             await self._store_marks(cluster_state)

@@ -36,7 +36,7 @@ STATUS_OFF_EXIT_CODE = 2  # the exit code of `status` if the machine is off
 
 
 class PowerError(Exception):
-    """A fence device could not be used. The text is one sentence."""
+    """A fence agent could not be started. The text is one sentence."""
 
 
 class PowerResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -45,6 +45,7 @@ class PowerResult(msgspec.Struct, frozen=True, kw_only=True):
     is_confirmed: bool = msgspec.field(name="is_done")  # every device has confirmed
     message: str = msgspec.field(name="what")
     state: str = ""  # for `status`: "on", "off" or "unknown"
+    may_have_acted: bool = True  # False if it is certain that no agent has started
 
 
 class AgentRunner:
@@ -70,19 +71,20 @@ def resolve_parameters(device: FenceDeviceConfig) -> dict[str, str]:
 async def run_fence_action(node: ServedNode, action: str, settings: AgentSettings | None = None) -> PowerResult:
     """Run an action on all fence devices of a node."""
     if not node.power:
-        return PowerResult(is_confirmed=False, message=f"no fence device is configured for {node.name}")
+        message = f"no fence device is configured for {node.name}"
+        return PowerResult(is_confirmed=False, message=message, may_have_acted=False)
     if action == "reboot" and len(node.power) > 1:
         off_result = await run_fence_action(node, "off", settings)
         if off_result.is_confirmed:  # powering on again is best effort
             power_devices = [device for device in node.power if await _restores_power(device, settings)]
             await run_fence_action(msgspec.structs.replace(node, power=tuple(power_devices)), "on", settings)
         return off_result
-    exit_codes = []
+    exit_codes: list[int | None] = []
     for device in node.power:
         try:
             exit_status = await _run_fence_agent(device, action, settings or DEFAULT_AGENT_SETTINGS)
         except PowerError as error:
-            return PowerResult(is_confirmed=False, message=str(error), state="unknown")
+            return PowerResult(is_confirmed=False, message=str(error), state="unknown", may_have_acted=bool(exit_codes))
         if exit_status.timed_out or exit_status.survives:  # `survives`: the agent could not be killed
             return PowerResult(
                 is_confirmed=False, message=f"{device.agent} did not end within {device.timeout_ms} ms", state="unknown"

@@ -116,7 +116,10 @@ def test_all_devices_of_a_node_must_confirm(tmp_path: Path) -> None:
     assert not asyncio.run(power.run_fence_action(both, "off", settings)).is_confirmed
     assert not asyncio.run(power.run_fence_action(node(), "off", settings)).is_confirmed
     missing = asyncio.run(power.run_fence_action(node(config.FenceDeviceConfig(agent="fence_none")), "off", settings))
-    assert not missing.is_confirmed and "install its package" in missing.message
+    assert not missing.is_confirmed and "install its package" in missing.message and not missing.may_have_acted
+    for agents in (["fence_bad"], ["fence_good", "fence_none"]):
+        devices = [config.FenceDeviceConfig(agent=name) for name in agents]
+        assert asyncio.run(power.run_fence_action(node(*devices), "off", settings)).may_have_acted
     assert "fence_none" in power.find_device_problems(node(config.FenceDeviceConfig(agent="fence_none")), settings)
 
 
