@@ -35,7 +35,7 @@ def reusing_log(path: Path) -> Iterator[None]:
                 file.write(bytes(_PAGE_BYTES))  # Without a header, SQLite applies none of the old contents.
                 os.fsync(file.fileno())
             spare.rename(log)
-            with contextlib.suppress(OSError):  # `reserve_space` tries again, and reports it.
+            with contextlib.suppress(OSError):  # `link_spare` tries again, and reports it.
                 spare.hardlink_to(log)
         yield
     finally:
@@ -50,8 +50,6 @@ def reserve_space(path: Path, connection: sqlite3.Connection) -> None:
         spare.unlink()
     with open(log, "r+b") as file:
         os.posix_fallocate(file.fileno(), 0, LOG_BYTES)  # SQLite ignores the zeros.
-    if not spare.exists():
-        spare.hardlink_to(log)
     if connection.execute("PRAGMA freelist_count").fetchone()[0] < FREE_PAGES // 2:
         # Pages that fit into the log but not into the file would keep SQLite from ever reusing the log.
         with tempfile.TemporaryFile(dir=path.parent) as probe:
@@ -59,6 +57,13 @@ def reserve_space(path: Path, connection: sqlite3.Connection) -> None:
         connection.execute(f"CREATE TABLE IF NOT EXISTS reserve AS SELECT zeroblob({FREE_PAGES * _PAGE_BYTES})")
         connection.execute("DROP TABLE reserve")
         connection.execute("PRAGMA wal_checkpoint")
+
+
+def link_spare(path: Path) -> None:
+    """Give the log of the open file its second name, after `reserve_space`. Raises `OSError`."""
+    log, spare = _log_paths(path)
+    if not spare.exists():
+        spare.hardlink_to(log)
 
 
 def _log_paths(path: Path) -> tuple[Path, Path]:

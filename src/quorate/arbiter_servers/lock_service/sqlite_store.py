@@ -140,6 +140,14 @@ class SqliteStore:
                 f"{self._path}: no disk space could be reserved ({error}), so grants can fail on a full disk. Make room, "
                 "and restart the service",
             )
+        try:
+            disk_reserve.link_spare(self._path)
+        except OSError as error:
+            self._reserve_warnings += (
+                f"{self._path}: its log gets no hard link ({error.strerror}), so a start can fail on a full disk. Choose a "
+                "state_dir that can hold hard links, or renew an older policy with `quorate confinement on`, and restart "
+                "the service",
+            )
 
     def _format_damage(self, detail: str) -> str:
         return (

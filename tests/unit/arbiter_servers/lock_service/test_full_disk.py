@@ -5,13 +5,17 @@ from __future__ import annotations
 import io
 import os
 import shutil
+import sqlite3
 import subprocess
 import sys
 from contextlib import closing
+from pathlib import Path
+from unittest import mock
 
 import pytest
 
 from quorate.arbiter_servers.core.locks import Lock
+from quorate.arbiter_servers.lock_service.disk_reserve import FREE_PAGES
 from quorate.arbiter_servers.lock_service.server import log_line
 from quorate.arbiter_servers.lock_service.sqlite_store import FILE_NAME, SqliteStore
 from quorate.arbiter_servers.lock_service.store import WriteBatch
@@ -109,6 +113,18 @@ except StoreError as error:
 sys.exit(1)
 """
     run_on_small_disk(tmp_path, program)
+
+
+@pytest.mark.parametrize("is_full", [False, True])
+def test_a_forbidden_link_has_its_own_warning_and_the_rest_is_reserved(tmp_path, monkeypatch, is_full):
+    monkeypatch.setattr(Path, "hardlink_to", mock.Mock(side_effect=PermissionError(13, "Permission denied")))
+    if is_full:
+        monkeypatch.setattr(os, "posix_fallocate", mock.Mock(side_effect=OSError(28, "No space left on device")))
+    with closing(SqliteStore(tmp_path)) as store:
+        warnings = " ".join(store.maintain())
+    assert "quorate confinement on" in warnings and ("Make room" in warnings) == is_full
+    with closing(sqlite3.connect(tmp_path / FILE_NAME)) as connection:
+        assert is_full or connection.execute("PRAGMA freelist_count").fetchone()[0] >= FREE_PAGES // 2
 
 
 def test_the_kept_log_is_never_applied_to_another_file(tmp_path):

@@ -72,6 +72,12 @@ def test_each_role_has_its_profile_and_its_domain() -> None:
     assert found(r"^\(typepermissive (\w+)", "quorate-permissive.cil") == types
 
 
+@pytest.mark.parametrize("role", ["arbiter", "witness"])
+def test_a_tie_breaker_may_link_its_spare_log(role: str) -> None:
+    assert re.search(rf"@{{quorate_{role}_store}}/\S+ \w*l", (SOURCES / "apparmor").read_text())
+    assert f"(allow quorate_{role}_t quorate_{role}_store_t (file (link)))" in (SOURCES / "quorate.cil").read_text()
+
+
 def test_a_package_renews_only_a_policy_that_somebody_has_switched_on(
     machine: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
