@@ -57,6 +57,11 @@ def ask(service, client, operation, **fields):
         return json.load(response)
 
 
+def earlier_program(directory):
+    modules = str(modules_of(LAST_WITHOUT_CLIENTS, directory))
+    return f"import sys; sys.path.insert(0, {modules!r}); from quorate.cli.quorate_arbiter import main; main()"
+
+
 def restart(service, program=""):
     service.stop()
     service.program = program
@@ -79,8 +84,7 @@ def test_a_lease_stays_with_its_client_through_a_restart_and_a_rename(service):
 
 
 def test_a_lease_survives_a_downgrade_and_an_upgrade(service, tmp_path):
-    modules = str(modules_of(LAST_WITHOUT_CLIENTS, tmp_path))
-    earlier = f"import sys; sys.path.insert(0, {modules!r}); from quorate.cli.quorate_arbiter import main; main()"
+    earlier = earlier_program(tmp_path)
     service.start()
     token = ask(service, "web", "acquire")["token"]
     restart(service, earlier)
@@ -88,8 +92,28 @@ def test_a_lease_survives_a_downgrade_and_an_upgrade(service, tmp_path):
     restart(service, earlier)
     token = ask(service, "db", "acquire")["token"]
     restart(service)
-    assert ask(service, "web", "acquire")["outcome"] == "held"
+    for operation in ("acquire", "renew", "release", "look"):
+        answer = ask(service, "web", operation, token=1)
+        assert answer["outcome"] in ("held", "lost") and (answer["owner"], answer["token"]) == ("?/n1", 0)
     assert ask(service, "db", "renew", token=token)["outcome"] == "granted"
+
+
+def test_the_only_possible_client_acquires_its_lease_again_after_an_upgrade(service, tmp_path):
+    edit(service, 'name = "web"', 'name = "web"\nlocks = ["web"]')
+    service.program = earlier_program(tmp_path)
+    service.start()
+    assert ask(service, "db", "acquire")["outcome"] == "granted"
+    restart(service)
+    assert ask(service, "db", "acquire")["outcome"] == "granted"
+
+
+def test_the_lease_of_a_removed_client_passes_to_no_other(service):
+    service.start()
+    assert ask(service, "db", "acquire")["outcome"] == "granted"
+    edit(service, 'name = "db"', 'name = "db"\nlocks = ["db"]')
+    restart(service)
+    answer = ask(service, "web", "acquire")
+    assert (answer["outcome"], answer["owner"], answer["token"]) == ("held", "?/n1", 0)
 
 
 @pytest.mark.parametrize("has_own_locks", [False, True])

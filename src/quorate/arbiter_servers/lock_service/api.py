@@ -237,9 +237,11 @@ class JsonApi:
         reply = await self._service.decide_request(lock_request)
         lock, outcome = reply.lock, reply.outcome
         self._metrics.requests.labels("json", lock_request.operation.value, outcome.value).inc()
-        if lock.owner == lock_request.owner and lock.client not in ("", lock_request.client):
+        if lock.owner == lock_request.owner and not locks.is_owner(lock, lock_request):
             # A client that reads its own owner's name takes the lease for its own, and goes on with its token.
-            lock = msgspec.structs.replace(lock, owner=f"{lock.client}/{lock.owner}")
+            # If the lease's client is unknown, that token is the only proof of ownership.
+            owner, token = f"{lock.client or '?'}/{lock.owner}", lock.token if lock.client else 0
+            lock = msgspec.structs.replace(lock, owner=owner, token=token)
             reply = msgspec.structs.replace(reply, lock=lock)
         is_held_query = lock_request.operation is Operation.LOOK and outcome is LockOutcome.HELD
         status = 200 if lock_request.operation is Operation.LOOK else STATUS_BY_OUTCOME[outcome]

@@ -119,7 +119,7 @@ class LockService:
         self._metrics = metrics
         locks_max, settle_ms = configuration.locks_max, _settling_ms(contents, configuration.ttl_max_ms)
         self.table = LockTable(
-            locks=[_forget_former_client(lock, configuration) for lock in contents.locks],
+            locks=[_resolve_client(lock, configuration) for lock in contents.locks],
             last_token=contents.last_token,
             now=started_at,
             locks_max=locks_max,
@@ -278,12 +278,18 @@ class LockService:
         self._store_executor.shutdown()
 
 
-def _forget_former_client(lock: Lock, configuration: ArbiterConfig) -> Lock:
-    """Return the lock without its client if that may no longer ask for it, so that a renamed client keeps its lease."""
-    for client in configuration.clients:
-        if client.name == lock.client and client.may_act_for(lock.owner) and client.may_request(lock.name):
-            return lock
-    return msgspec.structs.replace(lock, client="")
+def _resolve_client(lock: Lock, configuration: ArbiterConfig) -> Lock:
+    """Return the stored lock with its client among the configured ones, or with "" if that is unknown.
+
+    Earlier releases stored no client, so it is the only one that may ask. A stored client that may no longer ask was
+    renamed or removed. Its lease passes to no other client, because the removed one may still rely on it.
+    """
+    names = [
+        client.name
+        for client in configuration.clients
+        if client.may_act_for(lock.owner) and client.may_request(lock.name) and lock.client in ("", client.name)
+    ]
+    return msgspec.structs.replace(lock, client=names[0] if len(names) == 1 else "")
 
 
 def _settling_ms(contents: StoreContents, ttl_max_ms: int) -> int:
