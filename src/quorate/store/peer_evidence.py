@@ -17,14 +17,13 @@ from quorate.host.secrets import SecretError, SecretStore, with_secrets
 from quorate.model.agents import AgentError
 from quorate.model.cib import Cib
 from quorate.model.fencing.agents import WITNESS_AGENT
-from quorate.model.fencing.configuration import fencing_levels, node_attributes, read_devices
+from quorate.model.fencing.configuration import possible_levels
 from quorate.model.fencing.devices import UNKNOWN_AGENT, AgentCapabilities, FenceDevice, parse_agent_capabilities
 from quorate.model.fencing.outcomes import (
     FenceOutcome,
     agent_outcome,
     combine_outcomes,
     device_outcome,
-    is_helper_level,
     step_action,
 )
 from quorate.model.messages import protocol
@@ -65,22 +64,6 @@ def successful_fencings(status: protocol.StatusReply, peer: str) -> list[protoco
     return [fence for fence in successful_records if fence.action != "on" and fence.device]
 
 
-def possible_levels(cib: Cib, fence: protocol.FenceRecord, own_node: str) -> list[list[FenceDevice | None]]:
-    """Return the devices of each fencing level that may have performed this fencing.
-
-    The record names only the last device, and several levels may end with it. None stands for a device that is not
-    configured.
-    """
-    devices = {device.id: device for device in read_devices(cib, own_node or None)}
-    levels = [
-        names
-        for names in fencing_levels(cib, fence.target, node_attributes(cib, fence.target))
-        if names[-1:] == (fence.device,)
-        and not (all(name in devices for name in names) and is_helper_level([devices[name] for name in names]))
-    ]
-    return [[devices.get(name) for name in names] for names in levels or [(fence.device,)]]
-
-
 class PeerEvidence:
     """Collects the evidence that the node `peer` is off."""
 
@@ -119,7 +102,7 @@ class PeerEvidence:
         for fence in unclassified:
             outcomes = {
                 await self._find_level_outcome(level, fence.action, query_metadata, answers)
-                for level in possible_levels(cib, fence, status.node)
+                for level in possible_levels(cib, fence.target, fence.device, status.node)
             }
             if outcomes - {FenceOutcome.OFF} != {FenceOutcome.UNKNOWN}:  # otherwise it is queried again later
                 self._is_off_by_fencing_id[fence.id] = outcomes == {FenceOutcome.OFF}

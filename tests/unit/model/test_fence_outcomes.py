@@ -144,7 +144,12 @@ def test_all_users_agree(kind: str, shape: str) -> None:
     # Alone, kdump cannot fence a node that has lost its power.
     assert doctor_warns(cib) is (outcome is not OFF or (kind == "kdump" and SHAPES[shape] is NO_EFFECT))
     assert rig.state.presence("n2") is Presence.DOWN
-    assert outcome is OFF or count_lone_starts(rig.state, results(rig)[0], 1, has_seen_peer=False) == 0
+    recorded = results(rig)[0]
+    marks = [
+        count_lone_starts(rig.state, r, 1, has_seen_peer=False) for r in (recorded, replace(recorded, outcome=UNSET))
+    ]
+    assert outcome is OFF or marks[0] == 0
+    assert marks[1] == marks[0] or kind == "own-automatic"  # Only the executor knows that agent's metadata.
 
 
 @pytest.mark.parametrize("shape", SHAPES)
@@ -160,8 +165,10 @@ def test_a_witness_judges_its_own_level(kind: str, shape: str) -> None:
 def test_a_witness_on_a_level_is_asked(monkeypatch, shape: str, answer: bool | None) -> None:
     monkeypatch.setattr("quorate.store.witness.cuts_power", AsyncMock(return_value=answer))
     cib = configure(WITNESS_AGENT, {}, shape)
-    (record,) = fence_records(fence_n2(cib).state)
+    rig = fence_n2(cib)
+    (record,) = fence_records(rig.state)
     assert is_off_for_store(cib, record) is (answer is True or SHAPES[shape] is OFF)
+    assert count_lone_starts(rig.state, results(rig)[0], 1, has_seen_peer=False) == (SHAPES[shape] is OFF)
     assert not doctor_warns(cib)
 
 

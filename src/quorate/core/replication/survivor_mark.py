@@ -15,9 +15,10 @@ from quorate.core.quorum.rights import Electorate
 from quorate.model.cib import Cib
 from quorate.model.cib.machine_kinds import PHYSICAL, machine_kind_of
 from quorate.model.entries import FenceResult
-from quorate.model.fencing.configuration import read_devices
+from quorate.model.fencing.configuration import possible_levels, read_devices
+from quorate.model.fencing.devices import UNKNOWN_AGENT
 from quorate.model.fencing.machines import switches_physical_power
-from quorate.model.fencing.outcomes import FenceOutcome
+from quorate.model.fencing.outcomes import FenceOutcome, device_outcome, step_action
 
 from .refuted import is_refutable, proven_outcome
 from .state import ReplicatedState
@@ -37,12 +38,25 @@ def count_lone_starts(state: ReplicatedState, result: FenceResult, lone_starts: 
     is_fenced = result.confirmed and not result.is_obsolete and result.action != "on" and not result.by_hand
     if not is_fenced or state.presence(result.target) is not Presence.DOWN:
         return lone_starts
-    may_still_run = proven_outcome(result) not in (FenceOutcome.OFF, FenceOutcome.UNKNOWN)
-    if may_still_run or not is_refutable(state.cib, result.device):
+    if not _proves_off(state.cib, result) or not is_refutable(state.cib, result.device):
         return 0
     if not has_seen_peer or not result.boot_id:
         return lone_starts
     return LONE_STARTS_MAX if _is_physical(state.cib, result) else 0
+
+
+def _proves_off(cib: Cib, result: FenceResult) -> bool:
+    """Return whether the fencing has left the peer off. An unknown outcome is derived from the configuration alone."""
+    if (outcome := proven_outcome(result)) is not FenceOutcome.UNKNOWN:
+        return outcome is FenceOutcome.OFF
+    return all(
+        any(
+            device_outcome(device, step_action(device, result.action, len(level), UNKNOWN_AGENT), UNKNOWN_AGENT)
+            is FenceOutcome.OFF
+            for device in filter(None, level)
+        )
+        for level in possible_levels(cib, result.target, result.device, result.executor)
+    )
 
 
 def _is_physical(cib: Cib, result: FenceResult) -> bool:

@@ -20,6 +20,7 @@ from quorate.model.values import parse_integer
 
 from .devices import UNKNOWN_AGENT, FenceDevice, parameters_for_agent
 from .locations import find_banned_nodes
+from .outcomes import is_helper_level
 
 if TYPE_CHECKING:
     from quorate.model.cib.document import Element
@@ -278,3 +279,19 @@ def _operation_records(state: Element | None, device: str) -> Iterator[Element]:
     for resource in state.iterfind("lrm/lrm_resources/lrm_resource") if state is not None else ():
         if resource.get("id") == device:
             yield from resource.iterchildren("lrm_rsc_op")
+
+
+def possible_levels(cib: Cib, target: str, last_device: str, own_node: str) -> list[list[FenceDevice | None]]:
+    """Return the devices of each fencing level that may have fenced `target`.
+
+    A fencing's result names only the last device, and several levels may end with it. None stands for a device that is not
+    configured.
+    """
+    devices = {device.id: device for device in read_devices(cib, own_node or None)}
+    levels = [
+        names
+        for names in fencing_levels(cib, target, node_attributes(cib, target))
+        if names[-1:] == (last_device,)
+        and not (all(name in devices for name in names) and is_helper_level([devices[name] for name in names]))
+    ]
+    return [[devices.get(name) for name in names] for names in levels or [(last_device,)]]
