@@ -385,9 +385,6 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
         b'<config><resource name="data"><host floating="1"/><host name="b"/></resource></config>',
     ),
     "model.storage.drbd_links:parse_running_links": (b'resource "a" {\nnet {\nprotocol A;\n_name "b";\n}\n}\n',),
-    "model.storage.mirrors:parse_examination": (
-        "/dev/a:\n Events : 6\n Device Role : Active device 0\n Array State : A. (legend)\n",
-    ),
     "host.alerts.answering:parse_fields": ("a=1&b=%C3%A4",),
     "detector.probes:parse_addresses": ("    inet 127.0.0.1/8 scope host lo\n::1\n",),
     "host.manager.icmp_refusals:parse_ipv4_refusal": (

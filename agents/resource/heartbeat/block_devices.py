@@ -111,6 +111,7 @@ class Superblock:
     - `start` and `size` locate the data, in sectors.
     - `slot` is the disk's position in the array, or None for a spare, a faulty disk or a journal.
     - `slots` are the positions that had a disk when the superblock was written.
+    - `members` maps the device number of each of those disks to its position, and `number` is this disk's.
     - `events` is md's event counter at that time.
     - `version` is the minor version of the format: 2 for 1.2.
     """
@@ -125,12 +126,14 @@ class Superblock:
         self.name = data[32:64].rstrip(b"\0").decode(errors="replace").rpartition(":")[2]
         (self.size,) = struct.unpack_from("<Q", data, 80)
         (self.start,) = struct.unpack_from("<Q", data, 128)
-        (number,) = struct.unpack_from("<I", data, 160)
+        (self.number,) = struct.unpack_from("<I", data, 160)
+        self.disk_uuid = data[168:184]
         (self.events,) = struct.unpack_from("<Q", data, 200)
         count = min(struct.unpack_from("<I", data, 220)[0], (len(data) - 256) // 2)
         roles = struct.unpack_from(f"<{count}H", data, 256)
-        self.slots = {role for role in roles if role < MD_ROLE_MAX}
-        self.slot = roles[number] if number < count and roles[number] < MD_ROLE_MAX else None
+        self.members: dict[int, int] = {number: role for number, role in enumerate(roles) if role < MD_ROLE_MAX}
+        self.slots = set(self.members.values())
+        self.slot = self.members.get(self.number)
 
     def is_older_than(self, other: Superblock) -> bool:
         """Return whether the kernel would reject this disk as stale, because it has dropped out of the array.
@@ -138,16 +141,6 @@ class Superblock:
         A lag of one event is allowed, since a power failure can cause it.
         """
         return self.events + 1 < other.events
-
-    def has_diverged_from(self, other: Superblock) -> bool:
-        """Return whether this disk and another one of its array have each run without the other.
-
-        They have if they name no common position. They also have if this disk ran alone and the other one went on
-        afterwards, which a spare may have made complete again. A disk that merely dropped out names all positions.
-        """
-        if None in (self.slot, other.slot) or self.slot == other.slot or self.is_recovering or other.is_recovering:
-            return False
-        return self.slots.isdisjoint(other.slots) or (self.slots == {self.slot} and other.events > self.events)
 
     def is_of(self, *arrays: str) -> bool:
         """Return whether the disk belongs to one of these arrays. By default mdadm names /dev/md11 `11`."""

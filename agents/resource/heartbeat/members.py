@@ -8,10 +8,10 @@ else.
 from __future__ import annotations
 
 import os
-from itertools import permutations
 
 from block_devices import Array, Superblock, all_disks, device, kernel_name, kind, list_directory, superblock, user_of
 from controllers import ReservationKeys
+from mirror_halves import find_dropped, find_halves, have_run_together, may_hide_half
 from ocf_contract import CONFIGURED, GENERIC, Failure, Marker, clock, log, resource_name, run
 from scsi_reservations import Disk, DiskError, Silent, Unfit
 
@@ -79,6 +79,9 @@ def examine(
         raise next(iter(refused.values()))
     for path, failure in refused.items():
         log(f"{failure}; {array} is whole without {path}")
+    for name in find_dropped(blocks):
+        log(f"{disks[name]} has dropped out of {array}, which is started without it")
+        del blocks[name]
     members = {
         name: block
         for name, block in blocks.items()
@@ -88,17 +91,32 @@ def examine(
 
 
 def check_not_split(array: str, blocks: dict[str, Superblock]) -> None:
-    """Raise Failure if two of the disks, which are given by path, are halves of a split mirror.
+    """Raise Failure if the disks, which are given by path, hold a split mirror.
 
-    The kernel would run both as if they were equal when their event counters are close, and otherwise drop the half
-    with the lower counter, which need not have the older data. Only the administrator can choose.
+    The kernel would run both halves as if they were equal when their event counters are close, and otherwise drop the
+    half with the lower counter, which need not have the older data. Only the administrator can choose.
     """
-    for (path, block), (other_path, other) in permutations(blocks.items(), 2):
-        if block.uuid == other.uuid and block.has_diverged_from(other):
+    for uuid in {block.uuid for block in blocks.values()}:
+        if halves := find_split({path: block for path, block in blocks.items() if block.uuid == uuid}):
+            # The disks come last, because the cluster shortens a long reason.
+            choice = " or ".join(" + ".join(half) for half in halves)
             raise Failure(
-                GENERIC,
-                f"{array} is a split mirror (see quorate doctor): {path} and {other_path} have each run without the other",
+                GENERIC, f"{array} is a split mirror (see quorate doctor): zero all disks of one half, {choice}"
             )
+
+
+def find_split(blocks: dict[str, Superblock]) -> list[list[str]]:
+    """Return the paths of both halves if the array on these disks is split, and otherwise an empty list.
+
+    A half may include a spare that is not among the disks, so the shelf is searched if there is a doubt. Images of
+    disks have no shelf.
+    """
+    companions = {}
+    if may_hide_half(blocks) and any(map(kernel_name, blocks)):
+        for path, block in _superblocks_of_same_array(next(iter(blocks.values()))).items():
+            if any(have_run_together(block, known) for known in blocks.values()):
+                companions[common_name(kernel_name(path), list(blocks)) or path] = block
+    return find_halves(blocks | companions)
 
 
 def examine_disk(

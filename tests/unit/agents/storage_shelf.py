@@ -32,7 +32,16 @@ from tests import REPO_ROOT
 from .storage_commands import answer, write_group
 
 AGENT = REPO_ROOT / "agents/resource/heartbeat/makeRAID"
-MODULES = ("ocf_contract", "block_devices", "scsi_reservations", "controllers", "members", "short_ways", "raid_set")
+MODULES = (
+    "ocf_contract",
+    "block_devices",
+    "scsi_reservations",
+    "controllers",
+    "mirror_halves",
+    "members",
+    "short_ways",
+    "raid_set",
+)
 COMMANDS = ("mdadm", "vgchange", "vgrename", "lvm", "dmsetup", "drbdadm", "crm_node", "crm_resource", "modprobe")
 HEADER = "@iiBBHIPPPIIiPBBBBHHiII0P"
 GOOD, CHECK_CONDITION, CONFLICT = 0x00, 0x02, 0x18

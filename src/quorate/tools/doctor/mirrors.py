@@ -1,6 +1,7 @@
 """Examines the md arrays on this node's disks for a split mirror, for `quorate doctor`.
 
-This changes nothing, and runs mdadm only if the cluster has a storage set, or a resource of the agent Raid1 or mdraid.
+This changes nothing, and reads disks only if the cluster has a storage set, or a resource of the agent Raid1 or mdraid.
+The rule is that of the agent makeRAID, whose program `split_report.py` applies it.
 """
 
 from __future__ import annotations
@@ -8,15 +9,19 @@ from __future__ import annotations
 import os
 import shlex
 import shutil
+import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+import msgspec
+
 from quorate.base.checks.programs import DEFAULT_PATH, NotChecked, run
+from quorate.base.own_programs import shipped_agents_directory
 from quorate.diagnosis.doctor import MachineProblem
 from quorate.model.cib import Cib
 from quorate.model.cib.resolved import resolved
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.sentences import say, with_remedy
-from quorate.model.storage.mirrors import find_splits, parse_examination
 from quorate.model.storage.storage_sets import storage_of
 
 from .stored import read_stored_cib
@@ -25,6 +30,16 @@ _TIMEOUT_SECONDS = 5
 _ERROR_LENGTH_MAX = 200
 _CONFIG_PARAMETERS = {"ocf:heartbeat:Raid1": "raidconf", "ocf:heartbeat:mdraid": "mdadm_conf"}
 _BLANK_DISK_MESSAGE = "No md superblock detected"
+
+
+class _Split(msgspec.Struct, frozen=True):
+    array: str
+    halves: tuple[list[str], list[str]]
+
+
+class _Report(msgspec.Struct, frozen=True):
+    splits: tuple[_Split, ...] = ()
+    errors: tuple[str, ...] = ()  # One for each disk that could not be read.
 
 
 def is_installed() -> bool:
@@ -41,25 +56,26 @@ def mirror_problems(cib: Cib | None) -> list[MachineProblem]:
     disks_of_sets = (disk for storage_set in storage_of(cib.root).sets for disk in storage_set.disks)
     paths = [disk for disk in disks_of_sets if os.path.isabs(disk) and os.path.exists(disk)]
     for config_file in sorted(set(_config_files(cib))):
-        for word in _examine(["--scan", "--verbose", f"--config={config_file}"], problems).split():
+        for word in _run(["mdadm", "--examine", "--scan", "--verbose", f"--config={config_file}"], problems).split():
             if word.startswith("devices="):
                 paths += word.removeprefix("devices=").split(",")
-    disks = parse_examination(_examine(list(dict.fromkeys(paths)), problems)) if paths else ()
+    splits = _find_splits(list(dict.fromkeys(paths)), problems) if paths else ()
     return problems + [
         MachineProblem(
             code="mirror-split",
-            place=first.array_name or first.array_uuid,
+            place=split.array,
             localized_message=with_remedy(
-                say("machine.mirror-split", first=first.path, second=second.path), say("machine.choose-half")
+                say("machine.mirror-split", first=" + ".join(split.halves[0]), second=" + ".join(split.halves[1])),
+                say("machine.choose-half"),
             ),
             is_fatal=False,
             lines=(
-                "mdadm --zero-superblock VICTIM",
+                "mdadm --zero-superblock VICTIMS",
                 "crm resource cleanup RESOURCE  # if the array has failed to start",
-                "mdadm ARRAY --add VICTIM  # on the node that runs the array",
+                "mdadm ARRAY --add VICTIMS  # on the node that runs the array",
             ),
         )
-        for first, second in find_splits(disks)
+        for split in splits
     ]
 
 
@@ -79,27 +95,39 @@ def _config_files(cib: Cib) -> Iterator[str]:
             yield primitive.parameters().get(_CONFIG_PARAMETERS[primitive.agent]) or "partitions"
 
 
-def _examine(arguments: Sequence[str], problems: list[MachineProblem]) -> str:
-    """Return what `mdadm --examine` prints. If it fails for any disk but a blank one, append a problem."""
-    argv, output = ["mdadm", "--examine", *arguments], ""
+def _find_splits(paths: Sequence[str], problems: list[MachineProblem]) -> tuple[_Split, ...]:
+    """Return the split mirrors on these disks. If a disk cannot be read, append a problem."""
+    argv = [sys.executable, "-BES", str(shipped_agents_directory("resource") / "heartbeat/split_report.py"), *paths]
+    output = _run(argv, problems)
+    try:
+        report = decode_json(output.encode(), _Report) if output else _Report()
+    except ValueError as error:
+        report = _Report(errors=(str(error),))
+    if report.errors:
+        problems.append(_unknown("; ".join(report.errors), argv))
+    return report.splits
+
+
+def _run(argv: Sequence[str], problems: list[MachineProblem]) -> str:
+    """Return what a program prints. If it fails for any reason but a blank disk, append a problem."""
     try:
         result = run(argv, environ={"PATH": DEFAULT_PATH, "LC_ALL": "C"}, seconds=_TIMEOUT_SECONDS)
     except NotChecked as refusal:
-        error = str(refusal)
-    else:
-        output = result.out
-        messages = result.errors.splitlines() or [f"exit code {result.code}"]
-        failures = [message for message in messages if _BLANK_DISK_MESSAGE not in message]
-        error = "timed out" if result.code is None else " ".join(failures) if result.code else ""
-    if error:
-        description = say("machine.mirror-unknown", error=error[:_ERROR_LENGTH_MAX])
-        problems.append(
-            MachineProblem(
-                code="mirror-unknown",
-                place="mdadm",
-                localized_message=with_remedy(description, say("machine.examine-mirror")),
-                is_fatal=False,
-                lines=(shlex.join(argv),),
-            )
-        )
-    return output
+        problems.append(_unknown(str(refusal), argv))
+        return ""
+    messages = result.errors.splitlines() or [f"exit code {result.code}"]
+    failures = [message for message in messages if _BLANK_DISK_MESSAGE not in message]
+    if error := "timed out" if result.code is None else " ".join(failures) if result.code else "":
+        problems.append(_unknown(error, argv))
+    return result.out
+
+
+def _unknown(error: str, argv: Sequence[str]) -> MachineProblem:
+    description = say("machine.mirror-unknown", error=error[:_ERROR_LENGTH_MAX])
+    return MachineProblem(
+        code="mirror-unknown",
+        place="mdadm",
+        localized_message=with_remedy(description, say("machine.examine-mirror")),
+        is_fatal=False,
+        lines=(shlex.join(argv),),
+    )

@@ -1,7 +1,12 @@
-"""Tests of the check for a split mirror, on output that mdadm 4.2 has printed for a real RAID 1."""
+"""Tests of the check for a split mirror, on superblocks that Linux 6.1 and mdadm 4.2 have written.
+
+Each line of `superblocks.txt` has a state and its disks' superblocks, cut after eight roles, or `-` for a blank disk.
+The torn states combine superblocks from before and after an update.
+"""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -16,9 +21,9 @@ from tests import REPO_ROOT
 from tests.unit.diagnosis.doctor.clusters import POWER, WEB, diagnosed, facts, pair_cib
 
 RECORDED = REPO_ROOT / "tests/golden/mirror"
-WHOLE, DROPPED, SPLIT = ((RECORDED / f"{state}.examine").read_text() for state in ("whole", "dropped", "split"))
-# The first disk ran alone, and the second one went on afterwards beside a spare.
-COMPLETED = DROPPED.replace("Events : 4", "Events : 40")
+SUPERBLOCKS = {
+    state: blocks for state, *blocks in map(str.split, (RECORDED / "superblocks.txt").read_text().splitlines())
+}
 
 
 def with_array(agent: str, **parameters: str) -> Cib:
@@ -33,19 +38,17 @@ def with_array(agent: str, **parameters: str) -> Cib:
 RAID1 = with_array("Raid1", raidconf="/etc/cluster-md.conf")
 
 
-def answer(monkeypatch: pytest.MonkeyPatch, output: str, code: int | None = 0, errors: str = "") -> list[str]:
-    """Make mdadm give this result for the disks, and return the list to which its calls are appended."""
-    calls: list[str] = []
-
-    def run(argv: Sequence[str], **_: object) -> ProgramResult:
-        calls.append(" ".join(argv))
-        if "--scan" in argv:
-            return ProgramResult(code=0, data=(RECORDED / "split.scan").read_bytes())
-        return ProgramResult(code=code, data=output.encode(), errors=errors)
-
-    monkeypatch.setattr(mirrors, "run", run)
+@pytest.fixture(autouse=True)
+def _installed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(mirrors, "is_installed", lambda: True)
-    return calls
+
+
+def with_disks(directory: Path, state: str) -> Cib:
+    """Write the disks a, b, ... of a recorded state, and return a cluster with a set on them."""
+    paths = [directory / letter for letter in "abcd"]
+    for path, block in zip(paths, SUPERBLOCKS[state], strict=True):
+        path.write_bytes(bytes(4096) + bytes.fromhex(block.strip("-")).ljust(4096, b"\xff"))
+    return with_array("makeRAID", set="md11", disks=" ".join(map(str, paths)))
 
 
 def codes(cib: Cib) -> list[str]:
@@ -53,42 +56,59 @@ def codes(cib: Cib) -> list[str]:
 
 
 @pytest.mark.parametrize(
-    ("output", "is_split"),
+    "state",
     [
-        (WHOLE, False),
-        (DROPPED, False),
-        (DROPPED.replace("Events : 4", "Events : 6"), False),
-        (SPLIT, True),
-        (SPLIT.replace("Events : 6", "Events : 600", 1), True),
-        (SPLIT.replace("Array UUID : f", "Array UUID : 0", 1), False),
-        (SPLIT.replace("Active device 1", "spare"), False),
-        (COMPLETED, True),
-        (COMPLETED.replace("Events : 40", "Events : 40\nRecovery Offset : 0 sectors"), False),
+        *("whole", "dropped", "retired", "spares", "rebuilding", "hot-spare", "both-replaced", "number-reused-retired"),
+        *("mirrored-and-removed", "just-dropped", "torn-write", "torn-and-dropped", "twice-torn"),
+        *("raid5", "raid6", "raid10"),
     ],
-    ids=["whole", "dropped", "just-dropped", "split", "long-split", "two-arrays", "spare", "completed", "rebuilding"],
 )
-def test_only_halves_that_each_ran_alone_are_a_split(
-    monkeypatch: pytest.MonkeyPatch, output: str, is_split: bool
-) -> None:
-    answer(monkeypatch, output)
-    assert codes(RAID1) == ["mirror-split"] * is_split
+def test_an_array_that_is_not_split_has_no_finding(tmp_path: Path, state: str) -> None:
+    assert not codes(with_disks(tmp_path, state))
 
 
-def test_the_finding_names_the_disks_and_the_remedy(monkeypatch: pytest.MonkeyPatch) -> None:
-    answer(monkeypatch, SPLIT)
-    (problem,) = mirrors.mirror_problems(RAID1)
+@pytest.mark.parametrize(
+    ("state", "halves"),
+    [
+        *((f"lone-{age}", {"a + c", "b"}) for age in ("older", "equal", "ahead", "newer")),
+        ("half-done", {"b", "c"}),
+        ("half-done-equal", {"b", "c"}),
+        ("both-rebuilt", {"a + c", "b + d"}),
+        ("number-reused-split", {"a + b", "c"}),
+        ("raid10-split", {"a + c", "b + d"}),
+        ("raid6-split", {"a + b", "c + d"}),
+    ],
+)
+def test_the_finding_names_every_disk_of_each_half(tmp_path: Path, state: str, halves: set[str]) -> None:
+    (problem,) = mirrors.mirror_problems(with_disks(tmp_path, state))
+    text = in_words(problem.localized_message).replace(f"{tmp_path}/", "")
+    match = re.search(r"one half is (.*), and the other is (.*?)\.", text)
+    assert problem.place == "md11" and match and set(match.groups()) == halves
+
+
+def test_the_finding_has_a_remedy_in_every_release(tmp_path: Path) -> None:
+    (problem,) = mirrors.mirror_problems(with_disks(tmp_path, "lone-older"))
     sent = gathering._for_any_release(problem)
     assert isinstance(sent.localized_message, str)  # Release 0.4.0 lacks the message.
     assert all(can_localize(problem.localized_message, language) for language in LANGUAGES)
     for form in (problem, sent):
         diagnosis = diagnosed(facts(machine=MachineFacts(problems=(form,))))
         (finding,) = (finding for finding in diagnosis.findings if finding.code == "mirror-split")
-        assert finding.severity == Severity.UNSAFE and "/dev/shelf/d0 and /dev/shelf/d1" in in_words(finding.problem)
+        assert finding.severity == Severity.UNSAFE and "all disks of that half" in in_words(finding.remedy)
         assert in_words(finding.remedy).startswith("Decide") and "--zero-superblock" in finding.remedy_lines[0]
 
 
 def test_the_disks_are_those_of_the_agents(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    calls = answer(monkeypatch, WHOLE)
+    calls: list[str] = []
+
+    def record(argv: Sequence[str], **_: object) -> ProgramResult:
+        if argv[0] == "mdadm":
+            calls.append(" ".join(argv))
+            return ProgramResult(code=0, data=(RECORDED / "split.scan").read_bytes())
+        calls.append(" ".join(argv[3:]))
+        return ProgramResult(code=0, data=b"{}")
+
+    monkeypatch.setattr(mirrors, "run", record)
     (tmp_path / "a").touch()
     for cib in (
         pair_cib(WEB),
@@ -97,23 +117,31 @@ def test_the_disks_are_those_of_the_agents(monkeypatch: pytest.MonkeyPatch, tmp_
     ):
         assert not codes(cib)
     assert calls == [
-        f"mdadm --examine {tmp_path}/a",
+        f"{tmp_path}/a",
         "mdadm --examine --scan --verbose --config=/etc/cluster-md.conf",
-        "mdadm --examine /dev/sdb /dev/sda",
+        "/dev/sdb /dev/sda",
     ]
 
 
+def test_a_disk_that_cannot_be_read_is_unknown_and_hides_no_split(tmp_path: Path) -> None:
+    cib = with_disks(tmp_path, "lone-older")
+    (tmp_path / "d").unlink()
+    (tmp_path / "d").mkdir()
+    assert codes(cib) == ["mirror-unknown", "mirror-split"]
+
+
 @pytest.mark.parametrize(
-    ("code", "errors", "expected"),
+    ("result", "expected"),
     [
-        (1, "mdadm: No md superblock detected on /dev/shelf/d5.\n", []),
-        (1, "mdadm: cannot open /dev/sda: Permission denied\n", ["mirror-unknown"]),
-        (1, "", ["mirror-unknown"]),
-        (None, "", ["mirror-unknown"]),
+        (ProgramResult(code=1, errors="mdadm: No md superblock detected on /dev/shelf/d5.\n"), []),
+        (ProgramResult(code=1, errors="mdadm: cannot open /dev/sda: Permission denied\n"), ["mirror-unknown"]),
+        (ProgramResult(code=1), ["mirror-unknown"]),
+        (ProgramResult(code=None), ["mirror-unknown"]),
+        (ProgramResult(code=0, data=b"devices=/a"), ["mirror-unknown"]),
     ],
 )
-def test_a_disk_that_cannot_be_examined_is_unknown_unless_it_is_blank(
-    monkeypatch: pytest.MonkeyPatch, code: int | None, errors: str, expected: list[str]
+def test_an_examination_that_fails_is_unknown_unless_a_disk_is_blank(
+    monkeypatch: pytest.MonkeyPatch, result: ProgramResult, expected: list[str]
 ) -> None:
-    answer(monkeypatch, SPLIT, code, errors)
-    assert codes(RAID1) == [*expected, "mirror-split"]
+    monkeypatch.setattr(mirrors, "run", lambda *_, **__: result)
+    assert codes(RAID1) == expected

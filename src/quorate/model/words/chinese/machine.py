@@ -101,9 +101,9 @@ SENTENCES: Mapping[str, str] = {
         "如果多个客户端共用此卷，请改用其他方式隔离它们。"
         "然后拒绝预留，现有的预留会随之失效。FRONT 是该卷的 VolumeFront 资源"
     ),
-    "mirror-split": "镜像已分裂：{first} 和 {second} 曾各自单独运行，因此每块磁盘都可能有另一块没有的写入",
+    "mirror-split": "镜像已分裂：一半是 {first}，另一半是 {second}。两半曾各自单独运行，都可能有对方没有的写入",
     "choose-half": (
-        "请决定放弃哪块磁盘上的修改，并先备份；下面用 VICTIM 表示该磁盘。"
+        "请决定放弃哪一半的修改，并先备份。请清除这一半所有磁盘的超级块；下面用 VICTIMS 表示这些磁盘。"
         "切勿使用 `--re-add` 或 `--force`，它们可能把两半混在一起"
     ),
     "mirror-unknown": "无法确定 md 镜像是否分裂：{error}",

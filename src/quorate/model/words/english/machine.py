@@ -140,12 +140,12 @@ SENTENCES: Mapping[str, str] = {
         "present ones. FRONT is the volume's VolumeFront resource"
     ),
     "mirror-split": (
-        "the mirror is split: {first} and {second} have each run without the other, so each may have writes that the "
-        "other lacks"
+        "the mirror is split: one half is {first}, and the other is {second}. Each has run without the other, and may "
+        "have writes that the other lacks"
     ),
     "choose-half": (
-        "decide which disk's changes to give up, and back it up. That disk is VICTIM below. Never use `--re-add` or "
-        "`--force`, which can mix the two halves"
+        "decide which half's changes to give up, and back it up. Zero all disks of that half, which are VICTIMS below. "
+        "Never use `--re-add` or `--force`, which can mix the two halves"
     ),
     "mirror-unknown": "it is unknown whether an md mirror is split: {error}",
     "examine-mirror": "check the disks, and run this as root",
