@@ -6,7 +6,10 @@
 from __future__ import annotations
 
 import json
+import os
 import sys
+
+sys.path.insert(0, os.path.dirname(os.path.realpath(__file__)))  # Python runs isolated, so it does not look here.
 
 from block_devices import Superblock, kernel_name, superblock
 from members import find_split

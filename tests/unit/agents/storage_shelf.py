@@ -388,3 +388,13 @@ def is_clean(storage: Storage, controller: Controller) -> bool:
     block = controller.root / "sys/class/block"
     left = [*block.glob("md*"), *block.glob("dm-*"), *(controller.root / "run").iterdir()]
     return not left and not any(controller.login in disk.load()["keys"] for disk in storage.shelf.disks)
+
+
+def write(storage: Storage, number: int, block: bytes) -> None:
+    """Put a superblock on a disk of the shelf."""
+    storage.shelf.disks[number].path.write_bytes(bytes(4096) + block)
+
+
+def members(storage: Storage) -> set[str]:
+    """Return the disks of the array that c2 runs."""
+    return {member_dir.name.removeprefix("dev-") for member_dir in storage.c2.md(".").glob("dev-*")}

@@ -6,14 +6,10 @@ import json
 
 import pytest
 
-from .storage_shelf import DEGRADED, Storage, is_clean, md_superblock
+from .storage_shelf import DEGRADED, Storage, is_clean, md_superblock, members, write
 
 BROKEN = 0xFFFE
 ABORTED = (0x0B, 0x4B, 0x03)  # sense key ABORTED COMMAND
-
-
-def write(storage: Storage, number: int, block: bytes) -> None:
-    storage.shelf.disks[number].path.write_bytes(bytes(4096) + block)
 
 
 @pytest.fixture
@@ -22,10 +18,6 @@ def replaced(storage: Storage) -> Storage:
     for disk, number in ((0, 0), (2, 2), (3, 3)):
         write(storage, disk, md_superblock("md11", "u11", number, (0, BROKEN, 2, 1), events=90))
     return storage
-
-
-def members(storage: Storage) -> set[str]:
-    return {member_dir.name.removeprefix("dev-") for member_dir in storage.c2.md(".").glob("dev-*")}
 
 
 def test_a_start_takes_the_disks_that_the_array_has(replaced: Storage) -> None:

@@ -9,8 +9,7 @@ from typing import NamedTuple
 
 import pytest
 
-from .storage_shelf import Storage, is_clean, md_superblock
-from .test_make_raid_members import members, write
+from .storage_shelf import Storage, is_clean, md_superblock, members, write
 
 OUT = 0xFFFF  # md gives a disk that is absent the role of a spare.
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 import os
 import shlex
 import shutil
-import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
@@ -18,6 +17,7 @@ import msgspec
 from quorate.base.checks.programs import DEFAULT_PATH, NotChecked, run
 from quorate.base.own_programs import shipped_agents_directory
 from quorate.diagnosis.doctor import MachineProblem
+from quorate.model import python
 from quorate.model.cib import Cib
 from quorate.model.cib.resolved import resolved
 from quorate.model.encoding.untrusted import decode_json
@@ -97,7 +97,7 @@ def _config_files(cib: Cib) -> Iterator[str]:
 
 def _find_splits(paths: Sequence[str], problems: list[MachineProblem]) -> tuple[_Split, ...]:
     """Return the split mirrors on these disks. If a disk cannot be read, append a problem."""
-    argv = [sys.executable, "-BES", str(shipped_agents_directory("resource") / "heartbeat/split_report.py"), *paths]
+    argv = python.script_argv(str(shipped_agents_directory("resource") / "heartbeat/split_report.py"), *paths)
     output = _run(argv, problems)
     try:
         report = decode_json(output.encode(), _Report) if output else _Report()
