@@ -32,7 +32,16 @@ from tests import REPO_ROOT
 from .storage_commands import answer, write_group
 
 AGENT = REPO_ROOT / "agents/resource/heartbeat/makeRAID"
-MODULES = ("ocf_contract", "block_devices", "scsi_reservations", "controllers", "members", "short_ways", "raid_set")
+MODULES = (
+    "ocf_contract",
+    "block_devices",
+    "scsi_reservations",
+    "controllers",
+    "mirror_halves",
+    "members",
+    "short_ways",
+    "raid_set",
+)
 COMMANDS = ("mdadm", "vgchange", "vgrename", "lvm", "dmsetup", "drbdadm", "crm_node", "crm_resource", "modprobe")
 HEADER = "@iiBBHIPPPIIiPBBBBHHiII0P"
 GOOD, CHECK_CONDITION, CONFLICT = 0x00, 0x02, 0x18
@@ -379,3 +388,13 @@ def is_clean(storage: Storage, controller: Controller) -> bool:
     block = controller.root / "sys/class/block"
     left = [*block.glob("md*"), *block.glob("dm-*"), *(controller.root / "run").iterdir()]
     return not left and not any(controller.login in disk.load()["keys"] for disk in storage.shelf.disks)
+
+
+def write(storage: Storage, number: int, block: bytes) -> None:
+    """Put a superblock on a disk of the shelf."""
+    storage.shelf.disks[number].path.write_bytes(bytes(4096) + block)
+
+
+def members(storage: Storage) -> set[str]:
+    """Return the disks of the array that c2 runs."""
+    return {member_dir.name.removeprefix("dev-") for member_dir in storage.c2.md(".").glob("dev-*")}
