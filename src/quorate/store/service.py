@@ -507,7 +507,7 @@ class StoreService:
     def _leave_store(self) -> requests.RefusedReply | requests.UnavailableReply | requests.StoreState:
         """Make this node leave the store, if that is allowed."""
         store = self._store
-        if store.has_withdrawn:
+        if store.has_withdrawn and store.unavailable_reason != "left-store":
             return requests.UnavailableReply(store.unavailable_reason)
         if not store.has_withdrawn:
             if not store.is_replicating:

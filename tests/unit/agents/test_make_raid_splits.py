@@ -100,13 +100,15 @@ def test_a_half_done_remedy_is_refused(storage: Storage, events: int) -> None:
         ([A, Member(1, (0, 1), 89), C._replace(is_recovering=True)], "ac"),
         ([Member(0, (0, OUT), 89), C._replace(is_recovering=True)], "ab"),
         ([Member(0, (0, OUT), 88), C._replace(is_recovering=True)], "a"),
+        ([Member(0, (0, OUT), 91), C._replace(is_recovering=True)], "a"),
         ([Member(0, (0, 1), 90), Member(1, (0, 1), 91)], "ab"),
         ([Member(0, (1, 2), 50), Member(1, (0, 1), 51)], "ab"),
         *(([Member(0, (0, OUT), 51), Member(1, (0, 1), events)], "a") for events in (50, 51, 52)),
     ],
     ids=[
         *("kept-lone-half", "kept-rebuilt-half", "rest-of-an-older-half", "dropped", "retired", "number-reused"),
-        *("mirrored-and-removed", "replaced", "spare-takes-over", "torn-rebuild", "twice-torn-rebuild", "torn-write"),
+        *("mirrored-and-removed", "replaced", "spare-takes-over", "torn-rebuild", "twice-torn-rebuild"),
+        *("dropped-in-rebuild", "torn-write"),
         *("torn-shrink", "just-dropped", "torn-and-dropped", "twice-torn"),
     ],
 )

@@ -7,18 +7,22 @@ from __future__ import annotations
 import asyncio
 import errno
 import sys
+from functools import partial
 from pathlib import Path
 from unittest import mock
 
 import pytest
 
 from quorate import group
+from quorate.model.store import requests
 from quorate.model.store import requests as rq
 from quorate.model.store.entries import ContinuityMarker, StoreSnapshot
 from quorate.model.store.peer_messages import EntriesAck
 from quorate.store import service as module
+from quorate.store.core.events import ManagerReport
 from quorate.store.core.machine import Store
 from quorate.store.service import group_name
+from tests.unit.store.core.pair import Pair
 
 from .store_service_helpers import made
 
@@ -112,3 +116,13 @@ def test_a_pause_of_the_machine_is_not_taken_for_a_stall(monkeypatch: pytest.Mon
     with pytest.raises(SystemExit):
         service._exit_on_stall()
     assert now[0] == 6 * 10**9 + module.STALL_TIMEOUT_NS
+
+
+def test_the_request_to_leave_the_store_is_repeated_until_the_peer_has_confirmed() -> None:
+    pair, service = Pair(), made()
+    pair.await_reply(pair.ask("n1", requests.ReleaseClaimRequest("job")))
+    pair.handle("n2", ManagerReport(boot="boot-n1", may_fail_over=True))
+    service._store, service._dispatch = pair.stores["n1"], partial(pair.handle, "n1")
+    assert not service._leave_store().is_released
+    pair.deliver_all()
+    assert service._leave_store().is_released

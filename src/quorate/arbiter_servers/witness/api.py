@@ -226,9 +226,12 @@ class WitnessApi(JsonApi):
         partition = Partition(holder=node, members=self._validate_members(cluster_state, node, body.members))
         await self._clear_old_marks(cluster_state)
         if operation is Operation.ACQUIRE and not self._holds_grant(cluster_state, node):
-            if cluster_state.witness.is_losing_power(node, clock.now()):
-                return self._refusal_response(lock_request, in_words(say("witness.being-fenced", node=node)))
-            if refusal := await self._contest_grant(cluster_state, partition, lock_request):
+            # A power command can begin during the contest, so that is checked before and after it.
+            if refusal := (
+                _power_refusal(cluster_state, node)
+                or await self._contest_grant(cluster_state, partition, lock_request)
+                or _power_refusal(cluster_state, node)
+            ):
                 return self._refusal_response(lock_request, refusal)
         previous_lock = self._service.table.lock(lock_request.lock)
         reply = await self._service.decide_request(lock_request)
@@ -461,3 +464,9 @@ class WitnessApi(JsonApi):
             self._audit_log.write(event, cluster_state.cluster.name, **fields)
         except OSError as error:
             self._log("error", f"the audit log cannot be written: {error.strerror}")
+
+
+def _power_refusal(cluster_state: _ClusterState, node: str) -> str:
+    """Return why a node gets no grant if it is losing its power, and otherwise an empty string."""
+    is_losing_power = cluster_state.witness.is_losing_power(node, clock.now())
+    return in_words(say("witness.being-fenced", node=node)) if is_losing_power else ""
