@@ -34,5 +34,5 @@ def test_a_node_waits_for_its_store(is_store_done):
     assert not has_left(outage)
     if is_store_done:
         set_notes(outage, delays_departure=False)
-    outage.wait(1 if is_store_done else 20)
+    outage.wait(1 if is_store_done else 30)
     assert has_left(outage)

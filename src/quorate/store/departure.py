@@ -2,7 +2,7 @@
 
 The other node frees no claim of a node that has left, because nothing proves that its job has ended. So the store first
 makes the guardians stop their jobs, and keeps serving until they have released their claims. Then it withdraws. The
-manager stays in the cluster until that is done (`StoreNotes.delays_departure`).
+manager stays in the cluster until the other node has confirmed that (`StoreNotes.delays_departure`).
 """
 
 from __future__ import annotations
@@ -15,13 +15,12 @@ from quorate.model.ids import SECOND
 from quorate.model.store import requests
 from quorate.store.core.events import Event, LeaveRequested
 from quorate.store.core.machine import Store
-from quorate.store.core.replica import StoreMode
 
 from .claim_jobs import ClaimJobs
 
 # A guardian asks once a second, gives a Python block 15 s to end, and sends SIGKILL 5 s after SIGTERM.
 JOBS_WAIT_NS = 25 * SECOND
-SYNC_WAIT_NS = 3 * SECOND  # A store that the other node is just joining can withdraw only afterwards.
+CONFIRMATION_WAIT_NS = 10 * SECOND  # The other node's store may hang, and must then be restarted first.
 POLL_SECONDS = 0.05
 
 
@@ -42,17 +41,20 @@ class StoreDeparture:
         is_release = request.ttl_ms and request.holder and request.holder == self._store.local_holder(request.name)
         return self.has_begun and not is_release
 
-    async def run(self, jobs_known_at: int) -> None:
-        """Wait for the jobs, and withdraw. By the time `jobs_known_at`, every guardian has asked this process."""
+    async def run(self, jobs_known_at: int, is_peer_online: Callable[[], bool]) -> None:
+        """Wait for the jobs, and withdraw. By the time `jobs_known_at`, every guardian has asked this process.
+
+        `is_peer_online` is about the other node, whose store may be absent for a moment.
+        """
         store, self.has_begun = self._store, True
         await _wait_while(lambda: True, jobs_known_at)
         if names := self._jobs.guarded_claims():
             self._log("ending-jobs", names)
-        await _wait_while(lambda: self._has_jobs() and (store.has_peer or store.is_open), clock.now() + JOBS_WAIT_NS)
+        await _wait_while(lambda: self._has_jobs() and (is_peer_online() or store.is_open), clock.now() + JOBS_WAIT_NS)
         if names := self._jobs.guarded_claims():
             self._log("jobs-remain", names)
         self._dispatch(LeaveRequested())
-        await _wait_while(lambda: store.mode is StoreMode.SYNCING, clock.now() + SYNC_WAIT_NS)
+        await _wait_while(lambda: store.is_needed_by_peer and is_peer_online(), clock.now() + CONFIRMATION_WAIT_NS)
 
     def _has_jobs(self) -> bool:
         """Return whether a job has a claim, or may be about to get one."""

@@ -56,6 +56,7 @@ class ManagerStatusFollower:
         self._change_event = asyncio.Event()
         self._answers: asyncio.Queue[protocol.Answer | None] = asyncio.Queue()
         self._is_leaving = False
+        self.is_peer_online = True  # until a status says otherwise
         # This node's holdings. None means that they are not known yet, so the last report remains valid.
         self._holdings: won.WonKeysReport | None = None
         self._reported_holdings_text = ""  # the attribute text that the manager has for them
@@ -137,6 +138,7 @@ class ManagerStatusFollower:
                 writer, protocol.StatusQuery(serial=self._next_serial(), user="", client=CLIENT_NAME, cib=False)
             )
             if isinstance(status, protocol.StatusReply):
+                self.is_peer_online = any(node.name == self._peer and node.in_view for node in status.nodes)
                 report = await self._peer_evidence.evaluate(
                     status, partial(self._query_cib, writer), partial(self._query_metadata, writer)
                 )

@@ -258,9 +258,9 @@ class StoreService:
             self._log.write("notice", "store", {"what": say(f"store.{code}", names=tuple(names))})
 
         self._departure = StoreDeparture(self._store, self._jobs, self._dispatch, log)
-        await self._departure.run(self._started_at + CLAIM_REPEAT_WAIT_NS)
-        if sends := self._tasks - {asyncio.current_task()}:  # The withdrawal must get out before the node leaves.
-            await asyncio.wait(sends, timeout=VIEW_CHANGE_WAIT_SECONDS)
+        await self._departure.run(
+            self._started_at + CLAIM_REPEAT_WAIT_NS, lambda: self._manager_follower.is_peer_online
+        )
         self._has_departed = True
         self._report_notes()
 

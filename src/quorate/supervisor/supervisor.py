@@ -438,6 +438,7 @@ class Supervisor:
                 child.pid, read_stamp_once(self._paths.child_stamp(name)), now, self._awake_since
             ):
                 self._log.write("error", "child-killed", {"child": f"The {name}", "age_ms": str(age_ns // MILLISECOND)})
+                child.is_restart_requested = True  # A growing delay would soon outlast the patience of its clients.
                 send_signal(child.pid, signal.SIGKILL)
 
     def _check_sockets(self) -> None:

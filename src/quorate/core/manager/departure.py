@@ -46,7 +46,9 @@ from .restart_facts import RestartFactsForSaving
 DEPARTURE_TIMER = "node-departure"
 REJOIN_TIMER = "node-departure-rejoin"
 STORE_TIMER = "node-departure-store"
-STORE_WAIT_NS = 35 * SECOND  # longer than the store waits for jobs, in case its process must be restarted first
+STORE_WAIT_NS = (
+    45 * SECOND
+)  # longer than the store waits for jobs and its peer, in case its process must be restarted first
 REJOIN_WAIT_NS = 5 * SECOND  # how long a stop waits for a view after a restart of the manager or the engine
 
 

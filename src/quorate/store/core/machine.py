@@ -108,7 +108,8 @@ class Store(Replica):
                 self.effects += self.clients.on_request(event, now, self)
 
     def _on_view_started(self, event: ev.ViewStarted, now: int) -> None:
-        self.view, self.has_peer, self.is_withdrawal_confirmed = event.view, event.has_peer, False
+        self.view, self.has_peer = event.view, event.has_peer
+        self.is_withdrawal_confirmed = self.has_peer_withdrawn = False
         self._resync, self._peer_releases = Resync(self, self._committer), PeerReleases(self)
         for number in list(self.clients.proposed_changes):
             self.effects += self.clients.abandon_proposal(number, now)
@@ -131,6 +132,10 @@ class Store(Replica):
         is_served = is_current and self.mode in (StoreMode.SYNCING, StoreMode.REPLICATING)
         if is_current and self.has_withdrawn and isinstance(message, messages.JoinerReady):
             self.is_withdrawal_confirmed |= self.disk not in message.replica_set.disks
+        if is_current and not is_own:
+            self.has_peer_withdrawn |= isinstance(message, messages.Withdrawal) or (
+                isinstance(message, messages.StoreHello) and message.is_withdrawn
+            )
         match message:
             case messages.ReleaseClaim() if is_current and not is_own:
                 self._peer_releases.on_request(message, now)

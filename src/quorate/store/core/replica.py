@@ -78,6 +78,7 @@ class Replica:
         self.position_at_loss = mark.position_at_loss if mark is not None else None
         self.view: peer_messages.View = ()
         self.has_peer = False  # The view contains both nodes.
+        self.has_peer_withdrawn = False  # The other node has said so in this view.
         self.peer_lost_at: int | None = now  # When the other node was lost, or None while changes are possible.
         self.effects: list[Effect] = []  # What the host must do after the current event.
 
@@ -103,6 +104,14 @@ class Replica:
     def has_every_change(self) -> bool:
         """Whether this disk has every acknowledged change, given that the other node is off or has withdrawn."""
         return replica_rules.can_continue_alone(self.disk, self.log.replica_set, is_unbroken=self.is_unbroken)
+
+    @property
+    def is_needed_by_peer(self) -> bool:
+        """Whether the other node may have to wait for this one, because it has not confirmed a withdrawal yet."""
+        is_closed_for_both = self.mode is StoreMode.CLOSED and not self.has_withdrawn
+        return not (self.is_withdrawal_confirmed or self.has_peer_withdrawn or is_closed_for_both) and (
+            self.has_peer or not self.peer.is_gone
+        )
 
     @property
     def closed_reason(self) -> str:

@@ -17,8 +17,8 @@ SENTENCES: Mapping[str, str] = {
     "stonith_admin --confirm {node}",
     "peer-store-silent": "{node} 在线，但其存储没有应答。请查看该节点的日志，并检查其 quorate.toml 中的 [store] 表是否相同",
     "second-level": "{because}。要让这样的等待自动结束，请添加一个使用 PDU 或仲裁磁盘毒丸的隔离级别",
-    "stranded": "{node} 已离线或已离开，并且仍持有这些占用：{names:row}。请在该节点上启动 quorate；"
-    "或确认 {node} 上的作业已结束后输入：quorate claim {name} --release --force",
+    "stranded": "{node} 已离线或已离开，并且仍持有这些占用：{names:row}。"
+    "请确认 {node} 上的作业已结束后输入：quorate claim {name} --release --force",
     "other-present": "{node} 仍在存储中，因此不需要 --force。请在持有占用的节点上释放它",
     "meeting": "存储正在与 {node} 会合;请稍后再试",
     "starting": "存储正在启动;请稍后再试",

@@ -45,8 +45,8 @@ SENTENCES: Mapping[str, str] = {
     ),
     # {name} is the first of the claims
     "stranded": (
-        "{node} is offline or has left, and still holds these claims: {names:row}. Start quorate there. Or "
-        "make sure that the job has ended on {node}, and then run: quorate claim {name} --release --force"
+        "{node} is offline or has left, and still holds these claims: {names:row}. Make sure that the job has ended "
+        "on {node}, and then run: quorate claim {name} --release --force"
     ),
     "other-present": "{node} is in the store, so --force is not needed. Release a claim on the node that has it",
     # the two nodes are synchronizing
