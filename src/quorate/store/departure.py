@@ -41,20 +41,20 @@ class StoreDeparture:
         is_release = request.ttl_ms and request.holder and request.holder == self._store.local_holder(request.name)
         return self.has_begun and not is_release
 
-    async def run(self, jobs_known_at: int, is_peer_online: Callable[[], bool]) -> None:
+    async def run(self, jobs_known_at: int, may_peer_be_up: Callable[[], bool]) -> None:
         """Wait for the jobs, and withdraw. By the time `jobs_known_at`, every guardian has asked this process.
 
-        `is_peer_online` is about the other node, whose store may be absent for a moment.
+        `may_peer_be_up` is about the other node, whose store may be absent for a moment.
         """
         store, self.has_begun = self._store, True
         await _wait_while(lambda: True, jobs_known_at)
         if names := self._jobs.guarded_claims():
             self._log("ending-jobs", names)
-        await _wait_while(lambda: self._has_jobs() and (is_peer_online() or store.is_open), clock.now() + JOBS_WAIT_NS)
+        await _wait_while(lambda: self._has_jobs() and (may_peer_be_up() or store.is_open), clock.now() + JOBS_WAIT_NS)
         if names := self._jobs.guarded_claims():
             self._log("jobs-remain", names)
         self._dispatch(LeaveRequested())
-        await _wait_while(lambda: store.is_needed_by_peer and is_peer_online(), clock.now() + CONFIRMATION_WAIT_NS)
+        await _wait_while(lambda: store.is_needed_by_peer and may_peer_be_up(), clock.now() + CONFIRMATION_WAIT_NS)
 
     def _has_jobs(self) -> bool:
         """Return whether a job has a claim, or may be about to get one."""

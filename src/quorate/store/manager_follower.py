@@ -31,6 +31,7 @@ POLL_SECONDS = 5.0  # the longest interval; a change is notified at once
 FAST_POLL_SECONDS = 0.5  # the interval while a node is offline
 ANSWER_TIMEOUT_SECONDS = 10.0
 MAINTENANCE_QUERY_INTERVAL_NS = 3 * SECOND  # how often the CIB is read to check for maintenance mode
+_MAY_BE_UP = ("online", "joining", "graced", "lost")  # A reload can make a node count as lost for a moment.
 CLEARING_WAIT_NS = SECOND // 4
 HOLDINGS_DAMPENING_MS = 500  # the holdings are written to the manager's replicated log at most this often
 
@@ -56,7 +57,7 @@ class ManagerStatusFollower:
         self._change_event = asyncio.Event()
         self._answers: asyncio.Queue[protocol.Answer | None] = asyncio.Queue()
         self._is_leaving = False
-        self.is_peer_online = True  # until a status says otherwise
+        self.may_peer_be_up = True  # until a status says otherwise
         # This node's holdings. None means that they are not known yet, so the last report remains valid.
         self._holdings: won.WonKeysReport | None = None
         self._reported_holdings_text = ""  # the attribute text that the manager has for them
@@ -138,7 +139,9 @@ class ManagerStatusFollower:
                 writer, protocol.StatusQuery(serial=self._next_serial(), user="", client=CLIENT_NAME, cib=False)
             )
             if isinstance(status, protocol.StatusReply):
-                self.is_peer_online = any(node.name == self._peer and node.in_view for node in status.nodes)
+                self.may_peer_be_up = any(
+                    node.name == self._peer and node.presence in _MAY_BE_UP for node in status.nodes
+                )
                 report = await self._peer_evidence.evaluate(
                     status, partial(self._query_cib, writer), partial(self._query_metadata, writer)
                 )

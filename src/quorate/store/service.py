@@ -259,7 +259,7 @@ class StoreService:
 
         self._departure = StoreDeparture(self._store, self._jobs, self._dispatch, log)
         await self._departure.run(
-            self._started_at + CLAIM_REPEAT_WAIT_NS, lambda: self._manager_follower.is_peer_online
+            self._started_at + CLAIM_REPEAT_WAIT_NS, lambda: self._manager_follower.may_peer_be_up
         )
         self._has_departed = True
         self._report_notes()

@@ -26,7 +26,7 @@ def leaving():
     departure = module.StoreDeparture(
         store, jobs, lambda event: pair.handle("n1", event), lambda *line: lines.append(line)
     )
-    return SimpleNamespace(pair=pair, store=store, departure=departure, lines=lines, is_peer_online=True)
+    return SimpleNamespace(pair=pair, store=store, departure=departure, lines=lines, may_peer_be_up=True)
 
 
 async def deliver_until_done(pair, task):
@@ -38,7 +38,7 @@ async def deliver_until_done(pair, task):
 
 def test_the_store_serves_until_the_job_has_released_its_claim(leaving):
     async def leave():
-        task = asyncio.create_task(leaving.departure.run(0, lambda: leaving.is_peer_online))
+        task = asyncio.create_task(leaving.departure.run(0, lambda: leaving.may_peer_be_up))
         await asyncio.sleep(0)
         assert leaving.store.is_replicating
         assert leaving.departure.refuses(JOB) and leaving.departure.refuses(rq.ClaimRequest("new", 5000, "guardian"))
@@ -53,14 +53,14 @@ def test_the_store_serves_until_the_job_has_released_its_claim(leaving):
 def test_a_job_that_does_not_end_delays_the_departure_only_for_a_while(leaving, monkeypatch):
     monkeypatch.setattr(module, "JOBS_WAIT_NS", 0)
     monkeypatch.setattr(module, "CONFIRMATION_WAIT_NS", 0)
-    asyncio.run(leaving.departure.run(0, lambda: leaving.is_peer_online))
+    asyncio.run(leaving.departure.run(0, lambda: leaving.may_peer_be_up))
     assert leaving.store.has_withdrawn and leaving.lines[-1] == ("jobs-remain", ["backup"])
 
 
 def test_a_store_that_cannot_release_anything_does_not_wait(leaving):
     leaving.pair.cut_cable()
-    leaving.is_peer_online = False
-    asyncio.run(leaving.departure.run(0, lambda: leaving.is_peer_online))
+    leaving.may_peer_be_up = False
+    asyncio.run(leaving.departure.run(0, lambda: leaving.may_peer_be_up))
     assert not leaving.store.has_withdrawn and leaving.lines[-1] == ("jobs-remain", ["backup"])
 
 
@@ -70,7 +70,7 @@ def test_a_claim_in_flight_is_awaited(leaving):
     pair.ask("n1", JOB)
 
     async def leave():
-        task = asyncio.create_task(leaving.departure.run(0, lambda: leaving.is_peer_online))
+        task = asyncio.create_task(leaving.departure.run(0, lambda: leaving.may_peer_be_up))
         await asyncio.sleep(0)
         assert not leaving.store.has_withdrawn
         pair.deliver_all()
