@@ -36,9 +36,12 @@ def store_wait_reason(
     )
     reason = next((item.localized_text for item in blockers), None)
     has_failed = any(fence.target == peer and fence.state == "failed" for fence in status.fences)
-    if reason is None or presence != "lost" or not has_failed:
+    if reason is None or presence != "lost":
         return reason
-    return say("store.second-level", because=reason)
+    # The manager names the command only after a failure, and an attempt on a dead device can take minutes.
+    return (
+        say("store.second-level", because=reason) if has_failed else say("store.or-confirm", because=reason, node=peer)
+    )
 
 
 def wait_code(reason: Sentence | None) -> str:

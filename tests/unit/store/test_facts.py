@@ -56,6 +56,7 @@ def test_no_other_state_counts_as_off(reply: StatusReply) -> None:
     ("presence", "is_maintenance", "words"),
     [
         ("lost", False, "n2 was lost and is being fenced (power)"),
+        ("lost", False, "definitely off: stonith_admin --confirm n2"),
         ("lost", True, "maintenance mode, so it does not fence n2"),
         ("down", False, "not by a device that is known to cut its power"),
         ("lapsed", False, "the machine may still run. Start it again. Or power it off"),
