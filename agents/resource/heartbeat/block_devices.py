@@ -126,6 +126,7 @@ class Superblock:
         self.name = data[32:64].rstrip(b"\0").decode(errors="replace").rpartition(":")[2]
         (self.size,) = struct.unpack_from("<Q", data, 80)
         (self.start,) = struct.unpack_from("<Q", data, 128)
+        (self.recovery_offset,) = struct.unpack_from("<Q", data, 152)  # how far a rebuild has come
         (self.number,) = struct.unpack_from("<I", data, 160)
         self.disk_uuid = data[168:184]
         (self.events,) = struct.unpack_from("<Q", data, 200)

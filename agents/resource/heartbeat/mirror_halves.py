@@ -50,7 +50,7 @@ def find_dropped(blocks: dict[str, Superblock]) -> list[str]:
         for name, block in disks.items()
         if name not in current
         and not block.is_older_than(disks[end])
-        and not (block.is_recovering and block.events == disks[end].events + 1)
+        and not (block.is_recovering and not block.recovery_offset and block.events == disks[end].events + 1)
     ]
 
 

@@ -34,14 +34,15 @@ def store_wait_reason(
         if item.blocks_all_starts
         or (item.localized_text is not None and item.localized_text.fields.get("node") == peer)
     )
-    reason = next((item.localized_text for item in blockers), None)
-    has_failed = any(fence.target == peer and fence.state == "failed" for fence in status.fences)
-    if reason is None or presence != "lost":
-        return reason
+    blocker = next(blockers, None)
+    if blocker is None or (reason := blocker.localized_text) is None:
+        return None
+    fence_states = {fence.state for fence in status.fences if fence.target == peer} if presence == "lost" else set()
+    if "failed" in fence_states:
+        return say("store.second-level", because=reason)
     # The manager names the command only after a failure, and an attempt on a dead device can take minutes.
-    return (
-        say("store.second-level", because=reason) if has_failed else say("store.or-confirm", because=reason, node=peer)
-    )
+    is_being_fenced = blocker.code == "device" and "pending" in fence_states
+    return say("store.or-confirm", because=reason, node=peer) if is_being_fenced else reason
 
 
 def wait_code(reason: Sentence | None) -> str:

@@ -19,6 +19,7 @@ class Member(NamedTuple):
     roles: tuple[int, ...]
     events: int
     is_recovering: bool = False
+    recovery_offset: int = 0
 
 
 # A hot spare, C, has completed the half of A.
@@ -36,6 +37,7 @@ def mirror(storage: Storage, *disks: Member | None, level: int = 1) -> str:
     for index, disk in enumerate(disks):
         block = bytearray(md_superblock("md11", "u11", disk.number, disk.roles, disk.events) if disk else 4096)
         block[8], block[168] = 2 * bool(disk and disk.is_recovering), index  # the features and the disk's UUID
+        block[152] = disk.recovery_offset if disk else 0
         struct.pack_into("<i", block, 72, level)
         write(storage, index, bytes(block))
     return " ".join(storage.c2.disk(index) for index in range(len(disks)))
@@ -101,6 +103,7 @@ def test_a_half_done_remedy_is_refused(storage: Storage, events: int) -> None:
         ([Member(0, (0, OUT), 89), C._replace(is_recovering=True)], "ab"),
         ([Member(0, (0, OUT), 88), C._replace(is_recovering=True)], "a"),
         ([Member(0, (0, OUT), 91), C._replace(is_recovering=True)], "a"),
+        ([Member(0, (0, OUT), 89), C._replace(is_recovering=True, recovery_offset=8)], "a"),
         ([Member(0, (0, 1), 90), Member(1, (0, 1), 91)], "ab"),
         ([Member(0, (1, 2), 50), Member(1, (0, 1), 51)], "ab"),
         *(([Member(0, (0, OUT), 51), Member(1, (0, 1), events)], "a") for events in (50, 51, 52)),
@@ -108,7 +111,7 @@ def test_a_half_done_remedy_is_refused(storage: Storage, events: int) -> None:
     ids=[
         *("kept-lone-half", "kept-rebuilt-half", "rest-of-an-older-half", "dropped", "retired", "number-reused"),
         *("mirrored-and-removed", "replaced", "spare-takes-over", "torn-rebuild", "twice-torn-rebuild"),
-        *("dropped-in-rebuild", "torn-write"),
+        *("dropped-in-rebuild", "twice-torn-in-rebuild", "torn-write"),
         *("torn-shrink", "just-dropped", "torn-and-dropped", "twice-torn"),
     ],
 )

@@ -113,3 +113,13 @@ def test_two_nodes_that_leave_together_do_not_wait_for_each_other():
     assert all(store.is_needed_by_peer for store in pair.stores.values())
     pair.deliver_all()
     assert not any(store.is_needed_by_peer for store in pair.stores.values())
+
+
+def test_a_node_that_serves_alone_is_needed_by_a_peer_that_is_coming_back():
+    pair = Pair()
+    pair.handle("n1", ev.ManagerReport(boot="boot-n2", may_fail_over=True))
+    pair.handle("n2", ev.LeaveRequested())
+    pair.deliver_all()
+    assert not pair.stores["n1"].is_needed_by_peer
+    pair.start_view(2, has_peer=False)
+    assert pair.stores["n1"].is_open and pair.stores["n1"].is_needed_by_peer

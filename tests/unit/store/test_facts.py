@@ -70,7 +70,7 @@ def test_a_refused_client_learns_what_the_cluster_waits_for(presence: str, is_ma
     sentences = [say("manager.being-fenced", node=name, devices=("power",)) for name in ("n3", "n2")]
     waiting = [protocol.WaitReason(code="device", text="", localized_text=message) for message in sentences]
     because = store_wait_reason(
-        msgspec.structs.replace(status(presence), wait_reasons=tuple(waiting)),
+        msgspec.structs.replace(status(presence, state="pending"), wait_reasons=tuple(waiting)),
         "n2",
         is_off=False,
         is_maintenance=is_maintenance,

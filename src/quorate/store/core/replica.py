@@ -107,11 +107,9 @@ class Replica:
 
     @property
     def is_needed_by_peer(self) -> bool:
-        """Whether the other node may have to wait for this one, because it has not confirmed a withdrawal yet."""
+        """Whether the other node, if it is up, may have to wait for this one: it has not confirmed a withdrawal yet."""
         is_closed_for_both = self.mode is StoreMode.CLOSED and not self.has_withdrawn
-        return not (self.is_withdrawal_confirmed or self.has_peer_withdrawn or is_closed_for_both) and (
-            self.has_peer or not self.peer.is_gone
-        )
+        return not (self.is_withdrawal_confirmed or self.has_peer_withdrawn or is_closed_for_both)
 
     @property
     def closed_reason(self) -> str:

@@ -16,7 +16,7 @@ SENTENCES: Mapping[str, str] = {
     "left-silently": "{node} 已离开集群，但其存储没有声明退出。请在该节点上启动 quorate；或将其关机后输入："
     "stonith_admin --confirm {node}",
     "peer-store-silent": "{node} 在线，但其存储没有应答。请查看该节点的日志，并检查其 quorate.toml 中的 [store] 表是否相同",
-    "or-confirm": "{because}。仅当机器 {node} 确实已关机时才输入：stonith_admin --confirm {node}",
+    "or-confirm": "{because}。只是卡住或被暂停的节点并未关机。仅当机器 {node} 确实已关机时才输入：stonith_admin --confirm {node}",
     "second-level": "{because}。要让这样的等待自动结束，请添加一个使用 PDU 或仲裁磁盘毒丸的隔离级别",
     "stranded": "{node} 已离线或已离开，并且仍持有这些占用：{names:row}。"
     "请确认 {node} 上的作业已结束后输入：quorate claim {name} --release --force",

@@ -39,7 +39,10 @@ SENTENCES: Mapping[str, str] = {
         "{node} is online, but its store does not answer. See the log there, and check that its quorate.toml has the "
         "same table [store]"
     ),
-    "or-confirm": "{because}. Only if the machine {node} is definitely off: stonith_admin --confirm {node}",
+    "or-confirm": (
+        "{because}. A node that only hangs or is paused is not off. Only if the machine {node} is definitely off: "
+        "stonith_admin --confirm {node}"
+    ),
     "second-level": (
         "{because}. To end such waits automatically, add a fencing level with a PDU or with the poison pill of a "
         "quorum disk"
