@@ -181,6 +181,8 @@ class Supervisor:
             for name in dict.fromkeys(("corosync", "engine", *program_names))
             if name in self._children
         ]
+        # This comes first: an engine that saw a reservation being made would take it for another program.
+        self._listeners.reserve_heartbeat_ports(self._heartbeat_addresses())
         for child in early_children:
             if not child.pid:
                 self._start_child(child)

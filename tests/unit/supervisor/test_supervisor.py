@@ -156,6 +156,8 @@ guardian = supervisor.Supervisor(chosen, Log("n1", "supervisor", str(directory /
     lock_fd=supervisor.lock_run_dir(where))
 if manager_does == "hangs":
     guardian._manager_stall_ns = 300_000_000
+if manager_does == "has a link":
+    guardian._heartbeat_addresses = lambda: note(f"reserved beside {bool(guardian._children['engine'].pid)}") or ()
 sys.exit(guardian.run())
 '''
 
@@ -209,6 +211,12 @@ def alive(process: int) -> bool:
             return file.read().rpartition(")")[2].split()[0] != "Z"
     except (FileNotFoundError, ProcessLookupError):
         return False
+
+
+def test_the_heartbeat_ports_are_reserved_before_the_engine_can_see_that(house: House) -> None:
+    house.start("has a link")
+    house.all_started()
+    assert house.notes()[0][0] == "reserved beside False"
 
 
 def test_the_disks_are_listed_for_a_feeder_that_finds_a_watchdog_in_the_file_later(house: House) -> None:
