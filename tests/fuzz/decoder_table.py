@@ -331,6 +331,7 @@ OF_ATTRIBUTES = (
     "model.update:parse_order_result",
     "model.state.usage:parse_usage",
     "model.state.link_faults:decode_faults",
+    "model.store.notes:parse_attribute",
     "model.store.won:parse_attribute",
     "core.manager.signs_of_life:decode_signs",
 )
@@ -443,6 +444,7 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "model.store.backup:decode_backup": (
         backup.encode_backup({b"/a": b"b", b"/c": b"\xff"}, node="n1", taken_at="now", revision=1),
     ),
+    "model.store.notes:parse_attribute": ('{"other_node":"a","stranded_claims":["b"],"stranded_count":4}',),
     "model.store.won:parse_attribute": ("10,2,,a",),
     "model.dates.time:_parse_day": ("2024-02-29", "2024-W09-4", "2024-060"),
     "model.dates.time:_parse_time": ("12:30:59 +01:00",),

@@ -49,9 +49,9 @@ class LocalDevices:
 
     def replication(self, device: str) -> DrbdReplication:
         """Return how DRBD replicates a device."""
-        from quorate.tools.doctor.drbd import read_device_replication  # imported late, because it loads the doctor
+        from quorate.tools.doctor.drbd import query_device_replication  # imported late, because it loads the doctor
 
-        return read_device_replication(device, self._root)
+        return query_device_replication(device, self._root)
 
     def md_attribute(self, array: str, attribute: str) -> str:
         """Return a sysfs attribute of an md array, or "" if the array is not running here."""

@@ -51,11 +51,11 @@ def read_reports(cib: Cib | None, root: Path = Path("/")) -> tuple[DrbdReport, .
     journals = [each.journal for each in storage_of(cib.root).sets if each.journal] if cib is not None else []
     return (
         *_read_resource_reports(drbd_resources(cib), root),
-        *(DrbdReport(resource=journal, replication=read_device_replication(journal, root)) for journal in journals),
+        *(DrbdReport(resource=journal, replication=query_device_replication(journal, root)) for journal in journals),
     )
 
 
-def read_device_replication(device: str, root: Path = Path("/")) -> DrbdReplication:
+def query_device_replication(device: str, root: Path = Path("/")) -> DrbdReplication:
     """Return how the DRBD device with this path is replicated."""
     errors: list[str] = []
     settings, links = _query_configuration("", errors)

@@ -95,7 +95,10 @@ SENTENCES: Mapping[str, str] = {
     "store-no-wait": "without wait_for_all, one network split can close the store",
     # Patroni's timeout is too short
     "store-impatient": "Patroni's retry_timeout is so short that `quorate reload` can demote its primary",
-    "claim-still-held": "a command under `quorate claim NAME` has exited, but processes that it started still hold the claim; or the other node has left without releasing a claim",
+    "claim-still-held": (
+        "a command under `quorate claim NAME` has exited, but processes that it started still hold the claim; or the "
+        "other node has left without releasing a claim"
+    ),
     "store-trouble": "the store of a node is closed, or has files that need review",
     "one-path": "there is only one heartbeat link",  # in codes, a "path" is a heartbeat link
     "addresses-crossed": "a node's addresses on two links are each in the network of the other link",
