@@ -1,5 +1,4 @@
-# Derived from Pacemaker (crm_shadow.c, patchset_display.c): _format_loss_warning, _delete, _enter_shadow,
-# _change_lines.
+# Derived from Pacemaker (crm_shadow.c): _delete, _enter_shadow.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """crm_shadow: try out changes on a shadow copy of the configuration before committing them.
 

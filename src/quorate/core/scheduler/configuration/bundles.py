@@ -1,4 +1,4 @@
-# Derived from Pacemaker (bundle.c): build_clone, build_address, _format_run_options.
+# Derived from Pacemaker (bundle.c): build_clone.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Reads a `<bundle>`, and writes the ordinary resources that it stands for.
 

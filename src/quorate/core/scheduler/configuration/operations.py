@@ -1,4 +1,4 @@
-# Derived from Pacemaker (pe_actions.c): _read_operation, _start_delay_ms, _role_after_failure.
+# Derived from Pacemaker (pe_actions.c): _read_operation, _role_after_failure.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Reads the parameters of a resource, and the settings of its operations."""
 

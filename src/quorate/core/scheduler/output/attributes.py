@@ -1,4 +1,4 @@
-# Derived from Pacemaker (pcmk_sched_remote.c): _guest_part.
+# Derived from Pacemaker (pcmk_sched_remote.c, pcmk_sched_primitive.c): _guest_part, _operation_part, _resource_meta.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """The parameters and meta attributes of actions. See "The graph" in docs/dev/scheduler/output.md."""
 

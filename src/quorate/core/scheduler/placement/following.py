@@ -1,3 +1,5 @@
+# Derived from Pacemaker (pcmk_sched_colocation.c): _follow_each.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """What a placed primary means for its dependent. See "Following" in docs/dev/scheduler/placement.md."""
 
 from __future__ import annotations

@@ -1,4 +1,5 @@
-# Derived from Pacemaker (pcmk_scheduler.c, pe_actions.c): warn_of_unfenced, _find_unavailable.
+# Derived from Pacemaker (pcmk_scheduler.c, pe_actions.c): warn_of_unfenced, _find_unavailable, assess_nodes,
+# _manages_anything.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Decides which nodes are fenced, and what can be done on each node. See "Fencing" in docs/dev/scheduler/nodes.md."""
 

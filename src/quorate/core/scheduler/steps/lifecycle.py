@@ -1,4 +1,4 @@
-# Derived from Pacemaker (pcmk_sched_primitive.c, pcmk_sched_migration.c): migration_meta, _find_reason.
+# Derived from Pacemaker (pcmk_sched_migration.c, pe_actions.c): list_lifecycle_steps, _find_missing_right, _holds_role.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """The demotions, stops, migrations, starts and promotions along a route. See "Life cycle" in docs/dev/scheduler/steps.md."""
 

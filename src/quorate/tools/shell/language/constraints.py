@@ -1,4 +1,4 @@
-# Derived from crmsh (parse.py): parse_location, _parse_resources.
+# Derived from crmsh (parse.py): parse_location.
 # Copyright 2008-2011 Dejan Muhamedagic, 2013-2016 Kristoffer Gronlund, GPL-2.0-or-later.
 # Changed in 2026-2027. See NOTICE.
 """Parse the constraint statements (location, colocation, order and rsc_ticket) and their resource sets into CIB

@@ -1,4 +1,4 @@
-# Derived from crmsh (parse.py): parse_fencing_topology, _parse_permissions.
+# Derived from crmsh (parse.py, constants.py): parse_fencing_topology, _parse_permissions, ACL_SHORTCUTS.
 # Copyright 2008-2011 Dejan Muhamedagic, 2013-2016 Kristoffer Gronlund, GPL-2.0-or-later.
 # Changed in 2026-2027. See NOTICE.
 """Parse the statements that are neither resources nor constraints into CIB elements.

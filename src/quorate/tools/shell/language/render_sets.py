@@ -1,7 +1,3 @@
-# Derived from crmsh (cliformat.py, cibconfig.py): format_nvpair, _format_expression, _format_date_expression,
-# format_location.
-# Copyright 2008-2011 Dejan Muhamedagic, 2013-2016 Kristoffer Gronlund, GPL-2.0-or-later.
-# Changed in 2026-2027. See NOTICE.
 """Render attribute sets, rules, date expressions and constraints in the crm configuration language.
 
 `RenderOptions` holds the output options. The constraint formatters return the rest of the first line and a list of
