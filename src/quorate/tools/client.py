@@ -13,7 +13,6 @@ import os
 import secrets
 import socket
 import time
-import tomllib
 from collections.abc import Mapping
 from typing import Protocol, TypeVar
 
@@ -22,6 +21,7 @@ import msgspec
 from quorate.base import frames
 from quorate.base.locations import config_file
 from quorate.model.files.saved_text import text_of
+from quorate.model.files.toml import values_of
 from quorate.model.messages import protocol
 
 from .failure import CommandFailed, Exit
@@ -59,7 +59,7 @@ def run_dir(environ: Mapping[str, str]) -> str:
 def raw_settings(path: str) -> dict[str, object]:
     """Return the content of a quorate.toml without validating it. Raises OSError, ValueError."""
     with open(path, "rb") as file:
-        return tomllib.loads(text_of(file.read(CONFIG_BYTES_MAX)))
+        return values_of(text_of(file.read(CONFIG_BYTES_MAX)))
 
 
 def no_permission_error(socket_path: str) -> CommandFailed:

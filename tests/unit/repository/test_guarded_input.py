@@ -21,6 +21,7 @@ RAW_DECODER = re.compile(
     r"\b(json\.loads?|(json|msgpack)\.decode)\b|from (json|msgspec\.(json|msgpack)) import|Decoder\(.*\)\.decode\b"
 )
 RAW_XML = re.compile(r"\b(etree|ElementTree)\.(fromstring|XML|parse|iterparse)\((?!etree\.tostring\()")
+RAW_TOML = re.compile(r"\b(import|from) tomllib\b|\bmsgspec\.toml\b")
 KERNEL_PATH = re.compile(r"""["/](proc|sys)[/"]|cgroup""")
 SURROGATES = re.compile(r"fsdecode\(|surrogate(escape|pass)")
 
@@ -66,6 +67,7 @@ EXCEPTIONS: dict[str, dict[str, str]] = {
             "reads what quorate itself has serialized or has parsed before",
         ),
     },
+    "toml": {"model/files/toml.py": "the way"},
     "kernel": {},
     "surrogates": {
         **dict.fromkeys(
@@ -109,6 +111,10 @@ def parses_raw_xml(source: str) -> bool:
     return bool(RAW_XML.search(source))
 
 
+def parses_raw_toml(source: str) -> bool:
+    return bool(RAW_TOML.search(source))
+
+
 def reads_kernel_strictly(source: str) -> bool:
     """Return whether the source reads kernel or program output as text without setting `errors`.
 
@@ -144,6 +150,7 @@ _READERS = ("open", "read_text", "run", "Popen", "check_output")
 CHECKS: dict[str, tuple[Callable[[str], bool], str]] = {
     "decoder": (calls_raw_decoder, "use quorate.model.encoding.untrusted or quorate.model.encoding.decoding"),
     "xml": (parses_raw_xml, "use quorate.model.cib.parse_fragment"),
+    "toml": (parses_raw_toml, "use quorate.model.files.toml.values_of"),
     "kernel": (reads_kernel_strictly, "use quorate.base.kernel, or pass errors="),
     "surrogates": (makes_surrogates, "use quorate.base.kernel.decode_name"),
 }
@@ -170,6 +177,7 @@ def test_no_code_bypasses_the_guard(check: str) -> None:
         ("decoder", "json.loads(line)"),
         ("decoder", "_WORD = msgspec.msgpack.Decoder(Word)\n_WORD.decode(data)"),
         ("xml", "etree.fromstring(value)"),
+        ("toml", "import tomllib"),
         ("kernel", 'Path("/proc/self/mountinfo").read_text()'),
         ("kernel", 'open(f"/proc/{pid}/comm")'),
         ("kernel", 'subprocess.run(["findmnt"], text=True)'),

@@ -29,11 +29,23 @@ from .problems import KeyPath, format_key_path, key_line_numbers, line_of
 
 FILE_BYTES_MAX = saved_text.CONFIGURATION_BYTES_MAX
 ERRORS_MAX = 100  # A file of the maximum size can have so many errors that listing them takes seconds.
+NAME_PARTS_MAX = 32  # The most parts of a dotted key or table name. No file of quorate needs nearly as many.
 CORRECT_IT = say("mistakes.correct-it")
 WRONG_FILE_REMEDY = say("mistakes.name-file")
 
 Finding = tuple[KeyPath, Sentence | str, Sentence | str]  # (key path, problem, remedy)
 _T = TypeVar("_T")
+
+# Strings and comments are matched only to skip them. Closing quotes are optional, so that no text is scanned twice.
+_TOKEN_PATTERN = lazy_pattern(
+    r'"""(?:[^"\\]++|\\[\s\S]|"(?!""))*+"{0,5}'
+    r"|'''(?:[^']++|'(?!''))*+'{0,5}"
+    r'|"(?:[^"\\\n]++|\\.)*+"?'
+    r"|'[^'\n]*+'?"
+    r"|#[^\n]*+"
+    r"|(?P<dot>\.)"
+    r"|(?P<boundary>[=,\n])"
+)
 
 
 class TomlSyntaxError(ValueError):
@@ -45,7 +57,7 @@ class TomlSyntaxError(ValueError):
 
 
 class TomlTooDeepError(TomlSyntaxError):
-    """The text nests lists or tables more deeply than the parser can follow."""
+    """The text nests lists or tables more deeply than the parser can follow, or has a name with too many parts."""
 
 
 # Do not rename this function. A process that outlives an upgrade (such as the one that serves exported volumes) may
@@ -62,7 +74,15 @@ def text_of(data: bytes, source: str, too_long_remedy: Sentence | str = WRONG_FI
 
 
 def values_of(text: str, source: str = "") -> dict[str, Any]:
-    """Parse TOML into plain values, without checking the keys. Raises TomlSyntaxError."""
+    """Parse TOML into plain values, without checking the keys. Raises TomlSyntaxError.
+
+    Every reader of TOML calls this function, because tomllib's time and memory grow with the square of a name's parts.
+    """
+    if line := _find_overlong_name(text):
+        raise TomlTooDeepError(
+            f"A name has more than {NAME_PARTS_MAX} parts (at line {line})",
+            _file_error(source, say("mistakes.too-deep"), WRONG_FILE_REMEDY, line),
+        )
     try:
         return tomllib.loads(text)
     except RecursionError as error:
@@ -72,6 +92,22 @@ def values_of(text: str, source: str = "") -> dict[str, Any]:
         line = int(position[1]) if position else text.count("\n") + 1
         problem = say("mistakes.no-toml", error=re.sub(r"(?<!\s)\s*+\(at [^()]*\)", "", str(error)))
         raise TomlSyntaxError(str(error), _file_error(source, problem, say("mistakes.correct-line"), line)) from None
+
+
+def _find_overlong_name(text: str) -> int:
+    """Return the line of the first key or table name with more than `NAME_PARTS_MAX` parts, or 0 if there is none.
+
+    Outside strings and comments, a value has at most one dot, so a longer run of dots can only be a name.
+    """
+    dots = 0
+    for token in _TOKEN_PATTERN.finditer(text):
+        if token.lastgroup == "boundary":
+            dots = 0
+        elif token.lastgroup == "dot":
+            dots += 1
+            if dots == NAME_PARTS_MAX:
+                return text.count("\n", 0, token.start()) + 1
+    return 0
 
 
 def read(

@@ -349,7 +349,8 @@ def _with_values(text: str, values: RawTable, replaced_keys: tuple[str, ...] = (
 
     The `replaced_keys` are not merged: they get exactly the value in `values`, or are deleted.
     """
-    toml_document, old_values = tomlkit.parse(text), values_of(text)
+    old_values = values_of(text)  # This comes first, because it refuses what would keep tomlkit busy.
+    toml_document = tomlkit.parse(text)
     for key in replaced_keys:
         if key in old_values and old_values[key] != values.get(key):
             del toml_document[key], old_values[key]

@@ -50,6 +50,7 @@ _PAGE_INTRO = f"""# quorate.toml
 
 `/etc/quorate/quorate.toml` defines the cluster's nodes, heartbeat links and quorum. Resources belong in the [CIB](cib.md).
 `quorate init` writes the file. `quorate check` validates it against this machine, and exits with 78 on an error.
+The file may have up to 1 MiB, and a dotted key or table name up to 32 parts.
 
 ```toml
 {EXAMPLE_FILE}```
