@@ -14,6 +14,7 @@ from ..cluster.queries import instances_of, is_blocked, role_bearing_resource
 from ..constraints.orders import Order, OrderKind
 from ..placement import Placement
 from ..policy import Policy
+from ..steps.connections import is_healthy
 from ..steps.lifecycle import UNMANAGED
 from ..steps.routes import Routes
 from ..steps.terms import PHASE_ENDS, Step, StepIndex
@@ -25,6 +26,7 @@ from .phases import (
     confirmations_of,
     ends_of,
     is_idle_clone,
+    members_of,
     milestone,
     proofs_of,
     sole_node,
@@ -140,8 +142,11 @@ class _Expansion:
             return
         steps, task, then = self._steps, order.first_task, thens[0]
         if not order.is_symmetric:
-            needs_instance = first.kind is CLONE and not self._policy.partial_stop
-            proofs = (needs_instance and ends_of(steps, first, task)) or proofs_of(steps, first, task)
+            proofs, idle = proofs_of(steps, first, task), self._find_idle_descents(first, task)
+            if idle:
+                proofs = [step for step in proofs if step not in idle]
+            elif first.kind is CLONE and not self._policy.partial_stop:
+                proofs = ends_of(steps, first, task) or proofs
             for step in self._list_work(thens, order.then_task):
                 yield from require_when_needed(proofs, step)
             return
@@ -152,6 +157,20 @@ class _Expansion:
                 yield from link(steps.of(first, task), self._list_beginnings(thens, order.then_task), ENABLES)
         if not order.is_inverse and not self._is_migrating(first):
             yield from self._renew(first, task, then, self._list_work(thens, order.then_task))
+
+    def _find_idle_descents(self, rsc: Resource, task: str) -> set[Step]:
+        """Return the steps of unmanaged instances without which the phase of a clone or bundle counts as possible."""
+        if rsc.kind < CLONE or task in ASCENTS:
+            return set()
+        works = [work for member in members_of(rsc, task) if (work := self._work_of(member, task))]
+        if task == "stop" and all(any(step.obstacle == UNMANAGED for step in work) for work in works):
+            return set()
+        return {step for work in works for step in work if self._is_merely_unmanaged(step)}
+
+    def _is_merely_unmanaged(self, step: Step) -> bool:
+        """Return whether only the administrator's choice prevents the step, and no failure or absent node."""
+        assert step.resource is not None and step.node is not None
+        return step.obstacle == UNMANAGED and not self._routes[step.resource].blocked and is_healthy(step.node)
 
     def _enable(self, order: Order, first: Resource, thens: Sequence[Resource]) -> list[Edge]:
         task = order.then_task

@@ -14,7 +14,7 @@ from .conclusions import assume_fenced, draw_conclusions, fence_for_impossible_s
 from .fail_counts import retry_failed_starts
 from .findings import Hold
 from .locks import settle_locks
-from .migrations import continue_migrations
+from .migrations import continue_migrations, leave_guests_in_maintenance
 from .survey import Survey
 from .tallies import Tallies
 
@@ -41,6 +41,7 @@ def unpack(cib: etree._Element, now: int, assumptions: Assumptions | None = None
     draw_conclusions(tallies)
     fence_for_impossible_stops(tallies)
     settle_locks(tallies, is_planning=True)
+    leave_guests_in_maintenance(tallies)
     continue_migrations(tallies, assumptions.counts_guests_as_arrived)
     for rsc in filter(None, map(tallies.find, assumptions.blocked)):
         rsc.block(is_serving=rsc.hold is not Hold.BLOCKED)

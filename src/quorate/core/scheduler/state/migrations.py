@@ -104,6 +104,13 @@ def find_last_target(tallies: Tallies, history: History) -> NodeTally | None:
     return find_target(tallies, changes[-1]) if changes else None
 
 
+def leave_guests_in_maintenance(tallies: Tallies) -> None:
+    """Make a guest unmanaged while it is sent to a node in maintenance, as it is once it has arrived there."""
+    for rsc, _, entry in tallies.in_flight:
+        if (target := find_target(tallies, entry)) is not None and target.maintenance and target.is_healthy:
+            rsc.override(managed=False)
+
+
 def continue_migrations(tallies: Tallies, counts_as_arrived: bool) -> None:
     """Find the migrations that can finish. A guest whose target is joining is left alone meanwhile."""
     cluster = tallies.cluster

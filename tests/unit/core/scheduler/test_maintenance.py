@@ -1,0 +1,98 @@
+"""Tests of what a resource or node in maintenance holds up."""
+
+import pytest
+
+from quorate.campaigns.plan_checker import check_plan
+from quorate.core.scheduler import schedule
+from tests.build import NOW, clone, meta, op, operations, primitive
+from tests.unit.core.scheduler.policy_helpers import (
+    ABSENT,
+    FAILED,
+    FENCING,
+    IN_FLIGHT,
+    POWER,
+    PROMOTED,
+    STARTED,
+    Calls,
+    add_attributes,
+    build,
+    migrated,
+    ran,
+)
+from tests.unit.core.scheduler.stepping_helpers import location
+
+DISABLED_ADDRESS = primitive("ip", meta("ip", target_role="Stopped"))
+LOST = {"in_ccm": "false", "crmd": "offline", "join": "down", "expected": "member"}
+SENT, ARRIVED = migrated("migrate_to", "n1", "n2"), migrated("migrate_from", "n1", "n2")
+
+
+def stop_address_after(task, provider, *, n2=(STARTED,)):
+    """Build a cluster whose address on n1 is to stop, after a task of the clone `dbs`."""
+    order = f'<rsc_order id="o" first="dbs" first-action="{task}" then="ip" then-action="stop" symmetrical="false"/>'
+    return build(provider + DISABLED_ADDRESS, order, n1=ran("db", STARTED) + ran("ip", STARTED), n2=ran("db", *n2))
+
+
+@pytest.mark.parametrize("option", [{"maintenance": "true"}, {"is_managed": "false"}])
+@pytest.mark.parametrize("child", [primitive("db"), f'<group id="g">{primitive("db")}</group>'])
+def test_an_unmanaged_primary_does_not_hold_what_follows_its_demotion(option, child):
+    root = stop_address_after("demote", clone("dbs", child, promotable="true", **option), n2=(STARTED, PROMOTED))
+    assert Calls(root).changes == {"ip stop n1"}
+
+
+def test_a_blocked_primary_holds_what_follows_its_demotion():
+    database = primitive("db", operations(op("db", "demote", "0", on_fail="block")))
+    history = STARTED, PROMOTED, {"task": "demote"} | FAILED
+    assert "ip stop n1" not in Calls(stop_address_after("demote", clone("dbs", database, promotable="true"), n2=history))
+
+
+def test_an_unmanaged_primary_on_an_unclean_node_holds_what_follows_its_demotion():
+    provider = clone("dbs", primitive("db"), promotable="true", is_managed="false")
+    root = stop_address_after("demote", provider, n2=(STARTED, PROMOTED))
+    add_attributes(root, "n2", {"terminate": "true"})
+    assert "ip stop n1" not in Calls(root)
+
+
+def test_one_instance_in_maintenance_does_not_hold_what_follows_the_stop_of_its_clone():
+    root = stop_address_after("stop", clone("dbs", primitive("db")))
+    assert Calls(add_attributes(root, "n2", {"maintenance": "true"})).changes == {"ip stop n1"}
+
+
+def test_a_clone_in_maintenance_holds_what_follows_its_stop():
+    assert not Calls(stop_address_after("stop", clone("dbs", primitive("db"), maintenance="true"))).changes
+
+
+def migrate(source, target, maintained, constraints="", **options):
+    guest = primitive("vm", meta("vm", allow_migrate="true"))
+    histories = {"n1": ran("vm", STARTED, *source), "n2": ran("vm", ABSENT, *target), "n3": ran("vm", ABSENT)}
+    root = build(guest + POWER, constraints, **histories, **FENCING, **options)
+    return add_attributes(root, maintained, {"maintenance": "true"})
+
+
+def list_checked_changes(root):
+    assert not check_plan(root, NOW, schedule(root, NOW).graph).violations
+    return Calls(root).changes
+
+
+def test_a_guest_that_may_arrive_on_a_node_in_maintenance_is_neither_stopped_nor_started():
+    root = migrate([SENT | IN_FLIGHT], [], "n2")
+    root.find("status/node_state[@uname='n1']").attrib.update(LOST)
+    assert list_checked_changes(root) == {"reboot n1"}
+
+
+def test_a_guest_on_its_way_to_a_node_in_maintenance_is_not_sent_elsewhere():
+    assert not Calls(migrate([SENT | IN_FLIGHT], [], "n2", location("vm", "n3", "INFINITY"))).changes
+
+
+def test_the_loss_of_quorum_stops_nothing_on_a_target_in_maintenance():
+    assert "vm stop n2" not in list_checked_changes(migrate([SENT | IN_FLIGHT], [], "n2", quorum=False))
+
+
+def test_the_last_stop_of_a_migration_waits_for_the_end_of_the_maintenance():
+    root = migrate([SENT], [ARRIVED], "n1")
+    assert not list_checked_changes(root)
+    root.find(".//nvpair[@name='maintenance']").set("value", "false")
+    assert "vm stop n1" in Calls(root)
+
+
+def test_a_guest_that_has_left_a_node_in_maintenance_still_stops_without_quorum():
+    assert list_checked_changes(migrate([SENT], [ARRIVED], "n1", quorum=False)) == {"vm stop n2"}
