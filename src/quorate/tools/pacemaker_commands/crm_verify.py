@@ -38,8 +38,9 @@ from .output import CommandOutput, with_output
 # Scheduler messages that describe the cluster's current state rather than its configuration. They are not reported.
 _RUNTIME_CODES = frozenset(("cannot-fence", "no-integrity", "no-quorum-fencing", "shutdown-blocked", "node-state"))
 # "constraint-node": a location constraint names an unknown node. That is only a notice, because the node may join
-# later. "plan-cycle" depends on the present state, so it must not fail a check of the configuration.
-_NOTICE_CODES = frozenset(("constraint-node", "plan-cycle"))
+# later. "plan-cycle" depends on the present state, so it must not fail a check of the configuration. The others
+# concern configurations that work, and that pass Pacemaker's check.
+_NOTICE_CODES = frozenset(("constraint-node", "plan-cycle", "clone-notify"))
 TABLE = OptionTable(
     "crm_verify",
     "Find mistakes in a configuration before they affect a service",

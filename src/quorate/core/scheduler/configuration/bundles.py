@@ -60,12 +60,13 @@ class Bundle(msgspec.Struct, frozen=True):
             node = f"{self.id}-remote-{number}" if hostname in used_ids else hostname
             yield Replica(number, hostname, node, f"{self.id}-{self.info.agent}-{number}", address)
 
-    def build_clone(self) -> Element | None:
+    def build_clone(self, has_notifying_primitive: bool) -> Element | None:
         if self.primitive is None:
             return None
         per_host, promoted_max = self.info.replicas_per_host, self.info.promoted_max
         meta = {
             "ordered": "true",
+            "notify": "true" if has_notifying_primitive else None,
             "clone-max": str(len(self.addresses)),
             "clone-node-max": str(per_host),
             "globally-unique": "true" if per_host > 1 else "false",

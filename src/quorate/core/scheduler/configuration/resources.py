@@ -12,6 +12,7 @@ from quorate.model.cib.bundles import NODE
 from quorate.model.cib.document import attributes_of, element_xpath
 from quorate.model.cib.resolved import META, ResolvedResource, guest_node_name
 from quorate.model.sentences import say
+from quorate.model.values import is_true
 
 from ..cluster import BUNDLE, CLONE, GROUP, BundleInfo, ClusterSettings, NodeSettings, ResourceSettings
 from .bundles import Bundle, read_bundle
@@ -153,6 +154,9 @@ class Inventory:
             reader, self.cluster, definition, xml, is_unique=is_unique, has_container=has_container, clone=clone
         )
         slot = self._place(settings, parent, number, is_removed)
+        if settings.notify and number == 0 and parent and not (parent.settings.notify or slot.top.settings.notify):
+            text = say("warnings.clone-notify", resource=definition.id, clone=slot.top.id)
+            reader.warn("clone-notify", text, definition.id)
         if kind is GROUP:
             for member in element.iterchildren("primitive"):
                 self._add(member, slot, number, is_removed)
@@ -170,7 +174,9 @@ class Inventory:
 
     def _add_replicas(self, slot: Slot, bundle: Bundle) -> Iterator[ReplicaSlots]:
         """Add the parts of a bundle, and yield each replica that has a container."""
-        clone = self._add(bundle.build_clone(), slot)
+        primitive, definition = bundle.primitive, slot.settings.definition
+        meta = {} if primitive is None else ResolvedResource(self.reader, primitive, definition).meta
+        clone = self._add(bundle.build_clone(is_true(meta.get("notify"))), slot)
         for replica in bundle.list_replicas(self.by_id):
             ip = self._add(bundle.build_address(replica), slot)
             container = self._add(bundle.build_container(replica), slot)

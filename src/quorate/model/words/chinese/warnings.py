@@ -59,6 +59,7 @@ SENTENCES: Mapping[str, str] = {
     "clone-unique": "{clone} 不能是全局唯一的：只有 OCF 资源代理能区分各个实例",
     "instances-max": "{resource} 有 {most} 个实例，而不是 {wanted} 个：没有集群能运行更多",
     "clone-node-max": "匿名克隆 {clone} 的 clone-node-max 按 1 计算",
+    "clone-notify": "{resource} 的 notify 不起作用；如需通知，请在克隆 {clone} 上设置它",
     "bundle-container": "bundle {bundle} 需要一个带镜像的容器",
     "bundle-network": "bundle {bundle}：其中的 primitive 需要 ip-range-start 或 control-port",
     "bundle-address": "bundle {bundle}：'{address}' 不是地址",

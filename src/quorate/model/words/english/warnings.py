@@ -74,6 +74,7 @@ SENTENCES: Mapping[str, str] = {
     # {wanted} instances are configured, which is more than the limit {most}
     "instances-max": "{resource} has {most} instances, and not {wanted}: no cluster can run more",
     "clone-node-max": "clone-node-max of the anonymous clone {clone} is treated as 1",
+    "clone-notify": "notify of {resource} has no effect; to get notifications, set it on the clone {clone}",
     "bundle-container": "bundle {bundle} needs a container with an image",
     "bundle-network": "bundle {bundle}: the primitive inside needs ip-range-start or control-port",
     "bundle-address": "bundle {bundle}: '{address}' is not an address",
