@@ -1,8 +1,8 @@
-"""Finds the paths and, by Kosaraju's algorithm, the cycles of a directed graph in linear time."""
+"""Finds the paths and, by Kosaraju's algorithm, the cycles of a directed graph in linear time, and opens cycles."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterable, Mapping
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from typing import TypeVar
 
 Vertex = TypeVar("Vertex", bound=Hashable)
@@ -33,6 +33,40 @@ def find_cycles(neighbours: Mapping[Vertex, Iterable[Vertex]]) -> list[list[Vert
         if len(component) > 1:
             cycles.append(component)
     return cycles
+
+
+def find_closing_links(
+    fixed: Iterable[tuple[Vertex, Vertex]], wanted: Sequence[tuple[Vertex, Vertex]]
+) -> list[tuple[Vertex, Vertex]]:
+    """Add the wanted links to the fixed ones in turn, and return those that are left out because they close a cycle.
+
+    A link between two vertices of a fixed cycle closes no further one. A link on a cycle costs one pass over the
+    vertices of that cycle at most.
+    """
+    fixed = list(fixed)
+    cycles = find_cycles(index_links((*fixed, *wanted)))
+    cycle_of = {vertex: cycle for cycle in cycles for vertex in cycle}
+    bits = {vertex: 1 << number for cycle in cycles for number, vertex in enumerate(cycle)}
+    reached = dict(bits)  # For each vertex, the bits of those to which the accepted links lead from it.
+    closing = []
+    for position, (first, then) in enumerate((*fixed, *wanted)):
+        if first not in cycle_of or cycle_of[first] is not cycle_of.get(then) or reached[first] & bits[then]:
+            continue
+        if position >= len(fixed) and reached[then] & bits[first]:
+            closing.append((first, then))
+            continue
+        for vertex in cycle_of[first]:
+            if reached[vertex] & bits[first]:
+                reached[vertex] |= reached[then]
+    return closing
+
+
+def index_links(links: Iterable[tuple[Vertex, Vertex]]) -> dict[Vertex, list[Vertex]]:
+    """Return each vertex at which a link begins, with those at which its links end."""
+    neighbours: dict[Vertex, list[Vertex]] = {}
+    for first, then in links:
+        neighbours.setdefault(first, []).append(then)
+    return neighbours
 
 
 def list_reachable(

@@ -53,6 +53,7 @@ class Policy(msgspec.Struct, frozen=True, kw_only=True):
     migration_deadlock: bool  # A migration whose orders form a cycle is freed from them, or called off.
     crossing_migration: bool  # Guests that trade full nodes still wait for the other stops there.
     fencing_deadlock: bool  # A stop does not wait for a guest node's fencing that waits for this stop.
+    optional_cycle: bool  # An optional order is given up where its wait would never end.
     notifying_bundle: bool  # An order waits for the work of a bundle that has `notify` itself.
     awaited_collective: bool  # An order with a minimum waits until a group or clone has started, not just begun to.
     partial_stop: bool  # The possible stops of a collective keep their order even if others are impossible.

@@ -40,7 +40,7 @@ _RUNTIME_CODES = frozenset(("cannot-fence", "no-integrity", "no-quorum-fencing",
 # "constraint-node": a location constraint names an unknown node. That is only a notice, because the node may join
 # later. "plan-cycle" depends on the present state, so it must not fail a check of the configuration. The others
 # concern configurations that work, and that pass Pacemaker's check.
-_NOTICE_CODES = frozenset(("constraint-node", "plan-cycle", "clone-notify"))
+_NOTICE_CODES = frozenset(("constraint-node", "plan-cycle", "clone-notify", "optional-loop", "order-waived"))
 TABLE = OptionTable(
     "crm_verify",
     "Find mistakes in a configuration before they affect a service",

@@ -36,4 +36,4 @@ def test_a_cycle_in_the_present_plan_does_not_fail_the_configuration():
     root = build(primitive("a") + primitive("b"), orders)
     root.attrib.update({"admin_epoch": "0", "epoch": "1", "num_updates": "0", "validate-with": "pacemaker-3.9"})
     code, text = verify(etree.tostring(root, encoding="unicode"), "-V")
-    assert code == 0 and "wait for one another" in text, text
+    assert code == 0 and "'b-first' is not kept" in text and "'b-first' is part of a loop" in text, text

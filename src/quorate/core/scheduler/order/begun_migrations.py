@@ -45,12 +45,12 @@ def add_remaining_steps(
         edges += [Edge(first, PRECEDES, then) for first, then in pairwise((*transfer, *final_stops, cleanup))]
         if "migrate_from" in tasks:
             edges += link(_list_clearances(plan, migration), transfer[-1:], PRECEDES)
-        edges += link([cleanup], list(_list_followers(plan, migration, final_stops, successors)), PRECEDES)
+        edges += _list_later_waits(plan, migration, cleanup, final_stops, successors)
     return Addition(steps, edges)
 
 
-def _find_successors(constraints: Constraints, reliances: Sequence[Reliance], plan: Plan) -> dict[Step, list[Step]]:
-    """Return what waits for each step, wherever that takes place. A rival waits only for the step on its own node."""
+def _find_successors(constraints: Constraints, reliances: Sequence[Reliance], plan: Plan) -> dict[Step, list[Edge]]:
+    """Return the waits for each step, wherever that takes place. A rival waits only for the step on its own node."""
     ordered = {pair[:2] for pair in reliances}
     loose = ordered - {pair[:2] for pair in reliances if pair.is_mandatory}
     rivals = {
@@ -59,12 +59,12 @@ def _find_successors(constraints: Constraints, reliances: Sequence[Reliance], pl
         if colocation.mandatory and colocation.score < 0
         for pair in permutations((colocation.dependent, colocation.primary))
     } - {(first, order.then) for order in constraints.orders for first in order.firsts}
-    successors: dict[Step, list[Step]] = {}
+    successors: dict[Step, list[Edge]] = {}
     for edge in plan.edges:
         pair = edge.first.resource, edge.then.resource
         is_local = pair in rivals and edge.then.node is not None and edge.then.node is edge.first.node
         if edge.kind is PRECEDES and not is_local and (plan.is_taken(edge.first) or pair not in loose):
-            successors.setdefault(edge.first, []).append(edge.then)
+            successors.setdefault(edge.first, []).append(edge)
     return successors
 
 
@@ -76,19 +76,24 @@ def _list_clearances(plan: Plan, migration: BegunMigration) -> Iterator[Step]:
             yield fencing
 
 
-def _list_followers(
-    plan: Plan, migration: BegunMigration, final_stops: Sequence[Step], successors: Mapping[Step, Sequence[Step]]
-) -> Iterator[Step]:
-    """Yield the steps that wait for the end of the migration."""
+def _list_later_waits(
+    plan: Plan,
+    migration: BegunMigration,
+    cleanup: Step,
+    final_stops: Sequence[Step],
+    successors: Mapping[Step, Sequence[Edge]],
+) -> Iterator[Edge]:
+    """Yield the waits for `cleanup`, which ends the migration."""
     rsc, steps = migration.rsc, plan.steps
-    yield from plan.taken(None, "do_shutdown", migration.source)
+    followers = plan.taken(None, "do_shutdown", migration.source)
     for connection in filter(None, (migration.source.remote_resource, migration.target.remote_resource)):
-        yield from (*steps.of(connection, "stop"), *steps.of(connection, "migrate_to"))
+        followers += (*steps.of(connection, "stop"), *steps.of(connection, "migrate_to"))
     anchors = final_stops
     if not final_stops:
-        yield from (step for step in steps.of(rsc) if step.task != "monitor" or step.interval_ms)
+        followers += (step for step in steps.of(rsc) if step.task != "monitor" or step.interval_ms)
         anchors = [
             end for ancestor in lineage_of(rsc) for task in ("stop", "start") for end in ends_of(steps, ancestor, task)
         ]
+    yield from link([cleanup], followers, PRECEDES)
     for anchor in anchors:
-        yield from successors.get(anchor, ())
+        yield from (Edge(cleanup, PRECEDES, edge.then, edge.optional_order) for edge in successors.get(anchor, ()))

@@ -46,9 +46,12 @@ def expand_orders(
             messages.append(Message("guest-ordering", text, order.then.id))
         if order.firsts_min:
             quotas.append(milestone(None, "one-or-more", order.firsts_min, name=f"one-or-more:{order.id}"))
-            edges += _list_quota_edges(policy, steps, order, quotas[-1])
+            own_edges = list(_list_quota_edges(policy, steps, order, quotas[-1]))
         else:
-            edges += [edge for edge in expansion.expand(order, thens) if edge.first not in inside]
+            own_edges = [edge for edge in expansion.expand(order, thens) if edge.first not in inside]
+        if order.kind is OrderKind.OPTIONAL:
+            own_edges = [Edge(edge.first, edge.kind, edge.then, order) for edge in own_edges]
+        edges += own_edges
     return Addition(quotas, edges, messages)
 
 

@@ -9,6 +9,7 @@ from typing import NamedTuple
 import msgspec
 
 from ..cluster import Message
+from ..constraints.orders import Order
 from ..steps.terms import Step
 
 
@@ -33,6 +34,7 @@ class Edge(msgspec.Struct, frozen=True, gc=False):
     first: Step
     kind: EdgeKind
     then: Step
+    optional_order: Order | None = None  # Set if this wait comes from an order with `kind=Optional`.
 
 
 class Addition(NamedTuple):

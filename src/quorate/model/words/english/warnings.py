@@ -105,6 +105,16 @@ SENTENCES: Mapping[str, str] = {
         "constraints"
     ),
     "plan-cycle": "the actions {actions:row} wait for one another, so none of them will run; check the order constraints",
+    # {first} and {then} are actions
+    "optional-loop": (
+        "optional order constraint '{name}' is part of a loop: if its resources start or stop together, {then} may not wait for {first}; "
+        "set symmetrical=false if only its reverse half is in the loop, or remove a constraint"
+    ),
+    # {first} and {then} are actions
+    "order-waived": (
+        "optional order constraint '{name}' is not kept: {then} does not wait for {first}, because that wait would never end; "
+        "check the order constraints for a loop"
+    ),
     "order-kind": "order constraint '{name}': '{kind}' is not a kind; using Mandatory",
     "order-instance": "order constraint '{name}': {resource} is not a clone",
     "order-inverse": "order constraint '{name}' has no inverse",
