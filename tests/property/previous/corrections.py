@@ -13,7 +13,7 @@ from lxml import etree
 from msgspec.structs import replace
 
 from quorate.campaigns.plan_checker import Violation, check_plan, parse_graph
-from quorate.core.scheduler import policy, schedule
+from quorate.core.scheduler import policy, schedule, state
 from quorate.core.scheduler.cluster import Role
 from quorate.core.scheduler.order import collectives, fencing, in_flight, migrations, probe_waits
 from quorate.core.scheduler.order.phases import work_of
@@ -121,6 +121,11 @@ def _explain_indirect_dependent(comparison: Comparison) -> set[Fact]:
 def _explain_by_rule(field: str, comparison: Comparison) -> set[Fact]:
     """Return the changes that vanish without a rule of the policy that the previous scheduler lacked."""
     with patch.object(policy, "QUORATE", replace(policy.QUORATE, **{field: False})):
+        return comparison.changes - Comparison(comparison.cib, comparison.now).changes
+
+
+def _explain_end_in_maintenance(comparison: Comparison) -> set[Fact]:
+    with patch.object(state, "leave_guests_in_maintenance"):
         return comparison.changes - Comparison(comparison.cib, comparison.now).changes
 
 
@@ -421,6 +426,16 @@ CORRECTIONS = (
         "notifying-bundle",
         "An order waits for a bundle's work even if the bundle itself has notify.",
         partial(_explain_by_rule, "notifying_bundle"),
+    ),
+    Correction(
+        "optional-cycle",
+        "An optional order is given up where its wait would never end.",
+        partial(_explain_by_rule, "optional_cycle"),
+    ),
+    Correction(
+        "end-in-maintenance",
+        "A guest is left alone while an end of its migration is in maintenance.",
+        _explain_end_in_maintenance,
     ),
     Correction(
         "fencing-deadlock",

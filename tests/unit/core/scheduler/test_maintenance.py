@@ -1,6 +1,7 @@
 """Tests of what a resource or node in maintenance holds up."""
 
 import pytest
+from lxml import etree
 
 from quorate.campaigns.plan_checker import check_plan
 from quorate.core.scheduler import schedule
@@ -26,10 +27,11 @@ LOST = {"in_ccm": "false", "crmd": "offline", "join": "down", "expected": "membe
 SENT, ARRIVED = migrated("migrate_to", "n1", "n2"), migrated("migrate_from", "n1", "n2")
 
 
-def stop_address_after(task, provider, *, n2=(STARTED,)):
+def stop_address_after(task, provider, *, n2=(STARTED,), **options):
     """Build a cluster whose address on n1 is to stop, after a task of the clone `dbs`."""
     order = f'<rsc_order id="o" first="dbs" first-action="{task}" then="ip" then-action="stop" symmetrical="false"/>'
-    return build(provider + DISABLED_ADDRESS, order, n1=ran("db", STARTED) + ran("ip", STARTED), n2=ran("db", *n2))
+    histories = {"n1": ran("db", STARTED) + ran("ip", STARTED), "n2": ran("db", *n2)}
+    return build(provider + DISABLED_ADDRESS, order, **histories, **options)
 
 
 @pytest.mark.parametrize("option", [{"maintenance": "true"}, {"is_managed": "false"}])
@@ -42,13 +44,15 @@ def test_an_unmanaged_primary_does_not_hold_what_follows_its_demotion(option, ch
 def test_a_blocked_primary_holds_what_follows_its_demotion():
     database = primitive("db", operations(op("db", "demote", "0", on_fail="block")))
     history = STARTED, PROMOTED, {"task": "demote"} | FAILED
-    assert "ip stop n1" not in Calls(stop_address_after("demote", clone("dbs", database, promotable="true"), n2=history))
+    assert "ip stop n1" not in Calls(
+        stop_address_after("demote", clone("dbs", database, promotable="true"), n2=history)
+    )
 
 
 def test_an_unmanaged_primary_on_an_unclean_node_holds_what_follows_its_demotion():
     provider = clone("dbs", primitive("db"), promotable="true", is_managed="false")
-    root = stop_address_after("demote", provider, n2=(STARTED, PROMOTED))
-    add_attributes(root, "n2", {"terminate": "true"})
+    root = stop_address_after("demote", provider + POWER, n2=(STARTED, PROMOTED), quorum=False, **FENCING)
+    root.find("status/node_state[@uname='n2']").attrib.update(LOST)
     assert "ip stop n1" not in Calls(root)
 
 
@@ -79,6 +83,15 @@ def test_a_guest_that_may_arrive_on_a_node_in_maintenance_is_neither_stopped_nor
     assert list_checked_changes(root) == {"reboot n1"}
 
 
+def test_the_lost_source_is_fenced_even_if_all_else_is_in_maintenance():
+    root = migrate([SENT | IN_FLIGHT], [], "n2")
+    root.find("status/node_state[@uname='n1']").attrib.update(LOST)
+    root.find("status/node_state[@uname='n2']//lrm_resources").append(
+        etree.fromstring(ran("power", STARTED, agent="stonith:fence_x"))
+    )
+    assert list_checked_changes(root) == {"reboot n1"}
+
+
 def test_a_guest_on_its_way_to_a_node_in_maintenance_is_not_sent_elsewhere():
     assert not Calls(migrate([SENT | IN_FLIGHT], [], "n2", location("vm", "n3", "INFINITY"))).changes
 
@@ -94,5 +107,7 @@ def test_the_last_stop_of_a_migration_waits_for_the_end_of_the_maintenance():
     assert "vm stop n1" in Calls(root)
 
 
-def test_a_guest_that_has_left_a_node_in_maintenance_still_stops_without_quorum():
-    assert list_checked_changes(migrate([SENT], [ARRIVED], "n1", quorum=False)) == {"vm stop n2"}
+def test_a_guest_that_has_left_a_node_in_maintenance_starts_nowhere_before_the_stop_there():
+    root = migrate([SENT], [ARRIVED], "n1")
+    root.find("status/node_state[@uname='n2']").attrib.update(LOST)
+    assert list_checked_changes(root) == {"reboot n2"}

@@ -48,7 +48,9 @@ def test_the_next_plan_makes_the_same_choice(until):
 
 @pytest.mark.parametrize("kind", ["Mandatory", "Serialize"])
 def test_a_wait_that_another_kind_demands_too_is_kept(kind):
-    orders = order("x", "a start", "b start") + order("y", "b start", "a start") + order("z", "b start", "a start", kind)
+    orders = (
+        order("x", "a start", "b start") + order("y", "b start", "a start") + order("z", "b start", "a start", kind)
+    )
     root = build(PAIR, orders, n2=ran("a"))
     assert Calls(root).in_order("b start n2", "a start n1")
     assert list_named(root, "order-waived") == ["x"]

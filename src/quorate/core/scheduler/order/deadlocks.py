@@ -75,8 +75,9 @@ def _give_up(plan: Plan, optional: Mapping[_Wait, Sequence[Order]], waits: Seque
         inputs[then] = [first for first in inputs[then] if first not in dropped]
     for first, then in waits:
         for order in optional[first, then]:
-            text = say("warnings.order-waived", name=order.id, then=then.key, first=first.key)
-            warnings.setdefault(order.id, Message("order-waived", text, order.id))
+            if order.id not in warnings:
+                text = say("warnings.order-waived", name=order.id, then=then.key, first=first.key)
+                warnings[order.id] = Message("order-waived", text, order.id)
     messages = [*plan.messages, *(warning for warning in warnings.values() if warning not in plan.messages)]
     return replace(plan, inputs=inputs, messages=messages)
 

@@ -31,6 +31,7 @@ def unpack(cib: etree._Element, now: int, assumptions: Assumptions | None = None
     tallies = Tallies(read_configuration(cib, now))
     if with_status:
         Survey(tallies).run()
+        leave_guests_in_maintenance(tallies)
         retry_failed_starts(tallies, assumptions.withheld_retries if assumptions else ())
     if assumptions is None:
         draw_conclusions(tallies)
@@ -41,7 +42,6 @@ def unpack(cib: etree._Element, now: int, assumptions: Assumptions | None = None
     draw_conclusions(tallies)
     fence_for_impossible_stops(tallies)
     settle_locks(tallies, is_planning=True)
-    leave_guests_in_maintenance(tallies)
     continue_migrations(tallies, assumptions.counts_guests_as_arrived)
     for rsc in filter(None, map(tallies.find, assumptions.blocked)):
         rsc.block(is_serving=rsc.hold is not Hold.BLOCKED)

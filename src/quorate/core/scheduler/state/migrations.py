@@ -105,9 +105,13 @@ def find_last_target(tallies: Tallies, history: History) -> NodeTally | None:
 
 
 def leave_guests_in_maintenance(tallies: Tallies) -> None:
-    """Make a guest unmanaged while it is sent to a node in maintenance, as it is once it has arrived there."""
-    for rsc, _, entry in tallies.in_flight:
-        if (target := find_target(tallies, entry)) is not None and target.maintenance and target.is_healthy:
+    """Leave a guest alone if it may arrive on a node in maintenance, or still needs the stop there after leaving."""
+    for rsc, node, entry in tallies.in_flight:
+        target = find_target(tallies, entry)
+        if target is not None and target.maintenance and target.is_healthy and rsc.settings.managed:
+            rsc.block(is_serving=node.is_healthy and not rsc.failed)
+    for rsc in tallies.resources:
+        if rsc.migrations and any(source.maintenance and source.is_healthy for source in rsc.sources_to_stop):
             rsc.override(managed=False)
 
 

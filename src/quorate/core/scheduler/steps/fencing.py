@@ -129,9 +129,10 @@ def _is_unclean(cluster: Cluster, placement: Placement, node: Node) -> bool:
 
 
 def _manages_anything(cluster: Cluster) -> bool:
-    """Return whether any resource is managed, or will be once the node that holds it is fenced."""
+    """Return whether any resource is managed, or is blocked only by a node that holds it or by its migration."""
+    migrating = {pending.rsc for pending in cluster.pending_operations if pending.migration_target is not None}
     return any(
-        rsc.managed or (rsc.blocked and any(node.is_holding for node in rsc.running_on))
+        rsc.managed or (rsc.blocked and (rsc in migrating or any(node.is_holding for node in rsc.running_on)))
         for rsc in cluster.all_resources
     )
 

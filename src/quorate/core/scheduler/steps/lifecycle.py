@@ -13,7 +13,6 @@ from quorate.model.options.cluster import REFUSED, TWO_NODE_DEFENCE_OPTION
 
 from ..cluster import Cluster, Node, QuorumPolicy, Resource, Role
 from ..cluster.queries import has_instance_limit, is_active_now
-from .connections import is_healthy
 from .fencing import Outlook
 from .routes import Route, lacks_quorum
 from .terms import Step
@@ -72,7 +71,7 @@ def find_demands(cluster: Cluster, outlook: Outlook) -> dict[tuple[Resource, str
     demands: dict[tuple[Resource, str], list[Node]] = {}
     for rsc in cluster.all_resources:
         if rsc.must_stop_on:
-            demands[rsc, "stop"] = [node for node in rsc.must_stop_on if not _is_cleanup_deferred(rsc, node)]
+            demands[rsc, "stop"] = list(rsc.must_stop_on)
         if rsc.must_demote_on:
             demands[rsc, "demote"] = list(rsc.must_demote_on)
     for pending in cluster.pending_operations:
@@ -89,11 +88,6 @@ def is_abandoned_for_quorum(cluster: Cluster, guest: Resource) -> bool:
     """Return whether a migrating guest is stopped at both ends, because the partition has no quorum."""
     is_stopped = lacks_quorum(cluster, guest) and cluster.quorum_policy is not QuorumPolicy.FREEZE
     return is_stopped and cluster.policy.possible_arrival and not guest.is_remote_connection
-
-
-def _is_cleanup_deferred(rsc: Resource, node: Node) -> bool:
-    """Return whether the primitive has left a node in maintenance. The stop there waits until that ends."""
-    return node.maintenance and is_healthy(node) and node not in rsc.running_on
 
 
 def _list_operations(circumstances: Circumstances, rsc: Resource, route: Route) -> dict[tuple[str, Node], None]:
