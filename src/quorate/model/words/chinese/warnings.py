@@ -82,7 +82,10 @@ SENTENCES: Mapping[str, str] = {
     ),
     "order-loop": "order 约束（{names:row}）在 {resources:row} 之间形成循环：它们都不会启动；请删除或反转其中一个约束",
     "plan-cycle": "操作 {actions:row} 互相等待，因此都不会执行；请检查 order 约束",
-    "optional-loop": "可选的 order 约束 {name} 处于循环中：其资源同时启动或停止时，{then} 可能不等待 {first}；如果只有它的反向部分在循环中，请设置 symmetrical=false，否则请删除一个约束",
+    "optional-loop": (
+        "可选的 order 约束 {name} 处于循环中：其资源同时启动或停止时，{then} 可能不等待 {first}；"
+        "如果只有它的反向部分在循环中，请设置 symmetrical=false，否则请删除一个约束"
+    ),
     "order-waived": "未遵守可选的 order 约束 {name}：{then} 不等待 {first}，因为这一等待永远不会结束；请检查 order 约束中是否有循环",
     "order-kind": "order 约束 {name}：'{kind}' 不是有效的 kind；使用 Mandatory",
     "order-instance": "order 约束 {name}：{resource} 不是克隆",
