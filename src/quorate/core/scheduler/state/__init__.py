@@ -14,7 +14,7 @@ from .conclusions import assume_fenced, draw_conclusions, fence_for_impossible_s
 from .fail_counts import retry_failed_starts
 from .findings import Hold
 from .locks import settle_locks
-from .migrations import continue_migrations
+from .migrations import continue_migrations, leave_guests_in_maintenance
 from .survey import Survey
 from .tallies import Tallies
 
@@ -31,6 +31,7 @@ def unpack(cib: etree._Element, now: int, assumptions: Assumptions | None = None
     tallies = Tallies(read_configuration(cib, now))
     if with_status:
         Survey(tallies).run()
+        leave_guests_in_maintenance(tallies)
         retry_failed_starts(tallies, assumptions.withheld_retries if assumptions else ())
     if assumptions is None:
         draw_conclusions(tallies)

@@ -59,6 +59,7 @@ SENTENCES: Mapping[str, str] = {
     "clone-unique": "{clone} 不能是全局唯一的：只有 OCF 资源代理能区分各个实例",
     "instances-max": "{resource} 有 {most} 个实例，而不是 {wanted} 个：没有集群能运行更多",
     "clone-node-max": "匿名克隆 {clone} 的 clone-node-max 按 1 计算",
+    "clone-notify": "{resource} 的 notify 不起作用；如需通知，请在克隆 {clone} 上设置它",
     "bundle-container": "bundle {bundle} 需要一个带镜像的容器",
     "bundle-network": "bundle {bundle}：其中的 primitive 需要 ip-range-start 或 control-port",
     "bundle-address": "bundle {bundle}：'{address}' 不是地址",
@@ -81,6 +82,11 @@ SENTENCES: Mapping[str, str] = {
     ),
     "order-loop": "order 约束（{names:row}）在 {resources:row} 之间形成循环：它们都不会启动；请删除或反转其中一个约束",
     "plan-cycle": "操作 {actions:row} 互相等待，因此都不会执行；请检查 order 约束",
+    "optional-loop": (
+        "可选的 order 约束 {name} 处于循环中：其资源同时启动或停止时，{then} 可能不等待 {first}；"
+        "如果只有它的反向部分在循环中，请设置 symmetrical=false，否则请删除一个约束"
+    ),
+    "order-waived": "未遵守可选的 order 约束 {name}：{then} 不等待 {first}，因为这一等待永远不会结束；请检查 order 约束中是否有循环",
     "order-kind": "order 约束 {name}：'{kind}' 不是有效的 kind；使用 Mandatory",
     "order-instance": "order 约束 {name}：{resource} 不是克隆",
     "order-inverse": "order 约束 {name} 没有反向约束",

@@ -74,6 +74,7 @@ SENTENCES: Mapping[str, str] = {
     # {wanted} instances are configured, which is more than the limit {most}
     "instances-max": "{resource} has {most} instances, and not {wanted}: no cluster can run more",
     "clone-node-max": "clone-node-max of the anonymous clone {clone} is treated as 1",
+    "clone-notify": "notify of {resource} has no effect; to get notifications, set it on the clone {clone}",
     "bundle-container": "bundle {bundle} needs a container with an image",
     "bundle-network": "bundle {bundle}: the primitive inside needs ip-range-start or control-port",
     "bundle-address": "bundle {bundle}: '{address}' is not an address",
@@ -104,6 +105,16 @@ SENTENCES: Mapping[str, str] = {
         "constraints"
     ),
     "plan-cycle": "the actions {actions:row} wait for one another, so none of them will run; check the order constraints",
+    # {first} and {then} are actions
+    "optional-loop": (
+        "optional order constraint '{name}' is part of a loop: if its resources start or stop together, {then} may not wait for {first}; "
+        "set symmetrical=false if only its reverse half is in the loop, or remove a constraint"
+    ),
+    # {first} and {then} are actions
+    "order-waived": (
+        "optional order constraint '{name}' is not kept: {then} does not wait for {first}, because that wait would never end; "
+        "check the order constraints for a loop"
+    ),
     "order-kind": "order constraint '{name}': '{kind}' is not a kind; using Mandatory",
     "order-instance": "order constraint '{name}': {resource} is not a clone",
     "order-inverse": "order constraint '{name}' has no inverse",
