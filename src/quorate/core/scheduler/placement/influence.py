@@ -10,33 +10,66 @@ import msgspec
 
 from ..cluster import Node, Resource
 from .decisions import Decisions
-from .preferences import Preference, is_summable
+from .preferences import Preference, PreferenceGraph, is_summable
 from .scores import ScoreTable, add_terms
+
+_STEP_COST = 4  # A step along a path takes about as long as this many terms.
+_RECEIVER_BUDGET = 10_000  # This covers small graphs, even after a large one has used up the shared budget.
+_FEW_VISITS = 64  # This covers both signs of 32 dependents, which is more than a walk of every path could ever finish.
+
+_Visit = tuple[
+    Resource, str, bool, bool
+]  # The source, the node attribute, and whether the weight is positive and full.
 
 
 class Receiver(msgspec.Struct, frozen=True):
     """The terms on which a table of scores takes preferences. One that would leave no node open is rejected."""
 
     decisions: Decisions
+    graph: PreferenceGraph
     keeps_nodes_open: bool = False  # A clone also runs where its dependents cannot.
     takes_rejected_root: bool = False  # A rejected first preference still counts, but without its successors.
     excluded: Resource | None = None  # No path leads through this resource.
     hosts: Mapping[Node, Node] = {}  # Each of these guest nodes gets the terms of its host.
+    _visits: set[_Visit] = set()
+
+    def __post_init__(self) -> None:
+        self.graph.budget = max(self.graph.budget, _RECEIVER_BUDGET)
 
     def add(self, table: ScoreTable, root: Preference) -> ScoreTable:
-        """Return the table with the terms of every path from the root, taken depth first."""
+        """Return the table with the terms of every path from the root, or without repeats if they exceed the budget."""
         if not (root.scores or root.successors):
             return table
+        if (total := self._walk(table, root, None)) is None:
+            if len(self._visits) <= _FEW_VISITS:
+                self._visits.clear()
+            total = self._walk(table, root, self._visits)
+            assert total is not None
+        return total
+
+    def _walk(self, table: ScoreTable, root: Preference, visits: set[_Visit] | None) -> ScoreTable | None:
+        """Add the paths depth first. Repeat none of the visits, or without them, return None when the budget is spent."""
+        graph, step_cost = self.graph, _STEP_COST + (len(table) if self.keeps_nodes_open else len(self.hosts))
         path = {self.excluded: None}  # This is an ordered set of the sources.
         capped: Collection[Node] = ()  # Their scores are fixed until the search backtracks.
         pending = [(root, root.weight, 1)]
         while pending:
             preference, weight, depth = pending.pop()
+            if visits is None:
+                graph.budget -= step_cost + len(preference.scores)
+                if graph.budget < 0:
+                    return None
             while len(path) > depth:
                 path.popitem()
                 capped = ()
             if not weight or preference.source in path:
                 continue
+            is_repeat = False
+            if visits is not None:
+                visit = preference.source, preference.node_attribute, weight > 0, abs(weight) == 1
+                if (is_repeat := visit in visits) and depth > 1:
+                    continue
+                visits.add(visit)
             summary = preference.summary if preference.successors and weight == 1 and not capped else None
             if summary and (total := self._add_summary(table, summary)):
                 table, preference = total, summary
@@ -48,6 +81,8 @@ class Receiver(msgspec.Struct, frozen=True):
                     table, capped = ({**table, **total, **caps} if caps else total), caps
                 if not is_accepted:
                     continue
+            if is_repeat:  # A direct colocation counts anyway, but its successors have had their turn.
+                break
             path[preference.source] = None
             for successor in reversed(preference.successors):
                 pending.append((successor, weight * successor.weight, depth + 1))

@@ -82,7 +82,7 @@ class Placer:
             self._dependents.invalidate(rsc)
 
     def _add_influence(self, decisions: Decisions, entry: Influence) -> None:
-        receiver = Receiver(decisions, keeps_nodes_open=entry.rsc.kind is CLONE)
+        receiver = Receiver(decisions, self._dependents, keeps_nodes_open=entry.rsc.kind is CLONE)
         for colocation in entry.colocations:
             scores = decisions.scores[entry.rsc]
             table = receiver.add(scores.by_node, self._dependents.find(decisions, colocation))

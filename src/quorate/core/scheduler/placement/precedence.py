@@ -29,7 +29,7 @@ def sort_resources(decisions: Decisions) -> Sequence[Resource]:
 
     def compute_key(rsc: Resource) -> tuple[int, list[int]]:
         last = rsc.children[-1] if rsc.kind is GROUP and rsc.children else rsc
-        table, receiver = decisions.scores[last].by_node, Receiver(decisions, excluded=last)
+        table, receiver = decisions.scores[last].by_node, Receiver(decisions, primaries, excluded=last)
         for colocation in followed[last]:
             table = receiver.add(table, primaries.find(decisions, colocation, End.PRIMARY))
         return rsc.priority, [table.get(node, -INFINITY) if node else -INFINITY for node in (current_node(rsc), *nodes)]
@@ -62,7 +62,7 @@ def _measure_affinity(decisions: Decisions, dependents: PreferenceGraph, instanc
     """Return how much the resources that are colocated with the instance prefer the node."""
     table: ScoreTable = {node: 0}
     for end, relation in ((End.PRIMARY, decisions.problem.followed), (End.DEPENDENT, decisions.problem.influencing)):
-        receiver = Receiver(decisions, keeps_nodes_open=end is End.DEPENDENT, takes_rejected_root=True)
+        receiver = Receiver(decisions, dependents, keeps_nodes_open=end is End.DEPENDENT, takes_rejected_root=True)
         for colocation in relation[instance]:
             table = receiver.add(table, dependents.find(decisions, colocation, end))
     return table[node]

@@ -5,6 +5,7 @@
 from __future__ import annotations
 
 import math
+from itertools import repeat
 
 import msgspec
 
@@ -19,6 +20,7 @@ from .following import site_of
 from .scores import ScoreTable
 
 _Key = tuple[Resource, Resource, int, str, bool, int]
+_BUDGET = 5_000_000  # Adding this many terms takes one or two seconds. See decision 0977.
 
 
 class Preference(msgspec.Struct, eq=False):
@@ -29,6 +31,7 @@ class Preference(msgspec.Struct, eq=False):
     successors: list[Preference]  # These reach the source in turn. They count only if this one is accepted.
     weight: float = 1
     inversion_limit: int = -INFINITY  # A negative weight inverts only the negative scores that are below this.
+    node_attribute: str = NODE_NAME_ATTRIBUTE
     leads_to_cycle: bool = False
     summary: Preference | None = None  # The sum of this one and its first successors, followed by the others.
 
@@ -50,23 +53,36 @@ class PreferenceGraph:
     """
 
     def __init__(self, relation: Relation, end: End) -> None:
+        self.budget = _BUDGET  # The work that receivers may still spend on walking every path.
         self._relation, self._end = relation, end
         self._preferences: dict[_Key, Preference] = {}
         self._readers: dict[Resource | _Key, list[_Key]] = {}
+        self._cyclic: dict[_Key, Colocation] = {}  # The origin of each preference that leads to a cycle.
+        self._outdated: dict[_Key, Preference] = {}
 
     def invalidate(self, rsc: Resource) -> None:
-        """Drop the preferences that include the resource's scores."""
+        """Drop the preferences that include the resource's scores.
+
+        One that leads to a cycle is in no summary. It will be renewed in place, which spares the rest of the cycle.
+        """
         stale = self._readers.pop(rsc, [])
         for key in stale:
-            self._preferences.pop(key, None)
-            stale += self._readers.pop(key, ())
+            preference = self._preferences.pop(key, None)
+            if key not in self._cyclic:
+                stale += self._readers.pop(key, ())
+            elif preference is not None:
+                self._outdated[key] = preference
 
     def clear(self) -> None:
         self._preferences.clear()
         self._readers.clear()
+        self._outdated.clear()
 
     def find(self, decisions: Decisions, colocation: Colocation, end: End = End.DEPENDENT) -> Preference:
         """Return the preference of the resource at this end. Its successors are at the graph's own end."""
+        while self._outdated:
+            key = next(iter(self._outdated))
+            self._build(decisions, key, self._cyclic[key])
         key = _make_key(colocation, end)
         if key not in self._preferences:
             self._build(decisions, key, colocation)
@@ -75,22 +91,27 @@ class PreferenceGraph:
     def _build(self, decisions: Decisions, root: _Key, colocation: Colocation) -> None:
         """Add the missing preferences, leaves first. One that is reached again before it is finished is on a cycle."""
         preferences = self._preferences
-        pending: list[tuple[_Key, Colocation | list[_Key]]] = [(root, colocation)]
+        pending: list[tuple[_Key, Colocation, list[_Key] | None]] = [(root, colocation, None)]
         while pending:
-            key, item = pending.pop()
-            if isinstance(item, list):
+            key, tie, keys = pending.pop()
+            if keys is not None:
                 preference = preferences[key]
-                preference.successors = [preferences[other] for other in item]
+                preference.successors = [preferences[other] for other in keys]
                 preference.leads_to_cycle = any(other.leads_to_cycle for other in preference.successors)
                 preference.summary = _summarize(preference, len(decisions.problem.cluster.nodes))
+                if preference.leads_to_cycle:
+                    self._cyclic[key] = tie
             elif key not in preferences:
-                preference = preferences[key] = _read_preference(decisions, item, key[0])
+                preference = _read_preference(decisions, tie, key[0])
+                if (old := self._outdated.pop(key, None)) is not None:
+                    old.scores, old.inversion_limit = preference.scores, preference.inversion_limit
+                preferences[key] = old or preference
                 ties = self._relation[preference.source]
-                keys = [_make_key(tie, self._end) for tie in ties]
-                inputs: list[Resource | _Key] = [preference.source, item.dependent, *keys]
+                keys = [_make_key(other, self._end) for other in ties]
+                inputs: list[Resource | _Key] = [preference.source, tie.dependent, *keys]
                 for origin in inputs:
                     self._readers.setdefault(origin, []).append(key)
-                pending += [(key, keys), *zip(keys, ties, strict=True)]
+                pending += [(key, tie, keys), *zip(keys, ties, repeat(None), strict=False)]
 
 
 def is_summable(table: ScoreTable) -> bool:
@@ -112,7 +133,9 @@ def _read_preference(decisions: Decisions, colocation: Colocation, rsc: Resource
             scores = scores.add(location.scores, Cause.LOCATION)
     table = _score_sites(decisions, scores.by_node, colocation)
     limit = -colocation.primary.stickiness if table and _needs_last_node(decisions, colocation.dependent) else -INFINITY
-    return Preference(source, table, [], colocation.score / INFINITY, limit, leads_to_cycle=True)
+    return Preference(
+        source, table, [], colocation.score / INFINITY, limit, colocation.node_attribute, leads_to_cycle=True
+    )
 
 
 def _score_sites(decisions: Decisions, table: ScoreTable, colocation: Colocation) -> ScoreTable:

@@ -116,7 +116,8 @@ def _add_role_demands(decisions: Decisions, dependents: PreferenceGraph, clone: 
     for node in scores.by_node if clone.is_bundled and clone.children else ():
         if (container := _find_attribute_container(clone.children[0], node)) and (host := decisions.node_of(container)):
             hosts[node] = host
-    table, receiver = scores.by_node, Receiver(decisions, keeps_nodes_open=True, excluded=clone, hosts=hosts)
+    table = scores.by_node
+    receiver = Receiver(decisions, dependents, keeps_nodes_open=True, excluded=clone, hosts=hosts)
     for tie in problem.influencing[top]:
         if tie.primary_role is Role.PROMOTED:
             table = receiver.add(table, dependents.find(decisions, tie))
