@@ -52,6 +52,8 @@ MEMORY_BAR_MB = 1400
 KINDS = ("cold", "lost")
 GROWTH_NODES, GROWTH_RESOURCES = 8, (100, 1000)
 GROWTH_BAR = 15  # The highest factor in time and memory for ten times the resources.
+APART_NODES, APART_RESOURCES = 32, 30
+APART_BAR_MS = 3000
 _RUN_COMMAND = "import runpy; runpy.run_module('quorate.tools.pacemaker_commands', run_name='__main__')"
 _WRITE_CIB = (
     "import sys; sys.path.append(sys.argv[1]); from bench import scheduler_cibs; "
@@ -228,6 +230,12 @@ def _report_growth(repeat: int) -> Iterator[str]:
         yield f"  {kind}  {time_factor:.1f} times the time, {memory_factor:.1f} times the memory  {note}"
 
 
+def _report_apart() -> Iterator[str]:
+    span = warm_run_ms(scheduler_cibs.apart(APART_NODES, APART_RESOURCES), 1)
+    yield f"the decision alone on {APART_NODES} nodes, with a set that keeps {APART_RESOURCES} resources apart:"
+    yield f"  cold  {span:7.1f} ms  {verdict(span, APART_BAR_MS, 'ms')}"
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(prog="bench.scheduler", description=__doc__)
     parser.add_argument("--sizes", type=_parse_sizes, default=SIZES)
@@ -250,7 +258,7 @@ def main() -> int:
         print("Pacemaker's crm_simulate is not installed: ours only")
     has_missed = False
     reports = _report_processes(commands, options), _report_warm_runs(options.sizes[:2]), _report_growth(options.repeat)
-    for line in chain(*reports):
+    for line in chain(*reports, _report_apart()):
         print(line.rstrip(), flush=True)
         has_missed = has_missed or "MISSED" in line
     return 1 if has_missed else 0

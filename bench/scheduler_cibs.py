@@ -53,9 +53,9 @@ class _Plan:
         rows = []
         for number, name in enumerate(self.primitives):
             if number % 2 == 0:
-                rows.append(self._location(name, "50"))
+                rows.append(self.location(name, "50"))
             elif number % 10 == 5:
-                rows.append(self._location(name, "-INFINITY"))
+                rows.append(self.location(name, "-INFINITY"))
             if number % 5 == 1 and number > 1:
                 rows.append(_colocation(name, self.primitives[number - 1], "INFINITY"))
                 rows.append(f'<rsc_order id="o-{name}" first="{self.primitives[number - 1]}" then="{name}"/>')
@@ -65,7 +65,7 @@ class _Plan:
             rows.append(
                 f'<rsc_order id="o-{name}" first="{self.clones[number % min(3, len(self.clones))]}" then="{name}"/>'
             )
-            rows.append(self._location(name, "100"))
+            rows.append(self.location(name, "100"))
             if number % 4 == 0 and number // 4 < len(self.promotable):
                 master = self.promotable[number // 4]
                 rows.append(
@@ -78,7 +78,7 @@ class _Plan:
                 )
         return "".join(rows)
 
-    def _location(self, name: str, score: str) -> str:
+    def location(self, name: str, score: str) -> str:
         return f'<rsc_location id="l-{name}" rsc="{name}" node="{self.random.choice(self.nodes)}" score="{score}"/>'
 
     def status(self) -> str:
@@ -130,6 +130,20 @@ def cold(nodes: int, resources: int) -> bytes:
         f"</cluster_property_set></crm_config><nodes>{members}</nodes><resources>{plan.resources()}</resources>"
         f"<constraints>{plan.constraints()}</constraints></configuration><status>{plan.status()}</status></cib>"
     ).encode()
+
+
+def apart(nodes: int, resources: int) -> bytes:
+    """Return the CIB of a cold cluster that has only primitives. Each prefers a node, and one set keeps them apart."""
+    root, names = etree.fromstring(cold(nodes, 0)), [f"p{number}" for number in range(resources)]
+    plan, members = _Plan(nodes, resources), "".join(f'<resource_ref id="{name}"/>' for name in names)
+    sections = {
+        "resources": "".join(map(_primitive, names)),
+        "constraints": "".join(plan.location(name, "50") for name in names)
+        + f'<rsc_colocation id="apart" score="-INFINITY"><resource_set id="set">{members}</resource_set></rsc_colocation>',
+    }
+    for tag, content in sections.items():
+        next(root.iter(tag))[:] = list(etree.fromstring(f"<{tag}>{content}</{tag}>"))
+    return etree.tostring(root)
 
 
 def lost(nodes: int, resources: int) -> bytes:

@@ -32,3 +32,9 @@ def test_clusters_are_as_described() -> None:
     after = schedule_bytes(etree.tostring(lost), scheduler_cibs.NOW).graph
     assert all(action.node != "n02" for synapse in after.synapses for action in synapse.actions)
     assert 0 < len(after.synapses) < len(graph.synapses) // 2
+
+
+def test_the_set_keeps_its_resources_apart() -> None:
+    placement = schedule_bytes(scheduler_cibs.apart(6, 5), scheduler_cibs.NOW).placement
+    nodes = [assignment.node for assignment in placement.assignments.values()]
+    assert len(nodes) == len(set(nodes) - {None}) == 5
