@@ -68,6 +68,6 @@ LEFT_OUT = {
     "It is a demonstration.": (
         "demo demo-ansible demo-drbd demo-libvirt demo-machines demo-migration demo-pair demo-rpm demo-storage"
     ),
-    "A reader must judge its output.": "blind-test coverage matrix plans-previous",
+    "A reader must judge its output.": "blind-test coverage matrix plans-previous scheduler-grid",
     "It needs the libraries of Debian 14.": "system-packages lint-packages",
 }

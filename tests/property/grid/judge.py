@@ -1,0 +1,57 @@
+"""Compares the outcomes of a cell stage by stage, and attributes each difference to a policy."""
+
+from __future__ import annotations
+
+import traceback
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
+
+from tests.property.drawn.plans import PacemakerCrashError
+from tests.property.grid.cluster import FAULTS, Scheduler
+from tests.property.grid.play import STAGES, Outcome, play
+from tests.property.grid.policies import POLICIES, ROLES, Difference
+from tests.property.grid.schedulers import PACEMAKER, QUORATE
+from tests.property.grid.table import Cell
+
+PEER_CRASH = "pacemaker: scheduler-crash"
+PARTED = "later stages not compared"  # A listed difference has left the clusters in different states.
+
+
+class Verdict(NamedTuple):
+    policies: set[str]  # Each has the name of the peer in front.
+    faults: list[str]
+
+
+def judge_cell(cell: Cell, peers: Sequence[Scheduler], player: Callable[[Cell, Scheduler], Outcome] = play) -> Verdict:
+    """Without peers, only the plan checker, cycles and endless plans count. An exception fails only this cell."""
+    verdict, outcomes = Verdict(set(), []), {}
+    for scheduler in (QUORATE, *peers):
+        try:
+            outcomes[scheduler.name] = player(cell, scheduler)
+        except PacemakerCrashError:
+            verdict.policies.add(PEER_CRASH)
+        except Exception:
+            return Verdict(set(), [f"{scheduler.name} could not play: {traceback.format_exc()}"])
+    for stage, facts in zip(STAGES, outcomes[QUORATE.name], strict=True):
+        verdict.faults.extend(f"{stage}: {fact}" for fact in sorted(facts) if fact.kind in FAULTS)
+    for peer in [name for name in outcomes if name != QUORATE.name]:
+        _compare(cell, peer, outcomes, verdict)
+    return verdict
+
+
+def _compare(cell: Cell, peer: str, outcomes: dict[str, Outcome], verdict: Verdict) -> None:
+    for number, stage in enumerate(STAGES):
+        facts = {name: outcome[number] for name, outcome in outcomes.items()}
+        difference = Difference(cell, stage, peer, facts[QUORATE.name], facts[peer], facts.get(PACEMAKER.name))
+        unlisted = []
+        for fact in difference.facts:
+            if name := next((policy.name for policy in POLICIES if policy.explains(difference, fact)), None):
+                verdict.policies.add(f"{peer}: {name}")
+            else:
+                unlisted.append(f"{'+' if difference.is_extra(fact) else '-'}{fact}")
+        if unlisted:
+            verdict.faults.append(f"{stage}, compared with {peer}: {', '.join(unlisted)}")
+            return
+        if stage != STAGES[-1] and any(fact.kind in ROLES for fact in difference.facts):
+            verdict.policies.add(f"{peer}: {PARTED}")
+            return
