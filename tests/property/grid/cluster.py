@@ -127,19 +127,27 @@ class GridCluster(Cluster):
             return False
         if action.operation == "stonith":
             return self._fence(action.node)
+        if not self._await_earlier(action):
+            return False
         request = self.state.pending_actions.get(action.in_flight_key) if action.in_flight_key else self._begin(action)
         if request is None:
             return True
         if request.operation == held_operation:
             return False
-        for earlier in list(self.state.pending_actions.values()):  # A node runs one action of a resource at a time.
-            if earlier.key != request.key and (earlier.node, earlier.resource) == (request.node, request.resource):
-                self.finish(earlier)
         resource = request.resource.partition(":")[0]
         if request.operation == "notify":
             subject = f"{request.meta['notify_type']}-{request.meta['notify_operation']}"
             self.facts[Fact("notify", resource, request.node, subject)] = 1
         return self.finish(request, FAILED if (resource, request.operation) in self.failing else None)
+
+    def _await_earlier(self, action: Action) -> bool:
+        """A node runs one action of a resource at a time. Return whether one in flight has ended as expected."""
+        return all(
+            self.finish(earlier)
+            for earlier in list(self.state.pending_actions.values())
+            if (earlier.node, earlier.resource) == (action.node, action.resource)
+            and earlier.key != action.in_flight_key
+        )
 
     def finish(self, request: entries.ActionRequest, rc: int | None = None) -> bool:
         if request.operation in _DISRUPTIONS:

@@ -56,14 +56,25 @@ def _is_beside_blocked_instance(difference: Difference, fact: Fact) -> bool:
     return is_blocked and is_lacking and fact._replace(kind="failed") in difference.ours
 
 
+def _list_nodes(facts: Counter[Fact], kind: str, resource: str) -> set[str]:
+    return {fact.node for fact in facts if (fact.kind, fact.resource) == (kind, resource)}
+
+
 def _is_finished_migration(difference: Difference, fact: Fact) -> bool:
     """Accept that the guest stays on its target, and that the restart which Pacemaker causes is missing."""
-    ours, theirs = difference.ours, difference.theirs
-    has_migrated = Fact("migrate_to", "a", "n1") in ours and Fact("started", "a", "n1") not in ours
-    if not (difference.peer == "pacemaker" and difference.cell.event.endswith(":unban") and has_migrated):
+    if difference.peer != "pacemaker" or not difference.cell.event.endswith(":unban"):
         return False
-    is_taken_back = Fact("started", "a", "n1") in theirs and any(each[:2] == ("started", "a") for each in ours)
+    sources, hosts = (_list_nodes(difference.ours, kind, "a") for kind in ("migrate_to", "started"))
+    is_taken_back = len(hosts) == 1 and hosts != sources == _list_nodes(difference.theirs, "started", "a")
     return is_taken_back and (fact.resource == "a" if fact.kind in ROLES else not difference.is_extra(fact))
+
+
+def _is_stop_of_possible_arrival(difference: Difference, fact: Fact) -> bool:
+    """Accept one stop on the target, if the source is lost before the migration has ended."""
+    is_source_lost = difference.peer == "pacemaker" and difference.cell.event == "migrate_from:source-loss"
+    sources = _list_nodes(difference.ours, "migrate_to", fact.resource)
+    is_single_stop = fact.kind == "stop" and difference.is_extra(fact) and difference.ours[fact] == 1
+    return is_source_lost and is_single_stop and bool(sources) and fact.node not in sources
 
 
 def _is_device_kept(difference: Difference, fact: Fact) -> bool:
@@ -92,6 +103,11 @@ POLICIES = (
         "begun-migration",
         "Pacemaker restarts a migrating guest if a new plan prefers its source.",
         _is_finished_migration,
+    ),
+    Policy(
+        "possible-arrival",
+        "A guest may have reached the target of a migration whose source is lost.",
+        _is_stop_of_possible_arrival,
     ),
     Policy("kept-device", "Pacemaker stops the fence device while a guest node cannot be fenced.", _is_device_kept),
 )
