@@ -7,9 +7,18 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from tests.property.grid.cluster import CYCLE, FAULTS, RESTLESS, Fact
+from tests.property.grid.configuration import name_primitive
 from tests.property.grid.table import Cell
 
 ROLES = ("started", "promoted", "failed")
+_ON_TOP_LINKS = (
+    "order",
+    "on-top",
+    "order-set",
+    "ticket-stop",
+    "ticket-freeze",
+    "ticket-fence",
+)  # with a mandatory order
 
 
 class Difference(NamedTuple):
@@ -77,6 +86,21 @@ def _is_stop_of_possible_arrival(difference: Difference, fact: Fact) -> bool:
     return is_source_lost and is_single_stop and bool(sources) and fact.node not in sources
 
 
+def _is_beneath_blocked(difference: Difference, fact: Fact) -> bool:
+    """Accept that b stays beneath the blocked a, and that nothing is stopped for its move."""
+    cell, ours = difference.cell, difference.ours
+    if (difference.peer, cell.state, cell.way) != (
+        "pacemaker",
+        "blocked",
+        "backward",
+    ) or cell.link not in _ON_TOP_LINKS:
+        return False
+    provider, dependent = name_primitive("b", cell.b), name_primitive("a", cell.a)
+    nodes = _list_nodes(ours, "failed", dependent) & _list_nodes(ours, "started", provider)
+    is_kept = bool(nodes & _list_nodes(difference.theirs, "stop", provider) - _list_nodes(ours, "stop", provider))
+    return is_kept and (fact.kind == "started" or not difference.is_extra(fact))
+
+
 def _is_device_kept(difference: Difference, fact: Fact) -> bool:
     is_stop = fact.kind == "stop" and not difference.is_extra(fact)
     is_running = fact.kind == "started" and difference.is_extra(fact)
@@ -110,4 +134,7 @@ POLICIES = (
         _is_stop_of_possible_arrival,
     ),
     Policy("kept-device", "Pacemaker stops the fence device while a guest node cannot be fenced.", _is_device_kept),
+    Policy(
+        "blocked-dependent", "A resource whose stop has failed may still use what is beneath it.", _is_beneath_blocked
+    ),
 )
