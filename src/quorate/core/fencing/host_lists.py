@@ -4,19 +4,17 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 
 from quorate.model.bounded import put_bounded
 from quorate.model.fencing.devices import UNKNOWN_AGENT, AgentCapabilities, FenceDevice
 from quorate.model.ids import SECOND
-from quorate.model.text.patterns import lazy_pattern
 
 from .plan import host_check_actions
 
 LIST_VALID_NS = 60 * SECOND  # How long a device's host list is cached, as in Pacemaker.
 CACHED_DEVICES_MAX = 1024  # the devices whose answer to `list` is remembered
-_COLUMN_SEPARATOR = lazy_pattern(r"[,\t]")
-_WORD_SEPARATOR = lazy_pattern(r"[\s;]|\\n")  # A shell script's `echo` may print the escape \n as it is.
 
 
 class HostLists:
@@ -53,12 +51,14 @@ class HostLists:
 
 
 def parse_hosts(output: str) -> frozenset[str]:
-    """Return every name by which an agent's answer to `list` may mean a host, in lower case.
+    """Parse the output of an agent's `list` action into a set of lowercase names and aliases.
 
-    The agents of the package fence-agents print a line `plug,alias` for each outlet or virtual machine. Both columns
-    are names, and may contain spaces. Other agents print several hosts on a line, and the parameter `separator` can
-    replace the comma. So a tab ends a column as well, and each word of a column is a name too.
+    Most agents print name,alias on each line, where either may contain spaces. As in Pacemaker, each word counts too.
     """
-    columns = [column.strip() for line in output.lower().splitlines() for column in _COLUMN_SEPARATOR.split(line)]
-    words = [word for column in columns for word in _WORD_SEPARATOR.split(column)]
-    return frozenset(filter(None, (*columns, *words)))
+    hosts: set[str] = set()
+    for line in set(output.lower().splitlines()):
+        fields = [part.strip() for part in line.strip().replace("\t", ",").split(",", 2)]
+        hosts.update(part for part in fields[:2] if part)
+        if "invalid" not in line and "variable" not in line:  # Such a line complains about a parameter.
+            hosts.update(set(re.split(r"[\s,;]|\\n", line)) - {"", "on", "off"})
+    return frozenset(hosts)

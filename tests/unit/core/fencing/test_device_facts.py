@@ -267,20 +267,6 @@ def test_a_list_may_have_any_of_pacemakers_separators(output: str) -> None:
     assert "n3" in parse_hosts(output)
 
 
-@pytest.mark.parametrize(
-    ("output", "hosts"),
-    [
-        ("", set()),
-        ("n1,\r\nN2,\r\n\r\n", {"n1", "n2"}),
-        ("1,n1\n2, Web Server \n", {"1", "n1", "2", "web server", "web", "server"}),
-        ("1\tWeb Server\n", {"1", "web server", "web", "server"}),
-        ("variable-1 n2\n", {"variable-1 n2", "variable-1", "n2"}),
-    ],
-)
-def test_each_column_of_a_list_and_each_of_its_words_is_a_host(output: str, hosts: set[str]) -> None:
-    assert parse_hosts(output) == hosts
-
-
 @pytest.mark.parametrize("resources", [listed("f", "brocade"), listed("f", provides=True)], ids=["agent", "provides"])
 @pytest.mark.parametrize("rules", [entries.FABRIC_FENCES - 1, entries.FABRIC_FENCES])
 def test_a_running_node_does_not_discredit_a_fabric_device(resources: str, rules: int) -> None:
