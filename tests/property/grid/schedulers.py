@@ -31,8 +31,12 @@ _RIG = ("drawn/cluster.py", "drawn/plans.py", "grid/cluster.py", "grid/play.py",
 
 
 def _plan_with_quorate(cib: etree._Element) -> tuple[Graph, list[str]]:
-    graph = schedule(cib, NOW).graph
-    return graph, [str(violation) for violation in check_plan(cib, NOW, graph).violations]
+    """The checker keeps every order. So it objects to an optional one that the plan has announced to give up."""
+    result = schedule(cib, NOW)
+    optional_ids = {order.get("id") for order in cib.iterfind("configuration/constraints/rsc_order[@kind='Optional']")}
+    waived_ids = {message.object_id for message in result.messages if message.code == "order-waived"} & optional_ids
+    objections = [str(violation) for violation in check_plan(cib, NOW, result.graph).violations]
+    return result.graph, [text for text in objections if not any(text.endswith(f"({name}).") for name in waived_ids)]
 
 
 def _plan_with_previous(cib: etree._Element) -> tuple[Graph, list[str]]:

@@ -434,7 +434,7 @@ CORRECTIONS = (
     ),
     Correction(
         "end-in-maintenance",
-        "A guest is left alone while an end of its migration is in maintenance.",
+        "A guest is left alone while it migrates to a node in maintenance.",
         _explain_end_in_maintenance,
     ),
     Correction(

@@ -120,3 +120,16 @@ def test_an_optional_path_does_not_hide_the_ban_of_a_mandatory_one(monkeypatch):
     ties = colocate("b", "a") + colocate("c", "b", "10") + colocate("d", "b") + colocate("e", "c") + colocate("e", "d")
     nodes, _ = place("abcde", ties + locate("a", 1, 5000) + locate("e", 1, "-INFINITY"))
     assert nodes["a"] == nodes["e"] not in ("n1", None)
+
+
+def test_a_large_set_does_not_use_up_the_budget_of_an_unconnected_ladder(monkeypatch):
+    monkeypatch.setattr(preferences, "_BUDGET", 300_000)
+    rungs = [f"x{number}" for number in range(24)]
+    ladder = colocate_sets("INFINITY", *zip(rungs[::2], rungs[1::2], strict=True), sequential="false")
+    ladder = ladder.replace('id="s', 'id="ladder-s') + "".join(locate(name, 9, -10) for name in rungs)
+    ladder += "".join(locate(name, 2, 1000) for name in rungs[:2]) + "".join(
+        locate(name, 1, 5000) for name in rungs[-2:]
+    )
+    _, alone = place(rungs, ladder)
+    _, beside = place(NAMES + rungs, colocate_sets("-INFINITY", NAMES) + prefer_own_nodes(NAMES) + ladder)
+    assert {name: beside[name] for name in rungs} == {name: alone[name] for name in rungs}

@@ -96,18 +96,16 @@ def test_a_guest_on_its_way_to_a_node_in_maintenance_is_not_sent_elsewhere():
     assert not Calls(migrate([SENT | IN_FLIGHT], [], "n2", location("vm", "n3", "INFINITY"))).changes
 
 
-def test_the_loss_of_quorum_stops_nothing_on_a_target_in_maintenance():
-    assert "vm stop n2" not in list_checked_changes(migrate([SENT | IN_FLIGHT], [], "n2", quorum=False))
+def test_the_loss_of_quorum_stops_a_guest_that_is_on_its_way_to_a_node_in_maintenance():
+    assert "vm stop n1" in Calls(migrate([SENT | IN_FLIGHT], [], "n2", quorum=False))
 
 
-def test_the_last_stop_of_a_migration_waits_for_the_end_of_the_maintenance():
-    root = migrate([SENT], [ARRIVED], "n1")
-    assert not list_checked_changes(root)
-    root.find(".//nvpair[@name='maintenance']").set("value", "false")
-    assert "vm stop n1" in Calls(root)
+def test_a_guest_that_has_left_a_node_in_maintenance_still_stops_without_quorum():
+    assert "vm stop n2" in Calls(migrate([SENT], [ARRIVED], "n1", quorum=False))
 
 
-def test_a_guest_that_has_left_a_node_in_maintenance_starts_nowhere_before_the_stop_there():
-    root = migrate([SENT], [ARRIVED], "n1")
-    root.find("status/node_state[@uname='n2']").attrib.update(LOST)
-    assert list_checked_changes(root) == {"reboot n2"}
+def test_nothing_starts_after_the_stop_of_a_clone_that_still_runs_on_a_node_in_maintenance():
+    order = '<rsc_order id="o" first="dbs" first-action="stop" then="ip" then-action="start" symmetrical="false"/>'
+    resources = clone("dbs", primitive("db"), target_role="Stopped") + primitive("ip")
+    root = build(resources, order, n1=ran("db", STARTED) + ran("ip", ABSENT), n2=ran("db", STARTED) + ran("ip", ABSENT))
+    assert "ip start n1" not in Calls(add_attributes(root, "n2", {"maintenance": "true"}))

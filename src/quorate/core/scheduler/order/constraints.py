@@ -145,7 +145,9 @@ class _Expansion:
             return
         steps, task, then = self._steps, order.first_task, thens[0]
         if not order.is_symmetric:
-            proofs, idle = proofs_of(steps, first, task), self._find_idle_descents(first, task)
+            proofs = proofs_of(steps, first, task)
+            # A start or promotion that follows a stop may be the rival of what still runs.
+            idle = set() if order.then_task in ASCENTS else self._find_idle_descents(first, task)
             if idle:
                 proofs = [step for step in proofs if step not in idle]
             elif first.kind is CLONE and not self._policy.partial_stop:

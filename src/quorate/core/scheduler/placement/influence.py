@@ -10,11 +10,11 @@ import msgspec
 
 from ..cluster import Node, Resource
 from .decisions import Decisions
-from .preferences import Preference, PreferenceGraph, is_summable
+from .preferences import Budget, Preference, PreferenceGraph, is_summable
 from .scores import ScoreTable, add_terms
 
 _STEP_COST = 4  # A step along a path takes about as long as this many terms.
-_RECEIVER_BUDGET = 10_000  # This covers small graphs, even after a large one has used up the shared budget.
+_RECEIVER_BUDGET = 10_000  # This covers small graphs, even after a large one has used up the budget that they share.
 _FEW_VISITS = 64  # This covers both signs of 32 dependents, which is more than a walk of every path could ever finish.
 
 _Visit = tuple[
@@ -32,14 +32,15 @@ class Receiver(msgspec.Struct, frozen=True):
     excluded: Resource | None = None  # No path leads through this resource.
     hosts: Mapping[Node, Node] = {}  # Each of these guest nodes gets the terms of its host.
     _visits: set[_Visit] = set()
-
-    def __post_init__(self) -> None:
-        self.graph.budget = max(self.graph.budget, _RECEIVER_BUDGET)
+    _budgets: set[Budget] = set()  # It has topped these up.
 
     def add(self, table: ScoreTable, root: Preference) -> ScoreTable:
         """Return the table with the terms of every path from the root, or without repeats if they exceed the budget."""
         if not (root.scores or root.successors):
             return table
+        if (budget := self.graph.budget_of(root.source)) not in self._budgets:
+            self._budgets.add(budget)
+            budget.terms = max(budget.terms, _RECEIVER_BUDGET)
         if (total := self._walk(table, root, None)) is None:
             if len(self._visits) <= _FEW_VISITS:
                 self._visits.clear()
@@ -49,15 +50,16 @@ class Receiver(msgspec.Struct, frozen=True):
 
     def _walk(self, table: ScoreTable, root: Preference, visits: set[_Visit] | None) -> ScoreTable | None:
         """Add the paths depth first. Repeat none of the visits, or without them, return None when the budget is spent."""
-        graph, step_cost = self.graph, _STEP_COST + (len(table) if self.keeps_nodes_open else len(self.hosts))
+        budget = self.graph.budget_of(root.source)
+        step_cost = _STEP_COST + (len(table) if self.keeps_nodes_open else len(self.hosts))
         path = {self.excluded: None}  # This is an ordered set of the sources.
         capped: Collection[Node] = ()  # Their scores are fixed until the search backtracks.
         pending = [(root, root.weight, 1)]
         while pending:
             preference, weight, depth = pending.pop()
             if visits is None:
-                graph.budget -= step_cost + len(preference.scores)
-                if graph.budget < 0:
+                budget.terms -= step_cost + len(preference.scores)
+                if budget.terms < 0:
                     return None
             while len(path) > depth:
                 path.popitem()

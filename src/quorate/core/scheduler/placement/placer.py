@@ -43,7 +43,7 @@ class Placer:
         self.promotion_scores: dict[Resource, int] = {}
         self._decisions = decisions
         self._problem = problem = decisions.problem
-        self._dependents = PreferenceGraph(problem.influencing, End.DEPENDENT)
+        self._dependents = PreferenceGraph(problem.influencing, End.DEPENDENT, problem.constraints.colocations)
         self._demands = Demands(problem.cluster, problem.constraints)
         # For a container's first trial: its scores so far, and its remaining entries.
         self._begun_trials: dict[Resource, tuple[Scores, list[Entry]]] = {}

@@ -25,7 +25,7 @@ def sort_resources(decisions: Decisions) -> Sequence[Resource]:
     if cluster.options.placement_strategy == "default":
         return cluster.resources
     nodes = sort_nodes(decisions, {node: node.base_score for node in cluster.ordered_nodes})
-    primaries = PreferenceGraph(followed, End.PRIMARY)
+    primaries = PreferenceGraph(followed, End.PRIMARY, decisions.problem.constraints.colocations)
 
     def compute_key(rsc: Resource) -> tuple[int, list[int]]:
         last = rsc.children[-1] if rsc.kind is GROUP and rsc.children else rsc

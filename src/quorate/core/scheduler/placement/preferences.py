@@ -5,6 +5,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from itertools import repeat
 
 import msgspec
@@ -14,6 +15,7 @@ from quorate.model.values import INFINITY, add_scores
 from ..cluster import CLONE, GROUP, Cause, Resource
 from ..cluster.queries import is_blocked
 from ..constraints.values import NODE_NAME_ATTRIBUTE, Colocation, End, Relation
+from ..cycles import find_cycles, index_links
 from .base import follows_first_member
 from .decisions import Decisions
 from .following import site_of
@@ -21,6 +23,12 @@ from .scores import ScoreTable
 
 _Key = tuple[Resource, Resource, int, str, bool, int]
 _BUDGET = 5_000_000  # Adding this many terms takes one or two seconds. See decision 0977.
+
+
+class Budget(msgspec.Struct, eq=False):
+    """The work that receivers may still spend on walking every path."""
+
+    terms: int
 
 
 class Preference(msgspec.Struct, eq=False):
@@ -52,13 +60,25 @@ class PreferenceGraph:
     Each is built once and shared, so this must be notified when scores or available nodes change.
     """
 
-    def __init__(self, relation: Relation, end: End) -> None:
-        self.budget = _BUDGET  # The work that receivers may still spend on walking every path.
+    def __init__(self, relation: Relation, end: End, colocations: Sequence[Colocation]) -> None:
+        self._colocations = colocations
+        self._budgets: dict[Resource, Budget] | None = None  # by outermost resource
         self._relation, self._end = relation, end
         self._preferences: dict[_Key, Preference] = {}
         self._readers: dict[Resource | _Key, list[_Key]] = {}
         self._cyclic: dict[_Key, Colocation] = {}  # The origin of each preference that leads to a cycle.
         self._outdated: dict[_Key, Preference] = {}
+
+    def budget_of(self, rsc: Resource) -> Budget:
+        """Return the budget of all resources that colocations connect with this one. No others can use it up."""
+        if self._budgets is None:
+            pairs = [(tie.dependent.top_with_bundle, tie.primary.top_with_bundle) for tie in self._colocations]
+            self._budgets = {}
+            for component in find_cycles(index_links((*pairs, *(pair[::-1] for pair in pairs)))):
+                self._budgets |= dict.fromkeys(component, Budget(_BUDGET))
+        if (top := rsc.top_with_bundle) not in self._budgets:
+            self._budgets[top] = Budget(_BUDGET)
+        return self._budgets[top]
 
     def invalidate(self, rsc: Resource) -> None:
         """Drop the preferences that include the resource's scores.

@@ -105,14 +105,14 @@ def find_last_target(tallies: Tallies, history: History) -> NodeTally | None:
 
 
 def leave_guests_in_maintenance(tallies: Tallies) -> None:
-    """Leave a guest alone if it may arrive on a node in maintenance, or still needs the stop there after leaving."""
+    """Leave a guest alone if it may arrive on a node in maintenance, unless the loss of quorum must stop it."""
+    cluster = tallies.cluster
+    if not (cluster.has_quorum or cluster.quorum_policy in (QuorumPolicy.IGNORE, QuorumPolicy.FREEZE)):
+        return
     for rsc, node, entry in tallies.in_flight:
         target = find_target(tallies, entry)
         if target is not None and target.maintenance and target.is_healthy and rsc.settings.managed:
             rsc.block(is_serving=node.is_healthy and not rsc.failed)
-    for rsc in tallies.resources:
-        if rsc.migrations and any(source.maintenance and source.is_healthy for source in rsc.sources_to_stop):
-            rsc.override(managed=False)
 
 
 def continue_migrations(tallies: Tallies, counts_as_arrived: bool) -> None:
