@@ -44,7 +44,7 @@ def test_a_claim_moves_when_its_node_is_off_or_has_left(nodes: Nodes) -> None:
     says(nodes, "n1", f"{remedy} && quorate claim backup", 0)
 
 
-def test_a_removed_store_does_not_delay_a_stop(nodes: Nodes) -> None:
+def test_a_removed_store_clears_its_notes_and_its_peer_says_so(nodes: Nodes) -> None:
     query = "attrd_updater --query --name '#store-notes'"
     says(nodes, "n2", query, 0, "delays_departure")
     nodes.on("n2", "sed", "-i", r"/^\[store\]/,$d", "/etc/quorate/quorate.toml")

@@ -48,7 +48,8 @@ def is_installed() -> bool:
 
 def read_reports(cib: Cib | None, root: Path = Path("/")) -> tuple[DrbdReport, ...]:
     """Return a report for each DRBD resource in the configuration, and for each write cache of a storage set."""
-    journals = [each.journal for each in storage_of(cib.root).sets if each.journal] if cib is not None else []
+    storage_sets = storage_of(cib.root).sets if cib is not None else ()
+    journals = [storage_set.journal for storage_set in storage_sets if storage_set.journal]
     return (
         *_read_resource_reports(drbd_resources(cib), root),
         *(DrbdReport(resource=journal, replication=query_device_replication(journal, root)) for journal in journals),
