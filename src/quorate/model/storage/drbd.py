@@ -10,14 +10,13 @@ from collections.abc import Mapping
 
 import msgspec
 
-from quorate.model.cib import CibError, parse_fragment
 from quorate.model.cib.agent_state import DRBD_BAN_ID_PREFIX
 from quorate.model.cib.document import Element
 from quorate.model.encoding.untrusted import decode_json
 from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import parse_digits
 
-from .drbd_links import DrbdReplication
+from .drbd_links import DrbdReplication, config_element
 
 AGENT = ("ocf", "linbit", "drbd")
 BAN_ID_PREFIX = DRBD_BAN_ID_PREFIX
@@ -117,11 +116,7 @@ def parse_settings(dump: bytes, host_name: str = "") -> dict[str, DrbdSettings] 
 
     The minors are those of the host `host_name`, or of all hosts if the resource has no such host.
     """
-    try:
-        root = parse_fragment(dump)
-    except CibError:
-        return None
-    if root.tag != "config":
+    if (root := config_element(dump)) is None:
         return None
     common = _options(root.find("common"))
     settings = {}

@@ -38,17 +38,22 @@ class DrbdReplication(msgspec.Struct, frozen=True, kw_only=True):
 
 def parse_configured_links(dump: bytes, host_name: str = "") -> dict[str, tuple[DrbdLink, ...]] | None:
     """Parse the output of `drbdadm dump-xml` into a host's links by resource. Return None if it is not that XML."""
-    try:
-        root = parse_fragment(dump)
-    except CibError:
-        return None
-    if root.tag != "config":
+    if (root := config_element(dump)) is None:
         return None
     common = _protocol(root.find("common"), SYNCHRONOUS)
     return {
         resource.get("name", ""): tuple(_links_of_host(resource, host_name, _protocol(resource, common)))
         for resource in root.iterfind("resource")
     }
+
+
+def config_element(dump: bytes) -> Element | None:
+    """Return the root of the output of `drbdadm dump-xml`, or None if it is not that XML."""
+    try:
+        root = parse_fragment(dump)
+    except CibError:
+        return None
+    return root if root.tag == "config" else None
 
 
 def _protocol(parent: Element | None, inherited: str) -> str:
