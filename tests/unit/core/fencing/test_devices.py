@@ -107,6 +107,9 @@ def test_parameters_passed_to_the_agent() -> None:
         ({"port": "5"}, "port", {"port": "5"}),
         ({"port": "5", "pcmk_host_argument": "port"}, "port", {"port": "5"}),
         ({"port": "dynamic"}, "port", {"port": "n2"}),
+        ({"plug": "5", "pcmk_host_argument": "port"}, "port", {"plug": "5"}),
+        ({"plug": "Dynamic"}, "port", {"port": "n2"}),
+        ({"port": "5"}, "plug", {"plug": "n2", "port": "5"}),
     ],
 )
 def test_the_name_of_the_target(options: dict[str, str], parameters: str, expected: dict[str, str]) -> None:
