@@ -1,4 +1,7 @@
-"""Pin where unusual patch sets put children, because nodes of different releases must get the same document."""
+"""Pin where unusual patch sets put children, because nodes of different releases must get the same document.
+
+Pacemaker's crm_diff writes such patch sets: for siblings without an ID, it may move the same path several times.
+"""
 
 import pytest
 
