@@ -42,7 +42,7 @@ def build_connection(
     node: str, container: str, meta: Pairs, parameters: Pairs, *operations: dict[str, str]
 ) -> etree._Element:
     """Return the connection to a guest node, which runs inside the resource `container`."""
-    meta = {"container": container, "internal": "true", **meta}
+    meta = {"container": container, "internal": "true", **meta}  # The status shows an internal one only in detail.
     return build_primitive(node, "ocf:pacemaker:remote", meta, parameters, _CONNECTION_MONITOR, *operations)
 
 
