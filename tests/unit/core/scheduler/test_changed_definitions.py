@@ -6,6 +6,7 @@ import re
 
 import pytest
 
+from quorate.model.cib.digests import parameters_digest
 from tests.build import history, live_cib, primitive
 from tests.unit.core.scheduler.schedule_helpers import actions
 
@@ -37,3 +38,12 @@ def test_a_changed_promoted_instance_and_its_replicas_are_restarted(last: str) -
     operations = {(key.replace("s:", "s_").split("_")[-2], node) for key, node in actions(root) if node}
     everywhere = {(task, f"n{number}") for task in ("stop", "start") for number in (1, 2, 3)}
     assert operations == everywhere | {("demote", "n1"), ("promote", "n1")}
+
+
+@pytest.mark.parametrize(("started_with", "is_restarted"), [("own", False), ("new", False), ("other", True)])
+def test_a_parameter_that_the_start_overrides_is_no_change(started_with: str, is_restarted: bool) -> None:
+    """The agent gets the operation's value. Releases up to 0.3.0 gave it the resource's."""
+    own = '<instance_attributes id="j"><nvpair id="q" name="state" value="own"/></instance_attributes>'
+    resource = primitive("s", f'{PARAMETER}<operations><op id="o" name="start" interval="0">{own}</op></operations>')
+    started = formerly(("start", 0, 0)).replace("of-before", parameters_digest({"state": started_with}))
+    assert bool(actions(live_cib(resource, status={1: started, 2: ABSENT, 3: ABSENT}))) is is_restarted

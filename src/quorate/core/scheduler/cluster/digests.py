@@ -28,21 +28,32 @@ def operation_parameters(
     """Return what goes into an operation's digest: the agent's parameters, and the timeout if it recurs."""
     pairs = {
         name: value
-        for name, value in parameters(rsc, node).items()
+        for name, value in (parameters(rsc, node) | _own_parameters(rsc, task, interval_ms)).items()
         if name not in _EXCLUDED_FROM_DIGEST and not name.startswith("CRM_meta_")
     }
     if host is not None and needs_container_host_address(rsc):
         pairs["addr"] = host.name
     if interval_ms:
         pairs["CRM_meta_timeout"] = str(operation_settings(rsc, node, task, interval_ms).timeout_ms)
-    return _own_parameters(rsc, task, interval_ms) | pairs
+    return pairs
 
 
 def find_stale_digests(
     rsc: ResourceSettings, node: NodeSettings, entry: Entry, host: NodeSettings | None = None
 ) -> set[str]:
     """Return the names of the entry's digests that no longer match the parameters that they cover."""
-    pairs, recorded = operation_parameters(rsc, node, entry.task, entry.interval_ms, host), entry.xml.get
+    pairs = operation_parameters(rsc, node, entry.task, entry.interval_ms, host)
+    stale = _compare_digests(rsc, entry, pairs)
+    if stale and not entry.interval_ms:
+        # Releases up to 0.3.0 let the resource's parameters override the operation's. An upgrade restarts nothing.
+        values, names = parameters(rsc, node), _own_parameters(rsc, entry.task, 0)
+        if overridden := {name: values[name] for name in names if name in values and name in pairs}:
+            stale &= _compare_digests(rsc, entry, pairs | overridden)
+    return stale
+
+
+def _compare_digests(rsc: ResourceSettings, entry: Entry, pairs: Mapping[str, str]) -> set[str]:
+    recorded = entry.xml.get
     fixed_names = recorded("op-force-restart")
     fixed = pairs if fixed_names is None else {name: pairs[name] for name in fixed_names.split() if name in pairs}
     stale = {
