@@ -47,6 +47,8 @@ def shown(line: str) -> str:
         "primitive d Dummy op monitor interval=10s op_params OCF_CHECK_LEVEL=10",
         "primitive d @t params fake=1",
         "primitive d Dummy params fake",
+        'primitive d Dummy params drive="C:"',
+        "fencing_topology node2: a node1: a",
         "primitive d Dummy params @x-fake:fake",
         "primitive f stonith:fence_x params ip=1.2.3.4 utilization cpu=1",
         "primitive d Dummy operations $id=d-ops op start interval=0 timeout=20s",
@@ -129,6 +131,7 @@ def test_a_parsed_line_is_rendered_unchanged(line: str) -> None:
         ("primitive id=d Dummy", "primitive d Dummy"),
         ("primitive $id=d Dummy", "primitive d Dummy"),
         ("tag $id=t a b", "tag t a b"),
+        ("location l a rule date lt start=2030", "location l a rule date lt 2030"),
     ],
 )
 def test_other_spellings_are_shown_in_the_usual_one(line: str, same: str) -> None:

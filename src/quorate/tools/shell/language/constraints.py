@@ -22,7 +22,7 @@ from quorate.model.values import boolean
 from .kinds import Element
 from .lexer import TokenCursor
 from .resources import parse_id_into
-from .sets import ParseContext, normalize_score, parse_rule, split_pair, take_option, take_score
+from .sets import ParseContext, normalize_score, split_pair, take_option, take_rules, take_score
 
 ROLES = ("Started", "Stopped", "Promoted", "Unpromoted", "Master", "Slave")
 ACTIONS = ("start", "stop", "promote", "demote")
@@ -33,28 +33,33 @@ _SUFFIXES = {"role": (ROLES, "a role"), "action": (ACTIONS, "an action")}
 _BRACKET_OPTIONS = {"()": ("sequential",), "[]": ("require-all", "sequential")}  # These options become false.
 _BRACKET = lazy_pattern(r"[()\[\]]")
 _SET_TOKEN = lazy_pattern(r"[()\[\]]|[^()\[\]]+")
-_RESOURCE = lazy_pattern(r"[^\s()\[\]{}/]*")
+_LOCATED_RESOURCES = {"rsc": lazy_pattern(r"([^\s()\[\]{}/]*)"), "rsc-pattern": lazy_pattern(r"(?s)/(.+)/")}
 
 
 def parse_location(cursor: TokenCursor, context: ParseContext) -> Element:
+    """Parse `ID RESOURCES [OPTION ...] PREFERENCE`. The preference is either `SCORE: NODE` or rules."""
     element = _begin_constraint(cursor, "rsc_location", "ID RESOURCE SCORE: NODE | ID RESOURCE rule ...")
     if (words := cursor.take_braced()) is not None:
         element.extend(_parse_sets(cursor, words, "role"))
-    elif _RESOURCE.fullmatch(subject := cursor.take("a resource")):
-        element.set("rsc", subject)
-    elif len(subject) > 2 and subject[0] == subject[-1] == "/":
-        element.set("rsc-pattern", subject[1:-1])
     else:
-        raise cursor.error("expected a resource, /PATTERN/ or { RESOURCE ... }", near=subject)
-    while take_option(cursor, element, "role", "$role", "resource-discovery", "$resource-discovery"):
+        element.set(*_take_located_resource(cursor))
+    while take_option(cursor, element, "role", "$role", "resource-discovery"):
         pass
-    while cursor.take_keyword("rule"):
-        element.append(parse_rule(cursor, context))
-    if element.find("rule") is None:
-        element.set("score", take_score(cursor, "SCORE: NODE or rule ..."))
-        element.set("node", cursor.take("a node"))
+    if rules := take_rules(cursor, context):
+        element.extend(rules)
+    else:
+        element.attrib.update({"score": take_score(cursor, "SCORE: NODE or rule ..."), "node": cursor.take("a node")})
     cursor.expect_end()
     return element
+
+
+def _take_located_resource(cursor: TokenCursor) -> tuple[str, str]:
+    """Consume a resource or a `/PATTERN/`, and return the name and value of its XML attribute."""
+    word = cursor.take("a resource")
+    for attribute, syntax in _LOCATED_RESOURCES.items():
+        if match := syntax.fullmatch(word):
+            return attribute, match[1]
+    raise cursor.error("expected a resource, /PATTERN/ or { RESOURCE ... }", near=word)
 
 
 def parse_colocation(cursor: TokenCursor, context: ParseContext) -> Element:

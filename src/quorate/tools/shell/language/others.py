@@ -21,7 +21,7 @@ from quorate.model.text.patterns import lazy_pattern
 from .kinds import Element
 from .lexer import TokenCursor
 from .resources import bare_id, parse_description, parse_id_into
-from .sets import ParseContext, nvpair, parse_attribute_set, parse_pair, parse_rule, split_pair
+from .sets import ParseContext, nvpair, parse_attribute_set, parse_pair, split_pair, take_rules
 
 PROPERTY_SET_ID, RSC_DEFAULTS_SET_ID, OP_DEFAULTS_SET_ID = "cib-bootstrap-options", "rsc-options", "op-options"
 NODE_TYPES = ("normal", "member", "ping", "remote")
@@ -39,6 +39,7 @@ _NODE = lazy_pattern(r"([^\s:=]+)(?::([^\s:=]+))?")
 # An ACL shortcut that selects passwords and other secrets. It is accepted as input, but displayed as an XPath because
 # crmsh does not know it.
 SECRETS_SHORTCUT = "secrets"
+# The names are from crm(8), "role". The XPaths are what the statement stores, and what a listing has to recognize.
 # ACL shortcuts: name -> the XPath for zero, one and two arguments ({0}, {1}); None if that number is not allowed
 ACL_SHORTCUTS: dict[str, tuple[str | None, str | None, str | None]] = {
     "cib": ("/cib", None, None),
@@ -97,8 +98,7 @@ def _parse_option_set(cursor: TokenCursor, context: ParseContext, tag: str, defa
         match = _SET_ID.fullmatch(text)
         assert match is not None
         element.set("id", match[1] or match[2])
-    while cursor.take_keyword("rule"):
-        element.append(parse_rule(cursor, context))
+    element.extend(take_rules(cursor, context))
     while (text := cursor.peek()) is not None:
         if text.startswith(("$", "@")) and (shared_pair := parse_pair(text, cursor)) is not None:
             cursor.take("a pair")
@@ -150,34 +150,37 @@ def parse_node(cursor: TokenCursor, context: ParseContext) -> Element:
 
 
 def parse_fencing_topology(cursor: TokenCursor, nodes: Sequence[str]) -> Element:
-    """Parse `[DEVICES ...] [TARGET DEVICES ...] ...`. The levels before the first target apply to all `nodes`."""
-    levels: list[tuple[dict[str, str], str]] = []
-    target: dict[str, str] = {}
-    for word in cursor.take_rest():
-        if word == ":":
-            raise cursor.error("expected devices", near=word, remedy="the colon must directly follow the target")
-        if attributes := level_target_attributes(word):
-            target = attributes
-        else:
-            _check_devices(cursor, word)
-            levels.append((target, word))
-    counts: Counter[str] = Counter()
+    """Parse `[DEVICES ...] [TARGET DEVICES ...] ...`. The levels before the first target apply to all `nodes`.
 
-    def next_level(target: dict[str, str], devices: str) -> Element:
-        name = next(iter(target.values()))  # As in crmsh, all values of one node attribute share a count.
+    Levels are numbered for each node, pattern or attribute name. A node's own levels are tried before the common ones.
+    """
+    common_devices = _take_device_lists(cursor)
+    common_levels = [({"target": node}, devices) for node in nodes for devices in common_devices]
+    own_levels = []
+    while cursor:
+        target = level_target_attributes(cursor.take("a target"))
+        own_levels += [(target, devices) for devices in _take_device_lists(cursor)]
+    counts = Counter[str]()
+    elements = []
+    for target, devices in own_levels + common_levels:
+        name = next(iter(target.values()))
         counts[name] += 1
-        return etree.Element("fencing-level", {**target, "index": str(counts[name]), "devices": devices})
-
-    own_levels = [next_level(target, devices) for target, devices in levels if target]
+        elements.append(etree.Element("fencing-level", target | {"index": str(counts[name]), "devices": devices}))
     topology = etree.Element("fencing-topology")
-    topology.extend(next_level({"target": node}, devices) for node in nodes for target, devices in levels if not target)
-    topology.extend(own_levels)
+    topology.extend(elements[len(own_levels) :] + elements[: len(own_levels)])  # in the order of the statement
     return topology
 
 
-def _check_devices(cursor: TokenCursor, text: str) -> None:
-    if not all(part and ":" not in part for part in text.split(",")):
-        raise cursor.error("expected devices, separated by commas only", near=text)
+def _take_device_lists(cursor: TokenCursor) -> list[str]:
+    """Consume the words up to the next target. Each is the devices of one level."""
+    words = []
+    while (word := cursor.take_if(lambda word: word == ":" or not level_target_attributes(word))) is not None:
+        if word == ":":
+            raise cursor.error("expected devices", near=word, remedy="the colon must directly follow the target")
+        if ":" in word or not all(word.split(",")):
+            raise cursor.error("expected devices, separated by commas only", near=word)
+        words.append(word)
+    return words
 
 
 def level_target_attributes(text: str) -> dict[str, str]:
@@ -215,19 +218,21 @@ def parse_role(cursor: TokenCursor, context: ParseContext) -> Element:
 
 
 def _parse_permissions(cursor: TokenCursor, access: str) -> list[Element]:
-    """Parse the words up to the next right, and return a permission for each kind of selector among them."""
+    """Parse the words up to the next right, and return a permission for each kind of selector among them.
+
+    The schema allows one selector in a permission. `attribute:` narrows the last permission.
+    """
     values: dict[str, str] = {}
-    while (word := cursor.peek()) is not None and not cursor.is_at(*ACL_RIGHTS):
-        values.update([_parse_selector(cursor, word)])
-        cursor.take("a selector")
+    while cursor and not cursor.is_at(*ACL_RIGHTS):
+        values.update([_parse_selector(cursor, cursor.take("a specification"))])
     attribute = values.pop("attribute", None)
-    if not values:
-        raise cursor.error(f"{access} needs xpath:, ref:, tag: or a shortcut", near=cursor.peek())
     permissions = [
         etree.Element("acl_permission", {"kind": access, name: values[name]})
         for name in _ACL_PREFIXES
         if name in values
     ]
+    if not permissions:
+        raise cursor.error(f"{access} needs xpath:, ref:, tag: or a shortcut", near=cursor.peek())
     if attribute is not None:
         permissions[-1].set("attribute", attribute)
     return permissions
@@ -251,7 +256,7 @@ def _expand_shortcut(cursor: TokenCursor, shortcut: str, arguments: list[str]) -
     forms = ACL_SHORTCUTS[shortcut]
     form = forms[len(arguments)] if len(arguments) < 3 else None
     if form is None:
-        raise cursor.error(f"{shortcut} takes a different number of arguments", near=cursor.peek())
+        raise cursor.error(f"{shortcut} takes a different number of arguments", near=":".join([shortcut, *arguments]))
     return form.format(*arguments)
 
 

@@ -196,13 +196,14 @@ def _format_option_set(element: Element, options: RenderOptions) -> tuple[str, l
 def _format_topology(element: Element, options: RenderOptions) -> tuple[str, list[str]]:
     """Format the levels with a line for each target, or without targets if every node has the same levels."""
     levels = element.findall("fencing-level")
-    devices: dict[str, list[str]] = {format_level_target(level): [] for level in levels}
+    words_by_target: dict[str, list[str]] = {format_level_target(level): [] for level in levels}
     for level in sorted(levels, key=_level_sort_key):
-        devices[format_level_target(level)].append(level.get("devices", ""))
-    distinct = {" ".join(names) for names in devices.values()}
-    if len(distinct) == 1 and len(devices) > 1 and list(devices) == [f"{node}:" for node in options.nodes]:
-        return distinct.pop(), []
-    return "", [" ".join([quote_if_needed(target), *names]) for target, names in devices.items()]
+        words_by_target[format_level_target(level)].append(level.get("devices", ""))
+    common_words = next(iter(words_by_target.values()), [])
+    expansion = [(f"{node}:", common_words) for node in options.nodes]  # what the short form would be parsed as
+    if len(expansion) > 1 and list(words_by_target.items()) == expansion:
+        return " ".join(common_words), []
+    return "", [" ".join([target, *words]) for target, words in words_by_target.items()]
 
 
 def _level_sort_key(level: Element) -> tuple[int, str]:

@@ -1,4 +1,4 @@
-# Derived from crmsh (parse.py): _parse_date_condition, parse_attribute_set, _SCORE.
+# Derived from crmsh (parse.py): _parse_date_condition, parse_attribute_set, normalize_score.
 # Copyright 2008-2011 Dejan Muhamedagic, 2013-2016 Kristoffer Gronlund, GPL-2.0-or-later.
 # Changed in 2026-2027. See NOTICE.
 """Parse attribute sets (params, meta, utilization and properties), with their scores and rules, into CIB elements.
@@ -11,8 +11,8 @@ Source: crm(8), "Syntax: Attribute list", "Syntax: Rule expressions".
 
 from __future__ import annotations
 
-import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from typing import NamedTuple
 
 import msgspec
 from lxml import etree
@@ -39,10 +39,34 @@ DATE_PARTS = (
 _COMPARISONS = ("lt", "gt", "lte", "gte", "eq", "ne")
 _VALUE_TYPES = ("string", "integer", "number", "version")
 _NAMED_SCORES = {"mandatory": "INFINITY", "advisory": "0"}
-_SCORE = lazy_pattern(r"([+-]?)(?:(\d+)|inf|infinity|INF|INFINITY)")
+_INFINITY_SPELLINGS = ("inf", "infinity", "INF", "INFINITY")
 _SCORE_WORD = lazy_pattern(r"[^\s:][^:]*:")
 _NODE_ATTRIBUTE = lazy_pattern(r"[\w#$-][^\s=()\[\]{}]*")
 _VALUE_WITH_SOURCE = lazy_pattern(r"(literal|param|meta)\{(.+)\}")
+
+
+class _DateForm(NamedTuple):
+    """One alternative of `date_expr` in crm(8)."""
+
+    operation: str
+    bounds: tuple[str, ...]  # The dates that it takes.
+    parts_tag: str | None = None  # The child that gets the `DATE_PARTS`. Without one, the only bound needs no name.
+    fields_min: int = 1
+    complaint: str = ""  # The error if it has fewer fields.
+
+
+_DATE_RANGE = _DateForm(
+    "in_range", ("start", "end"), "duration", 2, "in needs start=... and end=... or the parts of a duration"
+)
+_DATE_SPEC = _DateForm("date_spec", (), "date_spec", 1, "expected parts of a date, such as hours=9-16")
+_DATE_FORMS = {
+    "lt": _DateForm("lt", ("end",)),
+    "gt": _DateForm("gt", ("start",)),
+    "in": _DATE_RANGE,
+    "in_range": _DATE_RANGE,
+    "spec": _DATE_SPEC,
+    "date_spec": _DATE_SPEC,
+}
 
 
 class ParseContext(msgspec.Struct, frozen=True, kw_only=True):
@@ -108,8 +132,11 @@ def parse_pair(text: str, cursor: TokenCursor) -> Element | None:
 
 def normalize_score(text: str) -> str | None:
     """Return a score as the CIB spells it, or None if the text is no score."""
-    match = _SCORE.fullmatch(text)
-    return match[1] + (match[2] or "INFINITY") if match else _NAMED_SCORES.get(text.lower())
+    sign = text[:1] if text.startswith(("+", "-")) else ""
+    magnitude = text.removeprefix(sign)
+    if magnitude in _INFINITY_SPELLINGS:
+        return f"{sign}INFINITY"
+    return text if magnitude.isdecimal() else _NAMED_SCORES.get(text.lower())
 
 
 def take_score(cursor: TokenCursor, usage: str = "SCORE:") -> str:
@@ -146,18 +173,27 @@ def parse_attribute_set(
 ) -> Element:
     """Parse a set, which may be empty. It ends before a stop keyword, or before a word that cannot belong to it."""
     element = _begin_element(cursor, tag, context)
-    if "id-ref" in element.attrib:
-        return element
-    if not cursor.is_at(*stop_keywords) and _SCORE_WORD.fullmatch(cursor.peek() or ""):
-        element.set("score", take_score(cursor))
-    while cursor.take_keyword("rule"):
-        element.append(parse_rule(cursor, context))
-    while (word := cursor.peek()) is not None and word != "rule" and not cursor.is_at(*stop_keywords):
-        if (pair := parse_pair(word, cursor)) is None:
-            break
-        cursor.take("a pair")
-        element.append(pair)
+    if "id-ref" not in element.attrib:
+        word = cursor.peek() or ""
+        if _SCORE_WORD.fullmatch(word) and "=" not in word and not cursor.is_at(*stop_keywords):
+            element.set("score", take_score(cursor))
+        element.extend(take_rules(cursor, context))
+        element.extend(_take_pairs(cursor, ("rule", *stop_keywords)))
     return element
+
+
+def _take_pairs(cursor: TokenCursor, stop_keywords: Sequence[str]) -> Iterator[Element]:
+    while cursor and not cursor.is_at(*stop_keywords) and (pair := parse_pair(cursor.peek() or "", cursor)) is not None:
+        cursor.take("a pair")
+        yield pair
+
+
+def take_rules(cursor: TokenCursor, context: ParseContext) -> list[Element]:
+    """Consume and return the rules that come next, if any."""
+    rules = []
+    while cursor.take_keyword("rule"):
+        rules.append(parse_rule(cursor, context))
+    return rules
 
 
 def parse_rule(cursor: TokenCursor, context: ParseContext) -> Element:
@@ -205,20 +241,16 @@ def _parse_condition(cursor: TokenCursor) -> Element:
 
 
 def _parse_date_condition(cursor: TokenCursor) -> Element:
-    element = etree.Element("date_expression")
-    if operation := cursor.take_keyword("lt", "gt"):
-        date = re.sub("^(start|end)=", "", cursor.take("a date"))
-        element.attrib.update({"operation": operation, "end" if operation == "lt" else "start": date})
-    elif cursor.take_keyword("spec", "date_spec"):
-        element.set("operation", "date_spec")
-        if not _take_date_fields(cursor, element, "date_spec"):
-            raise cursor.error("expected parts of a date, such as hours=9-16", near=cursor.peek())
-    elif cursor.take_keyword("in", "in_range"):
-        element.set("operation", "in_range")
-        if _take_date_fields(cursor, element, "duration", "start", "end") < 2:
-            raise cursor.error("in needs start=... and end=... or the parts of a duration", near=cursor.peek())
-    else:
+    """Parse what follows the keyword `date`, in one of the `_DATE_FORMS`."""
+    form = _DATE_FORMS.get(cursor.take_keyword(*_DATE_FORMS) or "")
+    if form is None:
         raise cursor.error("expected lt, gt, in or spec after 'date'", near=cursor.peek())
+    element = etree.Element("date_expression", operation=form.operation)
+    if form.parts_tag is None:
+        [bound] = form.bounds
+        element.set(bound, cursor.take("a date").removeprefix("start=").removeprefix("end="))
+    elif _take_date_fields(cursor, element, form.parts_tag, *form.bounds) < form.fields_min:
+        raise cursor.error(form.complaint, near=cursor.peek())
     return element
 
 
