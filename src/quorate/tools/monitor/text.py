@@ -31,7 +31,7 @@ from .formatting import (
     status_text,
 )
 from .resource_text import ResourceOutline, agent_counts_on_node
-from .resources import display_id, format_primitive, format_remarks, is_bundle_connection
+from .resources import display_id, format_primitive, is_bundle_connection
 from .status import (
     ClusterStatus,
     HistoryOperation,
@@ -54,6 +54,21 @@ from .summary import summarize_cluster
 BANNER_PREFIX = "!!"
 RECENT_FENCING_S = 24 * 3600  # how long a fencing caused by a failed resource is shown by default
 
+# The states that crm_mon prints, each with its conditions. A node gets the first state whose conditions it meets.
+_NODE_STATES: dict[str, tuple[str, ...]] = {
+    "UNCLEAN (online)": ("unclean", "online"),
+    "UNCLEAN (pending)": ("unclean", "pending"),
+    "UNCLEAN (offline)": ("unclean",),
+    "pending": ("pending",),
+    "standby (on-fail)": ("online", "on-fail"),
+    "standby (with active resources)": ("online", "standby", "busy"),
+    "standby": ("online", "standby"),
+    "maintenance": ("online", "maintenance"),
+    "online": ("online",),
+    "OFFLINE (standby)": ("standby",),
+    "OFFLINE (maintenance)": ("maintenance",),
+    "OFFLINE": (),
+}
 # The list that names a node of this kind and state, if there is no more to say about it. Offline guests are in none.
 _NODE_LISTS = {
     ("Node", "online"): "Online",
@@ -202,16 +217,16 @@ def node_kind(node: Node) -> str:
 
 def format_node_state(node: Node) -> str:
     """Return a node's presence, combined with the most important condition that keeps resources away from it."""
-    if node.unclean:
-        return f"UNCLEAN ({'online' if node.online else 'pending' if node.pending else 'offline'})"
-    if node.pending:
-        return "pending"
-    mode = "standby" if node.standby else "maintenance" if node.maintenance else ""
-    if not node.online:
-        return "OFFLINE" + format_remarks(mode)
-    if node.standby_onfail:
-        return "standby (on-fail)"
-    return "standby (with active resources)" if node.standby and node.running_resources else mode or "online"
+    conditions = {
+        "unclean": node.unclean,
+        "pending": node.pending,
+        "online": node.online,
+        "on-fail": node.standby_onfail,
+        "standby": node.standby,
+        "busy": bool(node.running_resources),
+        "maintenance": node.maintenance,
+    }
+    return next(text for text, names in _NODE_STATES.items() if all(conditions[name] for name in names))
 
 
 def _write_nodes(status: ClusterStatus, writer: ListWriter) -> None:
