@@ -193,6 +193,21 @@ class CreatedBan(msgspec.Struct, frozen=True, kw_only=True):
     promoted: bool
 
 
+class _Whereabouts(msgspec.Struct, frozen=True, kw_only=True):
+    """The names of the nodes from which a move or a ban can take a resource."""
+
+    active: list[str]
+    promoted: list[str]  # Those on which a direct member is promoted.
+
+    @classmethod
+    def of(cls, rsc: Resource) -> _Whereabouts:
+        promoted_members = [member for member in rsc.children if member.role is Role.PROMOTED]
+        return cls(
+            active=[node.name for node in active_nodes_of(rsc)],
+            promoted=[node.name for member in promoted_members for node in active_nodes_of(member)],
+        )
+
+
 def lifetime_end(text: str | None, now: float) -> int | None:
     """Return the wall-clock time, in seconds, at which an ISO 8601 duration starting now ends, or None if `text` is
     None.
@@ -228,45 +243,54 @@ def move_resource(
     until: int | None = None,
     force: bool = False,
 ) -> CreatedBan | None:
-    """Make a resource prefer a node. With `force`, also ban the one node that it leaves, and return that ban."""
+    """Make a resource prefer a node. With `force`, also ban the one node that it leaves, and return that ban.
+
+    Roles belong to a promotable clone as a whole, so `promoted` selects that clone, and means nothing without one.
+    Source: crm_resource --help, "--move".
+    """
     node = require_node(cluster, node)
     promoted = promoted and rsc.top.promotable
     rsc = rsc.top if promoted else rsc
-    name, origins = display_id(rsc), _node_names(rsc, promoted=rsc.promotable)
-    if origins == [node] and not force:
-        raise CommandFailed(Exit.EXISTS, f"{name} is already active on {node}: Requested item already exists")
-    if len(origins) > 1 and rsc.kind is not ResourceVariant.CLONE:
+    name, whereabouts = display_id(rsc), _Whereabouts.of(rsc)
+    origins = whereabouts.promoted if rsc.promotable else whereabouts.active
+    if origins[1:] and rsc.kind is not ResourceVariant.CLONE:
         raise CommandFailed(
             Exit.MULTIPLE,
             f"{name} is active on {len(origins)} nodes, so it cannot be moved to one: ban it from the others",
         )
-    _delete_existing(backend, f"cli-prefer-{name}", f"cli-ban-{name}-on-{node}")
-    preference = _new_preference(name, node, promoted, until)
-    backend.change("modify", section="constraints", xml=_serialize_in_section(preference), allow_create=True)
-    if force and len(origins) == 1 and origins != [node]:
-        return ban_resource(backend, cluster, rsc, origins[0], promoted=promoted, until=until)
-    return None
+    if origins == [node] and not force:
+        raise CommandFailed(Exit.EXISTS, f"{name} is already active on {node}: Requested item already exists")
+    _delete_existing(backend, f"cli-ban-{name}-on-{node}", f"cli-prefer-{name}")
+    preference = _serialize_in_section(_new_preference(name, node, promoted, until))
+    backend.change("modify", section="constraints", xml=preference, allow_create=True)
+    match origins:
+        case [origin] if force and origin != node:
+            return ban_resource(backend, cluster, rsc, origin, promoted=promoted, until=until)
+        case _:
+            return None
 
 
 def ban_from_current_node(
     backend: Backend, cluster: Cluster, rsc: Resource, *, promoted: bool = False, until: int | None = None
 ) -> CreatedBan:
-    """Ban a resource from its only node. For a promotable clone on several nodes, that is where it is promoted."""
-    nodes = _node_names(rsc, promoted=promoted or (rsc.promotable and len(active_nodes_of(rsc)) != 1))
-    if len(nodes) == 1:
-        return ban_resource(backend, cluster, rsc, nodes[0], promoted=promoted, until=until)
-    name, detail = display_id(rsc), f" (promoted in {len(nodes)})" if rsc.promotable else ""
-    raise CommandFailed(
-        Exit.USAGE,
-        f"Resource '{name}' not moved: active in {len(nodes)} locations{detail}.\n"
-        f"Name the node that it should avoid: crm resource ban {name} NODE",
-    )
+    """Ban a resource from its only node. For a promotable clone on several nodes, that is where it is promoted.
 
-
-def _node_names(rsc: Resource, *, promoted: bool) -> list[str]:
-    """Return where a resource is active or, with `promoted`, where its promoted instances are."""
-    parts = [child for child in rsc.children if child.role is Role.PROMOTED] if promoted else [rsc]
-    return [node.name for part in parts for node in active_nodes_of(part)]
+    Source: crm_resource --help, "--ban".
+    """
+    whereabouts = _Whereabouts.of(rsc)
+    match whereabouts:
+        case _Whereabouts(promoted=[node]) if promoted or rsc.promotable:
+            return ban_resource(backend, cluster, rsc, node, promoted=promoted, until=until)
+        case _Whereabouts(active=[node]) if not promoted:
+            return ban_resource(backend, cluster, rsc, node, until=until)
+        case _:
+            name = display_id(rsc)
+            remark = f" (promoted in {len(whereabouts.promoted)})" if promoted or rsc.promotable else ""
+            raise CommandFailed(
+                Exit.USAGE,
+                f"Resource '{name}' not moved: active in {len(whereabouts.active)} locations{remark}.\n"
+                f"Name the node that it should avoid: crm resource ban {name} NODE",
+            )
 
 
 def _new_preference(resource: str, node: str, promoted: bool, until: int | None) -> etree._Element:
