@@ -10,7 +10,7 @@ Source: crm(8), "configure".
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Sequence
 
 from lxml import etree
@@ -218,24 +218,24 @@ def parse_role(cursor: TokenCursor, context: ParseContext) -> Element:
 
 
 def _parse_permissions(cursor: TokenCursor, access: str) -> list[Element]:
-    """Parse the words up to the next right, and return a permission for each kind of selector among them.
+    """Parse the words up to the next right, and return a permission for each selector among them.
 
-    The schema allows one selector in a permission. `attribute:` narrows the last permission.
+    The schema allows one selector in a permission. `attribute:` narrows the selectors of the last kind in the schema's order.
     """
-    values: dict[str, str] = {}
+    values: defaultdict[str, dict[str, None]] = defaultdict(dict)
     while cursor and not cursor.is_at(*ACL_RIGHTS):
-        values.update([_parse_selector(cursor, cursor.take("a specification"))])
-    attribute = values.pop("attribute", None)
-    permissions = [
-        etree.Element("acl_permission", {"kind": access, name: values[name]})
-        for name in _ACL_PREFIXES
-        if name in values
-    ]
-    if not permissions:
+        name, value = _parse_selector(cursor, cursor.take("a specification"))
+        values[name][value] = None
+    narrowings = [{"attribute": attribute} for attribute in values.pop("attribute", ())] or [{}]
+    names = [name for name in _ACL_PREFIXES if name in values]
+    if not names:
         raise cursor.error(f"{access} needs xpath:, ref:, tag: or a shortcut", near=cursor.peek())
-    if attribute is not None:
-        permissions[-1].set("attribute", attribute)
-    return permissions
+    return [
+        etree.Element("acl_permission", {"kind": access, name: value, **narrowing})
+        for name in names
+        for value in values[name]
+        for narrowing in (narrowings if name == names[-1] else [{}])
+    ]
 
 
 def _parse_selector(cursor: TokenCursor, word: str) -> tuple[str, str]:
