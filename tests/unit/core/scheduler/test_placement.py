@@ -112,6 +112,27 @@ def test_a_primary_takes_a_node_with_room_for_its_dependents():
     assert Placed(with_capacities(root, 2, 3)).nodes == {"a": "n2", "b": "n2"}
 
 
+@pytest.mark.parametrize("score, node", [(0, "n2"), (5, "n1")])
+def test_only_a_positive_score_holds_a_primitive_on_the_busier_of_two_equal_nodes(score, node):
+    constraints = location("a", "n1", 1) + location("b", "n1", score) + location("b", "n2", score)
+    assert Placed(build(primitives("ab"), constraints, n1=ran("a", STARTED) + ran("b", STARTED))).nodes["b"] == node
+
+
+def test_a_primary_takes_the_roomiest_node_if_none_has_room_for_its_dependents():
+    root = build(group(consumer("a", 1) + consumer("b", 2) + consumer("c", 9)), placement_strategy="utilization")
+    assert Placed(with_capacities(root, 2, 3)).nodes == {"a": "n2", "b": "n2", "c": None}
+
+
+def test_an_attraction_to_a_stopped_primary_lowers_every_node():
+    resources = primitive("a", meta("a", target_role="Stopped")) + primitive("b")
+    assert Placed(build(resources, colocated("b", "a", "100") + location("b", "n1", 150))).scores["b"] == [50, -100]
+
+
+def test_a_rival_of_a_clone_on_all_nodes_avoids_all_instances_but_the_last():
+    root = build(clone("as", primitive("a")) + primitive("b"), colocated("b", "as", "-100"))
+    assert Placed(root).scores["b"] == [-100, 0]
+
+
 def test_a_long_chain_is_summed_once(monkeypatch):
     names, weighed, weigh = [f"r{number}" for number in range(1200)], [], preferences.Preference.weigh
     monkeypatch.setattr(
@@ -147,6 +168,17 @@ def test_a_clone_is_spared_on_a_node_that_is_or_becomes_open_to_it(own):
 def test_an_instance_leaves_for_a_better_node_only_if_no_other_would_take_its_own(count, node):
     root = build(clone("as", primitive("a"), clone_max=count), location("as", "n2", 50), n1=ran("a", STARTED))
     assert Placed(root).nodes["a:0"] == node
+
+
+def test_an_instance_stays_if_a_full_node_makes_its_own_the_next_best():
+    """Once n1 is taken, avoiding `b` would leave no node open. That colocation is skipped, and n3 outranks n2."""
+    constraints = "".join(
+        location(name, node, "INFINITY") + colocated("xs", name, score)
+        for name, node, score in (("a", "n2", "-100"), ("b", "n3", "-5000"), ("c", "n2", "200"))
+    )
+    resources = primitives("abc") + clone("xs", primitive("x"), clone_max=2, resource_stickiness=150)
+    placed = Placed(build(resources, constraints + location("xs", "n1", 500), n3=ran("x", STARTED)))
+    assert (placed.nodes["x:0"], placed.nodes["x:1"]) == ("n3", "n1")
 
 
 def test_a_running_instance_is_not_replaced_by_a_new_one_on_its_node():
