@@ -1,7 +1,10 @@
-# Derived from Pacemaker (pcmk_sched_primitive.c, pcmk_sched_utilization.c): choose, _ban_unfit_nodes,
-# _find_best_open_node.
+# Derived from Pacemaker (pcmk_sched_primitive.c, pcmk_sched_utilization.c): choose, _select_node.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
-"""Chooses a primitive's node from its final scores. See "Choosing" in docs/dev/scheduler/placement.md."""
+"""Chooses a primitive's node from its final scores. See "Choosing" in docs/dev/scheduler/placement.md.
+
+Source: "Placement Strategy" in Pacemaker Explained. It does not list the ties that the preferred, the roomiest and the
+current node win. Without them, services would move after an import or upgrade.
+"""
 
 from __future__ import annotations
 
@@ -22,51 +25,57 @@ from .scores import Scores, ScoreTable
 
 def choose(decisions: Decisions, demands: Demands, rsc: Resource, preferred: Node | None) -> tuple[Choice, Scores]:
     """Return the decision about the primitive, and its final scores. The preferred node wins a tie."""
-    cluster = decisions.problem.cluster
-    scores = _avoid_placed_rivals(decisions, rsc)
+    cluster, scores = decisions.problem.cluster, decisions.scores[rsc]
     if rsc.role_limit is Role.STOPPED:
         scores = scores.ban(cluster.nodes, Cause.TARGET_ROLE, rsc.role_limit_reason)
-    reported = scores.by_node
     if rsc in decisions.problem.unmanaged:
-        node, role, scores = current_node(rsc), rsc.role, scores.note(Cause.UNMANAGED)
-    elif cluster.stop_all:
-        node, role, scores = None, Role.STOPPED, scores.note(Cause.OPTION, "stop-all-resources")
-    else:
-        scores, roomiest = _ban_unfit_nodes(decisions, demands, rsc, scores)
-        node = _find_best_open_node(decisions, rsc, scores.by_node, preferred or roomiest)
-        node = node or _find_awaited_guest(decisions, rsc, scores.by_node)
-        role = min(rsc.role_limit, rsc.role) if is_frozen(cluster) else rsc.role_limit
-    return Choice(node, role if node else Role.STOPPED, reported), scores
+        node = current_node(rsc)
+        return Choice(node, rsc.role if node else Role.STOPPED, scores.by_node), scores.note(Cause.UNMANAGED)
+    scores = _avoid_placed_rivals(decisions, rsc, scores)
+    if cluster.stop_all:
+        return Choice(None, Role.STOPPED, scores.by_node), scores.note(Cause.OPTION, "stop-all-resources")
+    node, final_scores = _select_node(decisions, demands, rsc, scores, preferred)
+    role = min(rsc.role_limit, rsc.role) if is_frozen(cluster) else rsc.role_limit
+    return Choice(node, role if node else Role.STOPPED, scores.by_node), final_scores
 
 
-def _ban_unfit_nodes(
-    decisions: Decisions, demands: Demands, rsc: Resource, scores: Scores
-) -> tuple[Scores, Node | None]:
-    """Return the final scores, with the roomiest node if none has room for all that must run with the primitive."""
-    cluster, roomiest = decisions.problem.cluster, None
-    if rsc.replica and rsc is rsc.replica.container:
-        inner = [node for node in scores.by_node if _is_inside(decisions, node, rsc)]
-        scores = scores.ban(inner, Cause.OPTION, "container")
+def _select_node(
+    decisions: Decisions, demands: Demands, rsc: Resource, scores: Scores, preferred: Node | None
+) -> tuple[Node | None, Scores]:
+    """Apply one criterion after the other to the open nodes. Those that outrank the score are recorded as bans."""
+    cluster, current = decisions.problem.cluster, current_node(rsc)
+    if rsc.replica is not None and rsc.replica.container is rsc:
+        inner_nodes = [node for node in scores.by_node if _is_inside(decisions, node, rsc)]
+        scores = scores.ban(inner_nodes, Cause.OPTION, "container")
     if cluster.options.placement_strategy != "default" and (nodes := decisions.open_nodes(scores.by_node)):
         fits = demands.measure_fits(decisions, rsc, nodes)
-        required = max(Fit.PRIMITIVE, *fits.values())
-        scores = scores.ban([node for node in nodes if fits[node] < required], Cause.UTILIZATION)
-        roomiest = None if required is Fit.POOL else find_roomiest(decisions, nodes)
+        best_fit = max(Fit.PRIMITIVE, *fits.values())
+        scores = scores.ban([node for node in nodes if fits[node] < best_fit], Cause.UTILIZATION)
+        if preferred is None and best_fit < Fit.POOL:  # There, the most of its dependents can follow.
+            preferred = find_roomiest(decisions, nodes)
     if is_placed_by_readiness(cluster, rsc):
-        scores = ban_less_fit_nodes(decisions, rsc, ban_unready_nodes(decisions, rsc, scores))
-    return scores, roomiest
+        scores = ban_unready_nodes(decisions, rsc, scores)
+        scores = ban_less_fit_nodes(decisions, rsc, scores)
+
+    table = scores.by_node
+    nodes = _list_best_nodes(decisions, table)
+    if preferred in nodes:
+        return preferred, scores
+    if current in nodes and table[current] > 0 and not (rsc.top.kind is CLONE and rsc.top.unique):
+        return current, scores
+    return find_best_node(decisions, table, nodes, current) or _find_awaited_guest(decisions, rsc, table), scores
 
 
-def _find_best_open_node(decisions: Decisions, rsc: Resource, table: ScoreTable, preferred: Node | None) -> Node | None:
-    nodes, current = decisions.open_nodes(table), current_node(rsc)
-    highest = max([table[node] for node in nodes], default=0)
-    tied = [node for node in nodes if table[node] == highest]
-    if preferred in tied:
-        return preferred
-    is_unique_instance = rsc.unique and rsc.parent is not None and rsc.parent.kind is CLONE
-    if current in tied and highest > 0 and not is_unique_instance:
-        return current
-    return find_best_node(decisions, table, tied, current)
+def _list_best_nodes(decisions: Decisions, table: ScoreTable) -> list[Node]:
+    """Return the open nodes with the highest score."""
+    available, best_score = decisions.available, 0
+    nodes: list[Node] = []
+    for node, score in table.items():
+        if score >= best_score and node in available:
+            if score > best_score:
+                best_score, nodes = score, []
+            nodes.append(node)
+    return nodes
 
 
 def _find_awaited_guest(decisions: Decisions, rsc: Resource, table: ScoreTable) -> Node | None:
@@ -86,9 +95,8 @@ def _is_inside(decisions: Decisions, node: Node | None, container: Resource) -> 
     return False
 
 
-def _avoid_placed_rivals(decisions: Decisions, rsc: Resource) -> Scores:
+def _avoid_placed_rivals(decisions: Decisions, rsc: Resource, scores: Scores) -> Scores:
     """Ban the nodes of primitives that must avoid this one, but that a cycle has placed first (decision 0112)."""
-    scores = decisions.scores[rsc]
     for ban in as_primary(decisions.problem.constraints, rsc):
         if (
             ban.score <= -INFINITY

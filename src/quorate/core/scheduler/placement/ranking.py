@@ -34,8 +34,11 @@ def find_best_node(
     decisions: Decisions, table: ScoreTable, nodes: Sequence[Node], current: Node | None = None
 ) -> Node | None:
     """Return the best of these nodes of the table."""
-    ranked = nodes if len(nodes) <= 1 else sort_nodes(decisions, table, current)
-    return next((node for node in ranked if node in nodes), None)
+    if len(nodes) <= 1:
+        return nodes[0] if nodes else None
+    if decisions.problem.cluster.options.placement_strategy != "balanced":
+        table = {node: table[node] for node in nodes}
+    return next(node for node in sort_nodes(decisions, table, current) if node in nodes)
 
 
 def find_roomiest(decisions: Decisions, nodes: Sequence[Node]) -> Node:
