@@ -41,6 +41,9 @@ class Policy(msgspec.Struct, frozen=True, kw_only=True):
     needless_restart: bool  # An anonymous instance is not replaced by a new one on the same node.
     blocked_instance: bool  # A blocked instance of a unique clone counts towards clone-node-max.
     scattered_group: bool  # The members of a cloned group obey clone-node-max even if they are not colocated.
+    avoided_instances: bool  # An instance that avoids a clone or bundle avoids all its instances, not just one.
+    required_role: bool  # Nothing starts or is promoted where its mandatory colocation with a collective is not met.
+    unmanaged_rival: bool  # Nothing joins an unmanaged rival on its node, or makes room for one that cannot come.
     idle_capacity: bool  # No running service stops to make room for one that cannot start.
     stuck_instance: bool  # Nothing is placed in reliance on a clone instance that can never start.
 

@@ -4,12 +4,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 
 from quorate.model.values import INFINITY
 
 from ..cluster import BUNDLE, CLONE, PRIMITIVE, Node, Resource, Role
-from ..cluster.queries import instances_of, is_colocated, is_interleaved, primitives_below, role_bearing_resource
+from ..cluster.queries import current_role, instances_of, is_colocated, is_interleaved, primitives_below, role_bearing_resource
 from ..constraints import Colocation
 from ..constraints.values import NODE_NAME_ATTRIBUTE
 from .decisions import Decisions
@@ -19,26 +19,29 @@ from .scores import ScoreTable, add_terms
 
 def follow(decisions: Decisions, rsc: Resource, colocation: Colocation) -> ScoreTable:
     """Return the primitive's scores, given where the primary has been placed."""
-    table, primary, is_required = decisions.scores[rsc].by_node, colocation.primary, colocation.score >= INFINITY
+    primary = colocation.primary
     if not decisions.is_decided(primary):
-        return table
+        return decisions.scores[rsc].by_node
     if primary.kind < CLONE:
-        return _follow_each(decisions, rsc, colocation, [primary])
-    if is_pairwise(colocation) and not is_by_role(colocation):
-        hosts = find_hosts(decisions, colocation)
-        if best := find_best_node(decisions, table, [node for node in hosts if node in table]):
-            return _follow_each(decisions, rsc, colocation, hosts[best][:1])
-        return dict.fromkeys(decisions.problem.cluster.nodes, -INFINITY) if is_required else table
-    if is_required or is_by_role(colocation):
-        return _follow_any(decisions, table, colocation)
-    return _follow_each(decisions, rsc, colocation, decisions.instances_of(primary))
+        table = _follow_each(decisions, rsc, colocation, [primary])
+    else:
+        table = _follow_collective(decisions, rsc, colocation)
+    if colocation.dependent_role >= Role.UNPROMOTED:
+        return table
+    if colocation.score <= -INFINITY and colocation.primary_role < Role.UNPROMOTED:
+        return _avoid_unmanaged(decisions, table, colocation, rsc.running_on)
+    if primary.kind is BUNDLE and colocation.primary_role >= Role.UNPROMOTED:
+        return table | dict.fromkeys(_list_unmet_nodes(decisions, colocation, table, rsc.running_on), -INFINITY)
+    return table
 
 
-def list_promotion_terms(decisions: Decisions, colocation: Colocation, host: Node) -> list[int]:
+def list_promotion_terms(decisions: Decisions, colocation: Colocation, host: Node, is_promoted: bool) -> list[int]:
     """Return what the colocation adds to the claim of the dependent's instance on this host."""
     role, score, site = colocation.dependent_role, colocation.score, site_of(host, colocation)
     if role < Role.UNPROMOTED or not decisions.is_decided(colocation.primary):
         return []
+    if role is Role.PROMOTED and _list_unmet_nodes(decisions, colocation, [host], [host] if is_promoted else []):
+        return [-INFINITY]
     near, far = (-score, 0) if role is Role.UNPROMOTED else (score, -INFINITY if score >= INFINITY else 0)
     return [
         near if any(node and site_of(node, colocation) == site for node in nodes) else far
@@ -100,6 +103,73 @@ def site_of(node: Node, colocation: Colocation) -> Node | str | None:
         return node
     value = node.attributes.get(colocation.node_attribute)
     return value and value.lower()
+
+
+def _follow_collective(decisions: Decisions, rsc: Resource, colocation: Colocation) -> ScoreTable:
+    table, is_required = decisions.scores[rsc].by_node, colocation.score >= INFINITY
+    if is_pairwise(colocation) and not is_by_role(colocation):
+        return _follow_counterpart(decisions, rsc, colocation)
+    if is_required or is_by_role(colocation):
+        return _follow_any(decisions, table, colocation)
+    return _follow_each(decisions, rsc, colocation, decisions.instances_of(colocation.primary))
+
+
+def _follow_counterpart(decisions: Decisions, rsc: Resource, colocation: Colocation) -> ScoreTable:
+    """Apply the colocation to the primary's instance on the best node. With `avoided-instances`, others repel too."""
+    table, cluster, hosts = decisions.scores[rsc].by_node, decisions.problem.cluster, find_hosts(decisions, colocation)
+    best = find_best_node(decisions, table, [node for node in hosts if node in table])
+    if colocation.score < 0 and cluster.policy.avoided_instances and has_role(decisions, rsc, colocation.dependent_role):
+        # A wish counts on the present node only as it does in Pacemaker, so that an import moves nothing.
+        nodes = (node for node in hosts if colocation.mandatory or node is best or node not in rsc.running_on)
+        partners = _locate_partners(decisions, colocation, (hosts[node][0] for node in nodes))
+        total = _add_on_sites(table, colocation, {node: colocation.score for node in partners if node is not None})
+        return total if colocation.mandatory or decisions.has_open_node(total) else table
+    if best is not None:
+        return _follow_each(decisions, rsc, colocation, hosts[best][:1])
+    return dict.fromkeys(cluster.nodes, -INFINITY) if colocation.score >= INFINITY else table
+
+
+def _avoid_unmanaged(
+    decisions: Decisions, table: ScoreTable, colocation: Colocation, present_nodes: Container[Node]
+) -> ScoreTable:
+    """Let the dependent enter no site where an unmanaged part of its rival runs, such as the rest of a broken group."""
+    problem = decisions.problem
+    if not (problem.unmanaged and problem.cluster.policy.unmanaged_rival):
+        return table
+    parts = (part for part in primitives_below(colocation.primary) if part in problem.unmanaged)
+    sites = {
+        site_of(node, colocation)
+        for part in parts
+        if part.replica is None or part.replica.container is part
+        for node in part.running_on
+    }
+    bans = [node for node in table if site_of(node, colocation) in sites and node not in present_nodes]
+    return table | dict.fromkeys(bans, -INFINITY) if bans else table
+
+
+def _list_unmet_nodes(
+    decisions: Decisions, colocation: Colocation, nodes: Iterable[Node], present_nodes: Container[Node]
+) -> list[Node]:
+    """Return the nodes on which a mandatory colocation with a clone or bundle would lack an instance in its role.
+
+    The dependent has its own role on `present_nodes`. Where the colocation is broken already, it may stay so: Pacemaker
+    and earlier releases settle in such states, and an import or upgrade stops nothing.
+    """
+    primary, role = colocation.primary, colocation.primary_role
+    if primary.kind < CLONE or colocation.score < INFINITY or not decisions.problem.cluster.policy.required_role:
+        return []
+    is_any_role = role < Role.UNPROMOTED or not any(part.top.promotable for part in primitives_below(primary))
+    sites_now, sites_next = set(), set()
+    for instance in instances_of(primary):
+        if is_any_role or current_role(role_bearing_resource(instance)) is role:
+            sites_now.update(site_of(node, colocation) for node in instance.running_on)
+        if (node := decisions.node_of(instance)) and (is_any_role or has_role(decisions, instance, role)):
+            sites_next.add(site_of(node, colocation))
+    return [
+        node
+        for node in nodes
+        if (site := site_of(node, colocation)) not in sites_next and (node not in present_nodes or site in sites_now)
+    ]
 
 
 def _follow_each(
