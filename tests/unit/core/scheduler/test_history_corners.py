@@ -1,9 +1,28 @@
 """Rare histories. See docs/dev/scheduler/state.md."""
 
-from quorate.core.scheduler import schedule, unpack
-from tests.build import NOW, clone, op, operations, primitive
+import pytest
 
-from .policy_helpers import FAILED, MONITORED, STARTED, STOPPED, build, ran
+from quorate.core.scheduler import schedule
+from quorate.core.scheduler.cluster import Assumptions
+from quorate.core.scheduler.state import unpack
+from tests.build import LOST, NOW, OFFLINE, clone, meta, op, operations, primitive
+
+from .policy_helpers import (
+    ABSENT,
+    FAILED,
+    FAR,
+    FENCING,
+    MONITORED,
+    POWER,
+    STARTED,
+    STOPPED,
+    Calls,
+    add_attributes,
+    add_remote,
+    build,
+    connected,
+    ran,
+)
 
 
 def test_a_shutdown_lock_does_not_take_the_record_of_an_unreachable_copy_with_it():
@@ -20,3 +39,65 @@ def test_an_ignored_failure_does_not_end_a_pending_monitor():
         resources = clone("as", primitive("a", operations(op("a", on_fail=on_fail))))
         root = build(resources, n1=ran("a", MONITORED | FAILED, STOPPED, pending), n2=ran("a", STARTED))
         assert unpack(root, NOW).resource_by_id[instance].running_on
+
+
+def find_node(root, name):
+    return unpack(root, NOW, Assumptions()).node_by_name[name]
+
+
+@pytest.mark.parametrize("position", [0, 1, 2])
+@pytest.mark.parametrize("shutdown_lock", ["true", "false"])
+@pytest.mark.parametrize("entry, is_online", [(ABSENT, True), (MONITORED | FAILED, False)])
+def test_a_remote_node_has_one_state_wherever_it_stands_in_the_status(position, shutdown_lock, entry, is_online):
+    histories = {"n1": connected("far", STARTED), "n2": connected("far", entry)}
+    root = add_remote(build(FAR + POWER, **histories, shutdown_lock=shutdown_lock, **FENCING), "far")
+    root.find("status").insert(position, root.find("status")[2])
+    assert find_node(root, "far").online == is_online
+
+
+def test_a_guest_is_read_after_the_guest_that_hosts_it():
+    machines = "".join(primitive(f"{name}-vm", meta(f"{name}-vm", remote_node=name)) for name in ("inner", "outer"))
+    host = ran("outer-vm", STARTED) + connected("outer", STARTED) + connected("inner", STARTED)
+    root = add_remote(build(machines + primitive("a"), n1=host), "inner", ran("a", STARTED))
+    inner = find_node(add_remote(root, "outer", ran("inner-vm", STARTED)), "inner")
+    assert (inner.online, [rsc.id for rsc in inner.running_resources]) == (True, ["a"])
+
+
+@pytest.mark.parametrize("maintenance", [True, False])
+def test_a_connection_that_fails_on_a_host_in_maintenance_gets_no_remote_node_fenced(maintenance):
+    root = add_remote(build(FAR + POWER, n1=connected("far", STARTED, MONITORED | FAILED), **FENCING), "far")
+    add_attributes(root, "n1", {"maintenance": str(maintenance)})
+    assert find_node(root, "far").unclean != maintenance
+
+
+def test_a_failed_connection_gets_no_offline_host_fenced_for_a_container_that_runs_elsewhere():
+    resources = primitive("vm", meta("vm", remote_node="guest")) + POWER
+    root = build(
+        resources, n1=ran("vm", STARTED), n2=connected("guest", STARTED | FAILED), states={2: OFFLINE}, **FENCING
+    )
+    assert not find_node(add_attributes(root, "n2", {"maintenance": "true"}), "n2").unclean
+
+
+def test_an_instance_that_is_blocked_without_a_copy_is_not_given_to_another_node():
+    resources = clone("all", f'<group id="both">{primitive("a")}{primitive("b")}</group>')
+    root = build(resources, n1=ran("b", STOPPED | {"rc": 5}, STOPPED), n2=ran("a", STARTED) + ran("b", STARTED))
+    assert [(rsc.id, rsc.blocked) for rsc in find_node(root, "n2").running_resources] == [
+        ("a:1", False),
+        ("b:1", False),
+    ]
+
+
+def test_a_blocking_demotion_that_fails_on_a_lost_node_lets_the_resource_recover():
+    resources = primitive("a", operations(op("a", "demote", "0", on_fail="block"))) + POWER
+    root = build(resources, n2=ran("a", {"task": "demote"} | FAILED), states={2: LOST}, **FENCING)
+    assert Calls(root).in_order("reboot n2", "a start n1")
+
+
+@pytest.mark.parametrize("is_counted", [True, False])
+def test_a_blocking_failure_outlasts_the_timeout_while_it_is_counted(is_counted):
+    resource = primitive("a", meta("a", failure_timeout="10s") + operations(op("a", on_fail="block")))
+    root = build(resource, n1=ran("a", STARTED, MONITORED | FAILED))
+    add_attributes(
+        root, "n1", {"fail-count-a#monitor_10000": int(is_counted), "last-failure-a#monitor_10000": NOW - 98}
+    )
+    assert unpack(root, NOW).resource_by_id["a"].blocked == is_counted
