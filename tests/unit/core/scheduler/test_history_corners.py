@@ -1,6 +1,7 @@
 """Rare histories. See docs/dev/scheduler/state.md."""
 
 import pytest
+from lxml import etree
 
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.cluster import Assumptions
@@ -101,3 +102,13 @@ def test_a_blocking_failure_outlasts_the_timeout_while_it_is_counted(is_counted)
         root, "n1", {"fail-count-a#monitor_10000": int(is_counted), "last-failure-a#monitor_10000": NOW - 98}
     )
     assert unpack(root, NOW).resource_by_id["a"].blocked == is_counted
+
+
+def test_the_last_fence_device_is_stopped_after_its_removal():
+    assert "power stop n1" in Calls(build("", n1=ran("power", STARTED, agent="stonith:fence_x"), **FENCING))
+
+
+def test_the_state_that_a_node_has_left_under_a_former_id_does_not_get_it_fenced():
+    root = build(POWER, **FENCING)
+    root.find("status").insert(0, etree.fromstring(f'<node_state id="9" uname="n2" {LOST}/>'))
+    assert not find_node(root, "n2").unclean

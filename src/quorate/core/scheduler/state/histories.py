@@ -134,8 +134,10 @@ def _was_never_started(entry: Entry) -> bool:
 
 def _is_answered(pending: Entry, earlier: Sequence[Event]) -> bool:
     """Return whether the operation has failed since it was requested, so that it is not pending any more."""
-    times = (event.entry.last_change or 0 for event in earlier if event.response and event.entry.key == pending.key)
-    return any(time >= (pending.last_change or 0) for time in times)
+    failures = (event.entry for event in earlier if event.result >= Result.SOFT and not event.is_ignored)
+    return any(
+        entry.key == pending.key and (entry.last_change or 0) >= (pending.last_change or 0) for entry in failures
+    )
 
 
 def _is_covered_by_migration(tallies: Tallies, entry: Entry, earlier: Sequence[Event], verdict: Verdict) -> bool:

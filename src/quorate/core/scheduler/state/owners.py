@@ -9,6 +9,8 @@ Source: docs/dev/scheduler/state.md, "Owners".
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from ..cluster import PRIMITIVE, Requires
 from ..cluster.queries import strip_instance_number
 from ..configuration.resources import Slot
@@ -69,6 +71,8 @@ class Owners:
     def _adopt(self, history: History) -> Slot:
         """Add a primitive for a history that the configuration does not explain. A connection brings its node along."""
         slot = self._removed[history.name] = self._inventory.add_removed(history.xml)
+        if slot.settings.is_fencing_device:  # Without any device, nothing would be managed, not even its own stop.
+            self._tallies.cluster = replace(self._tallies.cluster, have_fencing_device=True)
         settings = self._inventory.nodes.ensure_remote(slot.id) if slot.settings.is_remote_connection else None
         self._tallies.follow_inventory()
         if settings is not None:

@@ -78,9 +78,11 @@ class Survey:
         for node, state in listed:
             if node is None:
                 tallies.reader.warn("node-state", _format_stranger(state))
-        for member in self._states:
-            if not member.settings.is_remote_or_guest:
-                self._visit(member)
+        members = [node for node in self._states if not node.settings.is_remote_or_guest]
+        for member in members:  # A migration needs the state of a node that is read later.
+            nodes.admit_member(tallies, member, self._states[member])
+        for member in members:
+            self._visit(member)
         known = filter(None, [node or self._load(state) for node, state in listed])  # Removed connections add nodes.
         disconnected = []
         for node in _sort_by_host([node for node in known if node.settings.is_remote_or_guest]):
@@ -101,7 +103,7 @@ class Survey:
             self._read_node(node)
 
     def _load(self, state: etree._Element) -> NodeTally | None:
-        """Parse a `node_state`, and return its node."""
+        """Parse a `node_state`, and return its node. Of several for one node, the last counts."""
         tallies, marks = self._tallies, dict(attributes_of(state))
         node = tallies.node_by_id.get(marks.get("id", "")) or tallies.node_by_name.get(marks.get("uname", ""))
         if node is None or not marks.get("id"):
@@ -111,8 +113,6 @@ class Survey:
             (name, element) for element in state.iter("lrm_resource") if (name := element.get(b"id"))
         ]
         node.elements = dict(self._elements[node])
-        if not node.settings.is_remote_or_guest:
-            nodes.admit_member(tallies, node, state)
         return node
 
     def _read_node(self, node: NodeTally) -> None:
