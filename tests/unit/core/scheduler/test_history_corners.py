@@ -13,6 +13,7 @@ from .policy_helpers import (
     FAILED,
     FAR,
     FENCING,
+    IN_FLIGHT,
     MONITORED,
     POWER,
     STARTED,
@@ -22,6 +23,7 @@ from .policy_helpers import (
     add_remote,
     build,
     connected,
+    migrated,
     ran,
 )
 
@@ -112,3 +114,11 @@ def test_the_state_that_a_node_has_left_under_a_former_id_does_not_get_it_fenced
     root = build(POWER, **FENCING)
     root.find("status").insert(0, etree.fromstring(f'<node_state id="9" uname="n2" {LOST}/>'))
     assert not find_node(root, "n2").unclean
+
+
+def test_the_offline_target_of_an_unfinished_migration_is_not_fenced():
+    departure = migrated("migrate_to", "n2", "n3") | IN_FLIGHT
+    root = build(
+        primitive("a") + POWER, n2=ran("a", STARTED, departure), n3="", states={2: LOST, 3: OFFLINE}, **FENCING
+    )
+    assert not find_node(root, "n3").unclean

@@ -46,12 +46,12 @@ def assume_fenced(tallies: Tallies, node: NodeTally, reason: LocalizedText) -> N
 
 
 def fence_for_impossible_stops(tallies: Tallies) -> None:
-    """Make an offline node unclean if it may have a copy that must stop, after a failure or a migration."""
+    """Make an offline node unclean if a copy there must stop, after a failure or a migration."""
     absent = {node for node in tallies.nodes if not (node.online or node.unclean or node.container)}
     due: set[NodeTally] = set()
     for rsc in tallies.resources if absent else ():
         if rsc.settings.managed:
-            due.update(rsc.sources_to_stop, rsc.possible_arrivals, set(rsc.must_stop_on).intersection(rsc.running_on))
+            due.update(rsc.sources_to_stop, set(rsc.must_stop_on).intersection(rsc.running_on))
     for node in absent & due:
         demand_fencing(node, say("reasons.unrunnable"))
 
