@@ -11,7 +11,6 @@ from ..cluster import BUNDLE, CLONE, GROUP, Cluster, Resource
 from ..cluster.queries import is_ordered, replicas_of
 from ..policy import Policy
 from ..steps.lifecycle import NO_NODE, UNMANAGED
-from ..steps.routes import Routes
 from ..steps.terms import PHASE_ENDS, Step, StepIndex, confirmation_task
 from .edges import BLOCKS, ENABLES, FORCES, PRECEDES, SUPPORTS, Addition, Edge, link
 from .in_flight import is_in_flight
@@ -24,7 +23,6 @@ from .phases import (
     members_of,
     milestone,
     proofs_of,
-    work_of,
 )
 from .plan import Plan
 
@@ -54,31 +52,24 @@ def list_collective_edges(policy: Policy, steps: StepIndex, rsc: Resource) -> It
             yield from link(steps.of(replica.container, "stop"), steps.of(replica.ip, "stop"), PRECEDES)
 
 
-def list_member_edges(
-    cluster: Cluster, steps: StepIndex, routes: Routes, pairs: Sequence[tuple[Resource, Resource]]
-) -> Iterator[Edge]:
+def list_member_edges(steps: StepIndex, pairs: Sequence[tuple[Resource, Resource]]) -> Iterator[Edge]:
     """Treat each ordered group as a stack: a member needs the one below, which may not change beneath it."""
-    stops_below: dict[Resource, Sequence[Step]] = {}  # Those of the nearest lower member that has any.
-    for lower, upper in pairs:
-        route, lower_stops, upper_stops = routes[lower], steps.of(lower, "stop"), steps.of(upper, "stop")
-        kinds = (PRECEDES, ENABLES) if route.migration_source else (PRECEDES, ENABLES, FORCES)
-        yield from link(steps.of(lower, "start"), work_of(steps, upper, "start"), *kinds)
-        if lower.top.promotable:
-            yield from link(proofs_of(steps, lower, "promote"), steps.of(upper, "promote"), PRECEDES, ENABLES, FORCES)
-            yield from link(steps.of(upper, "demote"), steps.of(lower, "demote"), PRECEDES)
-        stops_below[upper] = lower_stops or stops_below.get(lower, ())
-        if not upper_stops:
-            continue
-        insertions = () if route.sources else steps.of(lower, "start")
-        yield from link(upper_stops, (*stops_below[upper], *insertions), PRECEDES)
-        preventable = lower_stops if route.awaited_task else (*lower_stops, *insertions)
-        yield from link(upper_stops, preventable, ENABLES if routes[upper].blocked else BLOCKS)
-        has_just_arrived = cluster.assumptions.counts_guests_as_arrived and lower.id in cluster.begun_migrations
-        if has_just_arrived and route.migration_source and upper.migratable:
-            continue  # It migrates on, and the upper member can follow.
-        for stop, upper_stop in product(lower_stops, upper_stops):
-            if route.is_interrupted or stop.node in (route.target, upper_stop.node):
-                yield Edge(stop, FORCES, upper_stop)
+    overhead: dict[Resource, list[Step]] = {}  # For each inactive member, the stops of the nearest active ones above.
+    for lower, upper in reversed(pairs):
+        is_rejoined = upper.migratable and any(
+            step.node in upper.running_on for step in steps.of(lower, "migrate_from")
+        )
+        kinds = (PRECEDES, ENABLES) if is_rejoined else (PRECEDES, ENABLES, FORCES)
+        for task in ASCENTS:
+            yield from link(steps.of(lower, task), steps.of(upper, task), *kinds)
+        for change, retreat in _pair_changes(steps, lower, upper):
+            yield from link([retreat], [change], PRECEDES, BLOCKS)
+            if change.task == "start" or change.node is retreat.node:
+                yield Edge(change, FORCES, retreat)
+        if stops := steps.of(lower, "stop"):
+            yield from link(overhead.get(upper, ()), stops, PRECEDES)
+        else:
+            overhead.setdefault(lower, []).extend(steps.of(upper, "stop") or overhead.get(upper, ()))
 
 
 def add_instance_waits(cluster: Cluster, plan: Plan) -> Addition:
@@ -103,6 +94,12 @@ def list_member_pairs(group: Resource, named: Collection[Resource]) -> list[tupl
         *((address, member) for address in addresses for member in rest[:1]),
         *pairwise(rest),
     ]
+
+
+def _pair_changes(steps: StepIndex, lower: Resource, upper: Resource) -> Iterator[tuple[Step, Step]]:
+    """Yield each step that begins a change of the lower member, with each by which the upper one makes way for it."""
+    yield from product(steps.of(lower, "demote"), steps.of(upper, "demote"))
+    yield from product(steps.of(lower, "stop") or steps.of(lower, "start"), steps.of(upper, "stop"))
 
 
 def _list_phases(rsc: Resource) -> Sequence[str]:

@@ -1,4 +1,4 @@
-# Derived from Pacemaker (pcmk_sched_instances.c): _relate_instances.
+# Derived from Pacemaker (pcmk_sched_instances.c): expand.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Expands orders into edges. See "Orders" in docs/dev/scheduler/order.md."""
 
@@ -10,7 +10,7 @@ from functools import cache, partial
 from quorate.model.sentences import say
 
 from ..cluster import BUNDLE, CLONE, PRIMITIVE, Message, Node, Resource
-from ..cluster.queries import instances_of, is_blocked, role_bearing_resource
+from ..cluster.queries import instances_of, is_blocked
 from ..constraints.orders import Order, OrderKind
 from ..placement import Placement
 from ..policy import Policy
@@ -19,10 +19,9 @@ from ..steps.lifecycle import UNMANAGED
 from ..steps.routes import Routes
 from ..steps.terms import PHASE_ENDS, Step, StepIndex
 from .edges import ENABLES, FORCES, PRECEDES, SUPPORTS, Addition, Edge, link, require_when_needed
-from .interleaving import holds_per_node, join_by_node
+from .interleaving import holds_per_node, list_local_orders
 from .phases import (
     ASCENTS,
-    ROLE_CHANGES,
     confirmations_of,
     ends_of,
     is_idle_clone,
@@ -101,26 +100,17 @@ class _Expansion:
         if holds_per_node(order):
             if order.is_dependency:
                 yield from self._enable(order, order.first, thens)
+            ends = ends_of(self._steps, order.then, order.then_task)  # They pass the wait on even without work.
             if order.is_dependency and self._seems_to_start(order.then):
-                ends = ends_of(self._steps, order.then, order.then_task)  # They pass the wait on even without work.
                 yield from link(ends_of(self._steps, order.first, order.first_task), ends, FORCES)
-            for _, first, then in join_by_node(self._placement, order):
-                if first is not None:
-                    yield from self._relate_instances(order, first, then)
+            for local in list_local_orders(self._placement, order):
+                if not self._is_unawaited(order.first):
+                    yield from self._sequence(local, local.first, [local.then])
+                yield from self._bind(local, local.first, [local.then])
+                if order.is_dependency and is_blocked(local.then):
+                    yield from link(ends_of(self._steps, local.first, order.first_task), ends, FORCES)
         elif order.first is not order.then or order.first_task != order.then_task:
             yield from self._bind(order, order.first, thens)
-
-    def _relate_instances(self, order: Order, first: Resource, then: Resource) -> Iterator[Edge]:
-        """Apply the order to two instances on one node. In a bundle, they are containers with a service inside."""
-        service = role_bearing_resource(first)
-        first = first if order.first_task == "start" else service
-        then = role_bearing_resource(then) if order.then_task in ROLE_CHANGES else then
-        if not self._is_unawaited(order.first):
-            yield from self._sequence(order, first, [then])
-        for provider in dict.fromkeys((first, service)):
-            yield from self._bind(order, provider, [then])
-        if order.is_dependency and is_blocked(then):  # It cannot restart, but its clone passes the wait on.
-            yield from self._renew(first, order.first_task, then, self._steps.of(then, order.then_task))
 
     def _sequence(self, order: Order, first: Resource, thens: Sequence[Resource]) -> Iterator[Edge]:
         if (

@@ -1,12 +1,10 @@
-# Derived from Pacemaker (pcmk_sched_fencing.c, pcmk_sched_ordering.c): _find_vacating_stops, _await_container,
-# _confirm_lost_copies, _delay_recovery.
+# Derived from Pacemaker (pcmk_sched_fencing.c, pcmk_sched_ordering.c): _list_vacating_stops, _Suspects.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Orders fencing, unfencing and shutdowns. See the sections of these names in docs/dev/scheduler/nodes.md."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
-from functools import cache
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import pairwise
 
 from quorate.model.cib.holdings import may_be_running
@@ -42,10 +40,9 @@ def add_fencings(
     if not cluster.options.concurrent_fencing:
         queue = (fencing for fencing in real if fencing.node is not cluster.dc)
         edges += (Edge(first, PRECEDES, then) for first, then in pairwise(queue))
-    for guest in (node for node in outlook.fenced if node.is_guest):
-        edges += _await_container(outlook, steps, guest)
-    edges += _confirm_lost_copies(outlook, steps)
-    edges += _delay_recovery(cluster, placement, outlook, _find_stalled(outlook, orders), steps)
+    suspects = _Suspects(cluster, placement, outlook, _find_stalled(outlook, orders), steps)
+    for step in (*steps, *outlook.fenced.values()):
+        edges += suspects.list_edges(step)
     edges += _order_aborted_migrations(cluster, outlook, steps)
     return Addition(list(outlook.fenced.values()), edges)
 
@@ -60,18 +57,16 @@ def add_shutdowns(cluster: Cluster, placement: Placement, outlook: Outlook, step
     }
     fencings = [fencing for fencing in outlook.fenced.values() if not fencing.is_pseudo]
     edges = _put_dc_last(cluster, [*shutdowns.values(), *fencings]) if cluster.dc in shutdowns else []
-    for node, stops in _find_vacating_stops(placement, steps, shutdowns).items():
-        edges += link(stops.values(), [shutdowns[node]], PRECEDES, ENABLES)
-        edges += link([shutdowns[node]], list(stops.values()), FORCES)
+    for node, _, stop in _list_vacating_stops(placement, steps, shutdowns):
+        edges += *link([stop], [shutdowns[node]], PRECEDES, ENABLES), Edge(shutdowns[node], FORCES, stop)
     return Addition(list(shutdowns.values()), edges)
 
 
 def warn_of_blocked_shutdowns(cluster: Cluster, placement: Placement, plan: Plan) -> list[Message]:
-    leaving = (node for node in cluster.nodes if is_leaving(placement, node))
+    leaving = {node for node in cluster.nodes if is_leaving(placement, node)}
     return [
         Message("shutdown-blocked", say("warnings.shutdown-blocked", node=node.name, resource=rsc.id), rsc.id)
-        for node, stops in _find_vacating_stops(placement, plan.steps, leaving).items()
-        for rsc, stop in stops.items()
+        for node, rsc, stop in _list_vacating_stops(placement, plan.steps, leaving)
         if stop in plan.needed and stop in plan.impossible
     ]
 
@@ -115,45 +110,77 @@ def _put_dc_last(cluster: Cluster, steps: Sequence[Step]) -> list[Edge]:
     return link((step for step in steps if step not in last), last, PRECEDES)
 
 
-def _find_vacating_stops(
-    placement: Placement, steps: StepIndex, nodes: Iterable[Node]
-) -> dict[Node, dict[Resource, Step]]:
-    """Return the stops on each node, except of what the administrator has taken out of the cluster's control."""
-    stops: dict[Node, dict[Resource, Step]] = {node: {} for node in nodes if not node.maintenance}
-    for rsc, wanted in placement.assignments.items() if stops else ():
-        for stop in steps.of(rsc, "stop"):
-            if stop.node in stops and (wanted.managed or wanted.blocked) and not rsc.maintenance:
-                stops[stop.node][rsc] = stop
-    return stops
-
-
-def _await_container(outlook: Outlook, steps: StepIndex, guest: Node) -> Iterator[Edge]:
-    """Count a guest node as fenced once its container has stopped, or the container's host has been fenced."""
-    fencing, container = outlook.fenced[guest], container_of(guest)
-    if container is None or not (stops := steps.of(container, "stop")):
-        yield from link(steps.of(guest.remote_resource, "stop"), [fencing], PRECEDES)
-        return
-    for stop in [stop for stop in stops if stop.node in container.running_on] or stops:
-        proof = outlook.fenced.get(stop.node, stop) if stop.node else stop
-        yield from link([proof], [fencing], PRECEDES, ENABLES)
-        if stop.node and proof is not stop and guest.name < stop.node.name:  # Pacemaker's recorded plans wait so.
-            yield Edge(stop, PRECEDES, fencing)
-
-
-def _confirm_lost_copies(outlook: Outlook, steps: StepIndex) -> Iterator[Edge]:
-    """Count a copy on a fenced node as active until the fencing has succeeded, unless it may be written off."""
-    for step in steps:
+def _list_vacating_stops(
+    placement: Placement, steps: StepIndex, nodes: Collection[Node]
+) -> Iterator[tuple[Node, Resource, Step]]:
+    """Yield the stops on the nodes, except of what the administrator has taken out of the cluster's control."""
+    for step in steps if nodes else ():
         rsc, node = step.resource, step.node
-        if node is None or rsc is None or not outlook.is_implied(step.task, node):
-            continue
-        is_still_serving = rsc.is_harmless and node.online and len(rsc.running_on) == 1
-        if rsc.requires >= Requires.FENCING or node.is_guest or is_still_serving:
-            fencing = outlook.fenced[node]
-            yield Edge(fencing, ENABLES, step)
-            if not rsc.is_bundled:  # A bundle demotes before it stops the container, which is the fencing.
-                yield Edge(fencing, PRECEDES, step)
-            if step.task == "stop" and not step.is_latent and (stop := _find_overall_stop(steps, rsc.top, node)):
-                yield Edge(fencing, PRECEDES, stop)
+        if step.task == "stop" and rsc and node and node in nodes:
+            wanted = placement.assignments[rsc]
+            if (wanted.managed or wanted.blocked) and not (rsc.maintenance or node.maintenance):
+                yield node, rsc, step
+
+
+class _Suspects:
+    """The nodes that are to be fenced. Each may run anything until then, so a step waits if it assumes otherwise."""
+
+    def __init__(
+        self, cluster: Cluster, placement: Placement, outlook: Outlook, stalled: set[Resource], steps: StepIndex
+    ) -> None:
+        self._placement, self._outlook, self._stalled, self._steps = placement, outlook, stalled, steps
+        self._trusts_history = cluster.policy.restart_before_fencing
+        self._stopped = [_find_stopped(node) for node in outlook.unclean]
+
+    def list_edges(self, step: Step) -> list[Edge]:
+        """Return the edges that hold the step back until its assumption is true."""
+        rsc, node = step.resource, step.node
+        if node is None:
+            return []
+        if rsc is None:
+            return self._await_shutoff(node, step) if node.is_guest else []
+        if step.task in ASCENTS:
+            return link((self._outlook.fenced[host] for host in self._list_rival_hosts(rsc, step)), [step], PRECEDES)
+        if self._outlook.is_implied(step.task, node) and not _is_written_off(rsc, node):
+            return self._await_fencing(rsc, node, step)
+        return []
+
+    def _await_shutoff(self, guest: Node, fencing: Step) -> list[Edge]:
+        """A guest node is down when each copy of its container has stopped, or has gone down with its host."""
+        fenced, stops = self._outlook.fenced, self._steps.of(container_of(guest), "stop")
+        if proofs := [fenced.get(stop.node, stop) if stop.node else stop for stop in stops]:
+            return link(proofs, [fencing], PRECEDES, ENABLES)
+        return link(self._steps.of(guest.remote_resource, "stop"), [fencing], PRECEDES)
+
+    def _list_rival_hosts(self, rsc: Resource, ascent: Step) -> Iterable[Node]:
+        """Return the nodes on which a start or promotion must rule out a rival copy, as `requires` says."""
+        fenced = self._outlook.fenced
+        if rsc.requires >= Requires.FENCING:
+            return () if self._is_unconcerned(rsc) and _restores_role(self._steps, rsc, ascent) else fenced
+        if rsc.requires is Requires.NOTHING or ascent.task == "promote":
+            return ()
+        is_anonymous = rsc.parent is not None and rsc.parent.kind is CLONE and not rsc.unique
+        allowed, known = self._placement.scores_of(rsc), (rsc.top if is_anonymous else rsc).known_on
+        return [node for node in fenced if node in allowed and node.index not in known]
+
+    def _is_unconcerned(self, rsc: Resource) -> bool:
+        """Return whether every unclean node has stopped the primitive, and none has a part of what it relies on."""
+        name = fail_count_name(rsc)
+        return self._trusts_history and rsc.top not in self._stalled and all(name in names for names in self._stopped)
+
+    def _await_fencing(self, rsc: Resource, node: Node, descent: Step) -> list[Edge]:
+        """A copy is down when its node is. Inside a bundle it cannot wait for that, because the container stops last."""
+        waiting = [] if rsc.is_bundled else [descent]
+        if descent.task == "stop" and not descent.is_latent:
+            waiting += filter(None, [_find_overall_stop(self._steps, rsc.top, node)])
+        fencing = self._outlook.fenced[node]
+        return [Edge(fencing, ENABLES, descent), *link([fencing], waiting, PRECEDES)]
+
+
+def _is_written_off(rsc: Resource, node: Node) -> bool:
+    """Return whether the copy on a node that is to be fenced counts as stopped already."""
+    is_still_serving = rsc.is_harmless and node.online and list(rsc.running_on) == [node]
+    return rsc.requires < Requires.FENCING and not node.is_guest and not is_still_serving
 
 
 def _find_overall_stop(steps: StepIndex, rsc: Resource, fenced_node: Node) -> Step | None:
@@ -172,29 +199,6 @@ def _find_stalled(outlook: Outlook, orders: Sequence[Order]) -> set[Resource]:
             dependents.setdefault(provider.top, []).append(order.then.top)
     clones = (rsc.top for node in outlook.unclean for rsc in node.running_resources if rsc.top.kind is CLONE)
     return set(list_reachable(dependents, (rsc for clone in clones for rsc in dependents.get(clone, ()))))
-
-
-def _delay_recovery(
-    cluster: Cluster, placement: Placement, outlook: Outlook, stalled: set[Resource], steps: StepIndex
-) -> Iterator[Edge]:
-    """Let starts and promotions follow the fencing of the nodes that could hold a conflicting copy."""
-    find_stopped, fencings = cache(_find_stopped), list(outlook.fenced.values())
-
-    def is_safe(rsc: Resource, step: Step) -> bool:
-        is_restart = (
-            cluster.policy.restart_before_fencing and rsc.top not in stalled and _restores_role(steps, rsc, step)
-        )
-        return is_restart and all(fail_count_name(rsc) in find_stopped(node) for node in outlook.unclean)
-
-    for rsc in placement.assignments:
-        if rsc.requires >= Requires.FENCING:
-            ascents = (*steps.of(rsc, "start"), *steps.of(rsc, "promote"))
-            yield from link(fencings, [step for step in ascents if not is_safe(rsc, step)], PRECEDES)
-        elif rsc.requires is Requires.QUORUM:
-            probed = rsc.parent if rsc.parent and rsc.parent.kind is CLONE and not rsc.unique else rsc
-            for node, fencing in outlook.fenced.items():
-                if node.index not in probed.known_on and node in placement.scores_of(rsc):
-                    yield from link([fencing], steps.of(rsc, "start"), PRECEDES)
 
 
 def _order_aborted_migrations(cluster: Cluster, outlook: Outlook, steps: StepIndex) -> Iterator[Edge]:

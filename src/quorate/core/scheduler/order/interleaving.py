@@ -5,18 +5,26 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import product
 
 import msgspec
 from msgspec.structs import replace
 
 from ..cluster import CLONE, Cluster, Node, Resource, Role
 from ..cluster.healing import is_free_of_data
-from ..cluster.queries import current_node, instances_of, is_blocked, is_interleaved, primitives_below
+from ..cluster.queries import (
+    current_node,
+    instances_of,
+    is_blocked,
+    is_interleaved,
+    primitives_below,
+    role_bearing_resource,
+)
 from ..constraints import Constraints
 from ..constraints.orders import Order
 from ..placement import Placement
 from ..placement.readiness import required_clones
-from .phases import ASCENTS, sole_node
+from .phases import ASCENTS, ROLE_CHANGES, sole_node
 
 
 class Gap(msgspec.Struct, frozen=True):
@@ -29,10 +37,9 @@ class Gap(msgspec.Struct, frozen=True):
 
 
 def holds_per_node(order: Order) -> bool:
-    """Return whether the order is interleaved."""
-    if order.firsts_min or order.first.kind < CLONE or order.then.kind < CLONE:
-        return False
-    return is_interleaved(order.then if order.then_task in ASCENTS else order.first)
+    """Return whether the order is interleaved. The dependent decides: it is the last to start and the first to stop."""
+    provider, dependent = (order.first, order.then) if order.then_task in ASCENTS else (order.then, order.first)
+    return not order.firsts_min and provider.kind >= CLONE and dependent.kind >= CLONE and is_interleaved(dependent)
 
 
 def join_by_node(placement: Placement, order: Order) -> list[tuple[Node, Resource | None, Resource]]:
@@ -45,6 +52,14 @@ def join_by_node(placement: Placement, order: Order) -> list[tuple[Node, Resourc
 
     firsts = {node: first for node, first in reversed(list(locate(order.first))) if not is_blocked(first)}
     return [(node, firsts.get(node), then) for node, then in locate(order.then)]
+
+
+def list_local_orders(placement: Placement, order: Order) -> Iterator[Order]:
+    """Yield the orders between the resources on each node for which an interleaved order stands."""
+    for _, first, then in join_by_node(placement, order):
+        firsts = () if first is None else _list_actors(first, order.first_task)
+        for earlier, later in product(firsts, _list_actors(then, order.then_task)):
+            yield replace(order, firsts=(earlier,), then=later)
 
 
 def withdraw_unsupported(orders: Sequence[Order], placement: Placement) -> tuple[Placement, list[Gap]]:
@@ -86,3 +101,9 @@ def narrow_order(cluster: Cluster, constraints: Constraints, placement: Placemen
     if order.then_task == "stop":
         return replace(order, then=find_instance(order.then, order.first, current_node(order.first)))
     return order
+
+
+def _list_actors(instance: Resource, task: str) -> list[Resource]:
+    """Return what does the task for an instance. A replica starts and stops as a whole, but only its service has roles."""
+    service = role_bearing_resource(instance)
+    return [service] if service is instance or task in ROLE_CHANGES else [instance, service]

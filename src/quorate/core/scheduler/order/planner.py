@@ -98,7 +98,7 @@ class _Planner:
             edges += list_primitive_edges(cluster.policy, route, steps.of(rsc))
         for rsc in collectives:
             edges += list_collective_edges(cluster.policy, steps, rsc)
-        edges += list_member_edges(cluster, steps, routes, list_group_pairs(cluster, self.orders))
+        edges += list_member_edges(steps, list_group_pairs(cluster, self.orders))
         edges += list_colocation_edges(constraints, steps)
         edges += list_absence_edges(cluster, constraints, self.orders, steps)
         orders = expand_orders(cluster.policy, self.orders, placement, routes, steps)
