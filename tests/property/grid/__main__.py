@@ -84,7 +84,7 @@ def _run(cells: list[Cell], directory: Path, jobs: int, minutes: float) -> int:
             counts["failed" if verdict.faults else "listed" if verdict.policies else "equal"] += 1
             if verdict.faults:
                 print(f"FAILED {cell}", *verdict.faults, sep="\n    ", flush=True)
-    print("Cells with a listed difference (tests/property/grid/policies.py):")
+    print("Cells with a listed difference (tests/property/grid/listed):")
     for name, number in sorted(policies.items()):
         print(f"{number:8}  {name}")
     print(

@@ -8,11 +8,13 @@ from typing import NamedTuple
 
 from tests.property.drawn.plans import PacemakerCrashError
 from tests.property.grid.cluster import FAULTS, Scheduler
+from tests.property.grid.listed import POLICIES, WEAKNESSES
+from tests.property.grid.listed.terms import ROLES, Difference
 from tests.property.grid.play import STAGES, Outcome, play
-from tests.property.grid.policies import POLICIES, ROLES, Difference
 from tests.property.grid.schedulers import PACEMAKER, QUORATE
 from tests.property.grid.table import Cell
 
+SHARED = "all"  # It takes the place of a peer's name for a weakness.
 PEER_CRASH = "pacemaker: scheduler-crash"
 PARTED = "later stages not compared"  # A listed difference has left the clusters in different states.
 
@@ -33,7 +35,11 @@ def judge_cell(cell: Cell, peers: Sequence[Scheduler], player: Callable[[Cell, S
         except Exception:
             return Verdict(set(), [f"{scheduler.name} could not play: {traceback.format_exc()}"])
     for stage, facts in zip(STAGES, outcomes[QUORATE.name], strict=True):
-        verdict.faults.extend(f"{stage}: {fact}" for fact in sorted(facts) if fact.kind in FAULTS)
+        for objection in (str(fact) for fact in sorted(facts) if fact.kind in FAULTS):
+            if name := next((weakness.name for weakness in WEAKNESSES if weakness.explains(cell, objection)), None):
+                verdict.policies.add(f"{SHARED}: {name}")
+            else:
+                verdict.faults.append(f"{stage}: {objection}")
     for peer in [name for name in outcomes if name != QUORATE.name]:
         _compare(cell, peer, outcomes, verdict)
     return verdict

@@ -9,7 +9,14 @@ from collections.abc import Container, Iterable, Sequence
 from quorate.model.values import INFINITY
 
 from ..cluster import BUNDLE, CLONE, PRIMITIVE, Node, Resource, Role
-from ..cluster.queries import current_role, instances_of, is_colocated, is_interleaved, primitives_below, role_bearing_resource
+from ..cluster.queries import (
+    current_role,
+    instances_of,
+    is_colocated,
+    is_interleaved,
+    primitives_below,
+    role_bearing_resource,
+)
 from ..constraints import Colocation
 from ..constraints.values import NODE_NAME_ATTRIBUTE
 from .decisions import Decisions
@@ -118,7 +125,11 @@ def _follow_counterpart(decisions: Decisions, rsc: Resource, colocation: Colocat
     """Apply the colocation to the primary's instance on the best node. With `avoided-instances`, others repel too."""
     table, cluster, hosts = decisions.scores[rsc].by_node, decisions.problem.cluster, find_hosts(decisions, colocation)
     best = find_best_node(decisions, table, [node for node in hosts if node in table])
-    if colocation.score < 0 and cluster.policy.avoided_instances and has_role(decisions, rsc, colocation.dependent_role):
+    if (
+        colocation.score < 0
+        and cluster.policy.avoided_instances
+        and has_role(decisions, rsc, colocation.dependent_role)
+    ):
         # A wish counts on the present node only as it does in Pacemaker, so that an import moves nothing.
         nodes = (node for node in hosts if colocation.mandatory or node is best or node not in rsc.running_on)
         partners = _locate_partners(decisions, colocation, (hosts[node][0] for node in nodes))
