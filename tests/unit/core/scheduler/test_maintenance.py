@@ -109,3 +109,20 @@ def test_nothing_starts_after_the_stop_of_a_clone_that_still_runs_on_a_node_in_m
     resources = clone("dbs", primitive("db"), target_role="Stopped") + primitive("ip")
     root = build(resources, order, n1=ran("db", STARTED) + ran("ip", ABSENT), n2=ran("db", STARTED) + ran("ip", ABSENT))
     assert "ip start n1" not in Calls(add_attributes(root, "n2", {"maintenance": "true"}))
+
+
+def migrate_beside_service(source, score):
+    """Build a cluster whose guest leaves n1, which is in maintenance. The stopped `web` prefers n2."""
+    colocation = f'<rsc_colocation id="c" rsc="web" with-rsc="vm" score="{score}"/>'
+    root = migrate(source, [], "n1", colocation + location("web", "n2", "10"))
+    root.find("configuration/resources").append(etree.fromstring(primitive("web")))
+    return root
+
+
+def test_a_dependent_follows_a_guest_that_has_left_a_node_in_maintenance():
+    assert Calls(migrate_beside_service([SENT], "INFINITY")).changes == {"web start n2"}
+
+
+@pytest.mark.parametrize("step", [SENT, SENT | IN_FLIGHT])
+def test_a_rival_avoids_the_target_of_a_guest_that_leaves_a_node_in_maintenance(step):
+    assert Calls(migrate_beside_service([step], "-INFINITY")).changes - {"vm migrate_to n1"} == {"web start n3"}

@@ -29,7 +29,8 @@ def choose(decisions: Decisions, demands: Demands, rsc: Resource, preferred: Nod
     if rsc.role_limit is Role.STOPPED:
         scores = scores.ban(cluster.nodes, Cause.TARGET_ROLE, rsc.role_limit_reason)
     if rsc in decisions.problem.unmanaged:
-        node = current_node(rsc)
+        has_left = cluster.policy.begun_migration and not rsc.is_remote_connection
+        node = rsc.half_migration.target if rsc.half_migration and has_left else current_node(rsc)
         return Choice(node, rsc.role if node else Role.STOPPED, scores.by_node), scores.note(Cause.UNMANAGED)
     scores = _avoid_placed_rivals(decisions, rsc, scores)
     if cluster.stop_all:

@@ -143,19 +143,19 @@ def _follow_counterpart(decisions: Decisions, rsc: Resource, colocation: Colocat
 def _avoid_unmanaged(
     decisions: Decisions, table: ScoreTable, colocation: Colocation, present_nodes: Container[Node]
 ) -> ScoreTable:
-    """Let the dependent enter no site where an unmanaged part of its rival runs, such as the rest of a broken group."""
+    """Let the dependent enter no site where an unmanaged part of its rival runs, or is arriving."""
     problem = decisions.problem
     if not (problem.unmanaged and problem.cluster.policy.unmanaged_rival):
         return table
-    parts = (part for part in primitives_below(colocation.primary) if part in problem.unmanaged)
-    sites = {
-        site_of(node, colocation)
-        for part in parts
-        if part.replica is None or part.replica.container is part
-        for node in part.running_on
-    }
+    parts = problem.unmanaged.intersection(primitives_below(colocation.primary))
+    hosts = [node for part in parts if not part.replica or part.replica.container is part for node in part.running_on]
+    hosts += (
+        op.migration_target for op in problem.cluster.pending_operations if op.rsc in parts and op.migration_target
+    )
+    if not (sites := {site_of(node, colocation) for node in hosts}):
+        return table
     bans = [node for node in table if site_of(node, colocation) in sites and node not in present_nodes]
-    return table | dict.fromkeys(bans, -INFINITY) if bans else table
+    return table | dict.fromkeys(bans, -INFINITY)
 
 
 def _list_unmet_nodes(
