@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections import Counter
+
 from tests.property.grid.cluster import Fact
-from tests.property.grid.listed.terms import Difference, Policy, Weakness
+from tests.property.grid.listed.terms import ROLES, UNMANAGED, Difference, Policy, Weakness, list_nodes
 from tests.property.grid.table import is_replicated
 
 
@@ -13,7 +15,48 @@ def _is_beside_blocked_instance(difference: Difference, fact: Fact) -> bool:
     return is_blocked and is_lacking and fact._replace(kind="failed") in difference.ours
 
 
+def _list_hosts(facts: Counter[Fact], name: str, *roles: str) -> set[str]:
+    """Return the cluster nodes on which any primitive of a resource has one of the roles, directly or in a bundle."""
+    nodes = {fact.node for fact in facts if fact.kind in roles and fact.resource in (name, f"{name}1", f"{name}2")}
+    return {host for node in nodes for host in list_nodes(facts, "started", node) or (node,)}
+
+
+def _breaks_colocation(facts: Counter[Fact], link: str, primary: str, dependent: str) -> bool:
+    if link in ("with-promoted", "on-promoted"):
+        return not _list_hosts(facts, dependent, *ROLES) <= _list_hosts(facts, primary, "promoted")
+    if link == "promoted-with":
+        return not _list_hosts(facts, dependent, "promoted") <= _list_hosts(facts, primary, *ROLES)
+    return link == "apart" and bool(_list_hosts(facts, dependent, *ROLES) & _list_hosts(facts, primary, *ROLES))
+
+
+def _is_colocation_kept(difference: Difference, fact: Fact) -> bool:
+    """Accept that a dependent does less, or is demoted, if only the peer's cluster ends against the colocation."""
+    return any(
+        fact.resource.startswith(dependent)
+        and (
+            not difference.is_extra(fact) or (link == "promoted-with" and fact.kind in ("demote", "notify", "started"))
+        )
+        and _breaks_colocation(difference.theirs, link, primary, dependent)
+        and not _breaks_colocation(difference.ours, link, primary, dependent)
+        for link, primary, dependent in difference.cell.links
+    )
+
+
+def _is_room_for_stuck_rival(difference: Difference, fact: Fact) -> bool:
+    """Accept that z stays, where the peer moves it beside a rival that cannot move."""
+    cell = difference.cell
+    is_stuck = (cell.link, cell.way) == ("apart-set", "backward") and cell.state in (*UNMANAGED, "blocked")
+    is_kept = not list_nodes(difference.ours, "stop", "z") and bool(list_nodes(difference.ours, "started", "z"))
+    return is_stuck and is_kept and fact.resource == "z"
+
+
 POLICIES = (
+    Policy(
+        "required-role",
+        "The peers break a mandatory colocation with a bundle's role, a stopped clone, or the rest of an unmanaged group.",
+        _is_colocation_kept,
+    ),
+    Policy("unmanaged-rival", "Nothing makes room for a blocked or unmanaged rival.", _is_room_for_stuck_rival),
     Policy(
         "blocked-instance",
         "No instance starts beside a blocked one if that would exceed clone-node-max.",
@@ -29,7 +72,7 @@ WEAKNESSES = (
     ),
     Weakness(
         "colocated-replicas",
-        "A mandatory colocation of the promoted role with a clone or bundle also keeps the other instances off its nodes.",
+        "A mandatory colocation of the promoted role with a clone or bundle confines the unpromoted instances to its nodes too.",
         r"PROGRESS: [ab]1 on \S+ could be started, but is not\.",
         lambda cell: cell.link == "promoted-with" and all(map(is_replicated, cell.kinds.values())),
     ),
