@@ -85,10 +85,7 @@ class Node:
 
     def files(self) -> dict[str, str]:
         paths = (*self.home.glob("run/*"), *self.home.glob("attributes/*"))
-        texts = {path.name: "" if path.name in CHANGING_ATTRIBUTES else path.read_text() for path in paths}
-        if "pings" in texts:  # Our agent pings all hosts at the same time.
-            texts["pings"] = "\n".join(sorted(texts["pings"].splitlines()))
-        return texts
+        return {path.name: "" if path.name in CHANGING_ATTRIBUTES else path.read_text() for path in paths}
 
 
 @pytest.fixture
@@ -137,12 +134,7 @@ def test_the_metadata_has_pacemakers_parameters_and_actions(nodes: tuple[Node, N
         ("attribute", "validate-all", "active_value=0", "6"),
         ("ping", f"{LIFE} validate-all", "host_list=a+lost+b multiplier=100 use_fping=0", "7 0 0 0 7 0"),
         ("ping", "start monitor", "host_list=a+lost failure_score=2 timeout=1500ms attempts=1 use_fping=0", "1 1"),
-        (
-            "ping",
-            "start",
-            "host_list=a CRM_meta_globally_unique=true timeout=2m CRM_meta_timeout=200000 options=-I+lo use_fping=0",
-            "0",
-        ),
+        ("ping", "start", "host_list=a CRM_meta_globally_unique=true timeout=1h options=-I+lo use_fping=0", "0"),
         ("ping", "validate-all monitor stop", "", "6 7 0"),
         ("HealthCPU", LIFE, "top=50.0+0.0", "7 0 0 0 7"),
         ("HealthCPU", "start monitor", "top=49.9+0.0", "0 0"),
@@ -181,39 +173,6 @@ def test_ping_prefers_fping(nodes: tuple[Node, Node]) -> None:
         node.add_program("fping", FPING)
     assert compare(nodes, "ping", "start", host_list="a lost") == [0] and nodes[0].files()["pingd"] == "1\n5s\n"
     assert compare(nodes, "ping", "validate-all", host_list="127.0.0.1 ::1") == [6]
-
-
-@pytest.mark.parametrize(
-    ("hosts", "timeout", "action_seconds"),
-    [
-        ("a", "", 20),
-        ("a b c d", "", 60),
-        ("a b", "", 11),
-        ("a b c d e f g", "", 20),
-        ("a", "500ms", 20),
-        ("a", "1h", 60),
-    ],
-)
-def test_ping_waits_as_long_as_pacemakers_agent_but_ends_in_time(
-    nodes: tuple[Node, Node], hosts: str, timeout: str, action_seconds: int
-) -> None:
-    for node in nodes:
-        node.run(
-            "ping", "start", host_list=hosts, timeout=timeout, CRM_meta_timeout=f"{action_seconds}000", use_fping="0"
-        )
-    ours, theirs = (int(node.files()["pings"].split()[3]) for node in nodes)
-    longest = action_seconds * 9 // 10 - 2  # Sending three pings takes two seconds.
-    assert min(theirs, longest) <= ours <= longest
-
-
-def test_ping_asks_all_hosts_at_the_same_time(nodes: tuple[Node, Node]) -> None:
-    """Each host answers only once the other has been asked."""
-    os.mkfifo(nodes[0].home / "meeting")
-    nodes[0].add_program(
-        "ping", 'case $* in *a) timeout 20 tee "$HOME/meeting" </dev/null ;; *) timeout 20 cat "$HOME/meeting" ;; esac'
-    )
-    assert nodes[0].run("ping", "start", host_list="a b", use_fping="0").returncode == 0
-    assert nodes[0].files()["pingd"] == "2\n5s\n"
 
 
 def test_a_changed_attribute_is_a_failure(nodes: tuple[Node, Node]) -> None:

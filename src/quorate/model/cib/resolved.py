@@ -234,7 +234,6 @@ class ResolvedResource:
         "_resolver",
         "_meta",
         "_operations",
-        "_operations_by_action",
         "_parameter_sets",
     )
 
@@ -251,7 +250,6 @@ class ResolvedResource:
         self._resolver = resolver
         self._meta: dict[str, str] | None = None
         self._operations: list[ResolvedOperation] | None = None
-        self._operations_by_action: dict[tuple[str, int], ResolvedOperation] | None = None
         self._parameter_sets: list[NvpairSets] | None = None
 
     @property
@@ -413,30 +411,25 @@ class ResolvedResource:
 
     def find_operation(self, name: str, interval_ms: int = 0) -> ResolvedOperation | None:
         """Return the `op` of an action, even if it is disabled. An enabled `migrate` stands for both migration steps."""
-        if self._operations_by_action is None:
-            self._operations_by_action = _index_by_action(self.operations)
-        return self._operations_by_action.get((name, interval_ms))
+        for op in self.operations:
+            if op.name == name and op.interval_ms == interval_ms:
+                return op
+        shared = self.find_operation("migrate") if name in ("migrate_to", "migrate_from") and not interval_ms else None
+        return shared if shared is not None and shared.is_enabled else None
 
     def operation_meta(self, name: str, interval_ms: int = 0, *, with_defaults: bool = True) -> dict[str, str]:
-        """Return the options of an action as they are written. Each comes from the most specific place that has it.
-
-        Source: Pacemaker Explained, "Operation Properties".
-        """
-        options = self._own_options(self.find_operation(name, interval_ms), name, interval_ms)
-        if (name, interval_ms) == ("monitor", 0) and "timeout" not in options and (monitors := self.monitors):
-            # A probe runs the same check as the most frequent monitor, so it needs as long.
-            monitor = min(monitors, key=lambda op: op.interval_ms)
-            if (timeout := monitor.xml.get("timeout")) is not None:
-                options["timeout"] = timeout
-        if with_defaults:
-            self._fill_options(options, self._resolver.defaults("op_defaults"), name, interval_ms)
-        options.pop("id", None)
-        return options
-
-    def _own_options(self, op: ResolvedOperation | None, name: str, interval_ms: int) -> dict[str, str]:
+        """Return the options of an action as they are written. Each comes from the most specific place that has it."""
+        op, resolver = self.find_operation(name, interval_ms), self._resolver
         options = {} if op is None else dict(attributes_of(op.xml))
         if op is not None and len(op.xml):
-            self._fill_options(options, self._resolver.sets(op.xml, META), name, interval_ms)
+            self._fill_options(options, resolver.sets(op.xml, META), name, interval_ms)
+        if name == "monitor" and not interval_ms and (monitors := self.monitors):
+            most_frequent = min(monitors, key=lambda monitor: monitor.interval_ms)
+            if (timeout := most_frequent.xml.get("timeout")) is not None:
+                options.setdefault("timeout", timeout)
+        if with_defaults:
+            self._fill_options(options, resolver.defaults("op_defaults"), name, interval_ms)
+        options.pop("id", None)
         return options
 
     def _fill_options(self, options: dict[str, str], sets: NvpairSets, name: str, interval_ms: int) -> None:
@@ -464,14 +457,6 @@ class ResolvedResource:
             if sets.collect_possible("timeout", texts, self.rule_input(None, name) if sets.has_rules else None):
                 return max(map(parse_timeout_ms, texts))
         return max([DEFAULT_TIMEOUT_MS, *map(parse_timeout_ms, texts)])
-
-
-def _index_by_action(operations: list[ResolvedOperation]) -> dict[tuple[str, int], ResolvedOperation]:
-    """Return the `op` for each name and interval. Of several, the first counts."""
-    index = {(op.name, op.interval_ms): op for op in reversed(operations)}
-    for op in [op for op in index.values() if op.name == "migrate" and op.is_enabled]:
-        index = {("migrate_to", op.interval_ms): op, ("migrate_from", op.interval_ms): op} | index
-    return index
 
 
 def guest_node_name(primitive: Element) -> str | None:

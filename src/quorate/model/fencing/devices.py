@@ -29,7 +29,6 @@ RETRY_PAUSE_MS = 1_000  # A busy device gets this long before the next attempt, 
 RETRY_TIME_FRACTION = 0.7  # As in Pacemaker, an action is not retried once it has used this fraction of its timeout.
 CHECK_TIMEOUT_MS = 20_000  # The timeout of a status probe, which is Pacemaker's default action timeout.
 _PLUG_NAMES = ("port", "plug")  # The agents take both for the same parameter.
-_TARGET_PLACEHOLDERS = ("", "dynamic")  # As the value of the host argument, these stand for the node to be fenced.
 # The library of fence-agents prints this for a wrong password, a wrong address and a missing program alike.
 _GENERIC_ERROR = "Unable to obtain correct plug status or plug is not available"
 # With `method=cycle`, these agents report success once the device has accepted the command, and the node may run on for
@@ -212,30 +211,36 @@ class FenceDevice(msgspec.Struct, frozen=True, kw_only=True):
         *,
         is_virtual: bool = False,
     ) -> dict[str, str]:
-        """Return everything that is passed on the agent's standard input, including the action."""
-        request = {"action": self.action_name(action)}
+        """Return everything that is passed on the agent's standard input, including the action.
+
+        The configured parameters win over those that the cluster adds. They also come last, because an agent that has
+        two names for a parameter takes the last value. `is_virtual` says that the node is a virtual machine, which the
+        `on` of `method=onoff` could resume.
+        """
+        added, configured = {"action": self.action_name(action)}, dict(self.parameters)
         if node is None:
-            return request | dict(self.parameters)
-        # The cluster describes the target in each way that the agent understands. What the user has set prevails.
-        host_argument = self.options.get("pcmk_host_argument") or capabilities.port_parameter
-        host_names: tuple[str, ...] = () if host_argument.lower() in ("", "none") else (host_argument,)
-        if host_argument == "port":
-            host_names = _PLUG_NAMES
-        configured = {
-            name: value
-            for name, value in self.parameters.items()
-            if name not in host_names or value.lower() not in _TARGET_PLACEHOLDERS
-        }
-        descriptions = (
-            ("nodename", node, True),
-            ("nodeid", str(node_id), capabilities.takes_node_id and node_id),
-            ("boot_id", boot_id, capabilities.takes_boot_id and boot_id),
-            (host_argument, self.node_alias(node), host_names and configured.keys().isdisjoint(host_names)),
-        )
-        request |= {name: value for name, value, is_wanted in descriptions if is_wanted} | configured
-        if request.get("method", "").lower() == "cycle" and self.agent in _UNVERIFIED_CYCLE_AGENTS and not is_virtual:
-            request["method"] = "onoff"
-        return request
+            return added | configured
+        if (
+            self.agent in _UNVERIFIED_CYCLE_AGENTS
+            and not is_virtual
+            and configured.get("method", "").lower() == "cycle"
+        ):
+            configured["method"] = "onoff"
+        added["nodename"] = node
+        if node_id and capabilities.takes_node_id:
+            added["nodeid"] = str(node_id)
+        if boot_id and capabilities.takes_boot_id:
+            added["boot_id"] = boot_id
+        argument = self.options.get("pcmk_host_argument") or capabilities.port_parameter
+        if argument and argument.lower() != "none":
+            # A user who asks for `plug` may have an agent whose `port` is a TCP port.
+            names = _PLUG_NAMES if argument == "port" else (argument,)
+            for name in names:
+                if configured.get(name, "").lower() in ("", "dynamic"):
+                    configured.pop(name, None)
+            if not any(name in configured for name in names):
+                added[argument] = self.node_alias(node)
+        return added | configured
 
 
 def timeout_or_default_ms(text: str | None, default_ms: int) -> int:

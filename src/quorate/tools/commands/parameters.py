@@ -1,4 +1,4 @@
-# Derived from Pacemaker (crm_resource_runtime.c): _scope_of, _update_targets.
+# Derived from Pacemaker (crm_resource_runtime.c): _elements_to_change.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Sets and deletes the parameters, meta attributes and utilization of resources, with the semantics of crm_resource.
 
@@ -75,7 +75,7 @@ def set_parameter(
     changes = []
     for index, resource_name in enumerate(names):
         element = resource_element(backend, resource_name)
-        targets = [(element, "")] if only_this_resource else _update_targets(element, name, kind)
+        targets = [(element, "")] if only_this_resource else _elements_to_change(element, name, kind, "update")
         ids = (None, None) if index else (set_id, pair_id)
         updates = [
             _build_update(target, name, value, kind, *ids, note)
@@ -106,7 +106,7 @@ def delete_parameter(
     With `force`, only this resource is changed, not its parent or members.
     """
     element = resource_element(backend, resource)
-    targets = [(element, "")] if force else _add_inheritance_note(_scope_of(element, name, kind), element, name)
+    targets = [(element, "")] if force else _elements_to_change(element, name, kind, "delete")
     changes = []
     for target, note in _add_duplicates_note(targets, name, kind, force or set_id is not None or pair_id is not None):
         pairs = pairs_in(target, name, kind, set_id, pair_id)
@@ -136,7 +136,7 @@ def set_meta_temporarily(backend: Backend, resource: str, name: str, value: str)
 
     Nothing is changed, and the list is empty, if all of `resource` already has this value.
     """
-    targets = _update_targets(resource_element(backend, resource), name, META)
+    targets = _elements_to_change(resource_element(backend, resource), name, META, "update")
     updates = [_build_update(target, name, value, META, None, None, note) for target, note in targets]
     if updates[-1][1].old_value == value:
         return []
@@ -215,40 +215,21 @@ def format_no_effect_reason(cluster: Cluster, resource: str, role: str) -> str:
     return f"nothing changes for {names} before it is managed again (maintenance, is-managed)"
 
 
-def _scope_of(element: etree._Element, name: str, kind: str) -> list[etree._Element]:
-    """Return the elements that decide an attribute's value anywhere in a resource, the outermost one last.
+def _elements_to_change(element: etree._Element, name: str, kind: str, verb: str) -> list[tuple[etree._Element, str]]:
+    """Return the elements that an "update" or a "delete" must change to take effect in the whole resource.
 
-    Only meta attributes are inherited. The resource in a clone leaves them to the clone, unless it has its own value.
+    Inner elements come first. Each has a note for the user, which is empty unless it replaces the named resource.
     """
     if kind != META:
-        return [element]
-    parent = element.getparent()
+        return [(element, "")]
+    id, parent, note = element.get("id"), element.getparent(), ""
     if parent is not None and parent.tag in CLONE_TAGS and not _has_own_meta(element, name):
-        element = parent
-    return [*(member for member in _descendants(element) if _has_own_meta(member, name)), element]
-
-
-def _update_targets(element: etree._Element, name: str, kind: str) -> list[tuple[etree._Element, str]]:
-    """Return the elements that get a new value, each with a note for the user, which may be empty.
-
-    That is the whole scope, except for a clone whose value nothing would inherit, because its primitive overrides it.
-    """
-    match _scope_of(element, name, kind):
-        case [member, clone] if clone.tag in CLONE_TAGS and member is clone.find("primitive"):
-            id = member.get("id")
-            return [
-                (member, f"'{id}' overrides '{name}' of its clone '{clone.get('id')}', so the change goes to '{id}'")
-            ]
-        case scope:
-            return _add_inheritance_note(scope, element, name)
-
-
-def _add_inheritance_note(
-    scope: list[etree._Element], element: etree._Element, name: str
-) -> list[tuple[etree._Element, str]]:
-    """Return the scope of `element` with notes. Only its clone gets one, because the user did not name that."""
-    note = f"'{element.get('id')}' inherits '{name}' from its clone, so the change goes to '{scope[-1].get('id')}'"
-    return [(owner, note if owner is element.getparent() else "") for owner in scope]
+        element, note = parent, f"'{id}' inherits '{name}' from its clone, so the change goes to '{parent.get('id')}'"
+    overriding = [member for member in _descendants(element) if _has_own_meta(member, name)]
+    if verb == "update" and element.tag in CLONE_TAGS and overriding == [element.find("primitive")]:
+        child = overriding[0].get("id")
+        return [(overriding[0], f"'{child}' overrides '{name}' of its clone '{id}', so the change goes to '{child}'")]
+    return [*((member, "") for member in overriding), (element, note)]
 
 
 def _add_duplicates_note(

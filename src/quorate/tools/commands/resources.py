@@ -1,4 +1,4 @@
-# Derived from Pacemaker (unpack.c): _current_operations.
+# Derived from Pacemaker (unpack.c): _select_present_run.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Resource operations that the command-line tools share: lookup by name, locations, parameters and operation history.
 
@@ -181,7 +181,7 @@ def _entry_operations(
     rsc = lookup_resource(cluster, name)
     agent = ":".join(p for p in (entry.get("class"), entry.get("provider"), entry.get("type")) if p)
     ordered_ops = sorted(entry.iterfind("lrm_rsc_op"), key=lambda op: parse_integer(op.get("call-id", "")) or 0)
-    for op in _current_operations(ordered_ops) if since_last_start else ordered_ops:
+    for op in _select_present_run(ordered_ops) if since_last_start else ordered_ops:
         last_change_text = op.get("last-rc-change")
         yield RecordedOperation(
             key=str(op.get("operation_key") or op.get("id", "")),
@@ -197,20 +197,20 @@ def _entry_operations(
         )
 
 
-def _current_operations(ops: list[etree._Element]) -> list[etree._Element]:
-    """Return the operations from the last start on, or those after the last stop.
+def _select_present_run(ops: list[etree._Element]) -> list[etree._Element]:
+    """Return the operations since the best evidence that the resource came up, or none if it was stopped since."""
 
-    The record of a start is overwritten by the next operation that changes the role, which then stands for it.
-    """
-    current_ops: list[etree._Element] = []
-    for op in ops:
-        task = op.get("operation")
-        has_start = bool(current_ops) and current_ops[0].get("operation") == "start"
-        if task in ("start", "stop") or (task in ("promote", "demote", "migrate_from") and not has_start):
-            current_ops.clear()
-        if task != "stop":
-            current_ops.append(op)
-    return current_ops
+    def newest(*actions: str) -> list[int]:
+        return [index for index, op in enumerate(ops) if op.get("operation") in actions][-1:]
+
+    after_stop = max(newest("stop"), default=-1) + 1
+    found_running = [
+        index
+        for index, op in enumerate(ops[after_stop:], after_stop)
+        if op.get("operation") == "monitor" and op.get("rc-code") in ("0", "8")
+    ]
+    first = [*newest("start", "migrate_from"), *newest("promote", "demote"), *found_running, 0][0]
+    return ops[first:] if first >= after_stop else []
 
 
 def parameter_value(cluster: Cluster, rsc: Resource, name: str, kind: str) -> tuple[str | None, bool]:

@@ -1,4 +1,4 @@
-# Derived from Pacemaker (native.c, probes.c): shown_state, format_primitive, failed_probe_exit_code.
+# Derived from Pacemaker (native.c, probes.c): shown_state, format_primitive, masked_probe_exit_code.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Queries about a resource for the status display: whether it is active, on which nodes, in which state, and with which
 remarks.
@@ -17,13 +17,14 @@ from __future__ import annotations
 import enum
 from collections.abc import Iterator
 
+from lxml import etree
+
 from quorate.core.scheduler.cluster import ROLE_TEXT, BundleReplica, Cluster, Node, Resource, ResourceVariant, Role
-from quorate.core.scheduler.cluster.queries import is_active_now, is_masked_probe
+from quorate.core.scheduler.cluster.queries import is_active_now
 from quorate.model.reports import exit_description
-from quorate.model.return_codes import OCF_INVALID_PARAMETER, OCF_NOT_INSTALLED
+from quorate.model.return_codes import OCF_INVALID_PARAMETER, OCF_NOT_INSTALLED, OP_STATUS_NOT_INSTALLED
 
 MONITORING = "Monitoring"  # The only pending task that changes no role.
-_PRIMITIVE_LINE = "{name}\t({agent}):\t {state}{node}{probe}{remarks}{description}{nodes}"
 
 
 class Activity(enum.Enum):
@@ -114,14 +115,29 @@ def is_changing_role(rsc: Resource) -> bool:
     return rsc.pending_task not in (None, MONITORING)
 
 
+def masked_probe_exit_code(op: etree._Element) -> int | None:
+    """Return the exit code to show if the operation is a masked probe, else None.
+
+    A masked probe reported that the resource cannot run on the node (agent not installed, or invalid parameters). It
+    does not count as a failure and is shown next to the stopped resource.
+    """
+    if op.get("operation") != "monitor" or (op.get("interval-ms") or op.get("interval", "0")) != "0":
+        return None
+    code, status = op.get("rc-code"), op.get("op-status")
+    if code in (str(OCF_INVALID_PARAMETER), str(OCF_NOT_INSTALLED)):
+        return int(code)
+    return OCF_NOT_INSTALLED if status == str(OP_STATUS_NOT_INSTALLED) else None
+
+
 def failed_probe_exit_code(cluster: Cluster, rsc: Resource, node: str | None) -> int | None:
     """Return the exit code of a stopped resource's masked probe on `node`, or on any node if `node` is None."""
     names = (rsc.history_id, display_id(rsc))
-    for failure in cluster.failures:  # These do not include expired failures.
-        if is_masked_probe(failure) and failure.history_id in names and node in (None, failure.node.name):
-            # A missing agent has returned no code.
-            return failure.rc if failure.rc == OCF_INVALID_PARAMETER else OCF_NOT_INSTALLED
-    return None
+    codes = (
+        masked_probe_exit_code(failure.xml)
+        for failure in cluster.failures  # These do not include expired failures.
+        if failure.history_id in names and node in (None, failure.node.name)
+    )
+    return next((code for code in codes if code is not None), None)
 
 
 def shown_state(rsc: Resource) -> str:
@@ -139,31 +155,18 @@ def format_primitive(
     with_node: bool = True,
     with_description: bool = False,
 ) -> str:
-    """Return a primitive's status line. Scripts parse it, so even its blanks are those of crm_mon.
-
-    One node follows the state. Several nodes are a list at the end of the line. A line with such a list, or without
-    nodes, always has the description.
-    """
-    several_nodes = rsc.running_on if len(rsc.running_on) > 1 else ()
-    node = None if several_nodes else node
-    probe_code = failed_probe_exit_code(cluster, rsc, node.name if node else None) if rsc.role is Role.STOPPED else None
-    return _PRIMITIVE_LINE.format(
-        name=name,
-        agent=rsc.agent,
-        state=_format_state(rsc),
-        node=f" {node.name}" if node and with_node else "",
-        probe="" if probe_code is None else f" ({exit_description(probe_code)}) ",
-        remarks=_primitive_remarks(rsc, node),
-        description=description_text(rsc) if with_description or several_nodes or not with_node else "",
-        nodes=f" [ {' '.join(other.name for other in several_nodes)} ]" if several_nodes and with_node else "",
-    )
-
-
-def _format_state(rsc: Resource) -> str:
-    """Return a primitive's state for its status line. A failure hides every state but the promoted role."""
-    failure_text = "FAILED Promoted" if rsc.role is Role.PROMOTED else "FAILED"
-    state = failure_text if rsc.failed else shown_state(rsc)
-    return f"ORPHANED {state}" if rsc.removed else state
+    """Return a primitive's status line. Scripts parse it, so even its blanks are those of crm_mon."""
+    is_multiple = len(rsc.running_on) > 1
+    node = None if is_multiple else node
+    orphaned = " ORPHANED" if rsc.removed else ""
+    state = shown_state(rsc) if not rsc.failed else "FAILED Promoted" if rsc.role is Role.PROMOTED else "FAILED"
+    location = f" {node.name}" if node and with_node else ""
+    code = failed_probe_exit_code(cluster, rsc, node.name if node else None) if rsc.role is Role.STOPPED else None
+    probe = "" if code is None else f" ({exit_description(code)}) "
+    remarks = _primitive_remarks(rsc, node)
+    description = description_text(rsc) if with_description or is_multiple or not with_node else ""
+    locations = f" [ {' '.join(host.name for host in rsc.running_on)} ]" if is_multiple and with_node else ""
+    return f"{name}\t({rsc.agent}):\t{orphaned} {state}{location}{probe}{remarks}{description}{locations}"
 
 
 def _primitive_remarks(rsc: Resource, node: Node | None) -> str:

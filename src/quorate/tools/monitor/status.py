@@ -1,4 +1,4 @@
-# Derived from Pacemaker (pe_output.c): HIDDEN_ATTRIBUTE_PREFIXES, _node_histories, _is_newsworthy.
+# Derived from Pacemaker (pe_output.c): HIDDEN_ATTRIBUTE_PREFIXES, _history, _is_in_shown_clone_or_bundle, _operations.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """The cluster status as a single value: the unpacked CIB plus the data that the CIB does not hold.
 
@@ -17,12 +17,10 @@ from lxml import etree
 
 from quorate.core.scheduler import Cluster, unpack
 from quorate.core.scheduler.cluster import Node, Resource, ResourceVariant, Ticket
-from quorate.core.scheduler.cluster.queries import is_masked_probe
 from quorate.model.cib.status_marks import exit_reason
 from quorate.model.messages import protocol
 from quorate.model.options import invalid_value_messages
 from quorate.model.posix import PatternError, compile_pattern
-from quorate.model.return_codes import OCF_NOT_RUNNING
 from quorate.model.rules import RuleInput, evaluate_rule
 from quorate.model.sentences import LocalizedText
 from quorate.model.values import parse_digits, parse_integer, parse_score
@@ -31,12 +29,10 @@ from quorate.model.words import in_words
 from .formatting import newest_first
 from .headlines import failover_risk_lines, headlines, is_service_down, top_lines
 from .options import DisplayOptions
-from .resources import bundle_parts, display_id
+from .resources import bundle_parts, display_id, masked_probe_exit_code
 from .selection import Selection
 
 PER_OPERATION_FEATURE_SET = [3, 0, 13]  # the first CRM feature set that counts failures per operation
-# The attributes that have their own place in the status, and the reserved ones. crm_mon hides every name that begins so.
-# Source: Pacemaker Explained, "Special node attributes".
 HIDDEN_ATTRIBUTE_PREFIXES = ("fail-count-", "last-failure-", "shutdown", "terminate", "standby", "#")
 
 
@@ -317,55 +313,40 @@ def resource_histories_by_node(
         )
         if node is None or not node.online or not status.shows_node(node.name):
             continue
-        histories = _node_histories(status, node, state, with_operations)
-        yield (
-            node,
-            [history for history in histories if (history.operations if with_operations else history.fail_count > 0)],
-        )
+        node_histories = []
+        for entry in state.iterfind("lrm/lrm_resources/lrm_resource"):
+            history = _history(status, node, entry, with_operations)
+            if history is not None:
+                node_histories.append(history)
+        yield node, node_histories
 
 
-def _node_histories(
-    status: ClusterStatus, node: Node, state: etree._Element, with_operations: bool
-) -> Iterator[ResourceHistory]:
-    """Yield the history of each resource in a `node_state` element that passes the resource filter."""
-    for entry in state.iterfind("lrm/lrm_resources/lrm_resource"):
-        id = entry.get("id", "")
-        rsc = find_resource_by_history_id(status.cluster, id, node)
-        # Instances change nodes, so naming any part of a clone or bundle selects all of its histories.
-        whole = rsc.top_with_bundle if rsc and (rsc.enclosing_clone or rsc.is_bundled) else None
-        if not (status.shows_resource(rsc, id) or (whole and status.shows_any_part_of(whole))):
-            continue
-        fail_count, last_failure = fail_count_and_last_failure(node, id, status.cib.get("crm_feature_set"))
-        operations = map(_history_operation, entry.iterfind("lrm_rsc_op") if with_operations else ())
-        yield ResourceHistory(
-            id=display_id(rsc) if rsc else id,
-            resource=rsc,
-            migration_threshold=rsc.migration_threshold if rsc else 0,
-            fail_count=fail_count,
-            last_failure=last_failure,
-            operations=tuple(sorted(filter(_is_newsworthy, operations), key=lambda op: parse_integer(op.call_id) or 0)),
-        )
-
-
-def _history_operation(op: etree._Element) -> HistoryOperation:
-    task, interval_ms = op.get("operation", ""), _parse_optional_int(op.get("interval")) or 0
-    return HistoryOperation(
-        call_id=op.get("call-id", "0"),
-        task="probe" if (task, interval_ms) == ("monitor", 0) else task,
-        rc=_parse_optional_int(op.get("rc-code")) or 0,
-        interval_ms=interval_ms,
-        last_change=_parse_optional_int(op.get("last-rc-change")),
-        exec_ms=op.get("exec-time"),
-        queue_ms=op.get("queue-time"),
+def _history(status: ClusterStatus, node: Node, entry: etree._Element, with_operations: bool) -> ResourceHistory | None:
+    name = entry.get("id", "")
+    rsc = find_resource_by_history_id(status.cluster, name, node)
+    if not status.shows_resource(rsc, name) and (rsc is None or not _is_in_shown_clone_or_bundle(status, rsc)):
+        return None
+    shown_operations = tuple(_operations(entry)) if with_operations else ()
+    count, last_failure = fail_count_and_last_failure(node, name, status.cib.get("crm_feature_set"))
+    if with_operations and not shown_operations or not with_operations and (count <= 0 or rsc is None):
+        return None
+    return ResourceHistory(
+        id=display_id(rsc) if rsc is not None else name,
+        resource=rsc,
+        migration_threshold=rsc.migration_threshold if rsc is not None else 0,
+        fail_count=count,
+        last_failure=last_failure,
+        operations=shown_operations,
     )
 
 
-def _is_newsworthy(operation: HistoryOperation) -> bool:
-    """Return whether an operation says anything about the resource on its node.
+def _is_in_shown_clone_or_bundle(status: ClusterStatus, rsc: Resource) -> bool:
+    """Return whether the resource is shown because another part of its clone or bundle passes the filter.
 
-    A notification is about other instances, and every resource has a probe that found nothing on most nodes.
+    Members of a plain group are not shown this way.
     """
-    return operation.task != "notify" and (operation.task, operation.rc) != ("probe", OCF_NOT_RUNNING)
+    top = rsc.top_with_bundle
+    return top.kind is not ResourceVariant.GROUP and status.shows_any_part_of(top)
 
 
 def find_resource_by_history_id(cluster: Cluster, history_id: str, node: Node | None = None) -> Resource | None:
@@ -385,6 +366,31 @@ def find_resource_by_history_id(cluster: Cluster, history_id: str, node: Node | 
             if any(n is node for n in rsc.running_on):
                 return rsc
     return candidates[0] if candidates else None
+
+
+def _operations(entry: etree._Element) -> list[HistoryOperation]:
+    operations = []
+    for xml in entry.iterfind("lrm_rsc_op"):
+        task = xml.get("operation", "")
+        interval_ms = _parse_optional_int(xml.get("interval-ms") or xml.get("interval")) or 0
+        rc = _parse_optional_int(xml.get("rc-code"))
+        if task == "monitor" and interval_ms == 0:
+            task = "probe"
+        if task == "notify" or (task == "probe" and rc == 7):
+            continue
+        operations.append(
+            HistoryOperation(
+                call_id=xml.get("call-id", "0"),
+                task=task,
+                rc=rc if rc is not None else -1,
+                interval_ms=interval_ms,
+                last_change=_parse_optional_int(xml.get("last-rc-change")),
+                exec_ms=xml.get("exec-time"),
+                queue_ms=xml.get("queue-time"),
+            )
+        )
+    operations.sort(key=lambda op: _parse_optional_int(op.call_id) or 0)
+    return operations
 
 
 def fail_count_and_last_failure(node: Node, name: str, feature_set: str | None = None) -> tuple[int, int]:
@@ -426,7 +432,7 @@ def failed_actions(status: ClusterStatus) -> list[ShownFailure]:
     seen: set[tuple[str, str]] = set()
     for operation in status.cluster.failures:
         xml, node = operation.xml, operation.node
-        if is_masked_probe(operation) or not node.online:
+        if masked_probe_exit_code(xml) is not None or not node.online:
             continue
         key = xml.get("operation_key") or operation.key or operation.id
         rsc = find_resource_by_history_id(status.cluster, operation.history_id)

@@ -63,35 +63,24 @@ TABLE = OptionTable(
 
 @with_options(TABLE)
 def main(call: Invocation, parsed: ParsedArgs) -> int:
-    if "cib" in parsed and "no-version" in parsed:
+    is_versioned, ignores_version = "cib" in parsed, "no-version" in parsed
+    if is_versioned and ignores_version:
         raise CommandFailed(Exit.USAGE, "--cib checks the versions that --no-version leaves out: give only one of them")
-    print_result = _print_patched_cib if "patch" in parsed else _print_patchset
-    return print_result(call, parsed, _read_cib(call, parsed, "original"))
-
-
-def _print_patchset(call: Invocation, parsed: ParsedArgs, original: Cib) -> int:
-    """Print what leads from `original` to the new CIB. Like diff(1), return 1 if that is anything."""
+    original = _read_cib(call, parsed, "original")
+    if "patch" in parsed:
+        if ignores_version:
+            call.print_error("warning: --no-version affects only a comparison, and not --patch")
+        return _apply_patch(call, original, _read_input(call, parsed, "patch"), versioned=is_versioned)
     new = _read_cib(call, parsed, "new")
-    if "no-version" in parsed:  # Equal counters cause no change.
+    if ignores_version:
         new.root.attrib.update({name: value for name, value in original.root.items() if name in _VERSION_COUNTERS})
-    patchset = parse_fragment(create_patchset(original, new, with_digest="cib" in parsed, all_moves=True))
-    if patchset.find("change") is None:
+    patchset = parse_fragment(create_patchset(original, new, with_digest=is_versioned, all_moves=True))
+    if not (changes := patchset.findall("change")):
         return 0
-    if "no-version" in parsed:
-        patchset[:] = patchset.findall("change")
+    if ignores_version:
+        patchset[:] = changes
     call.out.write(serialize(patchset))
-    return Exit.ERROR
-
-
-def _print_patched_cib(call: Invocation, parsed: ParsedArgs, original: Cib) -> int:
-    if "no-version" in parsed:
-        call.print_error("warning: --no-version affects only a comparison, and not --patch")
-    patchset = _read_input(call, parsed, "patch")
-    outcome = apply_patchset(original, patchset, check_version="cib" in parsed, adopt_target_version=False)
-    if outcome.rc:
-        raise CommandFailed(outcome.rc, f"The patchset does not fit: {outcome.message}")
-    call.out.write(original.serialize(pretty=True).decode())
-    return 0
+    return Exit.ERROR  # like diff(1), exit with 1 if there is a difference
 
 
 def _read_input(call: Invocation, parsed: ParsedArgs, option: str) -> bytes:
@@ -114,3 +103,11 @@ def _read_cib(call: Invocation, parsed: ParsedArgs, option: str) -> Cib:
         return Cib(parse_fragment(_read_input(call, parsed, option)))
     except CibError as error:
         raise CommandFailed(Exit.DATAERR, f"No usable XML in --{option}: {error}") from None
+
+
+def _apply_patch(call: Invocation, original: Cib, patchset_xml: bytes, *, versioned: bool) -> int:
+    outcome = apply_patchset(original, patchset_xml, check_version=versioned, adopt_target_version=False)
+    if outcome.rc:
+        raise CommandFailed(outcome.rc, f"The patchset does not fit: {outcome.message}")
+    call.out.write(original.serialize(pretty=True).decode())
+    return 0

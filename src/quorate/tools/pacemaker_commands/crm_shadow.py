@@ -1,4 +1,4 @@
-# Derived from Pacemaker (crm_shadow.c): _activate, _run_subshell, _print_way_back.
+# Derived from Pacemaker (crm_shadow.c): _delete, _enter_shadow.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """crm_shadow: try out changes on a shadow copy of the configuration before committing them.
 
@@ -116,14 +116,11 @@ def main(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
         return _create(call, parsed, output, path)
     if operation == "switch":
         _check_exists(path, shadow_name)
-        return _activate(call, parsed, output, shadow_name)
+        return _enter_shadow(call, parsed, output, shadow_name)
     if "force" not in parsed:
         _fail_without_force(Exit.USAGE, _format_loss_warning(call, operation, shadow_name))
     if operation == "delete":
-        with suppress(FileNotFoundError):  # A shadow that does not exist is as good as deleted.
-            os.unlink(path)
-        if call.environ.get("CIB_shadow") == shadow_name:
-            _print_way_back(call, output, shadow_name)
+        _delete(call, output, shadow_name, path)
     else:
         _commit(call, output, _load_shadow(path, shadow_name), with_status="all" in parsed)
     return 0
@@ -242,7 +239,7 @@ def _create(call: Invocation, parsed: ParsedArgs, output: CommandOutput, path: s
         text = _live_cib_text(call, output)
     os.makedirs(os.path.dirname(path), mode=0o750, exist_ok=True)
     write_private_file(path, text)
-    return _activate(call, parsed, output, name)
+    return _enter_shadow(call, parsed, output, name)
 
 
 def _fail_without_force(code: int, reason: str) -> NoReturn:
@@ -266,40 +263,30 @@ def _commit(call: Invocation, output: CommandOutput, shadow: Cib, *, with_status
         cib_commands.change_cib(backend, "replace", section=section, xml=etree.tostring(element), forced=True)
 
 
-def _is_in_subshell(call: Invocation, name: str) -> bool:
-    """Return whether the caller is a shell that was opened for this shadow, and still works on it."""
-    return call.environ.get(_SUBSHELL_VARIABLE) == name == call.environ.get("CIB_shadow")
+def _delete(call: Invocation, output: CommandOutput, name: str, path: str) -> None:
+    with suppress(FileNotFoundError):
+        os.unlink(path)
+    if call.environ.get("CIB_shadow") == name:
+        command = "exit" if call.environ.get(_SUBSHELL_VARIABLE) == name else "unset CIB_shadow"
+        _print_instruction(
+            output, f"This shell still points at the deleted shadow. To work on the cluster again, run:\n\t{command}"
+        )
 
 
-def _print_way_back(call: Invocation, output: CommandOutput, name: str) -> None:
-    command = "exit" if _is_in_subshell(call, name) else "unset CIB_shadow"
-    _print_instruction(
-        output, f"This shell still points at the deleted shadow. To work on the cluster again, run:\n\t{command}"
-    )
-
-
-def _activate(call: Invocation, parsed: ParsedArgs, output: CommandOutput, name: str) -> int:
-    """Get CIB_shadow set for the caller's next commands, and return the exit code.
-
-    No process can change its parent's environment. So a user at a terminal gets a new shell, and any other caller gets
-    the line to run.
-    """
-    if call.interactive and call.out_is_tty and not output.is_xml and "batch" not in parsed:
-        output.print_line(f"Commands in this shell work on the shadow '{name}'. Leave it with `exit`.")
-        return 0 if _is_in_subshell(call, name) else _run_subshell(call, name)
-    command = f"export CIB_shadow={shlex.quote(name)}"
-    _print_instruction(output, f"The shadow '{name}' is ready. Commands work on it once you run:\n\t{command}")
-    return 0
-
-
-def _run_subshell(call: Invocation, name: str) -> int:
-    """Run the user's shell with the shadow's name in its prompt, and return its exit code."""
+def _enter_shadow(call: Invocation, parsed: ParsedArgs, output: CommandOutput, name: str) -> int:
+    """Give a user at a terminal a shell that works on the shadow. Print the `export` line for any other caller."""
+    if not (call.interactive and call.out_is_tty) or "batch" in parsed or output.is_xml:
+        command = f"export CIB_shadow={shlex.quote(name)}"
+        _print_instruction(output, f"The shadow '{name}' is ready. Commands work on it once you run:\n\t{command}")
+        return 0
+    output.print_line(f"Commands in this shell work on the shadow '{name}'. Leave it with `exit`.")
+    variables = {"CIB_shadow": name, _SUBSHELL_VARIABLE: name}
+    if variables.items() <= call.environ.items():
+        return 0  # The caller is that shell already.
     shell = call.environ.get("SHELL") or "/bin/sh"
-    options = ["--norc"] if os.path.basename(shell) == "bash" else []  # ~/.bashrc would replace the prompt.
-    # A shell expands the prompt, so it gets only harmless characters.
-    prompt = f"({re.sub(r'[^A-Za-z0-9_.-]', '_', name)})$ "
-    environ = {**call.environ, "CIB_shadow": name, _SUBSHELL_VARIABLE: name, "PS1": prompt}
-    return subprocess.run([shell, *options], env=environ, check=False).returncode
+    argv = [shell, "--norc"] if os.path.basename(shell) == "bash" else [shell]  # A bashrc would replace the prompt.
+    label = re.sub(r"[^\w .-]", "?", name)  # Shells expand special characters in a prompt.
+    return subprocess.run(argv, env={**call.environ, **variables, "PS1": f"({label})$ "}, check=False).returncode
 
 
 def _patch_lines(patchset: etree._Element) -> Iterator[str]:

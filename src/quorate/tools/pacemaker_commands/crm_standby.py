@@ -1,9 +1,7 @@
-# Derived from Pacemaker (crm_standby.in): main, _query.
+# Derived from Pacemaker (crm_standby.in): main, _implied_lifetimes.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
-"""crm_standby: query or set the standby mode of a node.
-
-A node can have a permanent and a transient `standby` attribute. Without --lifetime, a query prints the first that
-exists, an update sets the first, and a deletion removes both. The output is that of crm_attribute.
+"""crm_standby: query or set the standby mode of a node. It is a wrapper around crm_attribute for the `standby`
+attribute.
 """
 
 from __future__ import annotations
@@ -24,19 +22,11 @@ from ..command_line.options import (
     option_group,
     with_options,
 )
-from ..commands.attributes import AttributeSelection, delete_attributes, find_attributes, set_attribute_value
+from ..commands.attributes import AttributeSelection, find_attributes
 from ..commands.nodes import confirm_standby
-from ..failure import CommandFailed, Exit, errno_text
+from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-
-# The CIB sections that each value of --lifetime selects.
-_SECTIONS_BY_LIFETIME = {
-    None: ("nodes", "status"),
-    "forever": ("nodes",),
-    "nodes": ("nodes",),
-    "reboot": ("status",),
-    "status": ("status",),
-}
+from . import crm_attribute
 
 TABLE = OptionTable(
     "crm_standby",
@@ -88,49 +78,31 @@ TABLE = OptionTable(
 def main(call: Invocation, parsed: ParsedArgs) -> int:
     if parsed.positionals:
         raise CommandFailed(Exit.USAGE, f"unexpected {parsed.positionals[0]!r}")
-    lifetime = parsed.get("lifetime")
-    if lifetime not in _SECTIONS_BY_LIFETIME:
-        raise CommandFailed(Exit.USAGE, f"Invalid lifetime {lifetime!r}: it is reboot or forever")
-    is_quiet = "quiet" in parsed or "Q" in parsed
+    action, value = parsed.last_of("query", "update", "delete") or ("query", "")
+    lifetime, pair_id = parsed.get("lifetime"), parsed.get("id")
     with closing(open_backend(call)) as backend:
         node = parsed.get("node") or parsed.get("U") or backend.local_node()
-        selections = [
-            AttributeSelection(section=section, node=node, name="standby", pair_id=parsed.get("id"))
-            for section in _SECTIONS_BY_LIFETIME[lifetime]
-        ]
-        match parsed.last_of("query", "update", "delete"):
-            case ("update", value):
-                if not _confirm_standby(call, backend, node, value, "force" in parsed):
-                    raise CommandFailed(Exit.UNSAFE, "nothing was changed")
-                set_attribute_value(backend, selections[0], value)
-            case ("delete", _):
-                _delete(call, backend, selections, is_quiet=is_quiet)
-            case _:
-                _query(call, backend, selections, is_quiet=is_quiet)
-    return 0
+        if action == "update" and not _confirm_standby(call, backend, node, value, "force" in parsed):
+            raise CommandFailed(Exit.UNSAFE, "nothing was changed")
+        lifetimes = _implied_lifetimes(backend, action, node, pair_id) if lifetime is None else [lifetime]
+    args = ["--node", node, "--name", "standby", *(["--update", value] if action == "update" else [f"--{action}"])]
+    if pair_id is not None:
+        args += ["--id", pair_id]
+    if parsed.last_of("quiet", "Q"):
+        args.append("--quiet")
+    if action == "query" and lifetime is None:
+        args += ["--default", "off"]
+    return max(crm_attribute.main(call.for_command("crm_attribute", [*args, "--lifetime", name])) for name in lifetimes)
 
 
-def _query(call: Invocation, backend: Backend, selections: list[AttributeSelection], *, is_quiet: bool) -> None:
-    """Print the attribute of the first selection that has one. A node that has neither kind is not in standby."""
-    for selection in selections:
-        if values := [attribute.value for attribute in find_attributes(backend, selection)]:
-            break
-    else:
-        if len(selections) == 1:
-            raise CommandFailed(Exit.NOSUCH, f"Error performing operation: {errno_text(Exit.NOSUCH)}")
-        selection, values = selections[-1], ["off"]
-    for value in values:
-        if is_quiet:
-            call.print_value(value)
-        else:
-            call.print_line(f"scope={selection.section}  name=standby value={value}")
-
-
-def _delete(call: Invocation, backend: Backend, selections: list[AttributeSelection], *, is_quiet: bool) -> None:
-    for selection in selections:
-        for attribute in delete_attributes(backend, selection):
-            if not is_quiet:
-                call.print_line(f"Deleted {selection.section} attribute: id={attribute.id} name=standby")
+def _implied_lifetimes(backend: Backend, action: str, node: str, pair_id: str | None) -> list[str]:
+    """Return the lifetimes that an action applies to if the user names none."""
+    permanent = AttributeSelection(section="nodes", node=node, name="standby", pair_id=pair_id)
+    transient = AttributeSelection(section="status", node=node, name="standby")
+    if action == "query" and not find_attributes(backend, permanent):
+        return ["reboot"]
+    # ACLs may deny deleting a transient attribute even if it does not exist.
+    return ["forever", "reboot"] if action == "delete" and find_attributes(backend, transient) else ["forever"]
 
 
 def _confirm_standby(call: Invocation, backend: Backend, node: str, value: str, force: bool) -> bool:

@@ -61,15 +61,17 @@ class Bundle(msgspec.Struct, frozen=True):
             yield Replica(number, hostname, node, f"{self.id}-{self.info.agent}-{number}", address)
 
     def build_clone(self, has_notifying_primitive: bool) -> Element | None:
-        """Return the clone that gives each replica one instance of the primitive. It inherits the other options."""
         if self.primitive is None:
             return None
         per_host, promoted_max = self.info.replicas_per_host, self.info.promoted_max
-        counts = {"clone-max": len(self.addresses), "clone-node-max": per_host, "promoted-max": promoted_max or None}
-        switches = {"ordered": True, "notify": has_notifying_primitive, "promotable": promoted_max > 0}
-        meta = {option: str(count) for option, count in counts.items() if count is not None}
-        meta |= {option: "true" for option, is_on in switches.items() if is_on}
-        meta["globally-unique"] = "true" if per_host > 1 else "false"
+        meta = {
+            "ordered": "true",
+            "notify": "true" if has_notifying_primitive else None,
+            "clone-max": str(len(self.addresses)),
+            "clone-node-max": str(per_host),
+            "globally-unique": "true" if per_host > 1 else "false",
+            **({"promotable": "true", "promoted-max": str(promoted_max)} if promoted_max else {}),
+        }
         clone = implicit.build_resource("clone", f"{self.id}-{'master' if promoted_max else 'clone'}", meta, {})
         clone.append(deepcopy(self.primitive))
         return clone

@@ -56,6 +56,5 @@ class NodeList:
 
 def merge_node_attributes(reader: Reader, attributes: dict[str, str], element: etree._Element, overwrite: bool) -> None:
     """Add the attributes of a `node` or `transient_attributes` element. A rule sees those that are known so far."""
-    sets = reader.sets(element, PARAMETERS)
-    reader.merge(sets, attributes, reader.rule_input(attributes), overwrite)
+    reader.merge(reader.sets(element, PARAMETERS), attributes, reader.rule_input(attributes), overwrite)
     apply_site_name(attributes)

@@ -1,4 +1,4 @@
-# Derived from Pacemaker (pe_actions.c): _read_operation.
+# Derived from Pacemaker (pe_actions.c): _read_operation, _role_after_failure.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Reads the parameters of a resource, and the settings of its operations."""
 
@@ -10,8 +10,17 @@ from quorate.model.cib.resolved import ResolvedResource, parse_timeout_ms
 from quorate.model.dates.time import parse_interval_ms, parse_moment
 from quorate.model.sentences import say
 
-from ..cluster import ClusterSettings, Message, NodeSettings, OperationSettings, ResourceSettings, parse_role
-from .responses import FailureRules
+from ..cluster import (
+    ClusterSettings,
+    Message,
+    NodeSettings,
+    OnFail,
+    OperationSettings,
+    ResourceSettings,
+    Role,
+    parse_role,
+)
+from .responses import choose_response, is_start_or_probe
 
 
 class AgentReader:
@@ -48,32 +57,24 @@ class AgentReader:
     def _read_operation(
         self, rsc: ResourceSettings, node: NodeSettings | None, task: str, interval_ms: int
     ) -> OperationSettings:
-        """Return the action's options as they are written, overlaid by the values that the cluster really uses."""
-        definition, messages = self._definition, list[Message]()
-        rules = FailureRules(self._cluster, rsc, task, interval_ms, self._has_container)
-        written = definition.operation_meta(task, interval_ms)
-
-        on_fail = written.get("on-fail", rules.inherited_value)
-        requested = None if on_fail is None else rules.interpret(on_fail)
-        response = rules.imposed or (rules.default if requested is None else requested)
-        if on_fail is not None and (problem := rules.describe_problem(on_fail)) is not None:
-            messages.append(Message("on-fail", problem, definition.id))
-
-        device_timeout = self._device_timeout(node) if rsc.is_fencing_device and rules.is_first_contact else None
-        timeout_ms = parse_timeout_ms(device_timeout or written.get("timeout"))
+        definition = self._definition
+        op, options = definition.find_operation(task, interval_ms), definition.operation_meta(task, interval_ms)
+        choice = choose_response(self._cluster, rsc, task, interval_ms, options.get("on-fail"), self._has_container)
+        messages = [Message("on-fail", choice.problem, definition.id)] if choice.problem else []
+        is_device_check = rsc.is_fencing_device and is_start_or_probe(task, interval_ms)
+        timeout_ms = parse_timeout_ms((is_device_check and self._device_timeout(node)) or options.get("timeout"))
         effective = {
-            "timeout": timeout_ms,
             "interval": interval_ms or None,
-            "start-delay": _start_delay_ms(written, interval_ms // 1000, self._cluster.now, messages),
-            "on-fail": None if on_fail is None or rules.refuses(on_fail) else on_fail,
+            "on-fail": "ignore" if task == "lrm_delete" else choice.text,  # No agent runs to delete a history.
+            "start-delay": _start_delay_ms(options, interval_ms // 1000, self._cluster.now, messages),
+            "timeout": timeout_ms,
         }
-        op = definition.find_operation(task, interval_ms)
         return OperationSettings(
-            meta={name: str(value) for name, value in (written | effective).items() if value is not None},
+            meta={name: str(value) for name, value in (options | effective).items() if value is not None},
             timeout_ms=timeout_ms,
-            on_fail=response,
-            has_explicit_on_fail=requested is not None,
-            role_after_failure=rules.role_limit(response, parse_role(written.get("role_after_failure"))),
+            on_fail=choice.response,
+            has_explicit_on_fail=choice.is_explicit,
+            role_after_failure=_role_after_failure(rsc, task, choice.response, options),
             parameters={} if op is None else definition.operation_parameters(op, task),
             messages=messages,
         )
@@ -93,3 +94,10 @@ def _start_delay_ms(options: Mapping[str, str], interval_s: int, now: int, messa
         except ValueError:
             messages.append(Message("interval-origin", say("warnings.no-date", value=origin)))
     return None
+
+
+def _role_after_failure(rsc: ResourceSettings, task: str, response: OnFail, options: Mapping[str, str]) -> Role:
+    """Return the highest role that the resource may have after the operation has failed."""
+    if response is OnFail.STOP or (response is OnFail.RESET_REMOTE and rsc.remote_reconnect_ms):
+        return Role.STOPPED
+    return parse_role(options.get("role_after_failure")) or (Role.UNPROMOTED if task == "promote" else Role.STARTED)

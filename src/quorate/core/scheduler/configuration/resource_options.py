@@ -1,4 +1,4 @@
-# Derived from Pacemaker (complex.c): _choose_requirement, _find_objection.
+# Derived from Pacemaker (complex.c): _default_requires, _read_requires.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Decodes the meta attributes of one element into `ResourceSettings`. `model.cib.resolved` decides which apply."""
 
@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from quorate.model.cib.resolved import ResolvedResource
 from quorate.model.dates.time import parse_interval_ms
 from quorate.model.options import resource_option_value
-from quorate.model.sentences import LocalizedText, say
+from quorate.model.sentences import say
 from quorate.model.values import INFINITY, is_true, parse_score
 
 from ..cluster import (
@@ -56,9 +56,9 @@ def read_resource_settings(
     failure_timeout = meta.get("failure-timeout") if reconnect_interval is None else reconnect_interval
     failure_timeout_ms = max(0, parse_interval_ms(failure_timeout, 0) or 0) if failure_timeout else 0
     is_suspended = bool(cluster.suspended_ids) and _is_requires_suspended(cluster, definition)
-    requires = _choose_requirement(
-        reader, cluster, definition, None if is_suspended else meta.get("requires"), is_harmless
-    )
+    requires = _default_requires(cluster, is_device or is_connection, is_harmless)
+    if "requires" in meta and not is_suspended:
+        requires = _read_requires(reader, cluster, definition, requires)
     amounts = definition.own_values("utilization") if reader.has_utilization else {}
     return ResourceSettings(
         kind=kind,
@@ -135,43 +135,37 @@ def _read_target_role(reader: Reader, definition: ResolvedResource) -> Role:
     return role
 
 
-def _choose_requirement(
-    reader: Reader, cluster: ClusterSettings, definition: ResolvedResource, text: str | None, is_harmless: bool
+def _default_requires(cluster: ClusterSettings, is_infrastructure: bool, is_harmless: bool) -> Requires:
+    """Return the strongest protection that the cluster offers, unless the resource must not or need not wait for it."""
+    if is_infrastructure:  # Fence devices and remote connections are needed to recover a node.
+        return Requires.QUORUM
+    if is_harmless:
+        return Requires.NOTHING
+    if cluster.fencing_enabled:
+        return Requires.UNFENCING if cluster.enable_unfencing else Requires.FENCING
+    needs_quorum = cluster.enable_unfencing or cluster.quorum_policy is not QuorumPolicy.IGNORE
+    return Requires.QUORUM if needs_quorum else Requires.NOTHING
+
+
+def _read_requires(
+    reader: Reader, cluster: ClusterSettings, definition: ResolvedResource, default: Requires
 ) -> Requires:
-    """Return what the resource waits for before it starts, if its `requires` is `text`.
-
-    Source: Pacemaker Explained, "Resource Meta-Attributes".
-    """
-    name = definition.id
-    if text is not None and (level := Requires.__members__.get(text.upper())) is not None:
-        if (objection := _find_objection(cluster, definition, level)) is None:
-            return level
-        reader.warn("meta-value", objection, name)
-        return Requires.QUORUM if level is Requires.UNFENCING else level
-    if definition.is_fence_device or definition.is_remote_connection:  # Fencing and recovery depend on them.
-        level = Requires.QUORUM
-    elif is_harmless:
-        level = Requires.NOTHING
-    elif cluster.fencing_enabled:
-        level = Requires.UNFENCING if cluster.enable_unfencing else Requires.FENCING
-    else:
-        is_unprotected = cluster.quorum_policy is QuorumPolicy.IGNORE and not cluster.enable_unfencing
-        level = Requires.NOTHING if is_unprotected else Requires.QUORUM
-    if text is not None:
-        problem = say("warnings.requires", value=text, resource=name, instead=level.name.lower())
-        reader.warn("meta-value", problem, name, "error")
-    return level
-
-
-def _find_objection(cluster: ClusterSettings, definition: ResolvedResource, level: Requires) -> LocalizedText | None:
-    """Return why the cluster cannot provide what the resource requires, or None if it can."""
-    if level is Requires.UNFENCING and definition.is_fence_device:
-        return say("warnings.unfencing-of-device", resource=definition.id)
-    if cluster.fencing_enabled or level < Requires.FENCING:
-        return None
-    if level is Requires.FENCING:
-        return say("warnings.requires-fencing", resource=definition.id)
-    return say("warnings.unfencing-disabled", resource=definition.id)
+    """Return the configured `requires`, or its replacement if it cannot be met."""
+    text, name = definition.meta["requires"], definition.id
+    match requires := Requires.__members__.get(text.upper()):
+        case None:
+            problem = say("warnings.requires", value=text, resource=name, instead=default.name.lower())
+            reader.warn("meta-value", problem, name, "error")
+            return default
+        case Requires.UNFENCING if definition.is_fence_device:
+            reader.warn("meta-value", say("warnings.unfencing-of-device", resource=name), name)
+            return Requires.QUORUM
+        case Requires.UNFENCING if not cluster.fencing_enabled:
+            reader.warn("meta-value", say("warnings.unfencing-disabled", resource=name), name)
+            return Requires.QUORUM
+        case Requires.FENCING if not cluster.fencing_enabled:
+            reader.warn("meta-value", say("warnings.requires-fencing", resource=name), name)
+    return requires
 
 
 def _is_requires_suspended(cluster: ClusterSettings, definition: ResolvedResource) -> bool:

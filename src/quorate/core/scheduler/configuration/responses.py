@@ -1,8 +1,8 @@
-# Derived from Pacemaker (pe_actions.c): FailureRules.
+# Derived from Pacemaker (pe_actions.c): _promoted_monitor_on_fail, choose_response, _CANDIDATES.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
-"""Says which values of `on-fail` an action accepts, and what happens after its failure if it has none.
+"""Chooses the response to a failure of an operation: the first candidate that the resource can execute.
 
-Source: Pacemaker Explained, "Operation Properties"; docs/dev/scheduler/configuration.md, "The choice of a response".
+Source: docs/dev/scheduler/configuration.md, "The choice of a response".
 """
 
 from __future__ import annotations
@@ -11,91 +11,94 @@ import msgspec
 
 from quorate.model.sentences import LocalizedText, say
 
-from ..cluster import ClusterSettings, OnFail, ResourceSettings, Role
+from ..cluster import ClusterSettings, OnFail, ResourceSettings
 
-# A value of `on-fail` is the name of its response. Two undocumented ones are released too, and a reset has none.
-_RESPONSES = {
-    response.name.lower().replace("_", "-"): response
-    for response in OnFail
-    if response not in (OnFail.BAN, OnFail.RESET_REMOTE)
-} | {"nothing": OnFail.IGNORE, "migrate": OnFail.BAN}
+_CANDIDATES = {
+    "ignore": (OnFail.IGNORE,),
+    "nothing": (OnFail.IGNORE,),
+    "demote": (OnFail.DEMOTE,),
+    "restart": (OnFail.RESTART,),
+    "restart-container": (OnFail.RESTART_CONTAINER,),
+    "migrate": (OnFail.BAN,),
+    "block": (OnFail.BLOCK,),
+    "stop": (OnFail.STOP,),
+    "standby": (OnFail.STANDBY,),
+    "fence": (OnFail.FENCE, OnFail.STOP),
+}
 
 
-class FailureRules(msgspec.Struct, frozen=True):
-    """The rules for the failure of one action of a resource."""
+class _OperationClass(msgspec.Struct, frozen=True):
+    refused: tuple[str, ...]  # The values of `on-fail` that make no sense for it.
+    defaults: tuple[OnFail, ...]
 
-    cluster: ClusterSettings
-    rsc: ResourceSettings
-    task: str
-    interval_ms: int
-    has_container: bool
 
-    @property
-    def is_first_contact(self) -> bool:
-        """Whether the action is a start or a probe. Nothing is known to run before these."""
-        return self.task == "start" or (self.task == "monitor" and not self.interval_ms)
+_WHOLE_NODE = (OnFail.RESTART_CONTAINER, OnFail.RESET_REMOTE)
+_START_OR_PROBE = _OperationClass(("demote",), (OnFail.RESTART_CONTAINER, OnFail.RESTART))
+_PROMOTED = _OperationClass((), (*_WHOLE_NODE, OnFail.RESTART))
+_STOP = _OperationClass(("demote", "stop", "standby"), (*_WHOLE_NODE, OnFail.FENCE, OnFail.BLOCK))
+_STOP_WITHOUT_DEVICE = _OperationClass(_STOP.refused, (*_WHOLE_NODE, OnFail.BLOCK))
+_OTHER = _OperationClass(("demote",), (*_WHOLE_NODE, OnFail.RESTART))
 
-    @property
-    def default(self) -> OnFail:
-        """The response without an `on-fail`."""
-        if self.has_container:
-            return OnFail.RESTART_CONTAINER
-        if self._loses_remote_node:
-            return OnFail.RESET_REMOTE
-        if self.task != "stop":
-            return OnFail.RESTART
-        is_fenced = self.cluster.fencing_enabled and (self.cluster.have_fencing_device or not self.rsc.skips_fencing)
-        return OnFail.FENCE if is_fenced else OnFail.BLOCK
 
-    @property
-    def imposed(self) -> OnFail | None:
-        """The response that no `on-fail` changes. The node behind an unmanaged connection must be left alone."""
-        return OnFail.STOP if self._loses_remote_node and not self.rsc.managed else None
+class Choice(msgspec.Struct, frozen=True):
+    response: OnFail
+    is_explicit: bool
+    text: str | None  # The requested `on-fail`, or None if there is none or the operation refuses it.
+    problem: LocalizedText | None
 
-    @property
-    def inherited_value(self) -> str | None:
-        """The `on-fail` that a demotion takes from the monitor of the Promoted role. Other actions inherit none."""
-        monitors = self.rsc.definition.monitors if self.task == "demote" else ()
-        values = [op.xml.get("on-fail") or "demote" for op in monitors if op.role == "Promoted"]
-        return next((value for value in reversed(values) if value.lower() != "demote"), None)
 
-    def refuses(self, value: str) -> bool:
-        """Return whether the value asks for something that cannot follow a failure of this action."""
-        response = _RESPONSES.get(value.lower())
-        if response is not OnFail.DEMOTE:
-            return self.task == "stop" and response in (OnFail.STOP, OnFail.STANDBY)
-        op = self.rsc.definition.find_operation(self.task, self.interval_ms)
-        return op is None or not (
-            op.name == "promote" or (op.name == "monitor" and op.interval_ms and op.role == "Promoted")
-        )
+def choose_response(
+    cluster: ClusterSettings, rsc: ResourceSettings, task: str, interval_ms: int, text: str | None, has_container: bool
+) -> Choice:
+    """Return the response of an operation whose configured `on-fail` is `text`."""
+    has_means = {
+        OnFail.RESTART_CONTAINER: has_container,
+        OnFail.RESET_REMOTE: rsc.is_remote_connection,
+        OnFail.FENCE: cluster.fencing_enabled,
+    }
+    kind = _classify(cluster, rsc, task, interval_ms)
+    if text is None and task == "demote":
+        text = _promoted_monitor_on_fail(rsc)
+    value = (text or "").lower()
+    is_refused = value in kind.refused
+    requested, defaults = (
+        [response for response in candidates if has_means.get(response, True)]
+        for candidates in (() if is_refused else _CANDIDATES.get(value, ()), kind.defaults)
+    )
+    forced = [OnFail.STOP] if defaults[0] is OnFail.RESET_REMOTE and not rsc.managed else []
+    problem = None if text is None else _describe_problem(cluster, rsc.definition.id, task, text, is_refused)
+    return Choice((forced or requested or defaults)[0], bool(requested), None if is_refused else text, problem)
 
-    def interpret(self, value: str) -> OnFail | None:
-        """Return the response to which the value leads, or None if the default applies in spite of it."""
-        response = _RESPONSES.get(value.lower())
-        if self.refuses(value) or (response is OnFail.RESTART_CONTAINER and not self.has_container):
-            return None
-        return OnFail.STOP if response is OnFail.FENCE and not self.cluster.fencing_enabled else response
 
-    def describe_problem(self, value: str) -> LocalizedText | None:
-        """Return the warning that the value deserves, if any."""
-        name, task = self.rsc.definition.id, self.task
-        if value.lower() not in _RESPONSES:
-            return say("warnings.on-fail", value=value, resource=name, operation=task)
-        if self.refuses(value):
-            if task == "stop":
-                return say("warnings.on-fail-stop", value=value, resource=name)
-            return say("warnings.on-fail-demote", resource=name, operation=task)
-        if value.lower() == "fence" and not self.cluster.fencing_enabled:
-            return say("warnings.on-fail-fence", resource=name)
-        return None
+def is_start_or_probe(task: str, interval_ms: int) -> bool:
+    return task == "start" or (task == "monitor" and not interval_ms)
 
-    def role_limit(self, response: OnFail, configured: Role) -> Role:
-        """Return the highest role that the resource may have after the failure has got this response."""
-        if response is OnFail.STOP or (response is OnFail.RESET_REMOTE and self.rsc.remote_reconnect_ms):
-            return Role.STOPPED
-        return configured or (Role.UNPROMOTED if self.task == "promote" else Role.STARTED)
 
-    @property
-    def _loses_remote_node(self) -> bool:
-        """Whether the failure leaves a remote node out of reach, with whatever runs on it."""
-        return self.rsc.is_remote_connection and not self.has_container and not self.is_first_contact
+def _promoted_monitor_on_fail(rsc: ResourceSettings) -> str | None:
+    """Return the `on-fail` that a demotion inherits. Another demotion would be no response to a failed one."""
+    texts = (op.xml.get("on-fail") for op in reversed(rsc.definition.monitors) if op.role == "Promoted")
+    return next((text for text in texts if text and text.lower() != "demote"), None)
+
+
+def _classify(cluster: ClusterSettings, rsc: ResourceSettings, task: str, interval_ms: int) -> _OperationClass:
+    if is_start_or_probe(task, interval_ms):
+        return _START_OR_PROBE
+    if task == "stop":
+        return _STOP_WITHOUT_DEVICE if rsc.skips_fencing and not cluster.have_fencing_device else _STOP
+    op = rsc.definition.find_operation(task, interval_ms)
+    is_promoted = op is not None and (op.name == "promote" or (op.name == "monitor" and op.role == "Promoted"))
+    return _PROMOTED if is_promoted else _OTHER
+
+
+def _describe_problem(
+    cluster: ClusterSettings, name: str, task: str, text: str, is_refused: bool
+) -> LocalizedText | None:
+    if text.lower() not in _CANDIDATES:
+        return say("warnings.on-fail", value=text, resource=name, operation=task)
+    if is_refused and task == "stop":
+        return say("warnings.on-fail-stop", value=text, resource=name)
+    if is_refused:
+        return say("warnings.on-fail-demote", resource=name, operation=task)
+    if text.lower() == "fence" and not cluster.fencing_enabled:
+        return say("warnings.on-fail-fence", resource=name)
+    return None

@@ -38,7 +38,7 @@ def follow(decisions: Decisions, rsc: Resource, colocation: Colocation) -> Score
     if colocation.score <= -INFINITY and colocation.primary_role < Role.UNPROMOTED:
         return _avoid_unmanaged(decisions, table, colocation, rsc.running_on)
     if primary.kind is BUNDLE and colocation.primary_role >= Role.UNPROMOTED:
-        return table | dict.fromkeys(_list_unmet_nodes(decisions, colocation, table, rsc.running_on), -INFINITY)
+        return {**table, **dict.fromkeys(_list_unmet_nodes(decisions, colocation, table, rsc.running_on), -INFINITY)}
     return table
 
 
@@ -155,7 +155,7 @@ def _avoid_unmanaged(
     if not (sites := {site_of(node, colocation) for node in hosts}):
         return table
     bans = [node for node in table if site_of(node, colocation) in sites and node not in present_nodes]
-    return table | dict.fromkeys(bans, -INFINITY)
+    return {**table, **dict.fromkeys(bans, -INFINITY)}
 
 
 def _list_unmet_nodes(
@@ -170,7 +170,8 @@ def _list_unmet_nodes(
     if primary.kind < CLONE or colocation.score < INFINITY or not decisions.problem.cluster.policy.required_role:
         return []
     is_any_role = role < Role.UNPROMOTED or not any(part.top.promotable for part in primitives_below(primary))
-    sites_now, sites_next = set(), set()
+    sites_now: set[object] = set()
+    sites_next: set[object] = set()
     for instance in instances_of(primary):
         if is_any_role or current_role(role_bearing_resource(instance)) is role:
             sites_now.update(site_of(node, colocation) for node in instance.running_on)

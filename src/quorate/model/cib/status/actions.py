@@ -1,4 +1,4 @@
-# Derived from Pacemaker (pcmk_sched_actions.c): _store_result.
+# Derived from Pacemaker (pcmk_sched_actions.c): _store_result, _recorded_operation.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Update a history when an action is requested, ends, or is cancelled or lost.
 
@@ -96,29 +96,27 @@ def record_result(cib: Cib, result: ActionResult, feature_set: str = FEATURE_SET
 
 
 def _store_result(history: Element, result: ActionResult, feature_set: str) -> bool:
-    """Write the result into the records that this table names. All releases must agree on them.
-
-    | Operation | Success        | Failure                                                |
-    |-----------|----------------|--------------------------------------------------------|
-    | migration | its own record | its own record                                         |
-    | recurring | its own record | `last_failure_0`; its own record goes if it is pending |
-    | any other | `last_0`       | `last_failure_0`, then `last_0`                        |
-    """
-    operation = result.operation
-    if operation in ("reload", "reload-agent"):  # The history knows no reloads. Only a start renews the digests.
-        operation = "start" if result.status == OP_STATUS_COMPLETE else "monitor"
-    is_failure = is_failed_result(result.rc, result.status, result.key)
-    values = _result_values(result, operation, feature_set, with_reason=is_failure)
+    """Store a result in the operation's own record, and a failure also where no later success overwrites it."""
+    operation, has_failed = _recorded_operation(result), is_failed_result(result.rc, result.status, result.key)
+    values = _result_values(result, operation, feature_set, with_reason=has_failed)
     own_id = success_record_id(result.resource, operation, result.interval_ms)
-    if not is_failure or operation in MIGRATIONS:
+    if not has_failed or operation in MIGRATIONS:
         return write_operation(history, own_id, values)
-    has_changed = write_operation(history, f"{result.resource}_last_failure_0", values)
+    changed = write_operation(history, f"{result.resource}_last_failure_0", values)
     if not result.interval_ms:
-        return write_operation(history, own_id, values) or has_changed
-    answered_records = list(filter(is_pending_record, records_by_id(history, id=own_id)))
-    for record in answered_records:
-        detach(record)
-    return has_changed or bool(answered_records)
+        return write_operation(history, own_id, values) or changed
+    # The record of a recurring operation keeps its last success, if there was one.
+    pending = [record for record in records_by_id(history, id=own_id) if is_pending_record(record)]
+    for record in pending:
+        history.remove(record)
+    return changed or bool(pending)
+
+
+def _recorded_operation(result: ActionResult) -> str:
+    """Return the name under which a result is stored. A reload that ran to its end takes the place of the start."""
+    if result.operation not in ("reload", "reload-agent"):
+        return result.operation
+    return "start" if result.status == OP_STATUS_COMPLETE else "monitor"
 
 
 def _result_values(result: ActionResult, operation: str, feature_set: str, *, with_reason: bool) -> dict[str, str]:

@@ -32,15 +32,15 @@ FEATURE_SET = "3.16.1"  # That of Pacemaker 2.1.5. Agents see it, and it is stor
 MIGRATIONS = frozenset({"migrate_to", "migrate_from"})
 
 _RESULT_ORIGIN = "do_update_resource"  # The crm-debug-origin of a completed operation, as Pacemaker writes it.
-# Whether an operation has failed, for each status with which the agent gave no answer, so the return code means nothing.
-_FAILED_BY_STATUS = {
-    OP_STATUS_PENDING: False,
-    OP_STATUS_CANCELLED: False,
-    OP_STATUS_TIMEOUT: True,
-    OP_STATUS_NOT_SUPPORTED: True,
-    OP_STATUS_ERROR: True,
-    **dict.fromkeys(range(OP_STATUS_NOT_INSTALLED, OP_STATUS_NO_SECRETS + 1), True),
-}
+# With these statuses, the agent gave no answer, so the return code means nothing.
+_UNANSWERED = frozenset(
+    {
+        OP_STATUS_TIMEOUT,
+        OP_STATUS_NOT_SUPPORTED,
+        OP_STATUS_ERROR,
+        *range(OP_STATUS_NOT_INSTALLED, OP_STATUS_NO_SECRETS + 1),
+    }
+)
 records_by_id = compile_query("lrm_rsc_op[@id=$id]")
 
 
@@ -64,7 +64,8 @@ def effective_rc(rc: int) -> int:
 
 def is_failed_result(rc: int, status: int, transition_key: str) -> bool:
     """Return whether an operation has ended without the answer that its transition key expects."""
-    return _FAILED_BY_STATUS[status] if status in _FAILED_BY_STATUS else rc != (expected_rc_of(transition_key) or 0)
+    has_ended = status not in (OP_STATUS_PENDING, OP_STATUS_CANCELLED)
+    return has_ended and (status in _UNANSWERED or rc != (expected_rc_of(transition_key) or 0))
 
 
 def is_pending_record(record: Element) -> bool:

@@ -43,7 +43,7 @@ def parse_location(cursor: TokenCursor, context: ParseContext) -> Element:
         element.extend(_parse_sets(cursor, words, "role"))
     else:
         element.set(*_take_located_resource(cursor))
-    while take_option(cursor, element, "role", "$role", "resource-discovery"):
+    while take_option(cursor, element, "role", "$role", "resource-discovery", "$resource-discovery"):
         pass
     if rules := take_rules(cursor, context):
         element.extend(rules)

@@ -203,7 +203,7 @@ def _format_topology(element: Element, options: RenderOptions) -> tuple[str, lis
     expansion = [(f"{node}:", common_words) for node in options.nodes]  # what the short form would be parsed as
     if len(expansion) > 1 and list(words_by_target.items()) == expansion:
         return " ".join(common_words), []
-    return "", [" ".join([target, *words]) for target, words in words_by_target.items()]
+    return "", [" ".join([quote_if_needed(target), *words]) for target, words in words_by_target.items()]
 
 
 def _level_sort_key(level: Element) -> tuple[int, str]:

@@ -178,12 +178,14 @@ def parse_attribute_set(
         if _SCORE_WORD.fullmatch(word) and "=" not in word and not cursor.is_at(*stop_keywords):
             element.set("score", take_score(cursor))
         element.extend(take_rules(cursor, context))
-        element.extend(_take_pairs(cursor, ("rule", *stop_keywords)))
+        element.extend(_take_pairs(cursor, stop_keywords))
     return element
 
 
 def _take_pairs(cursor: TokenCursor, stop_keywords: Sequence[str]) -> Iterator[Element]:
-    while cursor and not cursor.is_at(*stop_keywords) and (pair := parse_pair(cursor.peek() or "", cursor)) is not None:
+    while (word := cursor.peek()) is not None and word != "rule" and not cursor.is_at(*stop_keywords):
+        if (pair := parse_pair(word, cursor)) is None:
+            return
         cursor.take("a pair")
         yield pair
 
