@@ -36,7 +36,7 @@ def lost_node_assumed_off() -> list[Any]:
     """The state ignores what was running on a lost node, and does not have it fenced."""
     return [
         alter_result(nodes, "judge_membership", lambda membership: replace(membership, fence_reason=None)),
-        mock.patch.object(nodes, "has_binding_history", lambda tallies, node: node.online),
+        mock.patch.object(nodes, "is_readable", lambda tallies, node: node.online),
     ]
 
 

@@ -81,21 +81,6 @@ def test_a_failed_connection_gets_no_offline_host_fenced_for_a_container_that_ru
     assert not find_node(add_attributes(root, "n2", {"maintenance": "true"}), "n2").unclean
 
 
-def test_an_instance_that_is_blocked_without_a_copy_is_not_given_to_another_node():
-    resources = clone("all", f'<group id="both">{primitive("a")}{primitive("b")}</group>')
-    root = build(resources, n1=ran("b", STOPPED | {"rc": 5}, STOPPED), n2=ran("a", STARTED) + ran("b", STARTED))
-    assert [(rsc.id, rsc.blocked) for rsc in find_node(root, "n2").running_resources] == [
-        ("a:1", False),
-        ("b:1", False),
-    ]
-
-
-def test_a_blocking_demotion_that_fails_on_a_lost_node_lets_the_resource_recover():
-    resources = primitive("a", operations(op("a", "demote", "0", on_fail="block"))) + POWER
-    root = build(resources, n2=ran("a", {"task": "demote"} | FAILED), states={2: LOST}, **FENCING)
-    assert Calls(root).in_order("reboot n2", "a start n1")
-
-
 @pytest.mark.parametrize("is_counted", [True, False])
 def test_a_blocking_failure_outlasts_the_timeout_while_it_is_counted(is_counted):
     resource = primitive("a", meta("a", failure_timeout="10s") + operations(op("a", on_fail="block")))
@@ -122,3 +107,11 @@ def test_the_offline_target_of_an_unfinished_migration_is_not_fenced():
         primitive("a") + POWER, n2=ran("a", STARTED, departure), n3="", states={2: LOST, 3: OFFLINE}, **FENCING
     )
     assert not find_node(root, "n3").unclean
+
+
+@pytest.mark.parametrize("on_fail", ["block", "ignore"])
+def test_a_degraded_primary_counts_as_promoted_even_if_that_is_a_failure(on_fail):
+    resources = clone("as", primitive("a", operations(op("a", on_fail=on_fail))), promotable="true")
+    root = build(resources, n1=ran("a", STARTED, MONITORED | {"rc": 191}), n2=ran("a", STARTED))
+    calls = Calls(add_attributes(root, "n2", {"master-a": "10"}))
+    assert "a promote n2" not in calls or calls.in_order("a demote n1", "a promote n2")

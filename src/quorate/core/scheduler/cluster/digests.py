@@ -28,7 +28,7 @@ def operation_parameters(
     """Return what goes into an operation's digest: the agent's parameters, and the timeout if it recurs."""
     pairs = {
         name: value
-        for name, value in (parameters(rsc, node) | _own_parameters(rsc, task, interval_ms)).items()
+        for name, value in {**parameters(rsc, node), **_own_parameters(rsc, task, interval_ms)}.items()
         if name not in _EXCLUDED_FROM_DIGEST and not name.startswith("CRM_meta_")
     }
     if host is not None and needs_container_host_address(rsc):

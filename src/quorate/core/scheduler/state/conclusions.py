@@ -1,4 +1,4 @@
-# Derived from Pacemaker (native.c, pe_actions.c): sum_priorities, fence_for_impossible_stops.
+# Derived from Pacemaker (native.c, pe_actions.c): _block_with_siblings, sum_priorities, fence_for_impossible_stops.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Draws the conclusions that need the histories of all nodes.
 
@@ -12,7 +12,6 @@ from quorate.model.sentences import LocalizedText, say
 from ..cluster import CLONE, Fault, MultipleActive, OnFail, Requires, Role
 from ..cluster.queries import operation_settings
 from .findings import Link
-from .measures import Measure
 from .nodes import demand_fencing
 from .tallies import NodeTally, ResourceTally, Tallies
 
@@ -23,10 +22,9 @@ def draw_conclusions(tallies: Tallies) -> None:
             if rsc.settings.multiple_active is MultipleActive.STOP_ONLY:
                 tallies.bans.append((rsc.slot, None, Fault.SEVERAL_COPIES))
             elif rsc.settings.multiple_active is MultipleActive.BLOCK:
-                for member in _list_unit(tallies, rsc):
-                    member.block()
+                _block_with_siblings(tallies, rsc)
         for failure in rsc.failures:
-            if Measure.BAN in failure.measures:
+            if failure.response is OnFail.BAN:
                 tallies.bans.append((rsc.slot, failure.node, Fault.MUST_MOVE))
     _stop_possible_arrivals(tallies)
     if tallies.cluster.policy.bundle_daemon:
@@ -46,25 +44,23 @@ def assume_fenced(tallies: Tallies, node: NodeTally, reason: LocalizedText) -> N
 
 
 def fence_for_impossible_stops(tallies: Tallies) -> None:
-    """Make an offline node unclean if a copy there must stop, after a failure or a migration."""
-    absent = {node for node in tallies.nodes if not (node.online or node.unclean or node.container)}
-    due: set[NodeTally] = set()
-    for rsc in tallies.resources if absent else ():
-        if rsc.settings.managed:
-            due.update(rsc.sources_to_stop, set(rsc.must_stop_on).intersection(rsc.running_on))
-    for node in absent & due:
-        demand_fencing(node, say("reasons.unrunnable"))
+    """Make an offline node unclean if a stop is due there, after a failure or a migration."""
+    for rsc in (rsc for rsc in tallies.resources if rsc.must_stop_on or rsc.migrations):
+        failed_on = [node for node in rsc.must_stop_on if node in rsc.running_on]
+        for node in (*failed_on, *rsc.sources_to_stop) if rsc.settings.managed else ():
+            if not (node.online or node.unclean or node.container):
+                demand_fencing(node, say("reasons.unrunnable"))
 
 
 def sum_priorities(tallies: Tallies) -> dict[NodeTally, int]:
     """Return for each node the priority of its sound copies, and of those on the guests that it hosts."""
-    sums = dict.fromkeys(tallies.nodes, 0)
+    totals = dict.fromkeys(tallies.nodes, 0)
     for node in tallies.nodes:
-        copies = ((rsc.settings.priority, role) for rsc, role in node.sound_copies.items())
-        own = sum(priority + (role is Role.PROMOTED) for priority, role in copies if priority)
-        for machine in (node, *(node.container.running_on if node.container else ())):
-            sums[machine] += own
-    return sums
+        copies = node.sound_copies.items()
+        own = sum(rsc.settings.priority + (role is Role.PROMOTED) for rsc, role in copies if rsc.settings.priority)
+        for host in (node, *(node.container.running_on if node.container else ())):
+            totals[host] += own
+    return totals
 
 
 def _has_conflicting_copies(tallies: Tallies, rsc: ResourceTally) -> bool:
@@ -74,11 +70,12 @@ def _has_conflicting_copies(tallies: Tallies, rsc: ResourceTally) -> bool:
     return len(hosts) > 1 and rsc.settings.managed and not (rsc.settings.is_harmless or is_migrating)
 
 
-def _list_unit(tallies: Tallies, rsc: ResourceTally) -> list[ResourceTally]:
-    """Return what `multiple-active=block` covers: the whole group or bundle if that has the option too."""
+def _block_with_siblings(tallies: Tallies, rsc: ResourceTally) -> None:
+    rsc.block()
     parent = rsc.slot.parent
-    is_shared = parent and parent.settings.kind is not CLONE and parent.settings.multiple_active is MultipleActive.BLOCK
-    return [tallies.resources[slot.index] for slot in parent.children] if parent and is_shared else [rsc]
+    if parent and parent.settings.kind is not CLONE and parent.settings.multiple_active is MultipleActive.BLOCK:
+        for sibling in parent.children:
+            tallies.resources[sibling.index].block()
 
 
 def _stop_possible_arrivals(tallies: Tallies) -> None:

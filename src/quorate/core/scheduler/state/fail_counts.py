@@ -1,5 +1,5 @@
-# Derived from Pacemaker (unpack.c, failcounts.c): review_failures, _find_deadline, _awaits_administrator,
-# _may_succeed_now.
+# Derived from Pacemaker (unpack.c, failcounts.c): expire_entries, _list_old_entries, _has_permanent_failure,
+# _is_redefined.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Reads fail counts, and decides which failures have expired and which counts are to be cleared.
 
@@ -9,7 +9,6 @@ Source: docs/dev/scheduler/state.md, "Expiry".
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from typing import NamedTuple
 
 from quorate.model.cib.status import effective_rc
 from quorate.model.return_codes import OP_STATUS_NOT_INSTALLED
@@ -25,11 +24,6 @@ from .tallies import NodeTally, ResourceTally, Tallies
 START_RETRY_DELAY_MS = 30_000
 RETRY_REASON = "its start is tried again"
 _NO_FAILURES = FailCount(0, 0)
-
-
-class Review(NamedTuple):
-    valid: Sequence[Entry]  # The entries that the verdict rests on.
-    lapsed: Sequence[Entry]  # Those whose deadline has passed. One that shows a state is valid too.
 
 
 def read_fail_counts(attributes: Mapping[str, str]) -> dict[str, FailCount]:
@@ -55,42 +49,31 @@ def count_name(rsc: ResourceTally) -> str:
 
 def count_failures(tallies: Tallies, rsc: ResourceTally, node: NodeTally) -> FailCount:
     """Return the resource's count on the node, and request a recheck for the time at which it expires."""
-    count, timeout_ms = _find_count(rsc, node), rsc.settings.failure_timeout_ms
-    if not (timeout_ms and _is_dated(count)) or _awaits_administrator(rsc):
+    count, timeout_ms = node.fail_counts.get(count_name(rsc), _NO_FAILURES), rsc.settings.failure_timeout_ms
+    if not (timeout_ms and count.count and count.last_failure) or _has_permanent_failure(rsc):
         return count
     expires_at = count.last_failure + timeout_ms // 1000 + 1
     tallies.reader.request_recheck(expires_at)
     return count._replace(is_expired=expires_at <= tallies.cluster.now)
 
 
-def review_failures(tallies: Tallies, rsc: ResourceTally, node: NodeTally, entries: Sequence[Entry]) -> Review:
-    """Apply `failure-timeout` to a history, and ask for the cleanup of a count that has lost its meaning.
-
-    Each entry has its own deadline, or none. But the entries of a history lapse together with its count.
-    """
-    lapsed: list[Entry] = []
-    if rsc.settings.failure_timeout_ms and not _awaits_administrator(rsc):
-        deadlines = {entry: time for entry in entries if (time := _find_deadline(tallies, rsc, entry)) is not None}
-        for entry, deadline in deadlines.items():
-            tallies.reader.request_recheck(None if entry.rc == entry.target_rc else deadline)
-        count = count_failures(tallies, rsc, node)
-        if _awaits_recovery(tallies, rsc, node, entries):
-            _prolong_count(tallies, rsc, node, count)
-        elif count.is_expired or not count.count:
-            lapsed = [entry for entry, deadline in deadlines.items() if deadline <= tallies.cluster.now]
-    if reason := _find_cleanup_reason(rsc, node, entries, lapsed):
-        tallies.cleanups[rsc, node] = reason
-    if not lapsed:
-        return Review(entries, lapsed)
-    valid: list[Entry] = []
-    for entry in entries:
-        if entry in lapsed and _expires_when_old(entry, node):
-            tallies.expired_entries.add(entry)
-            if is_masked_probe(entry):
-                valid.clear()  # It has shown that nothing runs there, which older entries must not undo.
-        else:
-            valid.append(entry)
-    return Review(valid, lapsed)
+def expire_entries(
+    tallies: Tallies, rsc: ResourceTally, node: NodeTally, entries: Sequence[Entry]
+) -> tuple[Sequence[Entry], Sequence[Entry]]:
+    """Record the expired entries and any cleanup. Return the entries that still count, and the old ones."""
+    old = _list_old_entries(tallies, rsc, node, entries) if rsc.settings.failure_timeout_ms else ()
+    if expired := [entry for entry in old if _expires_when_old(entry, node)]:
+        tallies.expired_entries.update(expired)
+        # A probe that found the resource unusable has overruled the entries before it, and they do not come back.
+        first = max((entries.index(entry) for entry in expired if is_masked_probe(entry)), default=0)
+        entries = [entry for entry in entries[first:] if entry not in expired]
+    if old and node.fail_counts.get(count_name(rsc), _NO_FAILURES).count:
+        tallies.cleanups[rsc, node] = "failure-timeout has passed"
+    elif rsc.settings.remote_reconnect_ms and any(map(is_last_failure, old)):
+        tallies.cleanups.setdefault((rsc, node), "reconnect_interval has passed")
+    elif any(_is_redefined(rsc, node, entry) for entry in entries if is_last_failure(entry) and entry not in old):
+        tallies.cleanups.setdefault((rsc, node), "it failed with another definition")
+    return entries, old
 
 
 def retry_failed_starts(tallies: Tallies, withheld_ids: Collection[str]) -> None:
@@ -107,65 +90,57 @@ def retry_failed_starts(tallies: Tallies, withheld_ids: Collection[str]) -> None
                     tallies.cleanups[rsc, node] = RETRY_REASON
 
 
-def _find_deadline(tallies: Tallies, rsc: ResourceTally, entry: Entry) -> int | None:
-    """Return when `failure-timeout` ends for the entry, or None if no waiting can outdate it."""
-    remote = rsc.remote if rsc.settings.remote_reconnect_ms and tallies.cluster.fencing_enabled else None
-    demands_fencing = remote is not None and not remote.remote_was_fenced and entry.interval_ms > 0
-    if entry.last_change is None or entry.status == OP_STATUS_NOT_INSTALLED or is_in_flight(entry) or demands_fencing:
-        return None
-    return entry.last_change + ms_to_seconds(rsc.settings.failure_timeout_ms)
-
-
-def _prolong_count(tallies: Tallies, rsc: ResourceTally, node: NodeTally, count: FailCount) -> None:
-    if count.is_expired:
-        node.fail_counts = {**node.fail_counts, count_name(rsc): FailCount(count.count, tallies.cluster.now)}
-
-
-def _find_cleanup_reason(
-    rsc: ResourceTally, node: NodeTally, entries: Sequence[Entry], lapsed: Collection[Entry]
-) -> str | None:
-    """Return why the count and the copy of the last failure are to go."""
-    if lapsed and _find_count(rsc, node).count:
-        return "failure-timeout has passed"
-    for entry in filter(is_last_failure, entries):
-        if entry not in lapsed and _may_succeed_now(rsc, node, entry):
-            return "it failed with another definition"
-        if entry in lapsed and rsc.settings.remote_reconnect_ms:
-            return "reconnect_interval has passed"
-    return None
-
-
-def _may_succeed_now(rsc: ResourceTally, node: NodeTally, entry: Entry) -> bool:
-    """Return whether a failed start or monitor had other parameters. Those that depend on the placement do not count."""
-    is_curable = entry.task in ("start", "monitor") and entry.status != OP_STATUS_NOT_INSTALLED
-    is_comparable = is_curable and not needs_container_host_address(rsc.settings)
-    return is_comparable and bool(find_stale_digests(rsc.settings, node.settings, entry))
-
-
-def _awaits_administrator(rsc: ResourceTally) -> bool:
-    """Return whether an operation with `on-fail=block` has failed on a node whose count could expire."""
-    operations = rsc.settings.configured_operations
-    blocking = {(op.name, op.interval_ms) for op in operations if op.xml.get("on-fail") == "block"}
-    counted = (history for node, history in rsc.histories if _is_dated(_find_count(rsc, node))) if blocking else ()
-    return any(
-        (entry.task, entry.interval_ms) in blocking and classify(entry) > Result.SUCCESS
-        for history in counted
-        for entry in history.entries
-    )
-
-
-def _find_count(rsc: ResourceTally, node: NodeTally) -> FailCount:
-    return node.fail_counts.get(count_name(rsc), _NO_FAILURES)
-
-
-def _is_dated(count: FailCount) -> bool:
-    return bool(count.count and count.last_failure)
+def _list_old_entries(tallies: Tallies, rsc: ResourceTally, node: NodeTally, entries: Sequence[Entry]) -> list[Entry]:
+    """Return the entries whose `failure-timeout` has passed, unless something keeps them in force."""
+    if _has_permanent_failure(rsc):
+        return []
+    cluster, count = tallies.cluster, count_failures(tallies, rsc, node)
+    deadlines = {
+        entry: entry.last_change + ms_to_seconds(rsc.settings.failure_timeout_ms)
+        for entry in entries
+        if entry.last_change is not None and entry.status != OP_STATUS_NOT_INSTALLED and not is_in_flight(entry)
+    }
+    for entry, deadline in deadlines.items():
+        if entry.rc != entry.target_rc:
+            tallies.reader.request_recheck(deadline)
+    if count.count and not count.is_expired:
+        return []
+    if _awaits_recovery(tallies, rsc, node, entries):
+        if count.is_expired:
+            node.fail_counts = {**node.fail_counts, count_name(rsc): FailCount(count.count, cluster.now)}
+        return []
+    old = [entry for entry, deadline in deadlines.items() if deadline <= cluster.now]
+    if cluster.fencing_enabled and rsc.settings.remote_reconnect_ms and rsc.remote and not rsc.remote.remote_was_fenced:
+        return [entry for entry in old if not entry.interval_ms]  # The failed monitor is what demands the fencing.
+    return old
 
 
 def _expires_when_old(entry: Entry, node: NodeTally) -> bool:
     rc = effective_rc(entry.rc)
     shows_state = entry.target_rc in (entry.rc, rc) or entry.is_pending or (entry.is_probe and rc in STATE_RCS)
     return not shows_state and (node.is_healthy or not entry.interval_ms)
+
+
+def _has_permanent_failure(rsc: ResourceTally) -> bool:
+    """Return whether an operation with `on-fail=block` has a counted failure, which only an administrator may clear."""
+    blocking = {
+        (op.name, op.interval_ms) for op in rsc.settings.configured_operations if op.xml.get("on-fail") == "block"
+    }
+    return bool(blocking) and any(
+        (entry.task, entry.interval_ms) in blocking and classify(entry) > Result.SUCCESS
+        for node, history in rsc.histories
+        if (count := node.fail_counts.get(count_name(rsc))) and count.count and count.last_failure
+        for entry in history.entries
+    )
+
+
+def _is_redefined(rsc: ResourceTally, node: NodeTally, entry: Entry) -> bool:
+    """Return whether a failed start or monitor had other parameters, so that it may succeed now."""
+    if entry.task not in ("start", "monitor") or entry.status == OP_STATUS_NOT_INSTALLED:
+        return False
+    return not needs_container_host_address(rsc.settings) and bool(
+        find_stale_digests(rsc.settings, node.settings, entry)
+    )
 
 
 def _list_counted_operations(node: NodeTally, name: str) -> list[str]:

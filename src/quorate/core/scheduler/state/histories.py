@@ -1,4 +1,4 @@
-# Derived from Pacemaker (unpack.c): _read_failure.
+# Derived from Pacemaker (unpack.c): _read_failure, _is_failure_of.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Says what each entry of a history means. Nothing here changes the tallies; `consequences` does that.
 
@@ -48,7 +48,7 @@ def judge_history(
             event = Event(
                 entry, result, verdicts.UNCHANGED if is_covered else find_effect(entry.task, verdicts.IN_FLIGHT)
             )
-        elif result is Result.PENDING and not _is_answered(entry, events):
+        elif result is Result.PENDING and not any(_is_failure_of(earlier, entry) for earlier in events):
             event = Event(entry, result, find_effect(entry.task, verdicts.PENDING))
         else:
             continue
@@ -74,38 +74,32 @@ def _find_success_effect(task: str, rc: int) -> Effect:
 
 
 def _read_failure(tallies: Tallies, record: Record, result: Result) -> Event:
-    """Return the event of a failed entry. Its response, its effect and its bans are decided separately."""
+    """Return the event of a harmless stop, an ignored failure or a real one."""
     rsc, node, entry = record
-    settings = operation_settings(rsc.settings, node.settings, entry.task, entry.interval_ms)
-    is_harmless = entry.task == "stop" and _is_harmless_stop(tallies, record, settings)
-    response = OnFail.IGNORE if is_harmless else _choose_response(entry, settings.on_fail)
-    is_real = response is not OnFail.IGNORE and (entry.task, response) != ("stop", OnFail.RESTART_CONTAINER)
-    is_ignored = not (is_real or is_harmless)
-    limit = settings.role_after_failure if is_real and settings.role_after_failure is not Role.STARTED else Role.UNKNOWN
-    is_misconfigured = is_real and result is Result.FATAL and not is_data_free(tallies, rsc)
-    bans = {
-        Fault.FAILED_STOP: entry.task == "stop",
-        Fault.MUST_STOP: limit is Role.STOPPED,
-        Fault.NODE_ERROR: result >= Result.HARD and not is_misconfigured,
-        Fault.CONFIGURATION_ERROR: is_misconfigured,
-    }
-    faults = [fault for fault, applies in bans.items() if applies and not is_ignored]
-    effect = _find_failure_effect(entry, response) if is_real else _find_pretended_effect(entry)
-    return Event(entry, result, effect, response, limit, faults, is_ignored)
+    task, rc = entry.task, effective_rc(entry.rc)
+    settings = operation_settings(rsc.settings, node.settings, task, entry.interval_ms)
+    faults = [Fault.FAILED_STOP] if task == "stop" else []
+    if result is Result.HARD or (result is Result.FATAL and is_data_free(tallies, rsc)):
+        faults.insert(0, Fault.NODE_ERROR)
+    if task == "stop" and _is_harmless_stop(tallies, record, settings):
+        return Event(entry, result, find_effect(task, verdicts.SUCCEEDED), faults=faults)
 
+    response = _choose_response(entry, settings.on_fail)
+    may_be_promoted = task == "promote" or (rc in _PROMOTED_RCS and task in ("start", "stop", *_MONITORS))
+    if response is OnFail.IGNORE or (task, response) == ("stop", OnFail.RESTART_CONTAINER):
+        effect = _find_success_effect(task, codes.OCF_PROMOTED if may_be_promoted else codes.OCF_OK)
+        shows_role = may_be_promoted or entry.target_rc != codes.OCF_NOT_RUNNING
+        return Event(entry, result, effect if shows_role else verdicts.UNCHANGED, response, is_ignored=True)
 
-def _find_failure_effect(entry: Entry, response: OnFail) -> Effect:
-    reports_promoted = entry.rc in _PROMOTED_RCS and entry.task in ("start", "stop", *_MONITORS)
-    stays_promoted = entry.task == "demote" and response is OnFail.BLOCK
-    return verdicts.PROMOTED if reports_promoted or stays_promoted else find_effect(entry.task, verdicts.FAILED)
-
-
-def _find_pretended_effect(entry: Entry) -> Effect:
-    """Return the effect of a failure that counts as a success. It is no proof that the resource is stopped."""
-    if entry.rc in _PROMOTED_RCS and entry.task in _MONITORS:
-        return verdicts.PROMOTED
-    expects_absence = entry.target_rc == codes.OCF_NOT_RUNNING
-    return verdicts.UNCHANGED if expects_absence else find_effect(entry.task, verdicts.SUCCEEDED)
+    limit = settings.role_after_failure
+    if result is Result.FATAL and Fault.NODE_ERROR not in faults:
+        faults.insert(0, Fault.CONFIGURATION_ERROR)
+    if limit is Role.STOPPED:
+        faults.append(Fault.MUST_STOP)
+    if (task, response) == ("demote", OnFail.BLOCK):
+        return Event(entry, result, verdicts.PROMOTED, response, Role.STOPPED, faults)
+    effect = verdicts.PROMOTED if may_be_promoted else find_effect(task, verdicts.FAILED)
+    return Event(entry, result, effect, response, Role.UNKNOWN if limit is Role.STARTED else limit, faults)
 
 
 def _choose_response(entry: Entry, on_fail: OnFail) -> OnFail:
@@ -132,12 +126,11 @@ def _was_never_started(entry: Entry) -> bool:
     return entry.xml.get(NEVER_STARTED_ATTRIBUTE) == "true"
 
 
-def _is_answered(pending: Entry, earlier: Sequence[Event]) -> bool:
-    """Return whether the operation has failed since it was requested, so that it is not pending any more."""
-    failures = (event.entry for event in earlier if event.result >= Result.SOFT and not event.is_ignored)
-    return any(
-        entry.key == pending.key and (entry.last_change or 0) >= (pending.last_change or 0) for entry in failures
-    )
+def _is_failure_of(event: Event, pending: Entry) -> bool:
+    """Return whether the event is the failure of the very call that is still recorded as pending."""
+    entry, requested_at = event.entry, pending.last_change
+    is_same_call = entry.key == pending.key and requested_at is not None and (entry.last_change or 0) >= requested_at
+    return is_same_call and classify(entry) >= Result.SOFT and not event.is_ignored
 
 
 def _is_covered_by_migration(tallies: Tallies, entry: Entry, earlier: Sequence[Event], verdict: Verdict) -> bool:

@@ -1,4 +1,4 @@
-# Derived from Pacemaker (unpack.c): judge_link.
+# Derived from Pacemaker (unpack.c): is_readable, read_cluster_node, read_remote_node, judge_link, _read_attributes.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Reads the state of nodes.
 
@@ -25,63 +25,45 @@ if TYPE_CHECKING:
     from lxml import etree
 
 
-def admit_member(tallies: Tallies, node: NodeTally, state: etree._Element) -> None:
-    """Give a cluster node the state that its `node_state` shows."""
+def is_readable(tallies: Tallies, node: NodeTally) -> bool:
+    """Return whether the node's histories count, and need not wait for those of its providers."""
     cluster = tallies.cluster
-    _apply_attributes(tallies, node, state)
-    node.membership = membership = judge_membership(cluster, node.marks, node.settings.attributes)
-    tallies.reader.request_recheck(find_join_deadline(cluster, node.marks))
-    gives_up = membership.online and not cluster.has_quorum and cluster.quorum_policy is QuorumPolicy.FENCE
-    if reason := membership.fence_reason or (say("reasons.peer-quorum") if gives_up else None):
-        demand_fencing(node, reason)
+    if not node.settings.is_remote_or_guest:
+        return node.online or node.may_hold or cluster.fencing_enabled or cluster.options.shutdown_lock
+    may_have_locks = cluster.options.shutdown_lock and node.container is None
+    return node.connection is not None and (may_have_locks or all(part.role is Role.STARTED for part in node.providers))
 
 
-def admit_hosted(tallies: Tallies, node: NodeTally, state: etree._Element) -> None:
-    """Give a remote or guest node whose histories count the state that its attributes and its providers show."""
-    _apply_attributes(tallies, node, state)
-    follow_providers(tallies, node)
-    node.maintenance |= node.connection is not None and not node.connection.settings.managed
-    node.is_beyond_fencing = holds_when_unreachable(tallies, node)
-    node.is_guest_interrupted = is_guest_being_probed(tallies, node) or is_guest_migrating(tallies, node)
+def read_cluster_node(tallies: Tallies, node: NodeTally, state: etree._Element) -> None:
+    cluster = tallies.cluster
+    _read_attributes(tallies, node, state)
+    node.membership, node.demands = judge_membership(cluster, node.marks, node.settings.attributes), ()
+    if node.membership.fence_reason is not None:
+        demand_fencing(node, node.membership.fence_reason)
+    elif node.online and not cluster.has_quorum and cluster.quorum_policy is QuorumPolicy.FENCE:
+        demand_fencing(node, say("reasons.peer-quorum"))
+    if node.pending:
+        tallies.reader.request_recheck(find_join_deadline(cluster, node.marks))
 
 
-def follow_providers(tallies: Tallies, node: NodeTally) -> None:
-    """Note whether a remote or guest node is up, and whether its connection is to stop."""
+def read_remote_node(tallies: Tallies, node: NodeTally, state: etree._Element | None) -> None:
+    """Fix the state of a remote or guest node. `state` is its `node_state` if that counts."""
     if (connection := node.connection) is not None:
         node.link = judge_link(tallies, node, connection)
-        node.is_disconnecting = connection.slot.removed or (
-            is_provided(node) and connection.role_limit[0] is Role.STOPPED
-        )
-
-
-def is_provided(node: NodeTally) -> bool:
-    """Return whether the connection and any container of a remote or guest node are active, failed or not."""
-    return node.connection is not None and all(part.role > Role.STOPPED for part in node.providers)
-
-
-def has_binding_history(tallies: Tallies, node: NodeTally) -> bool:
-    """Return whether what the node has recorded may still run. Without fencing, an absent node counts as off."""
-    if tallies.cluster.fencing_enabled or (tallies.cluster.options.shutdown_lock and node.container is None):
-        return True
-    if not node.settings.is_remote_or_guest:
-        return node.online or node.may_hold
-    return (
-        is_provided(node)
-        or holds_when_unreachable(tallies, node)
-        or is_guest_being_probed(tallies, node)
-        or is_guest_migrating(tallies, node)
-    )
+        node.is_disconnecting |= connection.role is Role.STARTED and connection.role_limit[0] is Role.STOPPED
+    if state is not None:
+        node.demands = tuple(demand for demand in node.demands if demand.is_enforceable)
+        node.is_beyond_fencing = holds_when_unreachable(tallies, node)
+        _read_attributes(tallies, node, state)
 
 
 def judge_link(tallies: Tallies, node: NodeTally, connection: ResourceTally) -> Link:
-    """Return what the providers make of the node. It is up only if they all work."""
-    machine = node.container
-    is_connected = is_provided(node) and not connection.failed
-    if machine is None:
-        is_unconfirmed = connection.start_pending and node.remote_was_fenced and tallies.cluster.policy.fenced_remote
-        return Link.UP if is_connected and not is_unconfirmed else Link.DOWN
-    has_lost_host = is_connected and [host.unclean and not host.online for host in machine.running_on] == [True]
-    return Link.BROKEN if machine.failed or has_lost_host else Link.UP if is_connected else Link.DOWN
+    is_up = all(part.role > Role.STOPPED and not part.failed for part in node.providers)  # A possible copy has no role.
+    if (container := node.container) is None:
+        is_unconfirmed = tallies.cluster.policy.fenced_remote and node.remote_was_fenced and connection.start_pending
+        return Link.UP if is_up and not is_unconfirmed else Link.DOWN
+    is_host_lost = [host.unclean and not host.online for host in container.running_on] == [True]
+    return Link.BROKEN if container.failed or (is_up and is_host_lost) else Link.UP if is_up else Link.DOWN
 
 
 def holds_when_unreachable(tallies: Tallies, node: NodeTally) -> bool:
@@ -138,25 +120,15 @@ def is_fenceable(tallies: Tallies, node: NodeTally) -> bool:
     )
 
 
-def _apply_attributes(tallies: Tallies, node: NodeTally, state: etree._Element) -> None:
-    """Add the transient attributes, and read those that are special (Pacemaker Explained, "Special node attributes")."""
-    attributes = dict(node.settings.attributes)
-    if (transient := state.find("transient_attributes")) is not None:
-        merge_node_attributes(tallies.reader, attributes, transient, overwrite=True)
-        node.settings = replace(node.settings, attributes=attributes)
-    node.fail_counts = read_fail_counts(attributes)
-    node.maintenance = is_true(attributes.get("maintenance"))
-    if is_true(attributes.get("resource-discovery-enabled", "true")):
-        return
-    if objection := _find_need_for_probes(tallies, node):
-        tallies.reader.warn("resource-discovery", objection, node.name)
-    else:
-        node.discovery_enabled = False
-
-
-def _find_need_for_probes(tallies: Tallies, node: NodeTally) -> LocalizedText | None:
-    """Return why `resource-discovery-enabled` cannot turn the node's probes off."""
-    if not node.settings.is_remote_or_guest:
-        return say("warnings.discovery-cluster", node=node.name)
-    is_covered = node.container is not None or tallies.cluster.fencing_enabled
-    return None if is_covered else say("warnings.discovery-remote", node=node.name)
+def _read_attributes(tallies: Tallies, node: NodeTally, state: etree._Element) -> None:
+    attributes, is_remote = dict(node.settings.attributes), node.settings.is_remote_or_guest
+    for element in state.iterchildren("transient_attributes"):
+        merge_node_attributes(tallies.reader, attributes, element, overwrite=True)
+    node.settings, node.fail_counts = replace(node.settings, attributes=attributes), read_fail_counts(attributes)
+    is_unmanaged = node.connection is not None and not node.connection.settings.managed
+    node.maintenance = is_unmanaged or is_true(attributes.get("maintenance"))
+    wants_probes = is_true(attributes.get("resource-discovery-enabled", "true"))
+    node.discovery_enabled = wants_probes or not (node.container or (is_remote and tallies.cluster.fencing_enabled))
+    if node.discovery_enabled and not wants_probes:
+        text = say("warnings.discovery-remote" if is_remote else "warnings.discovery-cluster", node=node.name)
+        tallies.reader.warn("resource-discovery", text, node.name)

@@ -1,13 +1,13 @@
-# Derived from Pacemaker (unpack.c): find_owner, _find_local, _find_vacancy, _is_abandoned, _adopt.
+# Derived from Pacemaker (unpack.c): assign, _choose_instance, _find_free_instance, _is_replaced_at_once, _add_removed.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Decides which primitive a history belongs to, and adds one if the configuration has none.
-
-An anonymous instance is known by its node: all that a node has of a clone belongs to one instance, its seat.
 
 Source: docs/dev/scheduler/state.md, "Owners".
 """
 
 from __future__ import annotations
+
+from collections import Counter
 
 from msgspec.structs import replace
 
@@ -25,58 +25,62 @@ class Owners:
         self._named = {slot.id: slot for slot in primitives}
         self._anonymous = {slot.settings.definition.id: slot for slot in primitives if not slot.settings.unique}
         self._removed: dict[str, Slot] = {}
-        self._first_vacant: dict[Slot, int] = {}  # By clone. A seat is never given back, so the search goes on here.
         replicas = (replica for _, replicas in self._inventory.bundles.values() for replica in replicas)
         self._bundled = {replica.node.index: replica.child for replica in replicas if replica.node}
+        self._active_counts: Counter[Slot] = Counter()  # By clone. All instances below this number are active.
 
     def find_primitive(self, name: str) -> Slot | None:
         """Return the primitive that a history's name means. Of an anonymous one, that may be any instance."""
         return self._named.get(name) or self._anonymous.get(strip_instance_number(name)) or self._removed.get(name)
 
-    def find_owner(self, node: NodeTally, history: History) -> ResourceTally:
+    def assign(self, node: NodeTally, history: History) -> ResourceTally:
         slot = self.find_primitive(history.name)
         if slot is not None and not slot.settings.unique:
-            slot = self._find_local(slot, node)
-        slot = slot or self._removed.get(history.name) or self._adopt(history)
-        if slot.index >= len(self._tallies.resources):
-            self._tallies.follow_inventory()
+            slot = self._find_replica(slot, node) if slot.top.parent else self._choose_instance(slot, node)
+        slot = slot or self._removed.get(history.name) or self._add_removed(history)
         return self._tallies.resources[slot.index]
 
-    def _find_local(self, primitive: Slot, node: NodeTally) -> Slot | None:
-        """Return the node's own copy of an anonymous primitive. Only its replicas have one of a bundled primitive."""
-        clone = primitive.top
-        if clone.parent is not None:
-            child = self._bundled.get(node.index)
-            return child if child is not None and child.parent is clone else None
-        seat = node.seats.get(clone) or (None if self._is_abandoned(primitive, node) else self._find_vacancy(clone))
-        if seat is None or self._tallies.resources[_find_member(seat, primitive).index].running_on:
-            seat = self._inventory.add_instance(clone)
-        return _find_member(seat, primitive)
+    def _find_replica(self, primitive: Slot, node: NodeTally) -> Slot | None:
+        child = self._bundled.get(node.index)
+        return child if child is not None and child.parent is primitive.parent else None
 
-    def _find_vacancy(self, clone: Slot) -> Slot | None:
-        """Return the first instance that no node has taken."""
-        for number in range(self._first_vacant.get(clone, 0), len(clone.children)):
-            if clone.children[number] not in self._tallies.seated:
-                self._first_vacant[clone] = number
-                return clone.children[number]
+    def _choose_instance(self, primitive: Slot, node: NodeTally) -> Slot:
+        """Return the primitive in the node's own instance of an anonymous clone, in a free one, or in an extra one."""
+        clone, tallies = primitive.top, self._tallies
+        own = node.first_copies.get(clone)
+        instance = clone.children[own.number] if own else self._find_free_instance(clone, node)
+        slot = None if instance is None else _find_member(instance, primitive)
+        if slot is None or tallies.resources[slot.index].running_on or self._is_replaced_at_once(primitive, node):
+            slot = _find_member(self._inventory.add_instance(clone), primitive)
+            tallies.follow_inventory()
+        return slot
+
+    def _find_free_instance(self, clone: Slot, node: NodeTally) -> Slot | None:
+        for instance in clone.children[self._active_counts[clone] :]:
+            parts = self._tallies.below(instance)
+            if any(part.running_on for part in parts):
+                self._active_counts[clone] += instance.number == self._active_counts[clone]
+            elif not parts[0].blocked and all(part.pending.node is node for part in parts if part.pending):
+                return instance
         return None
 
-    def _is_abandoned(self, primitive: Slot, node: NodeTally) -> bool:
-        """Return whether nothing waits for a copy on this node, so that it must not use up a part of `clone-max`."""
-        if node.is_healthy or node.container is not None or primitive.settings.requires >= Requires.FENCING:
+    def _is_replaced_at_once(self, primitive: Slot, node: NodeTally) -> bool:
+        """Return whether a copy on a lost node leaves its number to a replacement, which need not wait for fencing."""
+        if primitive.settings.requires >= Requires.FENCING or node.is_healthy or node.container:
             return False
         clone = primitive.top.settings.clone
         return clone is not None and clone.clone_max != len(self._tallies.nodes)
 
-    def _adopt(self, history: History) -> Slot:
-        """Add a primitive for a history that the configuration does not explain. A connection brings its node along."""
+    def _add_removed(self, history: History) -> Slot:
+        tallies = self._tallies
         slot = self._removed[history.name] = self._inventory.add_removed(history.xml)
-        if slot.settings.is_fencing_device:  # Without any device, nothing would be managed, not even its own stop.
-            self._tallies.cluster = replace(self._tallies.cluster, have_fencing_device=True)
-        settings = self._inventory.nodes.ensure_remote(slot.id) if slot.settings.is_remote_connection else None
-        self._tallies.follow_inventory()
-        if settings is not None:
-            self._tallies.connect(self._tallies.nodes[settings.index])
+        remote = self._inventory.nodes.ensure_remote(slot.id) if slot.settings.is_remote_connection else None
+        tallies.follow_inventory()
+        if remote is not None and remote.is_remote_or_guest:
+            node, connection = tallies.nodes[remote.index], tallies.resources[slot.index]
+            node.connection, connection.remote, node.is_disconnecting = connection, node, True
+        if slot.settings.is_fencing_device:
+            tallies.cluster = replace(tallies.cluster, have_fencing_device=True)
         return slot
 
 

@@ -1,4 +1,4 @@
-# Derived from Pacemaker (unpack.c): _sort_by_host.
+# Derived from Pacemaker (unpack.c): _visit_nodes.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Goes through the status section, node by node.
 
@@ -7,9 +7,7 @@ Source: docs/dev/scheduler/state.md, "Order of reading".
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Collection, Iterator
-from itertools import count
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
@@ -20,7 +18,7 @@ from quorate.model.cib.overlap import POSTPONED_ATTRIBUTE
 from quorate.model.cib.shutdown_locks import LOCK_ATTRIBUTE
 from quorate.model.cib.status_marks import RUNNING_ELSEWHERE, is_awaiting_probe, never_seen_mark
 from quorate.model.return_codes import OCF_OK
-from quorate.model.sentences import LocalizedText, say
+from quorate.model.sentences import say
 
 from ..cluster import LOCK_AGENT, PRIMITIVE, Fault, OnFail, Role
 from ..cluster.queries import operation_settings
@@ -28,7 +26,7 @@ from ..configuration.resources import Slot
 from . import nodes
 from .consequences import record_events, record_verdict
 from .entries import History, is_in_flight, read_history, shows_only_absence
-from .fail_counts import review_failures
+from .fail_counts import expire_entries
 from .histories import judge_history
 from .migrations import awaits_remote_peer
 from .owners import Owners
@@ -47,8 +45,6 @@ class Survey:
         self._providers = {part.slot for node in tallies.nodes for part in node.providers}
         self._unseen_providers: list[tuple[Slot, NodeTally, History]] = []
         self._elements: dict[NodeTally, list[tuple[str, etree._Element]]] = {}
-        self._states: dict[NodeTally, etree._Element] = {}
-        self._turns = count(1)
         self._plain = {rsc.slot.id: rsc for rsc in tallies.resources if _is_plain(rsc.slot)}
         self._unseen_removed: list[tuple[NodeTally, History]] = []
         self._migrations: list[tuple[NodeTally, History]] = []
@@ -58,7 +54,11 @@ class Survey:
 
     def run(self) -> None:
         tallies = self._tallies
-        self._read_nodes()
+        for turn, (node, state) in enumerate(self._visit_nodes(), 1):
+            node.turn = turn
+            if node.settings.is_remote_or_guest:
+                nodes.read_remote_node(tallies, node, state)
+            self._read_node(node)
         for node, history in self._lock_starts:
             self._read_lock_start(node, history)
         self._read_postponed()
@@ -69,50 +69,45 @@ class Survey:
             self._assume_active(node, history)
         for node in tallies.nodes:
             if not node.turn:
-                nodes.follow_providers(tallies, node)
+                nodes.read_remote_node(tallies, node, None)
 
-    def _read_nodes(self) -> None:
-        """Read each node once, and only after all that decides its state."""
+    def _visit_nodes(self) -> Iterator[tuple[NodeTally, etree._Element]]:
+        """Yield the nodes whose histories count. The caller reads each at once, which may make others readable."""
         tallies = self._tallies
-        listed = [(self._load(state), state) for state in tallies.cluster.cib.iterfind("status/node_state")]
-        for node, state in listed:
-            if node is None:
-                tallies.reader.warn("node-state", _format_stranger(state))
-        members = [node for node in self._states if not node.settings.is_remote_or_guest]
-        for member in members:  # A migration needs the state of a node that is read later.
-            nodes.admit_member(tallies, member, self._states[member])
-        for member in members:
-            self._visit(member)
-        known = filter(None, [node or self._load(state) for node, state in listed])  # Removed connections add nodes.
-        disconnected = []
-        for node in _sort_by_host([node for node in known if node.settings.is_remote_or_guest]):
-            self._read_postponed({part.slot for part in node.providers})
-            if nodes.is_provided(node):
-                self._visit(node)
-            else:
-                disconnected.append(node)
-        self._read_postponed()
-        for node in disconnected:  # They come last, so that their copies displace no instance that is known to run.
-            self._visit(node)
-
-    def _visit(self, node: NodeTally) -> None:
-        if nodes.has_binding_history(self._tallies, node):
-            node.turn = next(self._turns)
-            if node.settings.is_remote_or_guest:
-                nodes.admit_hosted(self._tallies, node, self._states[node])
-            self._read_node(node)
+        unread = {state: self._load(state) for state in tallies.cluster.cib.iterfind("status/node_state")}
+        for state in (state for state, node in unread.items() if node is None):
+            unknown = say("warnings.state-unknown", node=state.get("uname", "") or state.get("id", ""))
+            tallies.reader.warn("node-state", unknown if state.get("id") else say("warnings.state-without-id"))
+        # The cluster nodes come first, because any of them can have a history of a connection.
+        unread = dict(sorted(unread.items(), key=lambda pair: pair[1] is None or pair[1].settings.is_remote_or_guest))
+        unread_count = None
+        while len(unread) != unread_count or self._read_postponed():  # Each level of nested nodes may need a pass.
+            unread_count = len(unread)
+            for state, node in list(unread.items()):
+                node = unread[state] = node or self._load(state)  # A removed connection may have added the node.
+                if node is not None and nodes.is_readable(tallies, node):
+                    del unread[state]
+                    yield node, state
+        for state, node in unread.items():
+            if (node := node or self._load(state)) is not None and node.settings.is_remote_or_guest:
+                is_interrupted = nodes.is_guest_being_probed(tallies, node) or nodes.is_guest_migrating(tallies, node)
+                node.is_guest_interrupted = is_interrupted
+                if tallies.cluster.fencing_enabled or is_interrupted or nodes.holds_when_unreachable(tallies, node):
+                    yield node, state
 
     def _load(self, state: etree._Element) -> NodeTally | None:
-        """Parse a `node_state`, and return its node. Of several for one node, the last counts."""
+        """Parse a `node_state`, and return its node."""
         tallies, marks = self._tallies, dict(attributes_of(state))
         node = tallies.node_by_id.get(marks.get("id", "")) or tallies.node_by_name.get(marks.get("uname", ""))
         if node is None or not marks.get("id"):
             return None
-        node.marks, self._states[node] = marks, state
+        node.marks = marks
         self._elements[node] = [
             (name, element) for element in state.iter("lrm_resource") if (name := element.get(b"id"))
         ]
         node.elements = dict(self._elements[node])
+        if not node.settings.is_remote_or_guest:
+            nodes.read_cluster_node(tallies, node, state)
         return node
 
     def _read_node(self, node: NodeTally) -> None:
@@ -155,13 +150,13 @@ class Survey:
             self._read(node, history)
 
     def _read(self, node: NodeTally, history: History) -> None:
-        rsc = self._owners.find_owner(node, history)
+        rsc = self._owners.assign(node, history)
         record_verdict(self._tallies, rsc, node, self._judge(rsc, node, history))
 
     def _judge(self, rsc: ResourceTally, node: NodeTally, history: History) -> Verdict:
         tallies = self._tallies
         rsc.histories.append((node, history))
-        entries, old_entries = review_failures(tallies, rsc, node, history.entries)
+        entries, old_entries = expire_entries(tallies, rsc, node, history.entries)
         verdict, events = judge_history(tallies, rsc, node, history, entries)
         record_events(tallies, rsc, node, events, old_entries)
         if node.may_hold and not node.online and not verdict.role and _may_hide_copy(history):
@@ -173,7 +168,7 @@ class Survey:
 
     def _read_lock_start(self, node: NodeTally, history: History) -> None:
         """Count a lock's start as a mere wait if a healthy node holds the lock, which is granted to one node only."""
-        tallies, rsc = self._tallies, self._owners.find_owner(node, history)
+        tallies, rsc = self._tallies, self._owners.assign(node, history)
         is_stopping = any(
             other is rsc and host in rsc.running_on and entry.task == "stop" for other, host, entry in tallies.in_flight
         )
@@ -188,17 +183,14 @@ class Survey:
             verdict = replace(verdict, role=Role.STOPPED, response=OnFail.IGNORE)
         record_verdict(tallies, rsc, node, verdict)
 
-    def _read_postponed(self, slots: Collection[Slot] | None = None) -> None:
-        """Read the migrations and the unseen providers that have waited: all, or those of these primitives."""
+    def _read_postponed(self) -> bool:
+        """Read the histories that have waited, and that may bring further nodes online. Return whether there were any."""
         migrations, unseen = self._migrations, self._unseen_providers
         self._migrations, self._unseen_providers = [], []
         for node, history in migrations:
-            if slots is None or self._owners.find_primitive(history.name) in slots:
-                self._read(node, history)
-            else:
-                self._migrations.append((node, history))
-        self._unseen_providers = [item for item in unseen if slots is not None and item[0] not in slots]
-        self._read_unseen([item for item in unseen if slots is None or item[0] in slots])
+            self._read(node, history)
+        self._read_unseen(unseen)
+        return bool(migrations or unseen)
 
     def _read_unseen(self, unseen: list[tuple[Slot, NodeTally, History]]) -> None:
         """Read the histories in which the agent has only failed since the boot (decision 0260)."""
@@ -228,37 +220,11 @@ class Survey:
         tallies = self._tallies
         if not node.unclean or node.container is not None:
             return
-        rsc = self._owners.find_owner(node, history)
+        rsc = self._owners.assign(node, history)
         provides_node = rsc.settings.is_remote_connection or rsc.slot in self._providers
         if not (rsc.running_on or provides_node):
             rsc.history_id = history.name
             record_verdict(tallies, rsc, node, Verdict(rsc.lowest_role))
-
-
-def _sort_by_host(hosted: list[NodeTally]) -> Iterator[NodeTally]:
-    """Yield the remote nodes, and then each guest after those on which its container may have run."""
-    guests = {node.container.slot.id: (node, node.container) for node in hosted if node.container is not None}
-    hosts: defaultdict[NodeTally, list[NodeTally]] = defaultdict(list)
-    for host, _ in guests.values():
-        for name, element in host.elements.items():
-            if name in guests and not shows_only_absence(element, guests[name][1].settings):
-                hosts[guests[name][0]].append(host)
-    entered: set[NodeTally] = set()
-
-    def walk(candidates: list[NodeTally]) -> Iterator[NodeTally]:
-        for node in candidates:
-            if node not in entered:
-                entered.add(node)
-                yield from walk(hosts[node])
-                yield node
-
-    return walk(sorted(hosted, key=lambda node: node.container is not None))
-
-
-def _format_stranger(state: etree._Element) -> LocalizedText:
-    if node_id := state.get("id"):
-        return say("warnings.state-unknown", node=state.get("uname") or node_id)
-    return say("warnings.state-without-id")
 
 
 def _is_plain(slot: Slot) -> bool:

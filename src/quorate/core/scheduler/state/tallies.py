@@ -25,6 +25,7 @@ from ..cluster import (
     FailCount,
     Fault,
     NodeSettings,
+    OnFail,
     ResourceSettings,
     Role,
 )
@@ -32,13 +33,15 @@ from ..configuration.resources import Inventory, Slot
 from ..configuration.ties import find_data_free_ids
 from .entries import History, read_history
 from .findings import FenceDemand, Hold, Link, Migration
-from .measures import INDIRECT, Measure
 from .membership import Membership, is_leaving
 
 if TYPE_CHECKING:
     from lxml import etree
 
 NO_LIMIT = (Role.UNKNOWN, None)
+_WITHOUT_STOP = (OnFail.DEMOTE, OnFail.BLOCK)
+_WITH_OWN_STOP = (OnFail.RESTART, OnFail.RESET_REMOTE)  # The stop is due even if the placement stays the same.
+_DUE_WHEN_INACTIVE = (OnFail.RESTART_CONTAINER, OnFail.RESET_REMOTE)
 
 
 class NodeTally(msgspec.Struct, eq=False):
@@ -51,7 +54,7 @@ class NodeTally(msgspec.Struct, eq=False):
     histories: list[History] = []  # Those that have been parsed and judged.
     fail_counts: Mapping[str, FailCount] = {}  # By the name in the attribute.
     running: list[ResourceTally] = []
-    seats: dict[Slot, Slot] = {}  # By clone, the instance that is this node's.
+    first_copies: dict[Slot, Slot] = {}  # By `Slot.top`, the first primitive that was found active here.
     sound_copies: dict[ResourceTally, Role] = {}  # The copies that were found without an open failure.
     sought_ids: list[str] = []
     turn: int = 0  # Its position in the order of reading, from 1. It is 0 if its histories do not count.
@@ -66,7 +69,7 @@ class NodeTally(msgspec.Struct, eq=False):
     membership: Membership | None = None  # Only a cluster node with a `node_state` has one.
     link: Link | None = None  # Only a remote or guest node has one.
     demands: tuple[FenceDemand, ...] = ()
-    standby_onfail: bool = False
+    responses: frozenset[OnFail] = frozenset()  # Those that are due for its resources.
 
     def find_history(self, name: str) -> History | None:
         return read_history(self.elements[name], name) if name in self.elements else None
@@ -146,6 +149,10 @@ class NodeTally(msgspec.Struct, eq=False):
         return self.is_disconnecting or (not self.is_unread and is_leaving(self.settings.attributes))
 
     @property
+    def standby_onfail(self) -> bool:
+        return OnFail.STANDBY in self.responses
+
+    @property
     def standby(self) -> bool:
         is_asked = not self.is_unread and is_true(self.settings.attributes.get("standby"))
         return is_asked or self.pending or self.standby_onfail
@@ -155,7 +162,7 @@ class Failure(NamedTuple):
     """A failure whose response is still due."""
 
     node: NodeTally
-    measures: Measure
+    response: OnFail
     is_active: bool
 
 
@@ -190,14 +197,14 @@ class ResourceTally(msgspec.Struct, eq=False):
     surplus_nodes: tuple[NodeTally, ...] = ()
 
     @property
-    def _measures(self) -> Sequence[Measure]:
-        """What its failures demand of the resource itself. A loss, or the fencing of its guest node, is a recovery."""
+    def _responses(self) -> Sequence[OnFail]:
+        """The responses that concern the resource itself. A loss, or the fencing of its guest node, is a restart."""
         if not (self.failures or self.lost_on or self.contained or self.remote):
             return ()
-        own = [measures for _, measures, is_active in self.failures if is_active or measures & INDIRECT]
+        own = [response for _, response, is_active in self.failures if is_active or response in _DUE_WHEN_INACTIVE]
         guests = (part.remote for part in (self, *self.contained) if part.remote and part.remote.stand_in is self)
         is_fenced = any(demand.is_enforceable or self.remote for guest in guests for demand in guest.demands)
-        return [*own, Measure.RECOVERY] if self.lost_on or is_fenced else own
+        return [*own, OnFail.RESTART] if self.lost_on or is_fenced else own
 
     @property
     def _is_unsupported(self) -> bool:
@@ -205,13 +212,13 @@ class ResourceTally(msgspec.Struct, eq=False):
 
     @property
     def failed(self) -> bool:
-        return bool(self._measures) and not self._is_unsupported
+        return bool(self._responses) and not self._is_unsupported
 
     @property
     def needs_restart(self) -> bool:
         if self.contained and self.must_stop_on:
             return True
-        return bool(due := self._measures) and any(Measure.RECOVERY in measures for measures in due)
+        return bool(responses := self._responses) and any(response not in _WITHOUT_STOP for response in responses)
 
     @property
     def is_recovering(self) -> bool:
@@ -222,9 +229,12 @@ class ResourceTally(msgspec.Struct, eq=False):
         """The nodes on which a failure or a possible arrival demands a stop."""
         if not (self.failures or self.contained):
             return self.possible_arrivals
-        own = [failure.node for failure in self._due(Measure.STOP) if failure.is_active]
+        own = [failure.node for failure in self._due(*_WITH_OWN_STOP) if failure.is_active]
         inner = [
-            node for part in self.contained for node, measures, _ in part.failures if Measure.CONTAINER_STOP in measures
+            node
+            for part in self.contained
+            for node, response, _ in part.failures
+            if response is OnFail.RESTART_CONTAINER
         ]
         if inner and self.slot.parent and self.slot.parent.settings.kind is BUNDLE:
             inner = self.running_on[:1]  # A bundle's connection may run on another node than its container.
@@ -232,12 +242,14 @@ class ResourceTally(msgspec.Struct, eq=False):
 
     @property
     def must_demote_on(self) -> Sequence[NodeTally]:
-        return [failure.node for failure in self._due(Measure.DEMOTION)] if self.failures else ()
+        return [failure.node for failure in self._due(OnFail.DEMOTE)] if self.failures else ()
 
-    def _due(self, measure: Measure) -> list[Failure]:
+    def _due(self, *responses: OnFail) -> list[Failure]:
         failures = () if self._is_unsupported else self.failures
         return [
-            failure for failure in failures if measure in failure.measures and failure.node.link is not Link.UNSUPPORTED
+            failure
+            for failure in failures
+            if failure.response in responses and failure.node.link is not Link.UNSUPPORTED
         ]
 
     @property
@@ -331,7 +343,6 @@ class Tallies:
         self.unseen: list[tuple[ResourceTally, NodeTally, History, bool, bool]] = []
         self.begun_migrations: dict[ResourceTally, tuple[NodeTally, NodeTally, str]] = {}
         self.departures: list[tuple[Record, NodeTally]] = []  # Each unconfirmed `migrate_to`, with its target.
-        self.seated: set[Slot] = set()  # The instances that nodes have taken.
         self.data_free_ids = find_data_free_ids(inventory)
         self.follow_inventory()
         for replica in (replica for _, replicas in inventory.bundles.values() for replica in replicas):
@@ -355,7 +366,9 @@ class Tallies:
             node = self.node_by_name[settings.name] = NodeTally(settings, settings.index, settings.name)
             self.nodes.append(node)
             self.node_by_id.setdefault(settings.id, node)
-            self.connect(node)
+            node.connection = self.find(node.name) if settings.is_remote_or_guest else None
+            if node.connection is not None:
+                node.connection.remote = node
             if node.container is not None and node.index < inventory.configured_node_count:
                 node.settings = msgspec.structs.replace(
                     settings, attributes={**settings.attributes, "#kind": "container"}
@@ -363,19 +376,6 @@ class Tallies:
             elif node.connection is not None or not settings.is_remote_or_guest:
                 is_configured = node.index < inventory.configured_node_count
                 node.is_distrusted = is_configured and cluster.fencing_enabled and cluster.options.startup_fencing
-
-    def connect(self, node: NodeTally) -> None:
-        """Link a remote or guest node to the resource of its name."""
-        node.connection = self.find(node.name) if node.settings.is_remote_or_guest else None
-        if node.connection is not None:
-            node.connection.remote = node
-
-    def take_seat(self, rsc: ResourceTally, node: NodeTally) -> None:
-        """Keep the primitive's clone instance from other nodes. The first that a node takes is its own."""
-        if (number := rsc.slot.number) >= 0:
-            clone = rsc.slot.top
-            node.seats.setdefault(clone, clone.children[number])
-            self.seated.add(clone.children[number])
 
     def find(self, resource_id: str) -> ResourceTally | None:
         slot = self.inventory.by_id.get(resource_id)
