@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from ..cluster import Cluster
+from quorate.model.sentences import say
+
+from ..cluster import Cluster, Message
 from ..constraints import Constraints
 from ..constraints.orders import Order
-from ..cycles import list_reachable
+from ..cycles import find_cycles, index_links, list_reachable
 from ..placement import Placement
 from ..steps.definitions import Changes
 from ..steps.fencing import Outlook, warn_of_unfenced
@@ -32,7 +34,7 @@ def add_node_steps(
     steps: StepIndex,
 ) -> Addition:
     """Return what the solver has to know. `steps` are those that change the roles of resources."""
-    probes = add_probes(cluster, placement, outlook, steps)
+    probes = add_probes(cluster, placement, outlook, orders, steps)
     additions = (
         add_fencings(cluster, placement, outlook, orders, steps),
         add_unfencings(cluster, placement, outlook, changes, (*steps, *probes.steps)),
@@ -63,6 +65,7 @@ def finish_node_steps(
     pairs += list_serial_waits(cluster, constraints.orders, plan)
     edges = list(_link_without_cycles(plan, pairs))
     messages = [*warn_of_unfenced(cluster, placement, outlook), *warn_of_blocked_shutdowns(cluster, placement, plan)]
+    messages += _warn_of_stuck_probes(plan)
     unseen_steps, recheck_at = resolve_unseen(cluster, placement)
     new_steps = [
         step
@@ -70,6 +73,24 @@ def finish_node_steps(
         if not any(other.key == step.key for other in plan.taken(step.resource, step.task, step.node))
     ]
     return Addition(new_steps, edges, messages, recheck_at)
+
+
+def _warn_of_stuck_probes(plan: Plan) -> list[Message]:
+    """Name the remedy for each resource that waits for its probe on a remote node, whose connection waits for it."""
+    probes = {
+        step: (step.resource.top.id, step.node.name)
+        for step in plan.inputs
+        if step.task == "monitor" and not step.interval_ms and step.resource and step.node and step.node.is_remote
+    }
+    if not probes:
+        return []
+    firm = (edge for edge in plan.edges if edge.kind is PRECEDES and edge.optional_order is None)
+    waits = index_links((edge.first, edge.then) for edge in firm if plan.is_taken(edge.first))
+    stuck = {probes[step] for cycle in find_cycles(waits) for step in cycle if step in probes}
+    return [
+        Message("plan-cycle", say("warnings.probe-cycle", resource=name, node=node), name)
+        for name, node in sorted(stuck)
+    ]
 
 
 def _link_without_cycles(plan: Plan, pairs: Iterable[tuple[Step, Step]]) -> Iterator[Edge]:

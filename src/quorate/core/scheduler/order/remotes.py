@@ -46,7 +46,9 @@ class RemoteRules(msgspec.Struct, frozen=True):
             for rsc in list_contents(container):
                 inner_stops, outer_stops = self.steps.of(rsc, "stop"), self.steps.of(container, "stop")
                 yield from link(self._starts_of(container), self.steps.of(rsc, "start"), PRECEDES, ENABLES, FORCES)
-                yield from link(inner_stops, outer_stops, PRECEDES) + link(outer_stops, inner_stops, FORCES)
+                yield from link(inner_stops, outer_stops, PRECEDES)
+                if not self._is_left_up(container):
+                    yield from link(outer_stops, inner_stops, FORCES)
 
     def order_steps(self, new_steps: Iterable[Step]) -> Iterator[Edge]:
         """Yield the edges of those new steps that concern a remote or guest node."""
@@ -85,7 +87,9 @@ class RemoteRules(msgspec.Struct, frozen=True):
 
     def _starts_of(self, rsc: Resource) -> Sequence[Step]:
         """Return the start of a connection or container, unless it is up and the cluster leaves it alone."""
+        return () if self._is_left_up(rsc) else self.steps.of(rsc, "start")
+
+    def _is_left_up(self, rsc: Resource) -> bool:
         assignment = self.placement.assignments.get(rsc)
         is_up = not rsc.failed and not rsc.start_pending and any(host.online for host in rsc.running_on)
-        is_left_up = is_up and assignment is not None and not assignment.managed
-        return () if is_left_up and self.cluster.policy.usable_connection else self.steps.of(rsc, "start")
+        return is_up and assignment is not None and not assignment.managed and self.cluster.policy.usable_connection

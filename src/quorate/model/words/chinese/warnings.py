@@ -82,6 +82,10 @@ SENTENCES: Mapping[str, str] = {
     ),
     "order-loop": "order 约束（{names:row}）在 {resources:row} 之间形成循环：它们都不会启动；请删除或反转其中一个约束",
     "plan-cycle": "操作 {actions:row} 互相等待，因此都不会执行；请检查 order 约束",
+    "probe-cycle": (
+        "{resource} 在等待远程节点 {node} 上的探测，而该节点的连接又排在它之后；如果它从不在该节点上运行，"
+        "请为它添加针对 {node} 的 location 约束，分数为 -INFINITY，并设置 resource-discovery=never"
+    ),
     "optional-loop": (
         "可选的 order 约束 {name} 处于循环中：其资源同时启动或停止时，{then} 可能不等待 {first}；"
         "如果只有它的反向部分在循环中，请设置 symmetrical=false，否则请删除一个约束"

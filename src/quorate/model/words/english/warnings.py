@@ -105,6 +105,10 @@ SENTENCES: Mapping[str, str] = {
         "constraints"
     ),
     "plan-cycle": "the actions {actions:row} wait for one another, so none of them will run; check the order constraints",
+    "probe-cycle": (
+        "'{resource}' waits for its probe on remote node {node}, whose connection is ordered after it; if it never runs there, "
+        "add a location constraint for it on {node} with the score -INFINITY and resource-discovery=never"
+    ),
     # {first} and {then} are actions
     "optional-loop": (
         "optional order constraint '{name}' is part of a loop: if its resources start or stop together, {then} may not wait for {first}; "

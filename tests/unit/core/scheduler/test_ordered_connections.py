@@ -1,0 +1,93 @@
+"""Tests for remote and guest nodes that are ordered after another resource."""
+
+import pytest
+
+from quorate.core.scheduler import schedule
+from tests.build import NOW, clone, meta, primitive
+from tests.unit.core.scheduler.policy_helpers import (
+    ABSENT,
+    FAR,
+    FENCING,
+    OUTDATED,
+    POWER,
+    STARTED,
+    Calls,
+    add_attributes,
+    add_remote,
+    build,
+    connected,
+    message_codes,
+    ran,
+)
+
+
+def order(first, then, options=""):
+    return f'<rsc_order id="{first}-{then}" first="{first}" then="{then}" {options}/>'
+
+
+PROMOTE = 'first-action="promote" then-action="start"'
+
+
+def build_unpromoted(orders, promoted_max=1, **options):
+    resources = clone("db", primitive("a"), promotable="true", clone_max=2, promoted_max=promoted_max)
+    history = ran("a", STARTED) + ran("b", ABSENT) + connected("far", ABSENT)
+    never = '<rsc_location id="never" rsc="b" node="far" score="-INFINITY" resource-discovery="never"/>'
+    root = build(resources + primitive("b") + FAR + POWER, orders + never, n1=history, n2=history, **options)
+    return add_attributes(root, "n1", {"master-a": "10"})
+
+
+def list_remedies(root):
+    return [str(message.text) for message in schedule(root, NOW).messages if "resource-discovery" in str(message.text)]
+
+
+@pytest.mark.parametrize("orders", [order("db", "far", PROMOTE), order("db", "b", PROMOTE) + order("b", "far")])
+def test_a_promotion_does_not_wait_for_a_probe_on_the_node_that_needs_it(orders):
+    root = build_unpromoted(orders)
+    assert "plan-cycle" not in message_codes(root)
+    calls = Calls(root)
+    (start,) = (name for name in calls.changes if name.startswith("far start"))
+    assert calls.in_order("a promote n1", start, "a probe far")
+
+
+@pytest.mark.parametrize(("options", "promoted_max"), [('symmetrical="false"', 1), ("", 2)])
+def test_a_promotion_waits_for_a_node_on_which_the_cluster_may_have_promoted_an_instance(options, promoted_max):
+    root = build_unpromoted(order("db", "far", f"{PROMOTE} {options}"), promoted_max)
+    assert Calls(root).in_order("a probe far", "a promote n1")
+    assert len(list_remedies(root)) == 1
+
+
+def test_a_promotion_waits_for_a_node_on_which_the_history_was_cleared():
+    root = add_remote(build_unpromoted(order("db", "far", PROMOTE), **FENCING), "far", ran("a", sought="true"))
+    assert Calls(root).in_order("a probe far", "a promote n1")
+
+
+def build_stopped(constraints):
+    history = ran("a", ABSENT) + connected("far", ABSENT)
+    return build(f'<group id="g">{primitive("a")}</group>{FAR}', constraints, n1=history, n2=history)
+
+
+def test_a_cycle_through_a_probe_names_the_remedy():
+    (text,) = list_remedies(build_stopped(order("g", "far")))
+    assert text.startswith("'g' waits for its probe on remote node far,")
+
+
+@pytest.mark.parametrize(
+    "constraints",
+    [
+        order("g", "far") + '<rsc_location id="l" rsc="g" node="far" score="-INFINITY" resource-discovery="never"/>',
+        order("g", "far", 'kind="Optional"'),
+    ],
+)
+def test_the_remedy_or_an_optional_order_leaves_no_cycle(constraints):
+    assert "plan-cycle" not in message_codes(build_stopped(constraints))
+
+
+@pytest.mark.parametrize("maintenance", ["true", "false"])
+def test_a_guest_node_stays_connected_if_maintenance_keeps_its_machine_from_restarting(maintenance):
+    resources = primitive("a") + primitive("vm", meta("vm", remote_node="guest", maintenance=maintenance))
+    place = '<rsc_location id="l" rsc="a" node="n1" score="INFINITY"/>'
+    history = ran("a", STARTED | OUTDATED) + ran("vm", STARTED) + connected("guest", STARTED)
+    root = build(resources, order("a", "vm") + place, n1=history)
+    calls = Calls(add_remote(root, "guest", ran("a", ABSENT)))
+    assert calls.in_order("a stop n1", "a start n1")
+    assert any(name.startswith("guest stop") for name in calls.changes) == (maintenance == "false")
