@@ -79,3 +79,15 @@ def test_nothing_joins_the_rest_of_an_unmanaged_group_that_it_must_avoid():
 def test_nothing_makes_room_for_an_unmanaged_rival():
     _, before, after = play(Cell(link="apart-set", way="backward", state="unmanaged", event="ban-a"), QUORATE)
     assert after == before
+
+
+def test_a_dependent_draws_the_promotion_in_a_bundle_to_a_host_where_it_may_run():
+    configuration = build_configuration(Cell(a="promotable-bundle", link="on-promoted"))
+    configuration.find(".//podman").set("replicas", "3")
+    configuration.find(".//rsc_location[@rsc='b'][@node='n1']").set("score", "-INFINITY")
+    configuration.find(".//rsc_location[@rsc='a'][@node='n1']").set("score", "INFINITY")
+    cluster = GridCluster(configuration, QUORATE)
+    cluster.settle()
+    facts = cluster.take_facts()
+    (replica,) = list_nodes(facts, "promoted", "a1")
+    assert list_nodes(facts, "started", "b") == list_nodes(facts, "started", replica) != {"n1"}

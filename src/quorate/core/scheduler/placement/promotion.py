@@ -114,9 +114,9 @@ def _add_constraints(decisions: Decisions, instance: Resource, node: Node, score
 def _add_role_demands(decisions: Decisions, dependents: PreferenceGraph, clone: Resource, scores: Scores) -> Scores:
     """Add what concerns the promoted role whichever instance has it: its dependents' preferences, and its tickets."""
     problem, top, hosts = decisions.problem, clone.top_with_bundle, {}
-    for node in scores.by_node if clone.is_bundled and clone.children else ():
-        if (container := _find_attribute_container(clone.children[0], node)) and (host := decisions.node_of(container)):
-            hosts[node] = host
+    for replica in replicas_of(top):
+        if replica.node and (host := decisions.node_of(replica.container)):
+            hosts[replica.node] = host
     table = scores.by_node
     receiver = Receiver(decisions, dependents, keeps_nodes_open=True, excluded=clone, hosts=hosts)
     for tie in problem.influencing[top]:
