@@ -10,7 +10,7 @@ from functools import cache, partial
 from quorate.model.sentences import say
 
 from ..cluster import BUNDLE, CLONE, PRIMITIVE, Message, Node, Resource
-from ..cluster.queries import instances_of, is_blocked
+from ..cluster.queries import guest_connection_in, instances_of, is_blocked, lineage_of
 from ..constraints.orders import Order, OrderKind
 from ..placement import Placement
 from ..policy import Policy
@@ -84,6 +84,17 @@ def _list_steps_inside(steps: StepIndex, order: Order) -> list[Step]:
     return [step for step in firsts if step.node is not None and step.node.remote_resource in contents]
 
 
+def _is_guest_fencing(step: Step) -> bool:
+    """Return whether the step stops a failed container, without which nothing on its guest node can be recovered."""
+    rsc = step.resource
+    return step.task == "stop" and rsc is not None and rsc.failed and guest_connection_in(rsc) is not None
+
+
+def _is_staying(stop: Step) -> bool:
+    """Return whether neither the placement nor a fencing asks for this stop."""
+    return stop.is_latent and not stop.is_pseudo
+
+
 class _Expansion:
     """Expands orders, and lets all dependents of a clone share the conditions that describe it.
 
@@ -136,36 +147,41 @@ class _Expansion:
         steps, task, then = self._steps, order.first_task, thens[0]
         if not order.is_symmetric:
             proofs = proofs_of(steps, first, task)
-            # A start or promotion that follows a stop may be the rival of what still runs.
-            idle = set() if order.then_task in ASCENTS else self._find_idle_descents(first, task)
-            if idle:
+            if idle := self._find_idle_descents(first, task, order.then_task):
                 proofs = [step for step in proofs if step not in idle]
             elif first.kind is CLONE and not self._policy.partial_stop:
                 proofs = ends_of(steps, first, task) or proofs
             for step in self._list_work(thens, order.then_task):
-                yield from require_when_needed(proofs, step)
+                if not (self._policy.fencing_deadlock and _is_guest_fencing(step)):
+                    yield from require_when_needed(proofs, step)
             return
         if order.is_dependency:
             yield from self._enable(order, first, thens)
         elif task == "stop" and first.kind is PRIMITIVE and self._routes[first].blocked:
             if then.kind is PRIMITIVE or not self._policy.partial_stop:
                 yield from link(steps.of(first, task), self._list_beginnings(thens, order.then_task), ENABLES)
-        if not order.is_inverse and not self._is_migrating(first):
+        is_bundled_promotion = order.then_task == "promote" and any(rsc.kind is BUNDLE for rsc in lineage_of(then))
+        if not (order.is_inverse or is_bundled_promotion or self._is_migrating(first)):
             yield from self._renew(first, task, then, self._list_work(thens, order.then_task))
 
-    def _find_idle_descents(self, rsc: Resource, task: str) -> set[Step]:
-        """Return the steps of unmanaged instances without which the phase of a clone or bundle counts as possible."""
+    def _find_idle_descents(self, rsc: Resource, task: str, then_task: str) -> set[Step]:
+        """Return the steps of unmanaged or blocked instances without which a clone or bundle can complete the phase."""
         if rsc.kind < CLONE or task in ASCENTS:
             return set()
         works = [work for member in members_of(rsc, task) if (work := self._work_of(member, task))]
-        if task == "stop" and all(any(step.obstacle == UNMANAGED for step in work) for work in works):
+        managed = [work for work in works if all(step.obstacle != UNMANAGED for step in work)]
+        if task == "stop" and not managed:
             return set()
-        return {step for work in works for step in work if self._is_merely_unmanaged(step)}
+        # A start or promotion may be the rival of what is left over, unless the collective is meant to keep running.
+        if then_task in ASCENTS and not (task == "stop" and any(_is_staying(work[0]) for work in managed)):
+            return set()
+        return {step for work in works for step in work if self._is_dispensable(step)}
 
-    def _is_merely_unmanaged(self, step: Step) -> bool:
-        """Return whether only the administrator's choice prevents the step, and no failure or absent node."""
+    def _is_dispensable(self, step: Step) -> bool:
+        """Return whether the step is left out on a healthy node. A blocked primary may still serve, so it is awaited."""
         assert step.resource is not None and step.node is not None
-        return step.obstacle == UNMANAGED and not self._routes[step.resource].blocked and is_healthy(step.node)
+        is_blocked_primary = step.task == "demote" and self._routes[step.resource].blocked
+        return step.obstacle == UNMANAGED and not is_blocked_primary and is_healthy(step.node)
 
     def _enable(self, order: Order, first: Resource, thens: Sequence[Resource]) -> list[Edge]:
         task = order.then_task

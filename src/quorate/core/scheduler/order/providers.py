@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from ..cluster import GROUP, Cluster, Node, Resource
-from ..cluster.queries import lineage_of, primitives_below, replicas_of
+from ..cluster.queries import guest_connection_in, lineage_of, primitives_below, replicas_of
 from ..constraints import Constraints
 from ..constraints.orders import Order
 from .collectives import list_member_pairs
@@ -63,6 +63,8 @@ def find_kept_providers(cluster: Cluster, constraints: Constraints) -> dict[tupl
                 visited.add((provider, node))
                 stuck.append((provider, node))
                 kept[provider, node] = kept.get((rsc, node), rsc)
+                if (connection := guest_connection_in(provider)) and node in connection.running_on:
+                    kept[connection, node] = kept[provider, node]  # Without it, the guest node's services would stop.
     return kept
 
 
