@@ -288,7 +288,7 @@ WEAKNESSES = (
     Weakness(
         "guest-connection",
         "The maintenance of a machine does not extend to its guest node, whose services are still monitored and moved.",
-        r"NEEDS: a-node on n. gets a stop although it is not managed\.|CAUSE: a-node on n. is stopped without a cause\.",
+        r"NEEDS: a-node on n. gets a stop although it is not managed\.",
         lambda cell: (cell.a, cell.state) == ("guest", "maintenance"),
     ),
     Weakness(

@@ -81,13 +81,11 @@ def test_nothing_makes_room_for_an_unmanaged_rival():
     assert after == before
 
 
-def test_a_dependent_draws_the_promotion_in_a_bundle_to_a_host_where_it_may_run():
-    configuration = build_configuration(Cell(a="promotable-bundle", link="on-promoted"))
-    configuration.find(".//podman").set("replicas", "3")
-    configuration.find(".//rsc_location[@rsc='b'][@node='n1']").set("score", "-INFINITY")
-    configuration.find(".//rsc_location[@rsc='a'][@node='n1']").set("score", "INFINITY")
-    cluster = GridCluster(configuration, QUORATE)
-    cluster.settle()
-    facts = cluster.take_facts()
-    (replica,) = list_nodes(facts, "promoted", "a1")
-    assert list_nodes(facts, "started", "b") == list_nodes(facts, "started", replica) != {"n1"}
+def test_a_dependent_draws_the_promotion_in_a_bundle_to_the_last_host_where_it_may_run():
+    _, failed, _ = play(Cell(b="promotable-bundle", link="on-promoted", way="backward", state="failed"), QUORATE)
+    assert list_nodes(failed, "stop", "a") == {"n1", "n2", "n3"}  # Its start has been tried on each.
+
+
+def test_a_dependent_restarts_with_the_primary_in_a_bundle():
+    *_, after = play(Cell(a="promotable-bundle", link="on-promoted", event="change-a"), QUORATE)
+    assert list_nodes(after, "stop", "b") == list_nodes(after, "started", "b") == {"n1"}

@@ -9,6 +9,7 @@ from ..cluster import PRIMITIVE, Resource, Role
 from ..cluster.queries import instances_of, is_blocked, primitives_below, replicas_of
 from ..constraints import Colocation, Constraints
 from ..constraints.orders import OPPOSITE_TASKS
+from ..policy import Policy
 from ..steps.terms import Step, StepIndex
 from .edges import ENABLES, PRECEDES, SUPPORTS, Edge, link
 from .phases import confirmations_of, milestone, work_of
@@ -17,10 +18,10 @@ from .phases import confirmations_of, milestone, work_of
 _TASKS_INTO = {Role.PROMOTED: ("promote",), Role.UNPROMOTED: ("start", "demote")}
 
 
-def list_colocation_edges(constraints: Constraints, steps: StepIndex) -> Iterator[Edge]:
+def list_colocation_edges(policy: Policy, constraints: Constraints, steps: StepIndex) -> Iterator[Edge]:
     followers: dict[tuple[Resource, str], list[Step]] = {}
     for colocation in constraints.colocations:
-        if not colocation.mandatory:
+        if not colocation.mandatory or (policy.usable_connection and _is_inside_unmanaged(colocation)):
             continue
         if colocation.score < 0:
             yield from _keep_apart(steps, colocation)
@@ -39,6 +40,13 @@ def list_colocation_edges(constraints: Constraints, steps: StepIndex) -> Iterato
             presence = milestone(primary, task, supporters_min=1)
             yield from link(supporters, [presence], SUPPORTS)
             yield from link([presence], thens, ENABLES)
+
+
+def _is_inside_unmanaged(colocation: Colocation) -> bool:
+    """Return whether the dependent's primary is its container, which stays up even if it could not start again."""
+    container = colocation.primary
+    is_left_up = not container.managed and not container.failed and any(host.online for host in container.running_on)
+    return colocation.dependent.container is container and is_left_up
 
 
 def _keep_apart(steps: StepIndex, colocation: Colocation) -> Iterator[Edge]:

@@ -9,7 +9,7 @@ from functools import cache, partial
 
 from quorate.model.sentences import say
 
-from ..cluster import BUNDLE, CLONE, PRIMITIVE, Message, Node, Resource
+from ..cluster import BUNDLE, CLONE, PRIMITIVE, Message, Node, Resource, Role
 from ..cluster.queries import guest_connection_in, instances_of, is_blocked, lineage_of
 from ..constraints.orders import Order, OrderKind
 from ..placement import Placement
@@ -88,6 +88,10 @@ def _is_guest_fencing(step: Step) -> bool:
     """Return whether the step stops a failed container, without which nothing on its guest node can be recovered."""
     rsc = step.resource
     return step.task == "stop" and rsc is not None and rsc.failed and guest_connection_in(rsc) is not None
+
+
+def _is_repeated_promotion(step: Step) -> bool:
+    return step.resource is not None and step.resource.role is Role.PROMOTED
 
 
 def _is_staying(stop: Step) -> bool:
@@ -198,6 +202,8 @@ class _Expansion:
         if node not in renewals:
             renewals[node] = milestone(first, PHASE_ENDS.get(task, task))
             causes = [step for step in self._work_of(first, task) if node is None or step.node is node]
+            if not causes and task == "promote" and first.kind is BUNDLE:  # Its steps are on the replicas' own nodes.
+                causes = [step for step in self._work_of(first, task) if _is_repeated_promotion(step)]
             if not causes and task == "start" and first.kind is BUNDLE:
                 causes = self._work_of(first, task)  # Without a replica on its node, the dependent uses the others.
             yield from link((step for step in causes if step.obstacle != UNMANAGED), [renewals[node]], FORCES)
