@@ -6,11 +6,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from functools import partial
 from itertools import combinations, pairwise, product
 from typing import TYPE_CHECKING
 
 import msgspec
-from msgspec.structs import replace
 
 from quorate.model.sentences import say
 from quorate.model.values import INFINITY, is_true
@@ -66,31 +66,26 @@ def read_colocations(reader: ConstraintReader, element: etree._Element) -> list[
 
 
 def list_implied_colocations(cluster: Cluster) -> Iterator[Colocation]:
-    """Yield a colocation for each resource that is useless away from another one."""
-    for name, dependent, primary in _list_companions(cluster):
-        tie = Colocation(name, dependent, primary, INFINITY, influence=dependent.critical, explicit=False)
-        if dependent.is_remote_connection and dependent.replica is not None:
-            tie = replace(tie, score=_BUNDLE_CONNECTION_SCORE, influence=tie.influence and primary.failed)
-        yield tie
+    """Yield the colocations that keep a group together, and a container with the resources that run beside it."""
+    imply = partial(Colocation, explicit=False)
+    for rsc in cluster.all_resources:
+        if rsc.kind is GROUP and is_colocated(rsc):
+            for earlier, later in pairwise(rsc.children):
+                yield imply("#group-members", later, earlier, INFINITY, influence=later.critical)
+        elif (container := rsc.container) and rsc.managed and find_enclosing_node(cluster, rsc) is None:
+            score = _BUNDLE_CONNECTION_SCORE if rsc.replica else INFINITY
+            may_move = rsc.replica is None or container.failed or len(container.running_on) > 1
+            yield imply("#resource-with-container", rsc, container, score, influence=may_move)
+        elif rsc.replica and rsc is rsc.replica.ip:
+            yield imply("#ip-with-container", rsc, rsc.replica.container, INFINITY)
 
 
 def find_enclosing_node(cluster: Cluster, rsc: Resource) -> Node | None:
     """Return the node that the resource's `container` provides. The resource runs in it, and not beside it."""
-    if (container := rsc.container) is None or rsc.is_remote_connection:
+    if rsc.container is None or rsc.is_remote_connection:
         return None
-    connection = container if container.is_remote_connection else guest_connection_in(container)
+    connection = rsc.container if rsc.container.is_remote_connection else guest_connection_in(rsc.container)
     return None if connection is None else cluster.node_by_name.get(connection.id)
-
-
-def _list_companions(cluster: Cluster) -> Iterator[tuple[str, Resource, Resource]]:
-    """Yield the name of each implied colocation, with its dependent and its primary."""
-    for rsc in cluster.all_resources:
-        if rsc.kind is GROUP and is_colocated(rsc):
-            yield from (("#group-members", later, earlier) for earlier, later in pairwise(rsc.children))
-        if rsc.container is not None and rsc.managed and find_enclosing_node(cluster, rsc) is None:
-            yield "#resource-with-container", rsc, rsc.container
-        if rsc.replica is not None and rsc.replica.ip is rsc:
-            yield "#ip-with-container", rsc, rsc.replica.container
 
 
 def _pair_sides(reader: ConstraintReader, element: etree._Element, score: int) -> Iterator[_Pair]:

@@ -1,4 +1,5 @@
-# Derived from Pacemaker (pcmk_scheduler.c, pe_actions.c): warn_of_unfenced, assess_nodes.
+# Derived from Pacemaker (pcmk_scheduler.c, pe_actions.c): warn_of_unfenced, _find_unavailable, assess_nodes,
+# _manages_anything.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Decides which nodes are fenced, and what can be done on each node. See "Fencing" in docs/dev/scheduler/nodes.md."""
 
@@ -10,7 +11,7 @@ import msgspec
 
 from quorate.model.sentences import LocalizedText, say
 
-from ..cluster import Cluster, Message, Node, QuorumPolicy, Resource
+from ..cluster import Cluster, Message, Node, Resource
 from ..cluster.queries import can_fence
 from ..constraints import Constraints
 from ..placement import Placement
@@ -47,69 +48,55 @@ class Outlook(msgspec.Struct, frozen=True, eq=False, kw_only=True):
 
 
 def assess_nodes(cluster: Cluster, constraints: Constraints, placement: Placement) -> Outlook:
-    """Return the state of the nodes. One is unclean if it may be running something that no action can find or stop."""
     nodes = cluster.ordered_nodes
     reachable = {node for node in nodes if node.online or is_connecting(cluster, placement, node)}
-    unknown = _survey(cluster, constraints, placement, reachable)
-    unclean = {node: why for node in nodes if (why := _explain_unclean(cluster, placement, node, node in unknown))}
-    fenced = {
-        node: _create_fencing(cluster, placement, node, unclean.get(node) or say("reasons.guest-unclean"))
+    unclean = {
+        node: node.fence_reason or say("reasons.node-unclean")
         for node in nodes
-        if node in unclean or (node.is_guest and node.remote_requires_reset)
-        if can_fence(cluster, node) and _has_use_for_fencing(cluster)
+        if _is_unclean(cluster, placement, node)
     }
+    clean_nodes = [node for node in nodes if node not in unclean and (node in reachable or node.is_remote)]
+    unknown = find_unknown(cluster, constraints, placement, clean_nodes)
+    for node in clean_nodes:
+        if node not in reachable:
+            unknown[node] = _list_unnoticed(cluster, node, unknown[node])
+        if node.is_remote and (reason := _explain_lost_control(cluster, placement, node, bool(unknown[node]))):
+            unclean[node] = reason
+    due = {node: reason for node, reason in unclean.items() if not node.is_guest}
+    due |= {node: say("reasons.guest-unclean") for node in nodes if node.is_guest and node.remote_requires_reset}
+    targets = [node for node in nodes if node in due and can_fence(cluster, node) and _manages_anything(cluster)]
     return Outlook(
         reachable=reachable,
         unclean=unclean,
-        fenced=fenced,
-        unavailable={node: why for node in nodes if (why := _explain_unavailable(cluster, node, node in reachable))},
-        unknown={node: gap for node, gap in unknown.items() if node not in unclean or node not in fenced},
+        fenced={node: _create_fencing(cluster, placement, node, due[node]) for node in targets},
+        unavailable=_find_unavailable(cluster, reachable),
+        unknown={node: resources for node, resources in unknown.items() if node.is_guest or node not in targets},
     )
 
 
 def warn_of_unfenced(cluster: Cluster, placement: Placement, outlook: Outlook) -> list[Message]:
     """Return a warning of each node that stays unclean, and one of the cause, unless no resource waits for fencing."""
-    names = [node.name for node in outlook.unclean if node not in outlook.fenced]
-    if not names or all(rsc.skips_fencing for rsc in placement.assignments):
+    names = [node.name for node in outlook.unclean if not node.is_guest and node not in outlook.fenced]
+    if not names or (cluster.overlaps.harmless_ids and all(rsc.skips_fencing for rsc in placement.assignments)):
         return []
-    warnings = [Message("cannot-fence", say("warnings.cannot-fence", node=name), name) for name in names]
+    messages = [Message("cannot-fence", say("warnings.cannot-fence", node=name), name) for name in names]
     if not cluster.fencing_enabled:
-        warnings.append(Message("no-integrity", say("warnings.no-integrity")))
-    elif not cluster.has_quorum and cluster.quorum_policy is not QuorumPolicy.IGNORE:
-        warnings.append(Message("no-quorum-fencing", say("warnings.no-quorum-fencing")))
-    return warnings
+        messages.append(Message("no-integrity", say("warnings.no-integrity")))
+    elif not cluster.has_quorum:
+        messages.append(Message("no-quorum-fencing", say("warnings.no-quorum-fencing")))
+    return messages
 
 
-def _survey(
-    cluster: Cluster, constraints: Constraints, placement: Placement, reachable: Set[Node]
-) -> dict[Node, list[Resource]]:
-    """Return the nodes that may be running something unknown, except those that are unclean anyway."""
-    nodes = [
-        node
-        for node in cluster.ordered_nodes
-        if (node.online or node.remote_resource) and not _is_unclean(cluster, placement, node)
-    ]
-    return {
-        node: resources
-        for node, gap in find_unknown(cluster, constraints, placement, nodes).items()
-        if (resources := gap if node in reachable else _list_unnoticed(cluster, node, gap))
-    }
-
-
-def _explain_unclean(cluster: Cluster, placement: Placement, node: Node, has_unknown: bool) -> LocalizedText | None:
-    """Return why only a fencing can show that nothing runs on the node."""
-    if _is_unclean(cluster, placement, node):
-        return node.fence_reason or say("reasons.node-unclean")
-    return None if node.is_guest else _explain_lost_control(cluster, placement, node, has_unknown)
-
-
-def _explain_unavailable(cluster: Cluster, node: Node, is_reachable: bool) -> str | None:
-    """Return why the node executes nothing, even if it is clean. For an intact guest, its connection's steps decide."""
-    if node.is_guest and not can_fence(cluster, node):
-        return "a lost host"
-    if not is_reachable and (node.remote_requires_reset or not node.is_guest):
-        return "an offline node"
-    return "a joining node" if node.pending else None
+def _find_unavailable(cluster: Cluster, reachable: Set[Node]) -> dict[Node, str]:
+    reasons = {}
+    for node in cluster.nodes:
+        if node.pending:
+            reasons[node] = "a joining node"
+        elif node.is_guest and not can_fence(cluster, node):
+            reasons[node] = "a lost host"
+        elif node not in reachable and (node.remote_requires_reset or not node.is_guest):
+            reasons[node] = "an offline node"
+    return reasons
 
 
 def _is_held_by_absent_host(node: Node) -> bool:
@@ -142,11 +129,11 @@ def _is_unclean(cluster: Cluster, placement: Placement, node: Node) -> bool:
     return node.unclean and not (node.lacks_status_entry and is_connecting(cluster, placement, node))
 
 
-def _has_use_for_fencing(cluster: Cluster) -> bool:
+def _manages_anything(cluster: Cluster) -> bool:
     """Return whether any resource is managed, or is blocked only by a node that holds it or by its migration."""
-    guests = {pending.rsc for pending in cluster.pending_operations if pending.migration_target is not None}
+    migrating = {pending.rsc for pending in cluster.pending_operations if pending.migration_target is not None}
     return any(
-        rsc.managed or (rsc.blocked and (rsc in guests or any(node.is_holding for node in rsc.running_on)))
+        rsc.managed or (rsc.blocked and (rsc in migrating or any(node.is_holding for node in rsc.running_on)))
         for rsc in cluster.all_resources
     )
 

@@ -1,4 +1,4 @@
-# Derived from Pacemaker (pcmk_sched_migration.c, pe_actions.c): list_lifecycle_steps.
+# Derived from Pacemaker (pcmk_sched_migration.c, pe_actions.c): list_lifecycle_steps, _find_missing_right, _holds_role.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """The demotions, stops, migrations, starts and promotions along a route. See "Life cycle" in docs/dev/scheduler/steps.md."""
 
@@ -43,18 +43,22 @@ def list_lifecycle_steps(circumstances: Circumstances, rsc: Resource, route: Rou
             node,
             is_latent=not _is_needed(circumstances, rsc, route, task, node),
             is_pseudo=circumstances.outlook.is_implied(task, node) or _is_in_effect(rsc, route, task, node),
+            is_repeated=task == "start" and rsc.start_pending,
             obstacle=_find_obstacle(circumstances, rsc, route, task, node),
             reason=_find_reason(circumstances, rsc, route, task),
-            meta=_build_meta(rsc, route, task),
-            is_repeated=task == "start" and rsc.start_pending,
         )
+        if route.migration_source and route.target and task in ("migrate_to", "migrate_from"):
+            meta = migration_meta(route.migration_source, route.target)
+            if task == "migrate_to" and not rsc.is_remote_connection:
+                meta["record-pending"] = "true"  # If the source is lost, only that record shows where the guest may be.
+            step = replace(step, meta=meta, reason=None)
         yield (
             step
             if route.managed or task == route.awaited_task
             else _as_unmanaged(circumstances.cluster, route, step, node)
         )
-    if route.target is None:  # The dependents learn from this step that they cannot run.
-        is_expected = route.lost_node is not None or rsc.start_pending
+    if route.target is None:
+        is_expected = route.lost_node is not None or (route.managed and rsc.start_pending)
         yield Step("start", rsc, route.lost_node, is_latent=not is_expected, obstacle=NO_NODE)
 
 
@@ -84,14 +88,6 @@ def is_abandoned_for_quorum(cluster: Cluster, guest: Resource) -> bool:
     """Return whether a migrating guest is stopped at both ends, because the partition has no quorum."""
     is_stopped = lacks_quorum(cluster, guest) and cluster.quorum_policy is not QuorumPolicy.FREEZE
     return is_stopped and cluster.policy.possible_arrival and not guest.is_remote_connection
-
-
-def _build_meta(rsc: Resource, route: Route, task: str) -> dict[str, str]:
-    """Return the meta attributes. If the source is lost, only a pending `migrate_to` shows where the guest may be."""
-    if route.migration_source is None or route.target is None or not task.startswith("migrate_"):
-        return {}
-    ends = migration_meta(route.migration_source, route.target)
-    return ends | {"record_pending": "true"} if task == "migrate_to" and not rsc.is_remote_connection else ends
 
 
 def _list_operations(circumstances: Circumstances, rsc: Resource, route: Route) -> dict[tuple[str, Node], None]:
@@ -142,31 +138,31 @@ def _find_obstacle(circumstances: Circumstances, rsc: Resource, route: Route, ta
     if task in _DESCENTS and (dependent := circumstances.kept.get((rsc, node))) and node not in outlook.fenced:
         return f"unrunnable {dependent.id} stop"
     if task in ("start", "promote"):
-        return outlook.obstacle(task, node) or _find_refusal(circumstances, rsc, route, task, node)
+        return outlook.obstacle(task, node) or _find_missing_right(circumstances, rsc, route, task, node)
     return outlook.obstacle(task, node)
 
 
-def _find_refusal(circumstances: Circumstances, rsc: Resource, route: Route, task: str, node: Node) -> str | None:
-    """Return why a start or promotion could make a rival for a copy in another partition.
-
-    It makes none if it only gives back a role that this partition has.
-    """
-    cluster, role = circumstances.cluster, Role.STARTED if task == "start" else Role.PROMOTED
-    is_ours = route.role >= role and (node in route.sources or is_active_now(rsc))
-    if rsc in circumstances.refused and not is_ours and (task == "promote" or has_instance_limit(cluster, rsc)):
-        return f"{TWO_NODE_DEFENCE_OPTION}={REFUSED}"
-    if lacks_quorum(cluster, rsc) and not (is_ours and _outlasts_quorum(circumstances, rsc)):
-        return "quorum freeze" if cluster.quorum_policy is QuorumPolicy.FREEZE else "no quorum"
-    return None
-
-
-def _outlasts_quorum(circumstances: Circumstances, rsc: Resource) -> bool:
-    """Return whether `no-quorum-policy` lets the partition keep this primitive active, and recover it."""
+def _find_missing_right(circumstances: Circumstances, rsc: Resource, route: Route, task: str, node: Node) -> str | None:
+    """Return why this partition may not start or promote the primitive."""
     cluster = circumstances.cluster
-    if cluster.quorum_policy is not QuorumPolicy.FREEZE:
-        return cluster.quorum_policy is QuorumPolicy.DEMOTE and rsc.top.promotable
-    is_presumed = rsc.failed and any(failure.is_probe and failure.node in rsc.running_on for failure in rsc.failures)
-    return rsc not in circumstances.restarts and not (is_presumed and cluster.policy.frozen_partition)
+    is_refused = rsc in circumstances.refused and (task == "promote" or has_instance_limit(cluster, rsc))
+    if is_refused and not _holds_role(rsc, route, task, node):
+        return f"{TWO_NODE_DEFENCE_OPTION}={REFUSED}"
+    if not lacks_quorum(cluster, rsc):
+        return None
+    if cluster.quorum_policy is QuorumPolicy.FREEZE:
+        has_failed_probe = rsc.failed and any(op.is_probe and op.node in rsc.running_on for op in rsc.failures)
+        is_new = rsc in circumstances.restarts or (cluster.policy.frozen_partition and has_failed_probe)
+        return "quorum freeze" if is_new or not _holds_role(rsc, route, task, node) else None
+    may_stay = cluster.quorum_policy is QuorumPolicy.DEMOTE and rsc.top.promotable and route.sources
+    return None if may_stay else "no quorum"
+
+
+def _holds_role(rsc: Resource, route: Route, task: str, node: Node) -> bool:
+    """Return whether the primitive has the role now, on any node, to which this start or promotion leads."""
+    if task == "promote":
+        return route.role is Role.PROMOTED
+    return bool(route.sources) and (is_active_now(rsc) or (node.is_guest and node in route.sources))
 
 
 def _as_unmanaged(cluster: Cluster, route: Route, step: Step, node: Node) -> Step:

@@ -1,4 +1,4 @@
-# Derived from Pacemaker (pcmk_sched_primitive.c, pcmk_sched_migration.c): _list_copies, _is_intact.
+# Derived from Pacemaker (pcmk_sched_primitive.c, pcmk_sched_migration.c): _has_duplicate, _is_transferable.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """The way of each primitive from its present to its wanted state. See "Routes" in docs/dev/scheduler/steps.md."""
 
@@ -46,14 +46,14 @@ def find_routes(cluster: Cluster, placement: Placement, outlook: Outlook, change
             routes[rsc] = _leave_in_place(cluster, rsc, route)
         elif home is None:
             routes[rsc] = route
-        elif len(_list_copies(rsc, target)) > 1:
+        elif _has_duplicate(rsc, target):
             is_spared = rsc.multiple_active is MultipleActive.STOP_UNEXPECTED and not rsc.half_migration
             spared_node = target if is_spared and target in rsc.running_on else None
             routes[rsc] = replace(route, is_interrupted=True, spared_node=spared_node)
         elif target is home:
             is_role_outdated = rsc.role > Role.STARTED and (rsc in changed or not rsc.top.promotable)
             routes[rsc] = replace(route, is_interrupted=rsc.needs_restart or rsc in stopping or is_role_outdated)
-        elif target and rsc.migratable and _is_intact(rsc) and outlook.unclean.keys().isdisjoint((home, target)):
+        elif _is_transferable(outlook, rsc, home, target):
             routes[rsc] = replace(route, is_interrupted=True, sources=[home], migration_source=home)
         else:
             routes[rsc] = replace(route, is_interrupted=True)
@@ -93,18 +93,15 @@ def _must_stop_services(cluster: Cluster) -> bool:
     return not cluster.has_quorum and cluster.quorum_policy not in (QuorumPolicy.IGNORE, QuorumPolicy.FREEZE)
 
 
-def _list_copies(rsc: Resource, target: Node | None) -> set[Node]:
-    """Return a node for each copy that the plan has to reckon with.
-
-    A copy that is on its way to the target counts on its source. One on a failed node is written off, unless the
-    primitive requires fencing.
-    """
-    copies = {node for node in rsc.running_on if is_healthy(node) or rsc.requires >= Requires.FENCING}
-    if (migration := rsc.half_migration) is None:
-        return copies
-    return copies - {target} if migration.target is target else copies | {migration.source, migration.target}
+def _has_duplicate(rsc: Resource, target: Node | None) -> bool:
+    """Return whether a second copy is active. The two ends of a migration to the target are one copy."""
+    nodes = rsc.running_on
+    if rsc.half_migration:
+        return not (len(nodes) == 2 and rsc.half_migration.source in nodes and rsc.is_arriving_on(target))
+    return len(nodes) > 1 and (rsc.requires >= Requires.FENCING or sum(map(is_healthy, nodes)) > 1)
 
 
-def _is_intact(rsc: Resource) -> bool:
-    """Return whether the primitive has a running state that is worth migrating."""
-    return not (rsc.failed or rsc.start_pending or rsc.must_stop_on)
+def _is_transferable(outlook: Outlook, rsc: Resource, source: Node, target: Node | None) -> bool:
+    """Return whether the primitive has an intact running state, and the two nodes can hand it over."""
+    is_intact = not (rsc.failed or rsc.start_pending) and set(rsc.must_stop_on) <= {source}
+    return rsc.migratable and is_intact and target is not None and outlook.unclean.keys().isdisjoint((source, target))
