@@ -42,8 +42,8 @@ class Policy(msgspec.Struct, frozen=True, kw_only=True):
     blocked_instance: bool  # A blocked instance of a unique clone counts towards clone-node-max.
     scattered_group: bool  # The members of a cloned group obey clone-node-max even if they are not colocated.
     avoided_instances: bool  # An instance that avoids a clone or bundle avoids all its instances, not just one.
-    required_role: bool  # Nothing starts or is promoted where its mandatory colocation with a collective is not met.
-    unmanaged_rival: bool  # Nothing joins an unmanaged rival on its node, or makes room for one that cannot come.
+    required_role: bool  # Nothing starts where its mandatory colocation with a role of a bundle is not met.
+    unmanaged_rival: bool  # Nothing enters a node on which an unmanaged part of its rival runs.
     idle_capacity: bool  # No running service stops to make room for one that cannot start.
     stuck_instance: bool  # Nothing is placed in reliance on a clone instance that can never start.
 

@@ -1,6 +1,7 @@
-"""Tests of the colocations that Pacemaker breaks: with bundles, with a stopped clone, and with an unmanaged rival."""
+"""Tests of the colocations that Pacemaker breaks: with bundles, and with an unmanaged rival."""
 
 import pytest
+from lxml import etree
 
 from tests.build import meta, primitive
 from tests.property.grid.cluster import RESTLESS, Fact, GridCluster
@@ -14,6 +15,12 @@ from tests.unit.core.scheduler.policy_helpers import ABSENT, STARTED, Calls, bui
 
 def list_nodes(facts, kind, resource):
     return {fact.node for fact in facts if (fact.kind, fact.resource) == (kind, resource)}
+
+
+def settle(configuration):
+    cluster = GridCluster(configuration, QUORATE)
+    cluster.settle()
+    return cluster
 
 
 @pytest.mark.parametrize("kind", ["clone", "interleaved", "unique", "cloned-group"])
@@ -37,31 +44,33 @@ def test_a_clone_follows_the_promoted_replica_of_a_bundle(kind):
     assert list_nodes(after, "started", "b1") == list_nodes(after, "started", replica)
 
 
-@pytest.mark.parametrize("kind", ["clone", "bundle"])
-def test_a_promotion_ends_with_the_collective_that_it_needs(kind):
-    started, disabled, _ = play(Cell(a=kind, b="promotable", link="promoted-with", state="disabled"), QUORATE)
-    assert list_nodes(started, "promoted", "b1") and not list_nodes(disabled, "promoted", "b1")
+def test_a_clone_leaves_the_replica_that_is_promoted_if_it_needs_an_unpromoted_one():
+    configuration = build_configuration(Cell(a="promotable-bundle", b="clone", link="with-promoted"))
+    configuration.find(".//rsc_colocation").set("with-rsc-role", "Unpromoted")
+    assert list_nodes(settle(configuration).take_facts(), "started", "b1") == {"n2"}
 
 
 @pytest.mark.parametrize(
-    ("cell", "is_primary_stopped"),
-    [
-        (Cell(a="promotable-bundle", b="clone", link="with-promoted"), False),
-        (Cell(a="clone", b="promotable", link="promoted-with"), True),
-    ],
+    "need", ['<rsc_colocation id="c" rsc="a" with-rsc="b" score="INFINITY"/>', '<rsc_order id="o" first="b" then="a"/>']
 )
-def test_an_import_stops_nothing_where_a_colocation_is_broken_already(cell, is_primary_stopped):
-    configuration = build_configuration(cell)
+def test_a_bundle_that_needs_the_dependent_of_its_primary_starts(need):
+    configuration = build_configuration(Cell(a="promotable-bundle", b="clone", link="with-promoted"))
+    configuration.find(".//constraints").append(etree.fromstring(need))
+    assert list_nodes(settle(configuration).take_facts(), "promoted", "a1")
+
+
+@pytest.mark.parametrize("link", ["with-promoted", "apart"])
+def test_an_import_stops_nothing_where_a_colocation_is_broken_already(link):
+    """The instance on n2 is beside the unpromoted replica, and the rival's counterpart is on n1."""
+    configuration = build_configuration(Cell(a="promotable-bundle", b="clone", link=link))
     (colocation,) = configuration.iterfind(".//rsc_colocation")
     colocation.getparent().remove(colocation)
     configuration.find(".//rsc_location[@rsc='b'][@node='n3']").set("score", "-INFINITY")
-    if is_primary_stopped:
-        for location in configuration.iterfind(".//rsc_location[@rsc='a']"):
-            location.set("score", "-INFINITY")
-    cluster = GridCluster(configuration, QUORATE)
-    cluster.settle()
-    cluster.root.find("configuration/constraints").append(colocation)
-    assert not Calls(cluster.root).changes
+    if link == "apart":
+        configuration.find(".//rsc_location[@rsc='b'][@node='n1']").set("score", "500")
+    root = settle(configuration).root
+    root.find("configuration/constraints").append(colocation)
+    assert "b1 stop n2" not in Calls(root)
 
 
 def test_nothing_joins_the_rest_of_an_unmanaged_group_that_it_must_avoid():
@@ -76,11 +85,6 @@ def test_nothing_joins_the_rest_of_an_unmanaged_group_that_it_must_avoid():
     assert Calls(root).changes == {"rival start n2"}
 
 
-def test_nothing_makes_room_for_an_unmanaged_rival():
-    _, before, after = play(Cell(link="apart-set", way="backward", state="unmanaged", event="ban-a"), QUORATE)
-    assert after == before
-
-
 def test_a_dependent_draws_the_promotion_in_a_bundle_to_the_last_host_where_it_may_run():
     _, failed, _ = play(Cell(b="promotable-bundle", link="on-promoted", way="backward", state="failed"), QUORATE)
     assert list_nodes(failed, "stop", "a") == {"n1", "n2", "n3"}  # Its start has been tried on each.
@@ -89,3 +93,11 @@ def test_a_dependent_draws_the_promotion_in_a_bundle_to_the_last_host_where_it_m
 def test_a_dependent_restarts_with_the_primary_in_a_bundle():
     *_, after = play(Cell(a="promotable-bundle", link="on-promoted", event="change-a"), QUORATE)
     assert list_nodes(after, "stop", "b") == list_nodes(after, "started", "b") == {"n1"}
+
+
+def test_a_machine_that_is_not_critical_stays_with_its_connection():
+    configuration = build_configuration(Cell(a="guest", link="optional"))
+    etree.SubElement(configuration.find(".//rsc_defaults/*"), "nvpair", id="c", name="critical", value="false")
+    ban = {"id": "l", "rsc": "a-node", "node": "n1", "score": "-INFINITY"}
+    etree.SubElement(configuration.find(".//constraints"), "rsc_location", ban)
+    assert list_nodes(settle(configuration).take_facts(), "started", "a-node") == {"n2"}

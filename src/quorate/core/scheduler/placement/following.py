@@ -10,15 +10,15 @@ from quorate.model.values import INFINITY
 
 from ..cluster import BUNDLE, CLONE, PRIMITIVE, Node, Resource, Role
 from ..cluster.queries import (
-    current_role,
     instances_of,
     is_colocated,
     is_interleaved,
     primitives_below,
     role_bearing_resource,
 )
-from ..constraints import Colocation
+from ..constraints import Colocation, Constraints
 from ..constraints.values import NODE_NAME_ATTRIBUTE
+from ..cycles import index_links, list_reachable
 from .decisions import Decisions
 from .ranking import find_best_node
 from .scores import ScoreTable, add_terms
@@ -38,17 +38,15 @@ def follow(decisions: Decisions, rsc: Resource, colocation: Colocation) -> Score
     if colocation.score <= -INFINITY and colocation.primary_role < Role.UNPROMOTED:
         return _avoid_unmanaged(decisions, table, colocation, rsc.running_on)
     if primary.kind is BUNDLE and colocation.primary_role >= Role.UNPROMOTED:
-        return {**table, **dict.fromkeys(_list_unmet_nodes(decisions, colocation, table, rsc.running_on), -INFINITY)}
+        return _require_role(decisions, table, colocation, rsc.running_on)
     return table
 
 
-def list_promotion_terms(decisions: Decisions, colocation: Colocation, host: Node, is_promoted: bool) -> list[int]:
+def list_promotion_terms(decisions: Decisions, colocation: Colocation, host: Node) -> list[int]:
     """Return what the colocation adds to the claim of the dependent's instance on this host."""
     role, score, site = colocation.dependent_role, colocation.score, site_of(host, colocation)
     if role < Role.UNPROMOTED or not decisions.is_decided(colocation.primary):
         return []
-    if role is Role.PROMOTED and _list_unmet_nodes(decisions, colocation, [host], [host] if is_promoted else []):
-        return [-INFINITY]
     near, far = (-score, 0) if role is Role.UNPROMOTED else (score, -INFINITY if score >= INFINITY else 0)
     return [
         near if any(node and site_of(node, colocation) == site for node in nodes) else far
@@ -130,8 +128,12 @@ def _follow_counterpart(decisions: Decisions, rsc: Resource, colocation: Colocat
         and cluster.policy.avoided_instances
         and has_role(decisions, rsc, colocation.dependent_role)
     ):
-        # A wish counts on the present node only as it does in Pacemaker, so that an import moves nothing.
-        nodes = (node for node in hosts if colocation.mandatory or node is best or node not in rsc.running_on)
+        # Where the two run side by side already, only the counterpart repels, so that an import moves nothing.
+        nodes = (
+            node
+            for node in hosts
+            if node is best or node not in rsc.running_on or node not in hosts[node][0].running_on
+        )
         partners = _locate_partners(decisions, colocation, (hosts[node][0] for node in nodes))
         total = _add_on_sites(table, colocation, {node: colocation.score for node in partners if node is not None})
         return total if colocation.mandatory or decisions.has_open_node(total) else table
@@ -158,30 +160,48 @@ def _avoid_unmanaged(
     return {**table, **dict.fromkeys(bans, -INFINITY)}
 
 
-def _list_unmet_nodes(
-    decisions: Decisions, colocation: Colocation, nodes: Iterable[Node], present_nodes: Container[Node]
-) -> list[Node]:
-    """Return the nodes on which a mandatory colocation with a clone or bundle would lack an instance in its role.
+def _require_role(
+    decisions: Decisions, table: ScoreTable, colocation: Colocation, present_nodes: Container[Node]
+) -> ScoreTable:
+    """Ban the sites on which no replica of the bundle will have the role that a mandatory colocation names.
 
-    The dependent has its own role on `present_nodes`. Where the colocation is broken already, it may stay so: Pacemaker
-    and earlier releases settle in such states, and an import or upgrade stops nothing.
+    Where the colocation is broken already, the dependent may stay: Pacemaker and earlier releases settle in such states,
+    and an import or upgrade stops nothing.
     """
-    primary, role = colocation.primary, colocation.primary_role
-    if primary.kind < CLONE or colocation.score < INFINITY or not decisions.problem.cluster.policy.required_role:
-        return []
-    is_any_role = role < Role.UNPROMOTED or not any(part.top.promotable for part in primitives_below(primary))
+    bundle, role, problem = colocation.primary, colocation.primary_role, decisions.problem
+    has_roles = bundle.bundle is not None and bundle.bundle.child is not None and bundle.bundle.child.promotable
+    if colocation.score < INFINITY or not (has_roles and problem.cluster.policy.required_role):
+        return table
     sites_now: set[object] = set()
     sites_next: set[object] = set()
-    for instance in instances_of(primary):
-        if is_any_role or current_role(role_bearing_resource(instance)) is role:
-            sites_now.update(site_of(node, colocation) for node in instance.running_on)
-        if (node := decisions.node_of(instance)) and (is_any_role or has_role(decisions, instance, role)):
-            sites_next.add(site_of(node, colocation))
-    return [
+    for container in instances_of(bundle):
+        if (role_bearing_resource(container).role is Role.PROMOTED) == (role is Role.PROMOTED):
+            sites_now.update(site_of(node, colocation) for node in container.running_on)
+        if (host := decisions.node_of(container)) and has_role(decisions, container, role):
+            sites_next.add(site_of(host, colocation))
+    bans = [
         node
-        for node in nodes
-        if (site := site_of(node, colocation)) not in sites_next and (node not in present_nodes or site in sites_now)
+        for node, score in table.items()
+        if score > -INFINITY and (site := site_of(node, colocation)) not in sites_next
+        if node not in present_nodes or site in sites_now
     ]
+    if not bans or _needs(problem.constraints, bundle, colocation.dependent):
+        return table  # A bundle that needs its dependent would never get as far as a promotion.
+    return {**table, **dict.fromkeys(bans, -INFINITY)}
+
+
+def _needs(constraints: Constraints, rsc: Resource, other: Resource) -> bool:
+    """Return whether mandatory colocations and orders lead from the first resource to the second."""
+    pairs = [(tie.dependent, tie.primary) for tie in constraints.colocations if tie.score >= INFINITY]
+    pairs += (
+        (order.then, first)
+        for order in constraints.orders
+        if order.is_mandatory
+        for first in order.firsts
+        if order.first_task in ("start", "promote")
+    )
+    needs = index_links((dependent.top_with_bundle, provider.top_with_bundle) for dependent, provider in pairs)
+    return other.top_with_bundle in list_reachable(needs, [rsc.top_with_bundle])
 
 
 def _follow_each(

@@ -172,8 +172,7 @@ def _score_sites(decisions: Decisions, table: ScoreTable, colocation: Colocation
 def _needs_last_node(decisions: Decisions, rsc: Resource) -> bool:
     """Return whether the resource has just one node left, and could use it."""
     count = sum(score >= 0 for score in decisions.scores[rsc].by_node.values())
-    is_stuck = is_blocked(rsc) or (not rsc.managed and decisions.problem.cluster.policy.unmanaged_rival)
-    return count == 1 and (rsc.kind >= CLONE or not is_stuck)
+    return count == 1 and (rsc.kind >= CLONE or not is_blocked(rsc))
 
 
 def _summarize(preference: Preference, node_count: int) -> Preference | None:

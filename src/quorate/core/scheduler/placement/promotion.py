@@ -105,9 +105,8 @@ def _add_constraints(decisions: Decisions, instance: Resource, node: Node, score
     problem, top = decisions.problem, instance.top_with_bundle
     locations = problem.constraints.locations.get(top, ())
     terms = [location.scores.get(node, 0) for location in locations if location.role is Role.PROMOTED]
-    is_promoted = current_role(instance) is Role.PROMOTED and node in instance.running_on
     for colocation in problem.followed[top]:
-        terms += list_promotion_terms(decisions, colocation, decisions.host_of(instance) or node, is_promoted)
+        terms += list_promotion_terms(decisions, colocation, decisions.host_of(instance) or node)
     return reduce(add_scores, terms, score)
 
 
