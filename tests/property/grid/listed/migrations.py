@@ -127,6 +127,12 @@ WEAKNESSES = (
         lambda cell: cell.event.endswith(":target-maintenance"),
     ),
     Weakness(
+        "halted-migration",
+        "A guest whose source is in maintenance gets no `migrate_from`, so nothing that is ordered after it starts.",
+        r"PROGRESS: b\d? on n2 could be started, but is not\.",
+        lambda cell: cell.matches("link=on-top,way=forward,event=migrate_to:source-maintenance"),
+    ),
+    Weakness(
         "early-dependent",
         "While a guest leaves a node in maintenance, it counts there. A dependent that has gone ahead waits for it.",
         r"CAUSE: (b\d?|z) on n2 is (stopped|demoted) without a cause\.",

@@ -116,7 +116,7 @@ def _is_left_connected(difference: Difference, fact: Fact) -> bool:
     cell = difference.cell
     is_up = bool(list_nodes(difference.ours, "started", "a-tenant"))
     is_guest = (cell.a, cell.state) == ("guest", "maintenance") and fact.resource in ("a-node", "a-tenant")
-    return is_guest and is_up and _is_spared(difference, fact)
+    return is_guest and is_up and _is_kept(difference, fact)
 
 
 def _is_repeated_reset(difference: Difference, fact: Fact) -> bool:
@@ -217,7 +217,34 @@ def _has_interleaved_after_bundle(cell: Cell) -> bool:
     return cell.kinds[x] in _BUNDLES and cell.kinds[y] == "interleaved" and (link in _PROMOTE_LINKS or is_service_down)
 
 
+def _is_announcement_of_other_start(difference: Difference, fact: Fact) -> bool:
+    """Accept a start's notification that only one side sends, because the instance is down on the other side then."""
+    if difference.peer != "pacemaker" or fact.kind != "notify" or fact.resource != "b1":
+        return False
+    stop = Fact("stop", "b1", fact.node)
+    is_down_longer = difference.theirs[stop] > difference.ours[stop]
+    is_running = fact.node in list_nodes(difference.ours, "started", "b1")
+    expected = "pre-start" if difference.is_extra(fact) else "post-start"
+    return is_down_longer and is_running and fact.detail == expected
+
+
+def _is_surviving_replica_promoted(difference: Difference, fact: Fact) -> bool:
+    is_cut_short = difference.cell.matches("a=bundle,b=promotable-bundle,way=backward,state=blocked,event=node-loss")
+    is_promoted = Fact("promoted", "b1", "b-1") in difference.ours and Fact("started", "b1", "b-0") in difference.ours
+    return is_cut_short and is_promoted and fact.resource == "b1" and fact.kind in ("started", "promoted")
+
+
 POLICIES = (
+    Policy(
+        "fewer-restarts",
+        "An instance that Pacemaker stops once more hears of other starts than one that keeps running.",
+        _is_announcement_of_other_start,
+    ),
+    Policy(
+        "surviving-replica",
+        "If a failure cuts a failover short, the replica that runs is promoted, not the one that has yet to start again.",
+        _is_surviving_replica_promoted,
+    ),
     Policy(
         "lost-with-its-host", "A guest node is down with its fenced host, even if it is unmanaged.", _is_lost_with_host
     ),
@@ -251,7 +278,7 @@ POLICIES = (
     ),
     Policy(
         "usable-connection",
-        "A machine in maintenance does not restart, so its guest node does not.",
+        "A machine in maintenance does not stop or restart, so its guest node does not.",
         _is_left_connected,
     ),
     Policy(
@@ -312,7 +339,7 @@ WEAKNESSES = (
     Weakness(
         "blocked-replica",
         "A rival makes room for a blocked primary whose host is lost, until the new container shows that it has no claim.",
-        r"PROGRESS: b1 on n3 could be started, but is not\.",
+        r"PROGRESS: b1 on n3 could be started, but is not\.|CAUSE: b1 on n3 is stopped without a cause\.",
         lambda cell: cell.matches("a=promotable-bundle,link=apart-promoted,state=blocked,event=node-loss"),
     ),
     Weakness(

@@ -68,6 +68,7 @@ def test_an_import_stops_nothing_where_a_colocation_is_broken_already(link):
     configuration.find(".//rsc_location[@rsc='b'][@node='n3']").set("score", "-INFINITY")
     if link == "apart":
         configuration.find(".//rsc_location[@rsc='b'][@node='n1']").set("score", "500")
+        colocation.set("influence", "false")
     root = settle(configuration).root
     root.find("configuration/constraints").append(colocation)
     assert "b1 stop n2" not in Calls(root)

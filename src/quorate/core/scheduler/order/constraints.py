@@ -90,10 +90,6 @@ def _is_guest_fencing(step: Step) -> bool:
     return step.task == "stop" and rsc is not None and rsc.failed and guest_connection_in(rsc) is not None
 
 
-def _is_repeated_promotion(step: Step) -> bool:
-    return step.resource is not None and step.resource.role is Role.PROMOTED
-
-
 def _is_staying(stop: Step) -> bool:
     """Return whether neither the placement nor a fencing asks for this stop."""
     return stop.is_latent and not stop.is_pseudo
@@ -203,11 +199,17 @@ class _Expansion:
             renewals[node] = milestone(first, PHASE_ENDS.get(task, task))
             causes = [step for step in self._work_of(first, task) if node is None or step.node is node]
             if not causes and task == "promote" and first.kind is BUNDLE:  # Its steps are on the replicas' own nodes.
-                causes = [step for step in self._work_of(first, task) if _is_repeated_promotion(step)]
+                causes = [step for step in self._work_of(first, task) if self._is_promoted_in_place(step.resource)]
             if not causes and task == "start" and first.kind is BUNDLE:
                 causes = self._work_of(first, task)  # Without a replica on its node, the dependent uses the others.
             yield from link((step for step in causes if step.obstacle != UNMANAGED), [renewals[node]], FORCES)
         yield from link([renewals[node]], repeated, FORCES)
+
+    def _is_promoted_in_place(self, rsc: Resource | None) -> bool:
+        """Return whether this is a promoted service in a bundle, whose container stays on its host."""
+        if rsc is None or rsc.replica is None or rsc.role is not Role.PROMOTED:
+            return False
+        return self._placement.node_of(rsc.replica.container) in rsc.replica.container.running_on
 
     def _list_beginnings(self, thens: Sequence[Resource], task: str) -> list[Step]:
         return [step for then in thens for step in self._steps.of(then, task)]
