@@ -9,7 +9,7 @@ from tests.property.grid.table import KINDS, LINKS, PROMOTABLE, Cell
 
 PREFERENCES = {"n1": 30, "n2": 20, "n3": 10}
 # A probe on a remote node can hold up the start of the cluster, and the rest of such a cell would then test nothing.
-_LINKS_WITH_REMOTE_PROBES = ("order", "optional", "promote-order", "with", "near", "apart", "away")
+LINKS_WITH_REMOTE_PROBES = ("order", "optional", "promote-order", "with", "near", "apart", "away")
 _CLONE_OPTIONS: dict[str, dict[str, object]] = {
     "unique": {"globally-unique": "true", "clone-node-max": 1},
     "interleaved": {"interleave": "true"},
@@ -68,7 +68,7 @@ def build_configuration(cell: Cell) -> etree._Element:
     kinds = cell.kinds | ({"z": "primitive"} if "resource_set" in links else {})
     remotes = {name: node for name, kind in kinds.items() if (node := _name_node(name, kind))}
     locations = [_format_location(name, *preference) for name in kinds for preference in PREFERENCES.items()]
-    is_probed = cell.link in _LINKS_WITH_REMOTE_PROBES
+    is_probed = cell.link in LINKS_WITH_REMOTE_PROBES
     for owner, node in remotes.items():
         discovery = 'resource-discovery="never"' if kinds[owner] == "remote" and not is_probed else ""
         locations += [_format_location(name, node, "-INFINITY", discovery) for name in kinds if name != owner]

@@ -418,6 +418,21 @@ CORRECTIONS = (
         partial(_explain_by_rule, "scattered_group"),
     ),
     Correction(
+        "avoided-instances",
+        "An instance that avoids a clone or bundle does not move from one of its instances to the next.",
+        partial(_explain_by_rule, "avoided_instances"),
+    ),
+    Correction(
+        "required-role",
+        "Nothing starts against a mandatory colocation with a role of a bundle.",
+        partial(_explain_by_rule, "required_role"),
+    ),
+    Correction(
+        "unmanaged-rival",
+        "Nothing enters a node on which an unmanaged part of its rival runs.",
+        partial(_explain_by_rule, "unmanaged_rival"),
+    ),
+    Correction(
         "needless-restart",
         "An anonymous instance is not replaced by a new one on the same node.",
         partial(_explain_by_rule, "needless_restart"),

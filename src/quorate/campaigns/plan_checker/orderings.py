@@ -9,7 +9,7 @@ from quorate.model.values import is_true
 from .constraints import Ordering
 from .plan import Plan, Step
 from .state import ROLE_TAKEN_BY
-from .verdict import Exemption, Finding, Rule, Verdict
+from .verdict import Exemption, Finding, Rule, Unjudged, Verdict
 
 
 def check_orderings(plan: Plan, verdict: Verdict) -> None:
@@ -48,8 +48,15 @@ def _judge_pair(plan: Plan, ordering: Ordering, first: Step, then: Step) -> Find
         return None
     if ordering.kind == "Optional" and plan.find_arrival(first) is not None:
         return Exemption.OPTIONAL_ORDER_OF_MIGRATION
+    if ordering.kind == "Optional" and plan.is_before(then, first) and _are_on_cycle(plan, first, then):
+        return Unjudged.CYCLE  # Other orders ask for the opposite sequence, so no plan can keep them all.
     is_dispensable = ordering.kind in ("Optional", "Serialize") or plan.cluster.resources[first.instance.resource].clone
     if is_dispensable and first.operation == "start":
         if plan.is_group_incomplete(first.instance) or plan.is_group_incomplete(then.instance):
             return Exemption.INCOMPLETE_GROUP
     return f"can {then.operation} before the {first.operation} of {first.instance} has ended ({ordering.source})"
+
+
+def _are_on_cycle(plan: Plan, one: Step, other: Step) -> bool:
+    ids = one.instance.resource, other.instance.resource
+    return all(then in plan.cluster.configuration.later_ids(first) for first, then in (ids, ids[::-1]))

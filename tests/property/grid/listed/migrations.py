@@ -75,7 +75,11 @@ def _is_placed_by_target(difference: Difference, fact: Fact) -> bool:
     if cell.link == "apart-set":  # Three rivals have two nodes, so the peer's cluster has two on one.
         return not hosts & {*_list_role_nodes(difference, "z"), *_list_role_nodes(difference, "b")}
     if fact.kind == "stop":
-        return fact.node in sources and fact.node not in _list_role_nodes(difference, fact.resource)
+        return (
+            difference.ours[fact] <= 2
+            and fact.node in sources
+            and fact.node not in _list_role_nodes(difference, fact.resource)
+        )
     return fact.kind in ROLES and fact.node in hosts and fact.node in _list_role_nodes(difference, fact.resource)
 
 
@@ -84,6 +88,7 @@ def _is_promotion_kept(difference: Difference, fact: Fact) -> bool:
     is_one_way = ":" in cell.event and cell.link in ("start-stop", "stop-stop") and fact.resource == "b1"
     return (
         is_one_way
+        and Fact("demote", "b1", fact.node) in difference.theirs - difference.ours
         and fact.kind in ("promoted", "started", "demote")
         and (difference.is_extra(fact) == (fact.kind == "promoted"))
     )
@@ -107,7 +112,8 @@ POLICIES = (
     ),
     Policy(
         "unmanaged-arrival",
-        "An unmanaged guest counts on the target once it has left. The peers place its dependents by the source.",
+        "An unmanaged guest counts on the target once it has left. The peers place the others by the source, "
+        "so a rival that shares the target there has no node here.",
         _is_placed_by_target,
     ),
     Policy("kept-role", "The peers demote an instance for a stop that a one-way order forbids.", _is_promotion_kept),
@@ -125,12 +131,6 @@ WEAKNESSES = (
         "A guest whose target is in maintenance gets no stop on its source, so the checker counts it there too.",
         r"PROGRESS: b\d? on n1 could be started, but is not\.|\w+: b\d? on n1 is started against the colocation with a .*",
         lambda cell: cell.event.endswith(":target-maintenance"),
-    ),
-    Weakness(
-        "halted-migration",
-        "A guest whose source is in maintenance gets no `migrate_from`, so nothing that is ordered after it starts.",
-        r"PROGRESS: b\d? on n2 could be started, but is not\.",
-        lambda cell: cell.matches("link=on-top,way=forward,event=migrate_to:source-maintenance"),
     ),
     Weakness(
         "early-dependent",

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 
 from tests.property.grid.cluster import CYCLE, RESTLESS, Fact
+from tests.property.grid.configuration import PREFERENCES
 from tests.property.grid.listed.terms import ROLES, UNMANAGED, Difference, Policy, Weakness, has_link, list_nodes
 from tests.property.grid.table import PROMOTABLE, Cell, is_replicated
 
@@ -68,7 +69,8 @@ def _list_held(cell: Cell) -> Iterator[tuple[str, str]]:
 
 
 def _is_after_deadlock(difference: Difference, fact: Fact) -> bool:
-    return any(Fact(kind) in difference.theirs - difference.ours for kind in (CYCLE, RESTLESS))
+    is_stuck = any(Fact(kind) in difference.theirs - difference.ours for kind in (CYCLE, RESTLESS))
+    return is_stuck and not (fact.kind == "fence" and fact.node in PREFERENCES and difference.is_extra(fact))
 
 
 def _is_repeated_stop(difference: Difference, fact: Fact) -> bool:
@@ -122,6 +124,13 @@ def _is_after_blocked_primary(difference: Difference, fact: Fact) -> bool:
     cell = difference.cell
     is_held = (cell.link, cell.way, cell.state, _name_owner(fact)) == ("promote-demote", "forward", "blocked", "b")
     return is_held and _is_spared(difference, fact)
+
+
+def _is_beneath_blocked_instance(difference: Difference, fact: Fact) -> bool:
+    """Accept that b gets no planned stop on n1, where an instance that is to stop before it is blocked."""
+    cell = difference.cell
+    is_held = cell.matches("link=stop-stop,way=forward,state=blocked") and is_replicated(cell.a)
+    return is_held and cell.event != "crash-b" and _name_owner(fact) == "b" and _is_spared(difference, fact)
 
 
 def _is_promotion_without_provider(difference: Difference, fact: Fact) -> bool:
@@ -198,7 +207,8 @@ def _list_weaknesses(name: str) -> Iterator[Weakness]:
     yield Weakness(
         "one-way-order",
         "A mandatory one-way order forbids the second action while the first is impossible, which the checker ignores.",
-        rf"PROGRESS: {name}\S* on \S+ ({_STAYS}|has failed, and is not recovered|could be started, but is not)\.",
+        rf"PROGRESS: {name}\S* on \S+ ({_STAYS}|could be started, but is not)\."
+        rf"|PROGRESS: {name}[\d:]* on \S+ has failed, and is not recovered\.",
         lambda cell: any(y == name for _, y in _list_held(cell)),
     )
     yield Weakness(
@@ -269,6 +279,11 @@ POLICIES = (
     Policy("repeated-stop", "The peer stops an instance more often on its way to the same end.", _is_repeated_stop),
     Policy(
         "blocked-dependent", "A resource whose stop has failed may still use what is beneath it.", _is_beneath_blocked
+    ),
+    Policy(
+        "blocked-dependent",
+        "A blocked instance may still use what is to stop after it on its node.",
+        _is_beneath_blocked_instance,
     ),
     Policy(
         "held-stop",

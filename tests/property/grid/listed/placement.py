@@ -32,6 +32,8 @@ def _is_colocation_kept(difference: Difference, fact: Fact) -> bool:
     return any(
         fact.resource.startswith(dependent)
         and not difference.is_extra(fact)
+        and (difference.cell.kinds[primary] == "promotable-bundle" or difference.cell.state in UNMANAGED)
+        and bool(_list_hosts(difference.ours, dependent, *ROLES))
         and _breaks_colocation(difference.theirs, link, primary, dependent)
         and not _breaks_colocation(difference.ours, link, primary, dependent)
         for link, primary, dependent in difference.cell.links
@@ -43,7 +45,7 @@ def _is_room_for_stuck_rival(difference: Difference, fact: Fact) -> bool:
     cell = difference.cell
     is_stuck = (cell.link, cell.way) == ("apart-set", "backward") and cell.state == "blocked"
     is_kept = not list_nodes(difference.ours, "stop", "z") and bool(list_nodes(difference.ours, "started", "z"))
-    return is_stuck and is_kept and fact.resource == "z"
+    return is_stuck and is_kept and fact.resource == "z" and (fact.kind == "started" or not difference.is_extra(fact))
 
 
 def _is_second_promotion(difference: Difference, fact: Fact) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 
 from tests.property.grid.cluster import Fact
-from tests.property.grid.configuration import PREFERENCES, name_primitive
+from tests.property.grid.configuration import LINKS_WITH_REMOTE_PROBES, PREFERENCES, name_primitive
 from tests.property.grid.listed.terms import UNMANAGED, Difference, Policy, Weakness, has_link, list_nodes
 from tests.property.grid.table import Cell
 
@@ -197,18 +197,10 @@ def _is_after_awaited_stop(difference: Difference, fact: Fact) -> bool:
     )
 
 
-def _has_guest_after_unmanaged_stop(cell: Cell) -> bool:
-    is_after_stop = (cell.link, cell.way, cell.b, cell.event) == ("stop-stop", "forward", "guest", "crash-b")
-    return is_after_stop and cell.state in UNMANAGED
-
-
-def _is_unrecovered_guest(difference: Difference, fact: Fact) -> bool:
-    is_of_guest = (fact.resource or fact.node).startswith("b") and not difference.is_extra(fact)
-    return _has_guest_after_unmanaged_stop(difference.cell) and difference.cell.a == "cloned-group" and is_of_guest
-
-
 def _has_remote_after_start(cell: Cell) -> bool:
-    return any(link in (*_START_LINKS, "start-start") and cell.kinds[y] == "remote" for link, _, y in cell.links)
+    return cell.link in LINKS_WITH_REMOTE_PROBES and any(
+        link in (*_START_LINKS, "start-start") and cell.kinds[y] == "remote" for link, _, y in cell.links
+    )
 
 
 def _has_interleaved_after_bundle(cell: Cell) -> bool:
@@ -292,11 +284,10 @@ POLICIES = (
     Policy("local-replica", "A dependent does not restart for a replica on another host.", _is_beside_unmoved_replica),
     Policy("refresh-awaits-probe", "No dependent stops before a cleaned-up bundle is probed.", _is_spared_by_probe),
     Policy("failed-promotion", "Nothing starts after a promotion that did not happen.", _is_spared_by_failed_promotion),
-    Policy("notifying-bundle", "A provider waits for the stops in a bundle that has `notify`.", _is_after_awaited_stop),
     Policy(
-        "one-way-order",
-        "The peers recover a machine although its stop must follow that of an unmanaged cloned group. They recover no other primitive.",
-        _is_unrecovered_guest,
+        "notifying-bundle",
+        "A provider waits for the stops in a bundle that has `notify`, so a replica whose stop fails is reset, and recovers.",
+        _is_after_awaited_stop,
     ),
 )
 WEAKNESSES = (
@@ -323,12 +314,6 @@ WEAKNESSES = (
         "The fencing of a host that is online waits for no stop on its guest node. If it comes first, it implies that stop.",
         r"NEEDS: \S+ on [ab]-\w+ can get a stop while the node is not connected\.",
         lambda cell: (cell.link, cell.event) == ("ticket-fence", "revoke") and cell.state in UNMANAGED,
-    ),
-    Weakness(
-        "unstoppable-machine",
-        "A guest node is not reset while a one-way order forbids the stop of its machine.",
-        r"PROGRESS: b-node must be fenced, but is not\.",
-        _has_guest_after_unmanaged_stop,
     ),
     Weakness(
         "blocked-replica",

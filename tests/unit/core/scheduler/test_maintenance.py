@@ -126,9 +126,3 @@ def test_a_dependent_follows_a_guest_that_has_left_a_node_in_maintenance():
 @pytest.mark.parametrize("step", [SENT, SENT | IN_FLIGHT])
 def test_a_rival_avoids_the_target_of_a_guest_that_leaves_a_node_in_maintenance(step):
     assert Calls(migrate_beside_service([step], "-INFINITY")).changes - {"vm migrate_to n1"} == {"web start n3"}
-
-
-def test_what_is_ordered_after_a_guest_does_not_start_while_maintenance_halts_its_migration():
-    root = migrate_beside_service([SENT], "INFINITY")
-    etree.SubElement(root.find("configuration/constraints"), "rsc_order", id="o", first="vm", then="web")
-    assert not Calls(root).changes

@@ -102,3 +102,35 @@ def test_a_machine_that_is_not_critical_stays_with_its_connection():
     ban = {"id": "l", "rsc": "a-node", "node": "n1", "score": "-INFINITY"}
     etree.SubElement(configuration.find(".//constraints"), "rsc_location", ban)
     assert list_nodes(settle(configuration).take_facts(), "started", "a-node") == {"n2"}
+
+
+def test_a_dependent_of_the_unpromoted_role_stays_while_its_bundle_is_refreshed_in_maintenance():
+    configuration = build_configuration(Cell(a="promotable-bundle", link="with-promoted"))
+    configuration.find(".//rsc_colocation").set("with-rsc-role", "Unpromoted")
+    root = settle(configuration).root
+    root.find(".//bundle").insert(0, etree.fromstring(meta("a", maintenance="true")))
+    for history in root.findall(".//lrm_resource[@id='a1']"):
+        history.getparent().remove(history)
+    assert not {call for call in Calls(root).changes if call.startswith("b ")}
+
+
+def test_a_dependent_of_several_primaries_restarts_only_with_the_one_on_its_host():
+    configuration = build_configuration(Cell(a="promotable-bundle", link="promote-order"))
+    configuration.find(".//podman").set("promoted-max", "2")
+    cluster = settle(configuration)
+    cluster.crash("a-1", "a1")
+    assert "a1 promote a-1" in Calls(cluster.root) and "b stop n1" not in Calls(cluster.root)
+
+
+def test_a_replica_that_waits_for_a_joining_node_restarts_no_dependent():
+    configuration = build_configuration(Cell(a="bundle", b="clone"))
+    configuration.find(".//rsc_location[@rsc='a'][@node='n3']").set("score", "-INFINITY")
+    configuration.find(".//podman").set("replicas", "3")
+    root = settle(configuration).root
+    root.find(".//rsc_location[@rsc='a'][@node='n3']").set("score", "10")
+    root.find(".//rsc_location[@rsc='a'][@node='n2']").set("score", "20")
+    etree.SubElement(root.find("configuration/nodes"), "node", id="4", uname="n4")
+    etree.SubElement(root.find("status"), "node_state", root.find("status/node_state").attrib).attrib.update(
+        {"id": "4", "uname": "n4", "join": "pending"}
+    )
+    assert not {call for call in Calls(root).changes if call.startswith("b1 stop")}

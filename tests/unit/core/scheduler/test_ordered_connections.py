@@ -28,8 +28,11 @@ def order(first, then, options=""):
 PROMOTE = 'first-action="promote" then-action="start"'
 
 
-def build_unpromoted(orders, promoted_max=1, **options):
-    resources = clone("db", primitive("a"), promotable="true", clone_max=2, promoted_max=promoted_max)
+BAN = '<rsc_location id="ban" rsc="db" node="far" score="-INFINITY"/>'
+
+
+def build_unpromoted(orders, **options):
+    resources = clone("db", primitive("a"), promotable="true", clone_max=2)
     history = ran("a", STARTED) + ran("b", ABSENT) + connected("far", ABSENT)
     never = '<rsc_location id="never" rsc="b" node="far" score="-INFINITY" resource-discovery="never"/>'
     root = build(resources + primitive("b") + FAR + POWER, orders + never, n1=history, n2=history, **options)
@@ -42,22 +45,22 @@ def list_remedies(root):
 
 @pytest.mark.parametrize("orders", [order("db", "far", PROMOTE), order("db", "b", PROMOTE) + order("b", "far")])
 def test_a_promotion_does_not_wait_for_a_probe_on_the_node_that_needs_it(orders):
-    root = build_unpromoted(orders)
+    root = build_unpromoted(orders + BAN)
     assert "plan-cycle" not in message_codes(root)
     calls = Calls(root)
     (start,) = (name for name in calls.changes if name.startswith("far start"))
     assert calls.in_order("a promote n1", start, "a probe far")
 
 
-@pytest.mark.parametrize(("options", "promoted_max"), [('symmetrical="false"', 1), ("", 2)])
-def test_a_promotion_waits_for_a_node_on_which_the_cluster_may_have_promoted_an_instance(options, promoted_max):
-    root = build_unpromoted(order("db", "far", f"{PROMOTE} {options}"), promoted_max)
+@pytest.mark.parametrize(("options", "ban"), [('symmetrical="false"', BAN), ("", "")])
+def test_a_promotion_waits_for_a_node_on_which_the_cluster_may_have_promoted_an_instance(options, ban):
+    root = build_unpromoted(order("db", "far", f"{PROMOTE} {options}") + ban)
     assert Calls(root).in_order("a probe far", "a promote n1")
     assert len(list_remedies(root)) == 1
 
 
 def test_a_promotion_waits_for_a_node_on_which_the_history_was_cleared():
-    root = add_remote(build_unpromoted(order("db", "far", PROMOTE), **FENCING), "far", ran("a", sought="true"))
+    root = add_remote(build_unpromoted(order("db", "far", PROMOTE) + BAN, **FENCING), "far", ran("a", sought="true"))
     assert Calls(root).in_order("a probe far", "a promote n1")
 
 

@@ -83,3 +83,11 @@ def test_the_loss_of_one_instance_lets_nothing_start_after_the_stop_of_an_unmana
     histories = {"n1": RUNNING + ran("ip", ABSENT), "n2": RUNNING + ran("ip", ABSENT)}
     root = build(resources, one_way("dbs", "stop", "ip", "start"), **histories, states={2: LOST}, **FENCING)
     assert Calls(root).changes == {"reboot n2"}
+
+
+@pytest.mark.parametrize(("node", "stops"), [("n1", False), ("n2", True)])
+def test_a_blocked_instance_holds_a_planned_stop_on_its_own_node(node, stops):
+    resources = clone("dbs", DATABASE) + primitive("ip", meta("ip", target_role="Stopped"))
+    histories = {"n1": BLOCKED, "n2": RUNNING}
+    histories[node] += ran("ip", STARTED)
+    assert (f"ip stop {node}" in Calls(build(resources, one_way("dbs", "stop", "ip", "stop"), **histories))) is stops

@@ -30,9 +30,6 @@ def list_absence_edges(
         if rsc.blocked
     }
     absent |= _find_leaving(cluster, "stop")
-    absent.update(
-        rsc for rsc in cluster.all_resources if rsc.half_migration and not rsc.managed
-    )  # It may not serve yet.
     unpromoted = absent | _find_leaving(cluster, "demote")
     for order in dependencies if unpromoted else ():
         unusable = unpromoted if order.first_task == "promote" else absent

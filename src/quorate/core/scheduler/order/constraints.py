@@ -4,7 +4,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable, Iterator, Sequence
+from collections.abc import Collection, Hashable, Iterable, Iterator, Sequence
 from functools import cache, partial
 
 from quorate.model.sentences import say
@@ -153,7 +153,7 @@ class _Expansion:
                 proofs = ends_of(steps, first, task) or proofs
             for step in self._list_work(thens, order.then_task):
                 if not (self._policy.fencing_deadlock and _is_guest_fencing(step)):
-                    yield from require_when_needed(proofs, step)
+                    yield from require_when_needed([*proofs, *self._list_blocked_users(idle, step)], step)
             return
         if order.is_dependency:
             yield from self._enable(order, first, thens)
@@ -164,24 +164,30 @@ class _Expansion:
         if not (order.is_inverse or is_bundled_promotion or self._is_migrating(first)):
             yield from self._renew(first, task, then, self._list_work(thens, order.then_task))
 
-    def _find_idle_descents(self, rsc: Resource, task: str, then_task: str) -> set[Step]:
+    def _find_idle_descents(self, rsc: Resource, task: str, then_task: str) -> Collection[Step]:
         """Return the steps of unmanaged or blocked instances without which a clone or bundle can complete the phase."""
         if rsc.kind < CLONE or task in ASCENTS:
-            return set()
+            return ()
         works = [work for member in members_of(rsc, task) if (work := self._work_of(member, task))]
         managed = [work for work in works if all(step.obstacle != UNMANAGED for step in work)]
         if task == "stop" and not managed:
-            return set()
+            return ()
         # A start or promotion may be the rival of what is left over, unless the collective is meant to keep running.
         if then_task in ASCENTS and not (task == "stop" and any(_is_staying(work[0]) for work in managed)):
-            return set()
-        return {step for work in works for step in work if self._is_dispensable(step)}
+            return ()
+        return dict.fromkeys(step for work in works for step in work if self._is_dispensable(step))
 
     def _is_dispensable(self, step: Step) -> bool:
         """Return whether the step is left out on a healthy node. A blocked primary may still serve, so it is awaited."""
         assert step.resource is not None and step.node is not None
         is_blocked_primary = step.task == "demote" and self._routes[step.resource].blocked
         return step.obstacle == UNMANAGED and not is_blocked_primary and is_healthy(step.node)
+
+    def _list_blocked_users(self, idle: Collection[Step], stop: Step) -> list[Step]:
+        """Return the stops of the blocked instances that may still use what this stop takes away. A recovery goes ahead."""
+        if not idle or stop.task != "stop" or stop.resource is None or stop.resource.failed:
+            return []
+        return [step for step in idle if step.node is stop.node and step.resource and step.resource.blocked]
 
     def _enable(self, order: Order, first: Resource, thens: Sequence[Resource]) -> list[Edge]:
         task = order.then_task
@@ -198,18 +204,26 @@ class _Expansion:
         if node not in renewals:
             renewals[node] = milestone(first, PHASE_ENDS.get(task, task))
             causes = [step for step in self._work_of(first, task) if node is None or step.node is node]
-            if not causes and task == "promote" and first.kind is BUNDLE:  # Its steps are on the replicas' own nodes.
-                causes = [step for step in self._work_of(first, task) if self._is_promoted_in_place(step.resource)]
+            if not causes and task == "promote" and first.kind is BUNDLE:
+                causes = self._list_repeated_promotions(first, node)
             if not causes and task == "start" and first.kind is BUNDLE:
                 causes = self._work_of(first, task)  # Without a replica on its node, the dependent uses the others.
             yield from link((step for step in causes if step.obstacle != UNMANAGED), [renewals[node]], FORCES)
         yield from link([renewals[node]], repeated, FORCES)
 
-    def _is_promoted_in_place(self, rsc: Resource | None) -> bool:
-        """Return whether this is a promoted service in a bundle, whose container stays on its host."""
-        if rsc is None or rsc.replica is None or rsc.role is not Role.PROMOTED:
-            return False
-        return self._placement.node_of(rsc.replica.container) in rsc.replica.container.running_on
+    def _list_repeated_promotions(self, bundle: Resource, node: Node | None) -> list[Step]:
+        """Return the promotion that a dependent on this node relies on, if it is repeated on the same host.
+
+        That is the bundle's only one, or else the one on that node.
+        """
+        promotions = self._work_of(bundle, "promote")
+        return [
+            step
+            for step in promotions
+            if (rsc := step.resource) and rsc.replica and rsc.role is Role.PROMOTED
+            if (host := self._placement.node_of(rsc.replica.container)) in rsc.replica.container.running_on
+            if len(promotions) == 1 or host is node
+        ]
 
     def _list_beginnings(self, thens: Sequence[Resource], task: str) -> list[Step]:
         return [step for then in thens for step in self._steps.of(then, task)]

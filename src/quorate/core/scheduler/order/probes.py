@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
+from quorate.model.values import INFINITY
+
 from ..cluster import Cluster, Node, Resource, Role
 from ..cluster.queries import instances_of, primitives_below
-from ..constraints.orders import Order
+from ..constraints import Constraints
 from ..cycles import index_links, list_reachable
 from ..placement import Placement
 from ..steps.connections import container_of
@@ -18,7 +20,7 @@ from .remotes import list_contents
 
 
 def add_probes(
-    cluster: Cluster, placement: Placement, outlook: Outlook, orders: Sequence[Order], steps: StepIndex
+    cluster: Cluster, placement: Placement, outlook: Outlook, constraints: Constraints, steps: StepIndex
 ) -> Addition:
     all_probes = []
     by_resource: dict[Resource, list[Step]] = {}
@@ -30,7 +32,7 @@ def add_probes(
             by_resource.setdefault(rsc, []).append(probe)
     edges: list[Edge] = []
     vital: dict[tuple[Resource, Node | None], Step] = {}  # One probe on each node is enough for a whole clone.
-    gated = _find_gated_nodes(outlook, orders)
+    gated = _find_gated_nodes(outlook, constraints)
     for rsc, probes in by_resource.items():
         scope = rsc.enclosing_clone or rsc
         edges += link(probes, steps.of(scope, "start"), PRECEDES)
@@ -83,22 +85,26 @@ def _order_after_containers(
                 yield from link(probes.get(machine, ()), steps.of(top, "promote"), PRECEDES)
 
 
-def _find_gated_nodes(outlook: Outlook, orders: Sequence[Order]) -> dict[Resource, list[Node]]:
-    """Return for each clone the unprobed remote nodes whose connections need its only promoted instance.
+def _find_gated_nodes(outlook: Outlook, constraints: Constraints) -> dict[Resource, list[Node]]:
+    """Return for each clone the unprobed remote nodes whose connections need its promotion, and from which it is banned.
 
-    The cluster cannot have promoted an instance on such a node, because the connection stops before each demotion.
+    A promotion that waited for such a probe would never happen. Without the ban, an instance may be promoted there.
     """
     connections = {node: node.remote_resource for node in outlook.unknown if node.is_remote and node.remote_resource}
     if not connections:
         return {}
-    needs = [order for order in orders if order.is_dependency and not order.firsts_min and order.then_task == "start"]
+    needs = [
+        order
+        for order in constraints.orders
+        if order.is_dependency and not order.firsts_min and order.then_task == "start"
+    ]
     providers = index_links((order.then.top, order.first.top) for order in needs if order.first_task == "start")
     clones = index_links((order.then.top, order.first.top) for order in needs if order.first_task == "promote")
     gated: dict[Resource, list[Node]] = {}
     for node, connection in connections.items():
         for rsc in list_reachable(providers, [connection.top]):
             for top in clones.get(rsc, ()):
-                if top.clone is not None and top.clone.promoted_max == 1:
+                if any(location.scores.get(node, 0) <= -INFINITY for location in constraints.locations.get(top, ())):
                     gated.setdefault(top, []).append(node)
     return gated
 

@@ -38,7 +38,7 @@ def follow(decisions: Decisions, rsc: Resource, colocation: Colocation) -> Score
     if colocation.score <= -INFINITY and colocation.primary_role < Role.UNPROMOTED:
         return _avoid_unmanaged(decisions, table, colocation, rsc.running_on)
     if primary.kind is BUNDLE and colocation.primary_role >= Role.UNPROMOTED:
-        return _require_role(decisions, table, colocation, rsc.running_on)
+        return _require_role(decisions, table, colocation, {*rsc.running_on, *colocation.dependent.running_on})
     return table
 
 
@@ -123,17 +123,12 @@ def _follow_counterpart(decisions: Decisions, rsc: Resource, colocation: Colocat
     """Apply the colocation to the primary's instance on the best node. With `avoided-instances`, others repel too."""
     table, cluster, hosts = decisions.scores[rsc].by_node, decisions.problem.cluster, find_hosts(decisions, colocation)
     best = find_best_node(decisions, table, [node for node in hosts if node in table])
-    if (
-        colocation.score < 0
-        and cluster.policy.avoided_instances
-        and has_role(decisions, rsc, colocation.dependent_role)
-    ):
+    # A wish that drives the instance off its node must not drive it to the next rival. Else it counts as in Pacemaker.
+    is_repelled = colocation.score < 0 and (colocation.mandatory or best in rsc.running_on)
+    if is_repelled and cluster.policy.avoided_instances and has_role(decisions, rsc, colocation.dependent_role):
         # Where the two run side by side already, only the counterpart repels, so that an import moves nothing.
-        nodes = (
-            node
-            for node in hosts
-            if node is best or node not in rsc.running_on or node not in hosts[node][0].running_on
-        )
+        shared = {node for node in rsc.running_on if node in hosts and node in hosts[node][0].running_on} - {best}
+        nodes = (node for node in hosts if node not in shared)
         partners = _locate_partners(decisions, colocation, (hosts[node][0] for node in nodes))
         total = _add_on_sites(table, colocation, {node: colocation.score for node in partners if node is not None})
         return total if colocation.mandatory or decisions.has_open_node(total) else table
@@ -175,7 +170,8 @@ def _require_role(
     sites_now: set[object] = set()
     sites_next: set[object] = set()
     for container in instances_of(bundle):
-        if (role_bearing_resource(container).role is Role.PROMOTED) == (role is Role.PROMOTED):
+        present_role = role_bearing_resource(container).role
+        if (Role.UNPROMOTED if present_role is Role.STARTED else present_role) is role:
             sites_now.update(site_of(node, colocation) for node in container.running_on)
         if (host := decisions.node_of(container)) and has_role(decisions, container, role):
             sites_next.add(site_of(host, colocation))

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from quorate.model.values import INFINITY
 
-from ..cluster import CLONE, GROUP, PRIMITIVE, Cluster, Node, Resource
+from ..cluster import BUNDLE, CLONE, GROUP, PRIMITIVE, Cluster, Node, Resource
 from ..cluster.queries import instances_of, is_active_now, primitives_below
 from ..constraints.inheritance import as_primary
 from ..order.edges import BLOCKS
@@ -127,7 +127,8 @@ def _ban_stuck(draft: Draft) -> set[tuple[str, str]]:
     cluster, plan = draft.cluster, draft.plan
     if not cluster.has_quorum or plan.steps.of(None, "stonith"):
         return set()
-    clones = (rsc for rsc in cluster.all_resources if rsc.kind is CLONE and is_active_now(rsc))
+    kinds = (CLONE, BUNDLE) if cluster.policy.stuck_instance else (CLONE,)
+    clones = (rsc for rsc in cluster.all_resources if rsc.kind in kinds and is_active_now(rsc))
     stuck = [(clone, node) for clone in clones for node in _list_stuck_nodes(plan, clone)]
     is_harmful = stuck and (_has_restart(plan) or any(_has_dependent_on(draft, clone, node) for clone, node in stuck))
     return {(clone.id, node.name) for clone, node in stuck if is_harmful}
