@@ -1,3 +1,6 @@
+# Derived from Pacemaker (pcmk_injections.c, pcmk_simulate.c, pcmk_sched_actions.c): recorded_task,
+# _compute_failure_attributes.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Simulates a transition on a copy of the CIB, for crm_simulate and for predictions.
 
 The graph and the injected failures alone decide the outcomes. They are then written to the status section.

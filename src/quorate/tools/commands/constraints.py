@@ -1,4 +1,4 @@
-# Derived from Pacemaker (crm_resource_runtime.c, crm_resource.c): move_resource, ban_from_current_node.
+# Derived from Pacemaker (crm_resource_runtime.c): move_resource.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """List the constraints that affect a resource (crm_resource --constraints), and manage the constraints that move or ban
 it.

@@ -1,4 +1,5 @@
-# Derived from Pacemaker (native.c, probes.c): shown_state, format_primitive, masked_probe_exit_code.
+# Derived from Pacemaker (native.c, probes.c, utils.c): shown_state, format_primitive, masked_probe_exit_code,
+# failed_probe_exit_code.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Queries about a resource for the status display: whether it is active, on which nodes, in which state, and with which
 remarks.

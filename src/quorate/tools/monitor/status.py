@@ -1,4 +1,5 @@
-# Derived from Pacemaker (pe_output.c): HIDDEN_ATTRIBUTE_PREFIXES, _history, _is_in_shown_clone_or_bundle, _operations.
+# Derived from Pacemaker (pe_output.c): HIDDEN_ATTRIBUTE_PREFIXES, _history, _is_in_shown_clone_or_bundle, _operations,
+# expected_ping_value, resource_histories_by_node.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """The cluster status as a single value: the unpacked CIB plus the data that the CIB does not hold.
 

@@ -1,5 +1,3 @@
-# Derived from Pacemaker (pe_output.c): format_node_state.
-# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Render the cluster status as text, in the layout of Pacemaker 3's crm_mon.
 
 Banners are quorate's addition: warning lines that begin with "!!" and come before all sections. `fence_level` is the

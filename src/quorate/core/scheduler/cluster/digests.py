@@ -1,3 +1,6 @@
+# Derived from Pacemaker (digest.c, pe_digest.c, bundle.c, pcmk_sched_actions.c): _EXCLUDED_FROM_DIGEST,
+# needs_container_host_address, is_reloadable, _do_public_parameters_match.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Compares the parameter digests of a history entry with the configuration.
 
 `host` is the node of a bundle's container. It is the address of a connection whose `addr` is `#uname`.

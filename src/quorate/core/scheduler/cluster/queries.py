@@ -1,3 +1,6 @@
+# Derived from Pacemaker (probes.c, utils.c, complex.c, native.c, failcounts.c, unpack.c): is_masked_probe, can_fence,
+# current_node, is_active_now, fail_count, entries_since_stop, target_role, hard_error_scope.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Questions about the members, nodes, parameters and failures of a resource."""
 
 from __future__ import annotations

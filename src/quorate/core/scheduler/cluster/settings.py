@@ -1,3 +1,5 @@
+# Derived from Pacemaker (utils.c): may_fence.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """What the configuration says about the cluster, a node, a resource or an operation, whatever their state is.
 
 `Cluster`, `Node` and `Resource` extend these values with the state.

@@ -1,3 +1,5 @@
+# Derived from Pacemaker (bundle.c, complex.c): _score, _shows_ban.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Says where each resource may run and be probed before any constraint applies.
 
 Source: docs/dev/scheduler/configuration.md, "Allowed nodes".

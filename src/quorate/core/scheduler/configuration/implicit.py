@@ -1,5 +1,3 @@
-# Derived from Pacemaker (remote.c): build_connection.
-# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Writes the XML of resources that the configuration only implies."""
 
 from __future__ import annotations

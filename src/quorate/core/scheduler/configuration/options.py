@@ -1,3 +1,5 @@
+# Derived from Pacemaker (unpack.c, utils.c): read_cluster_settings, _find_unfencing, ms_to_seconds.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Reads what applies to the whole cluster. `model.options.reading` decides how the cluster options are parsed."""
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-# Derived from Pacemaker (complex.c): _default_requires, _read_requires.
+# Derived from Pacemaker (complex.c): _default_requires, _read_requires, read_resource_settings.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Decodes the meta attributes of one element into `ResourceSettings`. `model.cib.resolved` decides which apply."""
 

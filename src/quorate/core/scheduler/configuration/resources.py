@@ -1,3 +1,5 @@
+# Derived from Pacemaker (unpack.c, clone.c, remote.c): add_removed, _add, _add_guest_connection.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Lists the resources: each configured one, each clone instance, and what bundles and guest nodes imply."""
 
 from __future__ import annotations

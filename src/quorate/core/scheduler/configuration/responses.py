@@ -1,4 +1,5 @@
-# Derived from Pacemaker (pe_actions.c): _promoted_monitor_on_fail, choose_response, _CANDIDATES.
+# Derived from Pacemaker (pe_actions.c): _promoted_monitor_on_fail, choose_response, _CANDIDATES, _classify,
+# _START_OR_PROBE, _STOP.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Chooses the response to a failure of an operation: the first candidate that the resource can execute.
 

@@ -1,5 +1,5 @@
-# Derived from Pacemaker (pcmk_sched_primitive.c, pcmk_sched_bundle.c, pcmk_sched_group.c): list_implied_colocations,
-# find_enclosing_node.
+# Derived from Pacemaker (pcmk_sched_primitive.c, pcmk_sched_bundle.c, pcmk_sched_group.c, pcmk_sched_colocation.c):
+# list_implied_colocations, find_enclosing_node, _BUNDLE_CONNECTION_SCORE, _pair_sides, _pair_sets.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Expands colocation constraints, groups and containers into pairs. See "Colocations" in docs/dev/scheduler/placement.md."""
 

@@ -1,3 +1,5 @@
+# Derived from Pacemaker (pcmk_sched_colocation.c, pcmk_sched_group.c): index_colocations, _list_heirs.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Decides which colocations a resource has through its collective. See "Colocations" in docs/dev/scheduler/placement.md."""
 
 from __future__ import annotations

@@ -1,3 +1,5 @@
+# Derived from Pacemaker (pcmk_sched_ordering.c): _instances_min, _read_sets.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Reads `rsc_order` elements. See "Reading orders" in docs/dev/scheduler/order.md."""
 
 from __future__ import annotations

@@ -1,3 +1,5 @@
+# Derived from Pacemaker (pcmk_sched_constraints.c): find_resource.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Resolves what all kinds of constraints share: resources by ID, tag or template, resource sets, and roles."""
 
 from __future__ import annotations

@@ -1,3 +1,5 @@
+# Derived from Pacemaker (pcmk_sched_tickets.c): read_tickets, _response, _read_policy.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Reads ticket constraints, and decides what the lack of a ticket means for each primitive."""
 
 from __future__ import annotations

@@ -1,3 +1,5 @@
+# Derived from Pacemaker (pcmk_sched_utilization.c): add_capacity_waits.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Lets a node's capacity be freed before it is used again. See "Capacity" in docs/dev/scheduler/order.md."""
 
 from __future__ import annotations

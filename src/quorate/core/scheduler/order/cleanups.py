@@ -1,3 +1,6 @@
+# Derived from Pacemaker (pcmk_sched_primitive.c, pcmk_scheduler.c, pcmk_sched_actions.c, pcmk_sched_remote.c):
+# add_deletions, add_clearings, list_clearing_waits, _list_void_counts, _list_abandoned_histories.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Clears fail counts and histories. See "Cleanups" in docs/dev/scheduler/nodes.md."""
 
 from __future__ import annotations

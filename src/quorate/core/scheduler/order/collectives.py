@@ -1,4 +1,5 @@
-# Derived from Pacemaker (pcmk_sched_group.c): list_member_edges.
+# Derived from Pacemaker (pcmk_sched_group.c, pcmk_sched_clone.c, pcmk_sched_bundle.c): list_member_edges,
+# _pair_changes, list_collective_edges, _enclose_members.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """The milestones and edges of groups, clones and bundles. See "Collectives" in docs/dev/scheduler/order.md."""
 

@@ -1,3 +1,5 @@
+# Derived from Pacemaker (pcmk_sched_colocation.c): _TASKS_INTO, _keep_apart, list_colocation_edges.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """The edges that mandatory colocations imply. See "Colocations" in docs/dev/scheduler/order.md."""
 
 from __future__ import annotations

@@ -1,4 +1,5 @@
-# Derived from Pacemaker (pcmk_sched_instances.c): expand.
+# Derived from Pacemaker (pcmk_sched_instances.c, pcmk_sched_ordering.c, pcmk_sched_actions.c, pcmk_graph_producer.c):
+# expand, _list_quota_edges, _list_steps_inside, _sequence, _bind.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Expands orders into edges. See "Orders" in docs/dev/scheduler/order.md."""
 

@@ -1,4 +1,5 @@
-# Derived from Pacemaker (pcmk_sched_fencing.c, pcmk_sched_ordering.c): _list_vacating_stops, _Suspects.
+# Derived from Pacemaker (pcmk_sched_fencing.c, pcmk_sched_ordering.c, pcmk_scheduler.c): _list_vacating_stops,
+# _Suspects, _is_written_off, _find_overall_stop, add_shutdowns, add_unfencings.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Orders fencing, unfencing and shutdowns. See the sections of these names in docs/dev/scheduler/nodes.md."""
 

@@ -1,4 +1,4 @@
-# Derived from Pacemaker (pcmk_sched_instances.c): holds_per_node.
+# Derived from Pacemaker (pcmk_sched_instances.c): holds_per_node, list_local_orders, _list_actors, join_by_node.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Pairs the instances that an order relates on each node. See "Interleaving" in docs/dev/scheduler/order.md."""
 

@@ -1,3 +1,6 @@
+# Derived from Pacemaker (pcmk_sched_recurring.c, pcmk_sched_actions.c): _find_fault, _adjust_monitors, add_monitors,
+# _find_watched_roles, _list_steps_to_role, _list_remedies.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Adds the recurring operations to a solved plan, and the steps for changed definitions that need no restart.
 
 See "Monitors" and "Changed definitions" in docs/dev/scheduler/output.md.

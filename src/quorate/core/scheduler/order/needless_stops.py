@@ -1,3 +1,5 @@
+# Derived from Pacemaker (pcmk_sched_probes.c): list_first_effects, list_next_effects, list_stops.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Holds back the stops that a probe may show to be needless.
 
 The plan assumes that a probed resource is stopped. That assumption spreads to its dependents, which are then restarted.

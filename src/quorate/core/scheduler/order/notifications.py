@@ -1,3 +1,5 @@
+# Derived from Pacemaker (pe_notif.c): _notify_after, _list_announced_steps.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Announces the phases of a clone to its instances. See "Notifications" in docs/dev/scheduler/output.md."""
 
 from __future__ import annotations

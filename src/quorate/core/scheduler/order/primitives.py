@@ -1,3 +1,5 @@
+# Derived from Pacemaker (pcmk_sched_primitive.c, pcmk_sched_actions.c, pcmk_sched_migration.c): _EDGES.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """The edges between the steps of one primitive. See "Primitives" in docs/dev/scheduler/order.md."""
 
 from __future__ import annotations

@@ -1,3 +1,6 @@
+# Derived from Pacemaker (pcmk_sched_probes.c, pcmk_sched_group.c, pcmk_sched_colocation.c): _list_member_followers,
+# _list_stop_followers, _list_rivals.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Lets the steps of a solved plan wait for probes. See "What waits for a probe" in docs/dev/scheduler/nodes.md."""
 
 from __future__ import annotations

@@ -1,3 +1,6 @@
+# Derived from Pacemaker (pcmk_sched_probes.c, pcmk_sched_bundle.c, pcmk_sched_primitive.c, pcmk_sched_actions.c):
+# add_probes, _order_in_bundle, list_stand_ins, _order_after_containers, list_rival_containers, _list_new_roles.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Lets starts and promotions wait for probes. See rule 1 of "What waits for a probe" in docs/dev/scheduler/nodes.md."""
 
 from __future__ import annotations

@@ -1,3 +1,6 @@
+# Derived from Pacemaker (pcmk_sched_remote.c, pcmk_sched_primitive.c): order_steps, order_contents, list_contents,
+# list_early_departures, _needs_session.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Orders steps against connections and containers. See "Connections" in docs/dev/scheduler/nodes.md."""
 
 from __future__ import annotations

@@ -1,3 +1,5 @@
+# Derived from Pacemaker (pe_notif.c, clone.c, pcmk_sched_bundle.c): _outlasts_abort.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Turns a plan into the transition graph. See "The graph" in docs/dev/scheduler/output.md."""
 
 from __future__ import annotations

@@ -1,3 +1,5 @@
+# Derived from Pacemaker (pcmk_scheduler.c): place.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Decides where each primitive runs, and in which role. The rules are in docs/dev/scheduler/placement.md."""
 
 from __future__ import annotations

@@ -1,3 +1,6 @@
+# Derived from Pacemaker (pcmk_sched_primitive.c, pcmk_sched_clone.c, pcmk_sched_bundle.c): split_entries, _expand,
+# _list_prerequisites.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """The order of all decisions, as a value. See "The agenda" in docs/dev/scheduler/placement.md."""
 
 from __future__ import annotations

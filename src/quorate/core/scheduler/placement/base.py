@@ -1,3 +1,7 @@
+# Derived from Pacemaker (pcmk_scheduler.c, pcmk_sched_primitive.c, pcmk_sched_group.c, pcmk_sched_bundle.c,
+# pcmk_sched_resource.c, native.c): _ban_unsuitable_nodes, _add_inertia, _add_locations, _list_threshold_bans,
+# base_scores, _list_pinning_nodes.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """The scores that no decision has affected yet. See "Base scores" in docs/dev/scheduler/placement.md."""
 
 from __future__ import annotations

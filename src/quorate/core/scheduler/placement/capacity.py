@@ -1,3 +1,6 @@
+# Derived from Pacemaker (pcmk_sched_resource.c, pcmk_sched_utilization.c, pcmk_sched_clone.c, pcmk_sched_bundle.c):
+# _list_colocated, measure_fits, _create_pool.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Measures which nodes have room for a primitive. See "Choosing" in docs/dev/scheduler/placement.md."""
 
 from __future__ import annotations

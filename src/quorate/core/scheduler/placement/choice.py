@@ -1,4 +1,5 @@
-# Derived from Pacemaker (pcmk_sched_primitive.c, pcmk_sched_utilization.c): choose, _select_node.
+# Derived from Pacemaker (pcmk_sched_primitive.c, pcmk_sched_utilization.c, pcmk_sched_resource.c): choose,
+# _select_node, _find_awaited_guest.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Chooses a primitive's node from its final scores. See "Choosing" in docs/dev/scheduler/placement.md.
 

@@ -1,3 +1,5 @@
+# Derived from Pacemaker (pcmk_sched_resource.c, pcmk_sched_primitive.c): record.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """The fixed input of all decisions, and the record of those made so far. The rules only read both."""
 
 from __future__ import annotations

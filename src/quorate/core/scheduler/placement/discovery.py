@@ -1,3 +1,5 @@
+# Derived from Pacemaker (pcmk_sched_location.c): is_in_effect, discovery_modes.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Decides which location constraints reach a resource, and what they say about `resource-discovery`."""
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-# Derived from Pacemaker (pcmk_sched_colocation.c): _follow_each.
+# Derived from Pacemaker (pcmk_sched_colocation.c, pcmk_sched_clone.c, pcmk_sched_bundle.c, pcmk_sched_group.c,
+# pcmk_sched_promotable.c, pcmk_sched_instances.c, pcmk_sched_primitive.c): _follow_each, _follow_collective,
+# _follow_counterpart, _follow_any, _locate_partners, list_promotion_terms, _list_promotion_targets, is_pairwise,
+# find_hosts.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """What a placed primary means for its dependent. See "Following" in docs/dev/scheduler/placement.md."""
 

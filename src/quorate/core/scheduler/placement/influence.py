@@ -1,4 +1,4 @@
-# Derived from Pacemaker (pcmk_sched_colocation.c): Receiver.add, _limit_losses.
+# Derived from Pacemaker (pcmk_sched_colocation.c): Receiver.add, _limit_losses, _walk.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Adds the preferences of colocated resources to a table. See "Influence" in docs/dev/scheduler/placement.md."""
 

@@ -1,4 +1,5 @@
-# Derived from Pacemaker (pcmk_sched_instances.c): place_all, _try_retaining, ban_other_nodes.
+# Derived from Pacemaker (pcmk_sched_instances.c): place_all, _try_retaining, ban_other_nodes, Distribution.__init__,
+# may_stay.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Spreads the instances of a clone, or the containers of a bundle. See "Instances" in docs/dev/scheduler/placement.md."""
 

@@ -1,4 +1,5 @@
-# Derived from Pacemaker (pcmk_sched_promotable.c): _rank.
+# Derived from Pacemaker (pcmk_sched_promotable.c, pcmk_sched_colocation.c, pcmk_sched_bundle.c): _rank, _add_influence,
+# _nest, _promote.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Works through the agenda. It records what the rules return."""
 

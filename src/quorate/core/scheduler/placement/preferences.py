@@ -1,4 +1,5 @@
-# Derived from Pacemaker (pcmk_sched_colocation.c, pcmk_sched_group.c): weigh, _read_preference, _needs_last_node.
+# Derived from Pacemaker (pcmk_sched_colocation.c, pcmk_sched_group.c): weigh, _read_preference, _needs_last_node,
+# _score_sites.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """The graph of the node preferences that colocations pass on. See "Influence" in docs/dev/scheduler/placement.md."""
 

@@ -1,5 +1,5 @@
 # Derived from Pacemaker (pcmk_sched_promotable.c): rank_for_promotion, _owns_score, _compute_claim, _add_constraints,
-# _add_role_demands, _can_be_promoted.
+# _add_role_demands, _can_be_promoted, sum_agent_scores, select_promoted, _is_eligible, _read_score.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Decides which instances of a clone are promoted. See "Promotion" in docs/dev/scheduler/placement.md."""
 

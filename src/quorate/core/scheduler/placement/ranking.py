@@ -1,3 +1,5 @@
+# Derived from Pacemaker (pcmk_sched_nodes.c, pcmk_sched_utilization.c): sort_nodes, find_roomiest.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Ranks nodes for a resource. See "Choosing" in docs/dev/scheduler/placement.md."""
 
 from __future__ import annotations

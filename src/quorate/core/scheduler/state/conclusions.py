@@ -1,4 +1,5 @@
-# Derived from Pacemaker (native.c, pe_actions.c): _block_with_siblings, sum_priorities, fence_for_impossible_stops.
+# Derived from Pacemaker (native.c, pe_actions.c, complex.c, unpack.c): _block_with_siblings, sum_priorities,
+# fence_for_impossible_stops, _has_conflicting_copies, _stop_possible_arrivals.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Draws the conclusions that need the histories of all nodes.
 

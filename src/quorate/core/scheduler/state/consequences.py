@@ -1,4 +1,5 @@
-# Derived from Pacemaker (unpack.c, native.c): record_verdict, _record_copy, _record_response, _block_or_fence.
+# Derived from Pacemaker (unpack.c, native.c): record_verdict, _record_copy, _record_response, _block_or_fence,
+# record_events, _record_failure, _record_migration.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Adds the events of a history and its verdict to the tallies, where the histories after it see them.
 

@@ -1,3 +1,6 @@
+# Derived from Pacemaker (unpack.c, pe_actions.c): classify, _STATEFUL_TASKS, _RESULT_BY_STATUS, is_later,
+# _place_uncalled.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Reads the entries of a history in their order, and classifies the result of each.
 
 Source: docs/dev/scheduler/state.md, "Entries".

@@ -1,5 +1,5 @@
 # Derived from Pacemaker (unpack.c, failcounts.c): expire_entries, _list_old_entries, _has_permanent_failure,
-# _is_redefined.
+# _is_redefined, _expires_when_old, count_failures.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Reads fail counts, and decides which failures have expired and which counts are to be cleared.
 

@@ -1,3 +1,5 @@
+# Derived from Pacemaker (unpack.c): End, Migration.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """What the status section shows about a node or a primitive. `tallies` collects it, and derives the state from it.
 
 Source: docs/dev/scheduler/state.md, "Findings".

@@ -1,4 +1,4 @@
-# Derived from Pacemaker (unpack.c): _read_failure, _is_failure_of.
+# Derived from Pacemaker (unpack.c): _read_failure, _is_failure_of, _choose_response.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Says what each entry of a history means. Nothing here changes the tallies; `consequences` does that.
 

@@ -1,3 +1,5 @@
+# Derived from Pacemaker (unpack.c, pcmk_sched_primitive.c): settle_locks, _find_new_lock.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Finds the shutdown lock of each service.
 
 Source: docs/dev/scheduler/state.md, "Conclusions".

@@ -1,3 +1,5 @@
+# Derived from Pacemaker (unpack.c): judge_membership, _WITH_FENCING, _WITHOUT_FENCING.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Decides from its `node_state` whether a cluster node is up, down, joining or to be fenced.
 
 Source: docs/dev/scheduler/state.md, "Cluster nodes".

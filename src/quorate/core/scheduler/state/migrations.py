@@ -1,3 +1,5 @@
+# Derived from Pacemaker (unpack.c): read_migration, _read_far_end, _MOVING_TASKS.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Reads how far a live migration has come, from the histories at both of its ends.
 
 Source: docs/dev/scheduler/state.md, "Migrations"; decision 0952.

@@ -1,4 +1,5 @@
-# Derived from Pacemaker (unpack.c): is_readable, read_cluster_node, read_remote_node, judge_link, _read_attributes.
+# Derived from Pacemaker (unpack.c, utils.c): is_readable, read_cluster_node, read_remote_node, judge_link,
+# _read_attributes, is_fenceable.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Reads the state of nodes.
 

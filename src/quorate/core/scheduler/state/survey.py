@@ -1,4 +1,4 @@
-# Derived from Pacemaker (unpack.c): _visit_nodes.
+# Derived from Pacemaker (unpack.c): _visit_nodes, _judge.
 # Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Goes through the status section, node by node.
 

@@ -1,3 +1,6 @@
+# Derived from Pacemaker (unpack.c, utils.c): stand_in, lacks_status_entry, must_stop_on, role_limit, error_scope,
+# follow_inventory, _WITHOUT_STOP, _WITH_OWN_STOP, _DUE_WHEN_INACTIVE.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Collects the findings about each node and primitive, and derives their state. `assembly` freezes that.
 
 A field or property without a comment means what the field of the same name means in `Node` or `Resource`.

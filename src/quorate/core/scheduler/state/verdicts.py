@@ -1,3 +1,5 @@
+# Derived from Pacemaker (unpack.c): advance, _IN_PLACE, _EFFECTS.
+# Copyright 2004-2025 the Pacemaker project contributors, LGPL-2.1-or-later. Changed in 2026-2027. See NOTICE.
 """Folds one resource's history on one node into a verdict. `histories` turns the entries into the events for that.
 
 Source: docs/dev/scheduler/state.md, "Verdicts".

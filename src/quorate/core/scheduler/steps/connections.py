@@ -1,3 +1,5 @@
+# Derived from Pacemaker (pcmk_sched_remote.c): DOWNWARD_TASKS, uses_next_session, router_node.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Decides which nodes can be reached, and through which host. See "Connections" in docs/dev/scheduler/nodes.md."""
 
 from __future__ import annotations

@@ -1,3 +1,6 @@
+# Derived from Pacemaker (pcmk_sched_actions.c, unpack.c): current_run, _find_drift, _DIGESTED_TASKS, is_in_service,
+# _is_late_failure, _can_keep_running.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Compares what runs with what is configured. See "Changed definitions" in docs/dev/scheduler/output.md."""
 
 from __future__ import annotations

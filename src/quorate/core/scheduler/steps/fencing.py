@@ -1,5 +1,6 @@
-# Derived from Pacemaker (pcmk_scheduler.c, pe_actions.c): warn_of_unfenced, _find_unavailable, assess_nodes,
-# _manages_anything.
+# Derived from Pacemaker (pcmk_scheduler.c, pe_actions.c, pcmk_sched_remote.c, pcmk_sched_probes.c,
+# pcmk_sched_fencing.c, pcmk_sched_primitive.c, pcmk_graph_producer.c): warn_of_unfenced, _find_unavailable,
+# assess_nodes, _manages_anything, _explain_lost_control, obstacle, _is_unclean, _create_fencing, _should_win_race.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Decides which nodes are fenced, and what can be done on each node. See "Fencing" in docs/dev/scheduler/nodes.md."""
 

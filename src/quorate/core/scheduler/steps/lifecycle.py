@@ -1,4 +1,5 @@
-# Derived from Pacemaker (pcmk_sched_migration.c, pe_actions.c): list_lifecycle_steps, _find_missing_right, _holds_role.
+# Derived from Pacemaker (pcmk_sched_migration.c, pe_actions.c, pcmk_sched_primitive.c): list_lifecycle_steps,
+# _find_missing_right, _holds_role, _list_operations, _is_in_effect.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """The demotions, stops, migrations, starts and promotions along a route. See "Life cycle" in docs/dev/scheduler/steps.md."""
 

@@ -1,3 +1,6 @@
+# Derived from Pacemaker (pcmk_sched_probes.c, pcmk_sched_clone.c, pcmk_sched_bundle.c): is_guest_unsettled,
+# _select_possible_hosts, _list_gaps, create_probe.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Decides which resources are probed on which nodes. See "Probes" in docs/dev/scheduler/nodes.md."""
 
 from __future__ import annotations

@@ -1,4 +1,5 @@
-# Derived from Pacemaker (pcmk_sched_primitive.c, pcmk_sched_migration.c): _has_duplicate, _is_transferable.
+# Derived from Pacemaker (pcmk_sched_primitive.c, pcmk_sched_migration.c): _has_duplicate, _is_transferable,
+# find_routes.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """The way of each primitive from its present to its wanted state. See "Routes" in docs/dev/scheduler/steps.md."""
 

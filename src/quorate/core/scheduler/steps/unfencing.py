@@ -1,3 +1,5 @@
+# Derived from Pacemaker (pcmk_sched_fencing.c, pe_digest.c): create_unfencing, _find_outdated_digest.
+# Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Decides which nodes are unfenced. See "Unfencing" in docs/dev/scheduler/nodes.md."""
 
 from __future__ import annotations

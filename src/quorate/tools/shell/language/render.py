@@ -1,6 +1,3 @@
-# Derived from crmsh (cibconfig.py): _format_topology.
-# Copyright 2008-2011 Dejan Muhamedagic, 2013-2016 Kristoffer Gronlund, GPL-2.0-or-later.
-# Changed in 2026-2027. See NOTICE.
 """Render a configuration object as lines of the crm configuration language.
 
 An object that the language cannot express is rendered as `xml <...>`. To detect this, each rendering is parsed again

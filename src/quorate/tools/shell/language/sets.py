@@ -1,4 +1,4 @@
-# Derived from crmsh (parse.py): _parse_date_condition, parse_attribute_set, normalize_score.
+# Derived from crmsh (parse.py): normalize_score, _INFINITY_SPELLINGS.
 # Copyright 2008-2011 Dejan Muhamedagic, 2013-2016 Kristoffer Gronlund, GPL-2.0-or-later.
 # Changed in 2026-2027. See NOTICE.
 """Parse attribute sets (params, meta, utilization and properties), with their scores and rules, into CIB elements.
