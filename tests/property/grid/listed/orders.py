@@ -82,6 +82,8 @@ def _is_beneath_blocked(difference: Difference, fact: Fact) -> bool:
     cell, owner = difference.cell, _name_owner(fact)
     if (cell.state, cell.way) != ("blocked", "backward") or cell.link not in (*_ON_TOP_LINKS, "any-of-set"):
         return False
+    if owner in _list_dependents(cell, ["stop-stop"]):  # The peers announce a stop that does not happen.
+        return _lacks_notification(difference, fact, "pre-stop")
     if difference.peer != "pacemaker":
         return fact.resource in ("b-node", "b-tenant") and _is_spared(difference, fact)
     stops = [stop for stop in difference.theirs - difference.ours if stop.kind == "stop"]
@@ -94,8 +96,6 @@ def _is_beneath_blocked(difference: Difference, fact: Fact) -> bool:
         return any((_name_owner(role), role.node) == ("b", fact.node) for role in difference.theirs - difference.ours)
     if fact.kind == "migrate_to":
         return owner == "b" and not difference.is_extra(fact)
-    if owner in _list_dependents(cell, ["stop-stop"]):
-        return _follows_event(difference, fact)
     return _is_spared(difference, fact)
 
 

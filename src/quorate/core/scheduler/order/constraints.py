@@ -11,7 +11,7 @@ from functools import cache, partial
 from quorate.model.sentences import say
 
 from ..cluster import BUNDLE, CLONE, PRIMITIVE, Message, Node, Resource, Role
-from ..cluster.queries import guest_connection_in, instances_of, is_blocked, lineage_of
+from ..cluster.queries import guest_connection_in, instances_of, is_blocked, lineage_of, primitives_below
 from ..constraints.orders import Order, OrderKind
 from ..placement import Placement
 from ..policy import Policy
@@ -186,7 +186,9 @@ class _Expansion:
 
     def _list_blocked_users(self, idle: Collection[Step], stop: Step) -> list[Step]:
         """Return the stops of the blocked instances that may still use what this stop takes away. A recovery goes ahead."""
-        if not idle or stop.task != "stop" or stop.resource is None or stop.resource.failed:
+        if not idle or stop.task != "stop" or stop.resource is None:
+            return []
+        if any(part.failed and stop.node in part.running_on for part in primitives_below(stop.resource.top)):
             return []
         return [step for step in idle if step.node is stop.node and step.resource and step.resource.blocked]
 
