@@ -31,7 +31,7 @@ def _find_deviations(case: Case) -> Iterator[Deviation]:
             if (
                 first in (step, ABSENT)
                 or first in ours
-                and not any(first in theirs[between] for between in earlier_steps)
+                and not any(first in theirs.get(between, ()) for between in earlier_steps)
             ):
                 yield Deviation("unordered", step, first)
 

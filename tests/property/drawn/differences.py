@@ -204,6 +204,11 @@ DIFFERENCES = (
     ),
     Difference(SCHEDULER_CRASH, "Pacemaker's scheduler fails an assertion, so only the checker judges the plan."),
     Difference(
+        "avoided-instances",
+        "An instance that moved from one rival to the next would move back in the following transition.",
+        predicates.is_move_to_next_rival,
+    ),
+    Difference(
         "clone-ban",
         "Clones that must never share a node do not, even if they are interleaved.",
         restate=restatements.separate_clones,

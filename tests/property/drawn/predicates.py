@@ -8,6 +8,7 @@ from quorate.campaigns.plan_checker import Dependency, Role, read_configuration
 from quorate.campaigns.plan_checker.configuration import reachable_ids
 from quorate.core.scheduler.cluster import QuorumPolicy, Resource
 from quorate.core.scheduler.constraints.inheritance import as_dependent
+from quorate.core.scheduler.placement.following import is_pairwise
 from tests.property.drawn.plans import ABSENT, Case, Deviation, Plan, Step, graph_of_pacemaker, plan_with_pacemaker
 
 _NOTIFICATIONS_WHILE_DOWN = ("post stopped", "post stonith", "pre start")
@@ -384,3 +385,15 @@ def is_skipped_step(case: Case, deviation: Deviation) -> bool:
     is_running = step.node in _list_hosts(case, step)
     following_task = {("start", False): "promote", ("demote", True): "stop"}.get((step.task, is_running))
     return deviation.kind == "extra" and Step(step.resource, following_task, step.node) in case.theirs
+
+
+def is_move_to_next_rival(case: Case, deviation: Deviation) -> bool:
+    """Accept that an interleaved instance does not move between two nodes of a collective that it prefers to avoid."""
+    return deviation.kind == "missing" and any(
+        tie.score < 0
+        and is_pairwise(tie)
+        and deviation.step.node in (node.name for node in case.result.placement.nodes_of(tie.primary))
+        and set(case.result.placement.nodes_of(tie.dependent)) == set(tie.dependent.running_on)
+        for rsc in _list_instances(case, deviation.step)
+        for tie in as_dependent(case.result.constraints, rsc.top)
+    )
