@@ -99,6 +99,8 @@ def expand_score(old_value: str | None, name: str, value: str) -> str:
 
 def score_or_zero(text: str) -> int:
     """Return the numeric value of a score. As in Pacemaker, invalid text counts as 0."""
+    if len(text) <= 6 and text.isascii() and text.isdecimal():  # Most scores are such numbers.
+        return int(text)
     keywords = {
         "INFINITY": INFINITY,
         "+INFINITY": INFINITY,

@@ -39,9 +39,9 @@ def add_probes(
     for rsc, probes in by_resource.items():
         scope = rsc.enclosing_clone or rsc
         edges += link(probes, steps.of(scope, "start"), PRECEDES)
-        if cluster.policy.promotion_awaits_probe:
+        if cluster.policy.promotion_awaits_probe and (promotions := steps.of(scope, "promote")):
             later = [node for node in gated.get(rsc.top, ()) if not is_refreshed(rsc, node)]
-            edges += link((probe for probe in probes if probe.node not in later), steps.of(scope, "promote"), PRECEDES)
+            edges += link((probe for probe in probes if probe.node not in later), promotions, PRECEDES)
         vital.update(((scope, probe.node), probe) for probe in probes if _is_vital(rsc, probe))
         for inner in list_contents(rsc):
             edges += link(probes, steps.of(inner, "stop"), PRECEDES)
