@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from tests.property.drawn.plans import PacemakerCrashError
-from tests.property.grid.cluster import FAULTS, Scheduler
+from tests.property.grid.cluster import FAULTS, RESTLESS, Fact, Scheduler
 from tests.property.grid.listed import POLICIES, WEAKNESSES
 from tests.property.grid.listed.terms import ROLES, Difference
 from tests.property.grid.play import STAGES, Outcome, play
@@ -58,6 +58,7 @@ def _compare(cell: Cell, peer: str, outcomes: dict[str, Outcome], verdict: Verdi
         if unlisted:
             verdict.faults.append(f"{stage}, compared with {peer}: {', '.join(unlisted)}")
             return
-        if stage != STAGES[-1] and any(fact.kind in ROLES for fact in difference.facts):
+        is_restless = Fact(RESTLESS) in difference.ours  # Where it has stopped is then a matter of chance.
+        if stage != STAGES[-1] and (is_restless or any(fact.kind in ROLES for fact in difference.facts)):
             verdict.policies.add(f"{peer}: {PARTED}")
             return

@@ -197,9 +197,10 @@ def _is_after_awaited_stop(difference: Difference, fact: Fact) -> bool:
     )
 
 
-def _has_remote_after_start(cell: Cell) -> bool:
+def _has_remote_after_order(cell: Cell) -> bool:
     return cell.link in LINKS_WITH_REMOTE_PROBES and any(
-        link in (*_START_LINKS, "start-start") and cell.kinds[y] == "remote" for link, _, y in cell.links
+        link in (*_START_LINKS, *_PROMOTE_LINKS, "start-start") and cell.kinds[y] == "remote"
+        for link, _, y in cell.links
     )
 
 
@@ -226,7 +227,21 @@ def _is_surviving_replica_promoted(difference: Difference, fact: Fact) -> bool:
     return is_cut_short and is_promoted and fact.resource == "b1" and fact.kind in ("started", "promoted")
 
 
+def _is_behind_unprobed_remote(difference: Difference, fact: Fact) -> bool:
+    """Accept that nothing is promoted at the start, and that the remote node and its service do not start."""
+    cell = difference.cell
+    pairs = [(x, y) for link, x, y in cell.links if link in _PROMOTE_LINKS and cell.kinds[y] == "remote"]
+    is_lacking = not difference.is_extra(fact) or fact._replace(kind="promoted") in difference.theirs
+    is_concerned = any(fact.resource.startswith(pair) for pair in pairs)
+    return difference.stage == "start" and _has_remote_after_order(cell) and is_concerned and is_lacking
+
+
 POLICIES = (
+    Policy(
+        "promotion-awaits-probe",
+        "A promotion waits for the probe on a remote node that is ordered after it. The peers can promote a second instance.",
+        _is_behind_unprobed_remote,
+    ),
     Policy(
         "fewer-restarts",
         "An instance that Pacemaker stops once more hears of other starts than one that keeps running.",
@@ -300,8 +315,8 @@ WEAKNESSES = (
     Weakness(
         "probe-behind-order",
         "A resource cannot be probed on a remote node that is ordered after it. The plan warns, and names the remedy.",
-        r"cycle|PROGRESS: \S+ on \S+ has a \w+ that can never begin\.",
-        _has_remote_after_start,
+        r"cycle|restless|PROGRESS: \S+ on \S+ has a \w+ that can never begin\.",
+        _has_remote_after_order,
     ),
     Weakness(
         "guest-connection",

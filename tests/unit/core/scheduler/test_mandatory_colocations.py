@@ -134,3 +134,21 @@ def test_a_replica_that_waits_for_a_joining_node_restarts_no_dependent():
         {"id": "4", "uname": "n4", "join": "pending"}
     )
     assert not {call for call in Calls(root).changes if call.startswith("b1 stop")}
+
+
+def test_a_replica_that_cannot_start_costs_no_other_replica_its_host():
+    configuration = build_configuration(
+        Cell(a="bundle", link="with", c="primitive", third_link="start-start", third_way="after-a")
+    )
+    configuration.find(".//rsc_order").attrib.update({"first": "c", "then": "a"})
+    configuration.find(".//podman").attrib.update({"replicas": "4", "replicas-per-host": "2"})
+    configuration.find(".//network").set("ip-range-start", "192.0.2.1")
+    cluster = settle(configuration)
+    cluster.root.find(".//primitive[@id='c']").insert(0, etree.fromstring(meta("c", target_role="Stopped")))
+    cluster.state.cib.invalidate_caches()
+    cluster.settle()
+    (host,) = list_nodes(cluster.take_facts(), "started", "a-podman-0")
+    cluster.crash(host, "a-podman-0")
+    cluster.settle()
+    facts = cluster.take_facts()
+    assert {fact.resource for fact in facts if fact.kind == "stop" and "podman" in fact.resource} == {"a-podman-0"}

@@ -7,7 +7,6 @@ from tests.build import NOW, clone, meta, primitive
 from tests.unit.core.scheduler.policy_helpers import (
     ABSENT,
     FAR,
-    FENCING,
     OUTDATED,
     POWER,
     STARTED,
@@ -31,11 +30,11 @@ PROMOTE = 'first-action="promote" then-action="start"'
 BAN = '<rsc_location id="ban" rsc="db" node="far" score="-INFINITY"/>'
 
 
-def build_unpromoted(orders, **options):
+def build_unpromoted(orders):
     resources = clone("db", primitive("a"), promotable="true", clone_max=2)
     history = ran("a", STARTED) + ran("b", ABSENT) + connected("far", ABSENT)
     never = '<rsc_location id="never" rsc="b" node="far" score="-INFINITY" resource-discovery="never"/>'
-    root = build(resources + primitive("b") + FAR + POWER, orders + never, n1=history, n2=history, **options)
+    root = build(resources + primitive("b") + FAR + POWER, orders + never, n1=history, n2=history)
     return add_attributes(root, "n1", {"master-a": "10"})
 
 
@@ -44,24 +43,17 @@ def list_remedies(root):
 
 
 @pytest.mark.parametrize("orders", [order("db", "far", PROMOTE), order("db", "b", PROMOTE) + order("b", "far")])
-def test_a_promotion_does_not_wait_for_a_probe_on_the_node_that_needs_it(orders):
-    root = build_unpromoted(orders + BAN)
-    assert "plan-cycle" not in message_codes(root)
-    calls = Calls(root)
-    (start,) = (name for name in calls.changes if name.startswith("far start"))
-    assert calls.in_order("a promote n1", start, "a probe far")
-
-
-@pytest.mark.parametrize(("options", "ban"), [('symmetrical="false"', BAN), ("", "")])
-def test_a_promotion_waits_for_a_node_on_which_the_cluster_may_have_promoted_an_instance(options, ban):
-    root = build_unpromoted(order("db", "far", f"{PROMOTE} {options}") + ban)
+@pytest.mark.parametrize("ban", ["", BAN])
+def test_a_promotion_waits_for_the_probe_on_a_node_that_needs_it(orders, ban):
+    """The node may have the primary, even if it is banned by now."""
+    root = build_unpromoted(orders + ban)
     assert Calls(root).in_order("a probe far", "a promote n1")
     assert len(list_remedies(root)) == 1
 
 
-def test_a_promotion_waits_for_a_node_on_which_the_history_was_cleared():
-    root = add_remote(build_unpromoted(order("db", "far", PROMOTE) + BAN, **FENCING), "far", ran("a", sought="true"))
-    assert Calls(root).in_order("a probe far", "a promote n1")
+def test_the_remedy_lets_the_promotion_happen():
+    root = build_unpromoted(order("db", "far", PROMOTE) + BAN.replace("/>", ' resource-discovery="never"/>'))
+    assert "plan-cycle" not in message_codes(root) and "a promote n1" in Calls(root)
 
 
 def build_stopped(constraints):

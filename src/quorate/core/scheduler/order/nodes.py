@@ -27,7 +27,6 @@ from .remotes import RemoteRules, list_early_departures
 
 def add_node_steps(
     cluster: Cluster,
-    constraints: Constraints,
     placement: Placement,
     outlook: Outlook,
     changes: Changes,
@@ -35,7 +34,7 @@ def add_node_steps(
     steps: StepIndex,
 ) -> Addition:
     """Return what the solver has to know. `steps` are those that change the roles of resources."""
-    probes = add_probes(cluster, placement, outlook, constraints, steps)
+    probes = add_probes(cluster, placement, outlook, steps)
     additions = (
         add_fencings(cluster, placement, outlook, orders, steps),
         add_unfencings(cluster, placement, outlook, changes, (*steps, *probes.steps)),

@@ -102,7 +102,7 @@ class _Planner:
         edges += list_colocation_edges(cluster.policy, constraints, steps)
         edges += list_absence_edges(cluster, constraints, self.orders, steps)
         orders = expand_orders(cluster.policy, self.orders, placement, routes, steps)
-        nodes = add_node_steps(cluster, constraints, placement, self.outlook, self.changes, self.orders, steps)
+        nodes = add_node_steps(cluster, placement, self.outlook, self.changes, self.orders, steps)
         plan = solve(
             [*steps, *orders.steps, *nodes.steps],
             [*edges, *orders.edges, *nodes.edges],

@@ -7,12 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from quorate.model.values import INFINITY
-
 from ..cluster import Cluster, Node, Resource, Role
 from ..cluster.queries import instances_of, primitives_below
-from ..constraints import Constraints
-from ..cycles import index_links, list_reachable
 from ..placement import Placement
 from ..steps.connections import container_of
 from ..steps.fencing import Outlook
@@ -22,9 +18,7 @@ from .edges import ENABLES, PRECEDES, Addition, Edge, link
 from .remotes import list_contents
 
 
-def add_probes(
-    cluster: Cluster, placement: Placement, outlook: Outlook, constraints: Constraints, steps: StepIndex
-) -> Addition:
+def add_probes(cluster: Cluster, placement: Placement, outlook: Outlook, steps: StepIndex) -> Addition:
     all_probes = []
     by_resource: dict[Resource, list[Step]] = {}
     starting = {pending.rsc for pending in cluster.pending_operations if pending.op.task == "start"}
@@ -35,13 +29,11 @@ def add_probes(
             by_resource.setdefault(rsc, []).append(probe)
     edges: list[Edge] = []
     vital: dict[tuple[Resource, Node | None], Step] = {}  # One probe on each node is enough for a whole clone.
-    gated = _find_gated_nodes(outlook, constraints)
     for rsc, probes in by_resource.items():
         scope = rsc.enclosing_clone or rsc
         edges += link(probes, steps.of(scope, "start"), PRECEDES)
-        if cluster.policy.promotion_awaits_probe and (promotions := steps.of(scope, "promote")):
-            later = [node for node in gated.get(rsc.top, ()) if not is_refreshed(rsc, node)]
-            edges += link((probe for probe in probes if probe.node not in later), promotions, PRECEDES)
+        if cluster.policy.promotion_awaits_probe:
+            edges += link(probes, steps.of(scope, "promote"), PRECEDES)
         vital.update(((scope, probe.node), probe) for probe in probes if _is_vital(rsc, probe))
         for inner in list_contents(rsc):
             edges += link(probes, steps.of(inner, "stop"), PRECEDES)
@@ -86,30 +78,6 @@ def _order_after_containers(
         if node.is_guest_interrupted and (machine := container_of(node)) is not None and not machine.running_on:
             for top in dict.fromkeys(rsc.top for rsc in (*node.running_resources, *outlook.unknown.get(node, ()))):
                 yield from link(probes.get(machine, ()), steps.of(top, "promote"), PRECEDES)
-
-
-def _find_gated_nodes(outlook: Outlook, constraints: Constraints) -> dict[Resource, list[Node]]:
-    """Return for each clone the unprobed remote nodes whose connections need its promotion, and from which it is banned.
-
-    A promotion that waited for such a probe would never happen. Without the ban, an instance may be promoted there.
-    """
-    connections = {node: node.remote_resource for node in outlook.unknown if node.is_remote and node.remote_resource}
-    if not connections:
-        return {}
-    needs = [
-        order
-        for order in constraints.orders
-        if order.is_dependency and not order.firsts_min and order.then_task == "start"
-    ]
-    providers = index_links((order.then.top, order.first.top) for order in needs if order.first_task == "start")
-    clones = index_links((order.then.top, order.first.top) for order in needs if order.first_task == "promote")
-    gated: dict[Resource, list[Node]] = {}
-    for node, connection in connections.items():
-        for rsc in list_reachable(providers, [connection.top]):
-            for top in clones.get(rsc, ()):
-                if any(location.scores.get(node, 0) <= -INFINITY for location in constraints.locations.get(top, ())):
-                    gated.setdefault(top, []).append(node)
-    return gated
 
 
 def _is_vital(rsc: Resource, probe: Step) -> bool:

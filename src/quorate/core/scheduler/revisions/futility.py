@@ -142,7 +142,9 @@ def _list_stuck_nodes(plan: Plan, clone: Resource) -> list[Node]:
             if plan.is_taken(start) or not rsc.managed or start.node in rsc.running_on:
                 return []
             nodes.append(start.node)
-    return nodes
+    # A ban would also stop the other replicas on a host.
+    hosts = {node for container in instances_of(clone) for node in container.running_on} if clone.bundle else ()
+    return [node for node in nodes if node not in hosts]
 
 
 def _has_restart(plan: Plan) -> bool:
