@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from quorate.analysis.incidents.advice import format_advice
 from quorate.analysis.shell import SimulatedConnection
 from quorate.core.manager.signs_of_life import SIGNS_OF_LIFE_ATTRIBUTE, SignOfLife, encode_signs
-from quorate.diagnosis.doctor import DoctorFacts, RunningClusterFacts, VerdictPoint, summarize_health
+from quorate.diagnosis.doctor import DoctorFacts, HealthStatement, RunningClusterFacts, summarize_health
 from quorate.diagnosis.doctor.findings import AdviceKind
 from quorate.diagnosis.doctor.outages import outage_findings
 from quorate.model.cib import Cib
@@ -63,7 +63,7 @@ class Site(Outage):
             6 * SECOND if (action.resource, action.operation) == ("web", operation) else None
         )
 
-    def read_points(self) -> tuple[VerdictPoint, ...]:
+    def read_points(self) -> tuple[HealthStatement, ...]:
         status = self.status()
         return summarize_health(Cib.parse(status.cib), self.now, status)
 

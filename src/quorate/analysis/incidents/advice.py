@@ -12,7 +12,7 @@ from quorate.core.scheduler import Cluster, schedule, unpack
 from quorate.core.scheduler.cluster import Resource, Role
 from quorate.core.scheduler.conditions import format_retry
 from quorate.core.scheduler.outcome import primitives
-from quorate.diagnosis.doctor import VerdictPoint, summarize_health
+from quorate.diagnosis.doctor import HealthStatement, summarize_health
 from quorate.diagnosis.doctor.advice import (
     advise_device_repair,
     advise_longer_timeout,
@@ -111,7 +111,7 @@ def _advise(incident: Incident, status: StatusReply, cib: Cib, now_ns: int, loca
 
 
 def _advise_open(
-    incident: Incident, status: StatusReply, cib: Cib, points: Sequence[VerdictPoint], now_ns: int, local_time: int
+    incident: Incident, status: StatusReply, cib: Cib, points: Sequence[HealthStatement], now_ns: int, local_time: int
 ) -> tuple[str, str]:
     """Return why an incident is not over, and what to do."""
     plan = schedule(cib.root, local_time)
@@ -166,7 +166,7 @@ def _advise_open(
     return "the cluster plans no further action, for a reason that is not known", repair or "run `quorate doctor`"
 
 
-def _format_steps(points: Sequence[VerdictPoint], *, with_repairs: bool = False) -> list[str]:
+def _format_steps(points: Sequence[HealthStatement], *, with_repairs: bool = False) -> list[str]:
     """Return the health summary's advice. Unless it is about an outage, it follows the statement that it answers."""
     steps: dict[tuple[str, ...], str] = {}
     for point in points:

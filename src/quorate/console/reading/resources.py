@@ -21,8 +21,8 @@ from quorate.core.scheduler.cluster import ResourceVariant
 from quorate.core.scheduler.cluster.queries import parameters
 from quorate.core.scheduler.outcome import primitives
 from quorate.diagnosis.doctor import (
+    HealthStatement,
     OverallState,
-    VerdictPoint,
     failed_resource_ids,
     state_of,
     unreachable_notes,
@@ -66,7 +66,7 @@ def top_level_resources(snapshot: ClusterSnapshot) -> Iterator[Resource]:
             yield _resource(rsc, recorded_failures, failed_names, unreachable)
 
 
-def with_crash_loop(resource: Resource, points: Iterable[VerdictPoint]) -> Resource:
+def with_crash_loop(resource: Resource, points: Iterable[HealthStatement]) -> Resource:
     """Mark a service that the health summary finds in a crash loop, also in the seconds in which it runs."""
     for point in points:
         if point.is_crash_loop and resource.id in point.services and isinstance(point.cause, Sentence):

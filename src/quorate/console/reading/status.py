@@ -1,7 +1,7 @@
 """Builds the cluster status that the web console shows: a health summary, nodes, links, arbiters and resources.
 
 The input is a snapshot that holds a status reply of the manager. The health summary is called the *verdict*. It is a
-ranked list of statements (`VerdictPoint`), such as that a node is lost, each with a reason and a next step for the
+ranked list of statements (`HealthStatement`), such as that a node is lost, each with a reason and a next step for the
 operator. An *arbiter* is a tie-breaker for quorum, which lends its votes as a lease (a *grant*).
 
 A `Sentence` is a localized message, made of a code and fields.
@@ -19,8 +19,8 @@ from msgspec.structs import replace
 from quorate.core.scheduler.cluster import Cluster
 from quorate.core.scheduler.cluster import Node as ScheduledNode
 from quorate.diagnosis.doctor import (
+    HealthStatement,
     NodeState,
-    VerdictPoint,
     format_details,
     format_point,
     pending_fencings,
@@ -140,7 +140,7 @@ _EQUIVALENT_CODES = {
 }
 
 
-def verdict_texts(snapshot: ClusterSnapshot, points: Sequence[VerdictPoint]) -> list[Text]:
+def verdict_texts(snapshot: ClusterSnapshot, points: Sequence[HealthStatement]) -> list[Text]:
     """Return the texts of the verdict, the most important first.
 
     The first text includes its age, cause and next step, which then follow as texts of their own.
@@ -164,7 +164,7 @@ def verdict_texts(snapshot: ClusterSnapshot, points: Sequence[VerdictPoint]) -> 
     return texts
 
 
-def _outage(snapshot: ClusterSnapshot, point: VerdictPoint, warnings: Sequence[Text]) -> Outage:
+def _outage(snapshot: ClusterSnapshot, point: HealthStatement, warnings: Sequence[Text]) -> Outage:
     """Sort the texts of a point. What keeps a service down matters more than what began the outage."""
     _, *texts = verdict_texts(snapshot, [point])
     pauses = {mask_secrets(wait.text) for wait in snapshot.reply.wait_reasons if is_pause_of_loop(wait, [point])}
@@ -185,14 +185,14 @@ def _outage(snapshot: ClusterSnapshot, point: VerdictPoint, warnings: Sequence[T
     )
 
 
-def _text_with_command(point: VerdictPoint) -> Text:
+def _text_with_command(point: HealthStatement) -> Text:
     return replace(
         _text(point.message, point.level),
         command="" if point.command_line.startswith(_ANSWER_COMMAND) else point.command_line,
     )
 
 
-def _command_condition_texts(point: VerdictPoint) -> list[Text]:
+def _command_condition_texts(point: HealthStatement) -> list[Text]:
     """Return the text that says when or where a command applies, if it has such a condition. It is shown before the
     command.
     """

@@ -56,8 +56,8 @@ from .facts import (
 from .findings import (
     NO_QUORUM_CODES,
     Finding,
+    HealthStatement,
     Severity,
-    VerdictPoint,
     VerdictRank,
 )
 from .interrupting_advice import with_safe_advice
@@ -92,7 +92,7 @@ __all__ = [
     "NetworkInterface",
     "NodeState",
     "PeerFacts",
-    "VerdictPoint",
+    "HealthStatement",
     "VerdictRank",
     "RunningClusterFacts",
     "Severity",
@@ -257,7 +257,7 @@ class DoctorDiagnosis(msgspec.Struct, frozen=True, kw_only=True):
     # the findings that the operator has accepted, each with the reason
     accepted_findings: tuple[tuple[Finding, str], ...] = ()
     harmless_services: tuple[str, ...] = ()  # all primitives, if the cluster is safe only because all are harmless
-    outages: tuple[VerdictPoint, ...] = ()  # the points of the health summary about services that are down
+    outages: tuple[HealthStatement, ...] = ()  # the points of the health summary about services that are down
 
     @property
     def worst_severity(self) -> Severity | None:

@@ -29,7 +29,7 @@ from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.values import INFINITY
 from quorate.model.words import in_words
 
-from .findings import VerdictPoint, make_point
+from .findings import HealthStatement, make_point
 from .point_text import format_point, format_point_with_command
 
 
@@ -184,12 +184,12 @@ def obstacle_reason(addresses: Sequence[AddressState], rsc: Resource) -> Localiz
     return next(reasons, "")
 
 
-def unreachable_points(cluster: Cluster, addresses: Sequence[AddressState]) -> Iterator[VerdictPoint]:
+def unreachable_points(cluster: Cluster, addresses: Sequence[AddressState]) -> Iterator[HealthStatement]:
     """Yield a point for each address that is started and cannot be reached."""
     return (_unreachable_point(cluster, address) for address in addresses if address.is_unreachable)
 
 
-def awaited_points(addresses: Sequence[AddressState]) -> Iterator[VerdictPoint]:
+def awaited_points(addresses: Sequence[AddressState]) -> Iterator[HealthStatement]:
     """Yield a point for each address that an absent node still serves. That is no outage."""
     for address in addresses:
         if node := address.waiting_node:
@@ -201,7 +201,7 @@ def awaited_points(addresses: Sequence[AddressState]) -> Iterator[VerdictPoint]:
             yield replace(point, services=(address.rsc.top.id,))
 
 
-def _unreachable_point(cluster: Cluster, address: AddressState) -> VerdictPoint:
+def _unreachable_point(cluster: Cluster, address: AddressState) -> HealthStatement:
     rsc, holder = address.rsc, address.holders[0]
     point = replace(
         make_point("error", "unreachable", name=rsc.id, ip=address.ip),
@@ -225,7 +225,7 @@ def _advise_on(node: str, trouble: AddressTrouble) -> Sentence:
     return say("outage.check-interface") if lacks_interface else say("cluster.check-cable")
 
 
-def standby_points(addresses: Sequence[AddressState]) -> Iterator[VerdictPoint]:
+def standby_points(addresses: Sequence[AddressState]) -> Iterator[HealthStatement]:
     """Yield a point for each node that could not serve a running address, because it is cut off from its network."""
     for address in addresses:
         for node in address.disconnected_nodes if address.holders else ():
@@ -234,14 +234,14 @@ def standby_points(addresses: Sequence[AddressState]) -> Iterator[VerdictPoint]:
                 yield _with_advice(point, address, node, format_disconnection(node, address.troubles[node]))
 
 
-def _with_advice(point: VerdictPoint, address: AddressState, node: str, reason: Sentence) -> VerdictPoint:
+def _with_advice(point: HealthStatement, address: AddressState, node: str, reason: Sentence) -> HealthStatement:
     step = _advise_on(node, address.troubles[node])
     return replace(point, services=(address.rsc.top.id,), reason=reason, next_step=step)
 
 
-def unfit_points(addresses: Sequence[AddressState]) -> list[VerdictPoint]:
+def unfit_points(addresses: Sequence[AddressState]) -> list[HealthStatement]:
     """Return a point for each node whose check fails or whose NIC flaps. A group gets one for each reason."""
-    points: dict[tuple[str, str], VerdictPoint] = {}
+    points: dict[tuple[str, str], HealthStatement] = {}
     for address in addresses:
         for node, trouble in address.troubles.items():
             if trouble.is_degraded and not trouble.cannot_serve and address.rsc.target_role is not Role.STOPPED:
@@ -252,7 +252,7 @@ def unfit_points(addresses: Sequence[AddressState]) -> list[VerdictPoint]:
     return sorted(points.values(), key=lambda point: point.code != "unfit-holder")
 
 
-def conflict_points(addresses: Sequence[AddressState]) -> Iterator[VerdictPoint]:
+def conflict_points(addresses: Sequence[AddressState]) -> Iterator[HealthStatement]:
     """Yield a point for each running address for which a machine outside the cluster answers too."""
     for address in addresses:
         macs = tuple(sorted({report.foreign_mac for report in address.probes.values()} - {""}))

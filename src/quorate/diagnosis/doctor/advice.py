@@ -17,11 +17,11 @@ from quorate.model.cib import Cib
 from quorate.model.sentences import say
 from quorate.model.values import is_true
 
-from .findings import UNDO_STEP, Advice, AdviceKind, VerdictPoint
+from .findings import UNDO_STEP, Advice, AdviceKind, HealthStatement
 from .operation_timeouts import format_raise_command
 
 
-def with_advice(point: VerdictPoint, advice: Advice) -> VerdictPoint:
+def with_advice(point: HealthStatement, advice: Advice) -> HealthStatement:
     """Return the point with this advice as its next step."""
     point = replace(point, advice=advice, next_step=advice.text)
     return replace(point, commands=advice.commands) if point.has_condition else point

@@ -1,7 +1,7 @@
 """The states of the nodes and services of a running cluster, and the causes that the CIB status shows.
 
-`summary.summarize_health` builds its summary of the cluster from these. A *point* (`VerdictPoint`) is one statement of
-that summary, and its `next_step` is what the operator should do. `reply` is the status reply of the manager.
+`summary.summarize_health` builds its summary of the cluster from these. A *point* (`HealthStatement`) is one statement
+of that summary, and its `next_step` is what the operator should do. `reply` is the status reply of the manager.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ from quorate.model.values import INFINITY
 from quorate.model.words import in_words, message_or_fallback
 
 from .address_states import address_states, obstacle_reason
-from .findings import PendingAction, VerdictPoint, make_point
+from .findings import HealthStatement, PendingAction, make_point
 from .next_loss import UnfenceableServiceNode, find_unfenceable_service_nodes
 from .recorded_outages import RecordedOutage, action_start, recorded_outages
 from .resource_state import (
@@ -404,7 +404,7 @@ def _duplicates(states: ClusterStates) -> Iterator[tuple[Resource, Resource, tup
                 yield rsc, primitive, nodes
 
 
-def multiple_active_points(states: ClusterStates) -> Iterator[VerdictPoint]:
+def multiple_active_points(states: ClusterStates) -> Iterator[HealthStatement]:
     """Yield a point for each primitive that runs on several nodes and is not harmless."""
     for rsc, primitive, nodes in _duplicates(states):
         if not primitive.is_harmless:
@@ -416,7 +416,7 @@ def multiple_active_points(states: ClusterStates) -> Iterator[VerdictPoint]:
             )
 
 
-def overlap_points(states: ClusterStates) -> Iterator[VerdictPoint]:
+def overlap_points(states: ClusterStates) -> Iterator[HealthStatement]:
     """Yield a notice for each harmless primitive that runs on several nodes."""
     for rsc, primitive, nodes in _duplicates(states):
         if primitive.is_harmless:
@@ -440,7 +440,7 @@ def _multiple_active_step(rsc: Resource, primitive: Resource) -> Sentence:
     return say("cluster.ended-twice", name=rsc.id, ends=say("cluster.ends-others" if keeps_one else "cluster.ends-all"))
 
 
-def possibly_active_points(states: ClusterStates) -> Iterator[VerdictPoint]:
+def possibly_active_points(states: ClusterStates) -> Iterator[HealthStatement]:
     """Yield a point for services that run on one node and may also be running on a second.
 
     On the second node, the agent has returned nothing but errors since the boot, so no probe has shown the service's

@@ -13,12 +13,12 @@ from quorate.model.sentences import Sentence, say
 
 from .advice import advise_cleanup, advise_move, with_advice
 from .cluster_states import ClusterStates, failure_reason, failures_of, primitives_of, select_failure
-from .findings import VerdictPoint, make_point
+from .findings import HealthStatement, make_point
 from .next_loss import find_allowed_nodes
 from .resource_state import is_disabled
 
 
-def crash_points(states: ClusterStates) -> Iterator[VerdictPoint]:
+def crash_points(states: ClusterStates) -> Iterator[HealthStatement]:
     """Yield a point for each service that the cluster keeps restarting."""
     all_loops = find_crash_loops(states.cib.root, states.cluster.now)
     for rsc, state in states.services if all_loops else ():
@@ -54,7 +54,7 @@ def _find_sequels(states: ClusterStates, loops: Sequence[CrashLoop]) -> list[Cra
     return [series for series in all_series if series and series not in loops and states.cluster.now <= series.ends_at]
 
 
-def is_pause_of_loop(wait: WaitReason, points: Sequence[VerdictPoint]) -> bool:
+def is_pause_of_loop(wait: WaitReason, points: Sequence[HealthStatement]) -> bool:
     """Return whether a wait is the back-off of a crash loop for which one of the points has the advice."""
     causes = (point.cause for point in points if point.is_crash_loop)
     names = [cause.fields["name"] for cause in causes if isinstance(cause, Sentence)]
@@ -70,7 +70,7 @@ def _crash_point(
     allowed_nodes: set[str],
     *,
     is_down: bool,
-) -> VerdictPoint:
+) -> HealthStatement:
     """Return the point for one service. A clone whose other instances may well serve gets only a warning."""
     names = (rsc.id,)
     point = replace(

@@ -33,7 +33,7 @@ from .cluster_states import (
     select_failure,
     untried_nodes,
 )
-from .findings import Advice, VerdictPoint, make_point
+from .findings import Advice, HealthStatement, make_point
 from .next_loss import nodes_barred_by_failures
 from .obstacles import find_manual_bans, find_missing_dependency
 from .recorded_outages import format_cause, has_same_reason
@@ -53,7 +53,7 @@ def is_planned_gap(states: ClusterStates, rsc: Resource) -> bool:
     return outage.incident.is_planned and (_is_under_way(states, rsc) or _will_start(states, rsc))
 
 
-def down_points(states: ClusterStates, services: Sequence[Resource]) -> Iterator[VerdictPoint]:
+def down_points(states: ClusterStates, services: Sequence[Resource]) -> Iterator[HealthStatement]:
     """Yield the points about services that are down. Those in the same state and incident share a point."""
     groups: dict[tuple[str, str], list[Resource]] = {}
     for rsc in services:
@@ -77,7 +77,7 @@ def down_points(states: ClusterStates, services: Sequence[Resource]) -> Iterator
             yield _with_incident(states, group, _stopped_point(states, group), ())
 
 
-def held_points(states: ClusterStates) -> Iterator[VerdictPoint]:
+def held_points(states: ClusterStates) -> Iterator[HealthStatement]:
     """Yield a point for each service that this node has found down, but whose failure it does not report yet."""
     messages = {name: message for name, message in states.reply.slow_actions if message.code == "services.held"}
     for rsc, _ in states.services if messages else ():
@@ -91,7 +91,7 @@ def held_points(states: ClusterStates) -> Iterator[VerdictPoint]:
             )
 
 
-def with_details(states: ClusterStates, services: Sequence[Resource], point: VerdictPoint) -> VerdictPoint:
+def with_details(states: ClusterStates, services: Sequence[Resource], point: HealthStatement) -> HealthStatement:
     """Return the point with what keeps the services from running, and with the next step.
 
     The reason is that of the first service that has failed, or else of the first one for which a reason is known.
@@ -123,7 +123,7 @@ def with_details(states: ClusterStates, services: Sequence[Resource], point: Ver
     return point if point.reason or is_serving(member.top) else _with_dependency(states, point, member)
 
 
-def _with_failure_advice(states: ClusterStates, point: VerdictPoint, members: Sequence[Resource]) -> VerdictPoint:
+def _with_failure_advice(states: ClusterStates, point: HealthStatement, members: Sequence[Resource]) -> HealthStatement:
     """Return the point with the advice for these failed resources. Its reason is about the first."""
     member = members[0]
     more_time = _advise_on_timeouts(states, member)
@@ -148,7 +148,7 @@ def _advise_on_timeouts(states: ClusterStates, rsc: Resource) -> Advice | None:
     return advice.advise_longer_timeout(states.cib, name, last.task, _duration_ms(last), needs_cleanup=True)
 
 
-def _with_dependency(states: ClusterStates, point: VerdictPoint, rsc: Resource) -> VerdictPoint:
+def _with_dependency(states: ClusterStates, point: HealthStatement, rsc: Resource) -> HealthStatement:
     """Return the point with the resource that the service waits for, if there is one, and with the advice for that."""
     needed = find_missing_dependency(states.prospects, rsc)
     if needed is None:
@@ -167,7 +167,7 @@ def _advise_managing(states: ClusterStates, services: Sequence[Resource]) -> Adv
     return advice.advise_managing(states.cluster, parts)
 
 
-def _unmanaged_point(states: ClusterStates, services: Sequence[Resource]) -> VerdictPoint:
+def _unmanaged_point(states: ClusterStates, services: Sequence[Resource]) -> HealthStatement:
     """Return the point for services that the cluster has been told not to recover."""
     point = _with_incident(states, services, _stopped_point(states, services), ())
     repair = _advise_managing(states, services)
@@ -222,7 +222,7 @@ def _may_follow_failure(states: ClusterStates, rsc: Resource) -> bool:
     )
 
 
-def _recovery_point(states: ClusterStates, services: Sequence[Resource]) -> VerdictPoint:
+def _recovery_point(states: ClusterStates, services: Sequence[Resource]) -> HealthStatement:
     """Return the point for services on which the cluster is still working."""
     names, incident = tuple(rsc.id for rsc in services), _incident_of(states, services)
     actions = [states.pending_actions[name] for name in names if name in states.pending_actions]
@@ -241,7 +241,7 @@ def _recovery_point(states: ClusterStates, services: Sequence[Resource]) -> Verd
     return _with_incident(states, services, point, failures)
 
 
-def _stopped_point(states: ClusterStates, services: Sequence[Resource]) -> VerdictPoint:
+def _stopped_point(states: ClusterStates, services: Sequence[Resource]) -> HealthStatement:
     names = tuple(rsc.id for rsc in services)
     if states.lost_nodes and not states.may_start:
         return make_point("error", "down-here", names=names)
@@ -253,8 +253,8 @@ def _stopped_point(states: ClusterStates, services: Sequence[Resource]) -> Verdi
 
 
 def _with_incident(
-    states: ClusterStates, services: Sequence[Resource], point: VerdictPoint, failures: Sequence[Operation]
-) -> VerdictPoint:
+    states: ClusterStates, services: Sequence[Resource], point: HealthStatement, failures: Sequence[Operation]
+) -> HealthStatement:
     """Return the point with its services, its age and its first cause.
 
     `failures` are those that the point's reason describes. No failure is reported twice.

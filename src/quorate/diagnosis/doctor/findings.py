@@ -1,7 +1,7 @@
 """The results of `quorate doctor`, the cluster's health check.
 
 A `Finding` is a problem with its remedy, such as a node without a fence device. The *verdict* is the summary of the
-cluster's current state, and a `VerdictPoint` is one statement in it, such as that a service is down. `LocalizedText`
+cluster's current state, and a `HealthStatement` is one statement in it, such as that a service is down. `LocalizedText`
 and `Sentence` are localized messages.
 """
 
@@ -93,7 +93,7 @@ def split_remedy(text: str, names: Collection[str] = (), separators: str = ";:")
     )
 
 
-# The message codes of a `VerdictPoint.next_step` that says when or where to run the point's commands.
+# The message codes of a `HealthStatement.next_step` that says when or where to run the point's commands.
 _CONDITIONAL_STEP_CODES = (
     "cluster.if-over",
     "cluster.if-unwanted",
@@ -161,7 +161,7 @@ class PendingAction(msgspec.Struct, frozen=True, kw_only=True):
     delay_cause: LocalizedText = ""  # why it is slow; only the node that executes it knows that
 
 
-class VerdictPoint(msgspec.Struct, frozen=True, kw_only=True):
+class HealthStatement(msgspec.Struct, frozen=True, kw_only=True):
     """One statement of the verdict."""
 
     level: Level
@@ -212,6 +212,6 @@ class VerdictPoint(msgspec.Struct, frozen=True, kw_only=True):
         return self.message.code.partition(".")[2]
 
 
-def make_point(level: Level, name: str, /, **fields: Field) -> VerdictPoint:
+def make_point(level: Level, name: str, /, **fields: Field) -> HealthStatement:
     """Return a point with the message `name` of `quorate.model.words.english.cluster`."""
-    return VerdictPoint(level=level, message=say(f"cluster.{name}", **fields))
+    return HealthStatement(level=level, message=say(f"cluster.{name}", **fields))

@@ -35,9 +35,9 @@ from .findings import (
     NO_QUORUM_CODES,
     Condition,
     Finding,
+    HealthStatement,
     NodeConditions,
     Severity,
-    VerdictPoint,
     as_sentence,
     on_nodes,
     split_remedy,
@@ -87,7 +87,7 @@ _LEFT_PRESENCES = ("left", "holding")
 _NO_ANSWER_CODES = ("cause-peer-missing", "cause-no-answer")  # no answer, which is expected from a node that is off
 
 
-def machine_findings(facts: DoctorFacts, points: Sequence[VerdictPoint] = ()) -> Iterator[Finding]:
+def machine_findings(facts: DoctorFacts, points: Sequence[HealthStatement] = ()) -> Iterator[Finding]:
     """Yield the problems that `quorate check` finds on this node and on the others.
 
     If an arbiter (tie-breaker) does not answer, `points` says what that puts at risk. This is added to its finding.
@@ -153,7 +153,7 @@ def _problem_finding(problem: MachineProblem, node: str) -> Finding:
     )
 
 
-def absent_node_findings(facts: DoctorFacts, points: Sequence[VerdictPoint] = ()) -> Iterator[Finding]:
+def absent_node_findings(facts: DoctorFacts, points: Sequence[HealthStatement] = ()) -> Iterator[Finding]:
     """Yield the findings about absent nodes in a running cluster."""
     if facts.running_cluster is not None:
         yield from _absent_nodes(
@@ -173,7 +173,7 @@ def running_cluster_findings(facts: DoctorFacts) -> Iterator[Finding]:
     yield from _node_differences(facts, facts.running_cluster)
 
 
-def waiting_findings(facts: DoctorFacts, points: Sequence[VerdictPoint] = ()) -> Iterator[Finding]:
+def waiting_findings(facts: DoctorFacts, points: Sequence[HealthStatement] = ()) -> Iterator[Finding]:
     """Yield a finding for each wait that keeps services from starting or failing over. These explain the current
     outages.
     """
@@ -262,7 +262,7 @@ def _cut_links(running: RunningClusterFacts) -> tuple[str, ...]:
     )
 
 
-def _blocks_services(wait: protocol.WaitReason, points: Sequence[VerdictPoint]) -> bool:
+def _blocks_services(wait: protocol.WaitReason, points: Sequence[HealthStatement]) -> bool:
     """Return whether a service stays down until this wait is over."""
     if wait.localized_text is None:  # from a manager that sends no message codes
         return wait.code in _OPERATOR_WAIT_CODES
@@ -319,7 +319,7 @@ def _left_running_findings(status: protocol.StatusReply) -> Iterator[Finding]:
 
 
 def _absent_nodes(
-    status: protocol.StatusReply, points: Sequence[VerdictPoint], *, is_cut_off: bool
+    status: protocol.StatusReply, points: Sequence[HealthStatement], *, is_cut_off: bool
 ) -> Iterator[Finding]:
     """Yield the finding about absent nodes.
 

@@ -13,7 +13,7 @@ from quorate.model.values import INFINITY
 
 from .advice import advise_clearing, advise_resuming, with_advice
 from .cluster_states import ClusterStates, failures_of, primitives_of
-from .findings import AdviceKind, VerdictPoint, make_point
+from .findings import AdviceKind, HealthStatement, make_point
 from .resource_state import is_disabled, is_serving
 
 _BAN_PREFIX = "cli-ban-"
@@ -47,7 +47,7 @@ def find_manual_bans(prospects: Prospects, rsc: Resource) -> dict[str, list[str]
     return bans
 
 
-def spare_node_points(states: ClusterStates, outages: Sequence[VerdictPoint]) -> Iterator[VerdictPoint]:
+def spare_node_points(states: ClusterStates, outages: Sequence[HealthStatement]) -> Iterator[HealthStatement]:
     """Yield the points about online nodes that an operator has closed to a service that is down."""
     advised_kinds = {point.advice.kind for point in outages if point.advice is not None}
     for outage in outages:

@@ -22,7 +22,7 @@ from .cluster_states import (
     running_and_lost_nodes,
 )
 from .down_services import with_details
-from .findings import VerdictPoint, make_point
+from .findings import HealthStatement, make_point
 from .next_loss import nodes_barred_by_failures
 from .outage_points import incomplete_unique_clones, transition_point
 from .resource_state import (
@@ -41,7 +41,7 @@ _DELIBERATE_WARNINGS = (  # warnings about settings that the operator chose
 )
 
 
-def other_points(states: ClusterStates, earlier_points: Sequence[VerdictPoint]) -> Iterator[VerdictPoint]:
+def other_points(states: ClusterStates, earlier_points: Sequence[HealthStatement]) -> Iterator[HealthStatement]:
     """Yield the remaining points, or an overall statement if there are none at all."""
     reply = states.reply
     points = list(address_states.awaited_points(states.addresses))
@@ -173,7 +173,7 @@ def _dead_links_message(reply: StatusReply, dead_links: Sequence[LinkState]) -> 
     return say("cluster.link-silent", nodes=peers, link=dead_links[0].link, risk=risk)
 
 
-def _partly_stopped_points(states: ClusterStates) -> Iterator[VerdictPoint]:
+def _partly_stopped_points(states: ClusterStates) -> Iterator[HealthStatement]:
     """Yield a point for each group in which the operator has stopped a member while the rest runs."""
     for rsc, _ in states.services:
         stopped_members = (
@@ -187,8 +187,8 @@ def _partly_stopped_points(states: ClusterStates) -> Iterator[VerdictPoint]:
 
 
 def _past_failure_points(
-    states: ClusterStates, earlier_points: Sequence[VerdictPoint], all_run_note: LocalizedText
-) -> Iterator[VerdictPoint]:
+    states: ClusterStates, earlier_points: Sequence[HealthStatement], all_run_note: LocalizedText
+) -> Iterator[HealthStatement]:
     """Yield a point for the running services whose failures have not been cleaned up."""
     mentioned_services = {name for point in earlier_points for name in point.services}
     failed_nodes = {

@@ -20,7 +20,7 @@ from .cluster_states import (
 )
 from .crash_points import crash_points
 from .down_services import down_points, held_points, is_planned_gap
-from .findings import VerdictPoint, make_point
+from .findings import HealthStatement, make_point
 from .recorded_outages import format_cause
 from .resource_state import (
     is_serving,
@@ -29,7 +29,7 @@ from .resource_state import (
 from .waits import cluster_blocked_point, failover_fields, is_ignoring_quorum, lost_node_commands, lost_node_step
 
 
-def outage_points(states: ClusterStates) -> Iterator[VerdictPoint]:
+def outage_points(states: ClusterStates) -> Iterator[HealthStatement]:
     """Yield the points about what is down now. Those that name a service come first."""
     reply = states.reply
     yield from multiple_active_points(states)
@@ -85,7 +85,7 @@ def incomplete_unique_clones(states: ClusterStates) -> list[Resource]:
     return [rsc for rsc, state in states.services if state == "partly" and is_unique_clone(rsc)]
 
 
-def transition_point(states: ClusterStates, names: tuple[str, ...]) -> VerdictPoint:
+def transition_point(states: ClusterStates, names: tuple[str, ...]) -> HealthStatement:
     """Return the point for services that are being started, stopped or probed."""
     transitions = {
         "stopping" if state == "stopping" else "starting" for rsc, state in states.services if rsc.id in names
@@ -98,7 +98,9 @@ def transition_point(states: ClusterStates, names: tuple[str, ...]) -> VerdictPo
     return replace(make_point("notice", "at-work", names=names, work=activity), services=names)
 
 
-def _unknown_state_point(states: ClusterStates, services: Sequence[Resource], nodes: tuple[str, ...]) -> VerdictPoint:
+def _unknown_state_point(
+    states: ClusterStates, services: Sequence[Resource], nodes: tuple[str, ...]
+) -> HealthStatement:
     """Return the point for services that were running on lost nodes."""
     names = tuple(rsc.id for rsc in services)
     fields = failover_fields(states.reply, names, nodes)
@@ -116,7 +118,7 @@ def _unknown_state_point(states: ClusterStates, services: Sequence[Resource], no
     return replace(point, since=outage.since, cause="" if is_cause_named else format_cause(outage.incident))
 
 
-def _with_lost_node_advice(states: ClusterStates, point: VerdictPoint, nodes: tuple[str, ...]) -> VerdictPoint:
+def _with_lost_node_advice(states: ClusterStates, point: HealthStatement, nodes: tuple[str, ...]) -> HealthStatement:
     return replace(
         point,
         since=states.lost_since,

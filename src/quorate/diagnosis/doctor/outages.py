@@ -2,8 +2,9 @@
 
 They say what is down, and what the next node failure would take down.
 
-The outage findings are converted from the cluster's health summary (`summarize_health`). A *point* (`VerdictPoint`) is
-one statement of that summary, such as "web is down". Its code names a message in `quorate.model.words.english.cluster`.
+The outage findings are converted from the cluster's health summary (`summarize_health`). A *point* (`HealthStatement`)
+is one statement of that summary, such as "web is down". Its code names a message in
+`quorate.model.words.english.cluster`.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from quorate.model.sentences import LocalizedText, Sentence, say
 from .advice import format_cleanup
 from .cluster_states import NO_NODE_REASONS, find_living_nodes, nodes_being_fenced
 from .facts import DoctorFacts
-from .findings import AdviceKind, Condition, Finding, NodeConditions, Severity, VerdictPoint, VerdictRank, on_nodes
+from .findings import AdviceKind, Condition, Finding, HealthStatement, NodeConditions, Severity, VerdictRank, on_nodes
 from .point_text import UNKNOWN_STATE_CODES, format_point
 from .recorded_outages import recorded_outages
 from .risk_points import absent_nodes_risking_quorum
@@ -112,14 +113,16 @@ CODES = tuple(dict.fromkeys(_FINDING_CODE_BY_POINT.values()))
 _SEVERITIES: Mapping[str, Severity] = {"notice": Severity.ADVICE, "warning": Severity.WARNING, "error": Severity.UNSAFE}
 
 
-def verdict_points(facts: DoctorFacts) -> tuple[VerdictPoint, ...]:
+def verdict_points(facts: DoctorFacts) -> tuple[HealthStatement, ...]:
     """Return the health summary of a running cluster, or nothing if the cluster is stopped or only planned."""
     if facts.running_cluster is None or facts.cib is None or facts.is_planned:
         return ()
     return summarize_health(facts.cib, facts.now, facts.running_cluster.status)
 
 
-def outage_findings(facts: DoctorFacts, points: Sequence[VerdictPoint], waits: Sequence[Finding]) -> Iterator[Finding]:
+def outage_findings(
+    facts: DoctorFacts, points: Sequence[HealthStatement], waits: Sequence[Finding]
+) -> Iterator[Finding]:
     """Yield the findings for the points. The services of a lost node get one only if none of `waits` reports them."""
     is_loss_reported = any(wait.is_down for wait in waits)
     fence_targets = nodes_being_fenced(facts.running_cluster.status) if facts.running_cluster is not None else ()
@@ -148,7 +151,7 @@ def outage_findings(facts: DoctorFacts, points: Sequence[VerdictPoint], waits: S
             )
 
 
-def _is_slow_start(point: VerdictPoint, facts: DoctorFacts) -> bool:
+def _is_slow_start(point: HealthStatement, facts: DoctorFacts) -> bool:
     """Return whether the point's services are down only because their requested start has not ended."""
     if point.code != "down" or point.pending_action is None or facts.running_cluster is None:
         return False
@@ -156,7 +159,7 @@ def _is_slow_start(point: VerdictPoint, facts: DoctorFacts) -> bool:
     return all(name in outages and outages[name].incident.is_slow_start for name in point.services)
 
 
-def _possible_causes(point: VerdictPoint, own_node: str) -> NodeConditions:
+def _possible_causes(point: HealthStatement, own_node: str) -> NodeConditions:
     if point.code == "next-quorum":
         return on_nodes(Condition.ABSENT, point.message.fields["nodes"])  # type: ignore[arg-type]  # names
     if point.code == "next-unhealthy":
@@ -165,7 +168,7 @@ def _possible_causes(point: VerdictPoint, own_node: str) -> NodeConditions:
     return on_nodes(Condition.STARTS_NOTHING, [own_node]) if point.is_service_down and not has_own_reason else ()
 
 
-def multiple_active_findings(facts: DoctorFacts, points: Sequence[VerdictPoint]) -> Iterator[Finding]:
+def multiple_active_findings(facts: DoctorFacts, points: Sequence[HealthStatement]) -> Iterator[Finding]:
     """Yield a finding for each resource that was active on several nodes and no longer is.
 
     The cluster has resolved that, but no operator has checked the data yet.
@@ -188,21 +191,21 @@ def multiple_active_findings(facts: DoctorFacts, points: Sequence[VerdictPoint])
             )
 
 
-def _is_step_informational(point: VerdictPoint) -> bool:
+def _is_step_informational(point: HealthStatement) -> bool:
     """Return whether the point's `next_step` only states a fact, and so belongs in the finding's problem text."""
     return isinstance(point.next_step, Sentence) and point.next_step.code == "cluster.not-tried"
 
 
-def _heals_by_itself(point: VerdictPoint) -> bool:
+def _heals_by_itself(point: HealthStatement) -> bool:
     return isinstance(point.next_step, Sentence) and point.next_step.code == "healing.fix"
 
 
-def _awaits_fencing(point: VerdictPoint, fence_targets: Collection[str]) -> bool:
+def _awaits_fencing(point: HealthStatement, fence_targets: Collection[str]) -> bool:
     """Return whether the point is about a quorum risk from a node that is being fenced right now."""
     return point.code == "next-quorum" and any(name in fence_targets for name in point.message.fields["nodes"])  # type: ignore[union-attr]  # names
 
 
-def _are_absent_nodes_up(point: VerdictPoint, facts: DoctorFacts) -> bool:
+def _are_absent_nodes_up(point: HealthStatement, facts: DoctorFacts) -> bool:
     """Return whether the point is about a quorum risk from nodes that all show a sign of life."""
     if point.code != "next-quorum" or facts.running_cluster is None:
         return False
@@ -210,13 +213,13 @@ def _are_absent_nodes_up(point: VerdictPoint, facts: DoctorFacts) -> bool:
     return find_living_nodes(status).issuperset(absent_nodes_risking_quorum(status))
 
 
-def _is_pinned_by_leader(point: VerdictPoint, facts: DoctorFacts) -> bool:
+def _is_pinned_by_leader(point: HealthStatement, facts: DoctorFacts) -> bool:
     """Return whether the point is about a service without another node that has a rule on a leader attribute."""
     state = facts.live_state if point.code == "next-configured" else None
     return state is not None and not resources_following(state.cib, leader_keys(state)).isdisjoint(point.services)
 
 
-def _remedy(code: str, point: VerdictPoint) -> LocalizedText:
+def _remedy(code: str, point: HealthStatement) -> LocalizedText:
     if code in _CODES_WITH_OWN_STEP or point.next_step == say("outage.let-recover"):
         return point.next_step
     if _heals_by_itself(point):
@@ -232,7 +235,7 @@ def _remedy(code: str, point: VerdictPoint) -> LocalizedText:
     )
 
 
-def _remedy_code(code: str, point: VerdictPoint) -> str:
+def _remedy_code(code: str, point: HealthStatement) -> str:
     if code != "service-down" or (point.advice is not None and point.advice.kind is AdviceKind.CLEAN_UP):
         return _REMEDIES_BY_POINT.get(point.code) or _REMEDIES_BY_FINDING[code]
     if point.code == "down-here":
@@ -242,7 +245,7 @@ def _remedy_code(code: str, point: VerdictPoint) -> str:
     return "doctor.bring-nodes-back" if _reason_code(point) in NO_NODE_REASONS else "doctor.see-reasons"
 
 
-def _reason_code(point: VerdictPoint) -> str:
+def _reason_code(point: HealthStatement) -> str:
     """Return the code of a point's reason; with several services, that of the first."""
     reason = point.reason
     # this message wraps the reason of one service among several
@@ -251,7 +254,7 @@ def _reason_code(point: VerdictPoint) -> str:
     return reason.code if isinstance(reason, Sentence) else ""
 
 
-def _commands(point: VerdictPoint) -> tuple[str, ...]:
+def _commands(point: HealthStatement) -> tuple[str, ...]:
     """Return the commands to show with a finding: the one that explains it, and then those of its advice."""
     if point.code == "perhaps-twice":
         return (format_cleanup(point.services[0]),)

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from quorate.model.sentences import LocalizedText, Sentence, say
 
-from .findings import PendingAction, VerdictPoint
+from .findings import HealthStatement, PendingAction
 
 _MINUTE_S, _HOUR_S, _DAY_S = 60, 3600, 86_400
 UNKNOWN_STATE_CODES = ("down-unseen", "down-fencing", "down-asked")  # The services were running on a lost node.
 
 
-def format_point(point: VerdictPoint, now: int, *, with_seconds: bool = True) -> Sentence:
+def format_point(point: HealthStatement, now: int, *, with_seconds: bool = True) -> Sentence:
     """Return a point as one message. Pass `with_seconds=False` for a text that is refreshed only once a minute."""
     message, downtime = point.message, _format_downtime(point, now, with_seconds)
     if downtime is not None and point.code == "down":
@@ -28,7 +28,7 @@ def format_point(point: VerdictPoint, now: int, *, with_seconds: bool = True) ->
     return _append_capitalized(message if downtime else _with_age(message, point, now), point.next_step)
 
 
-def format_point_with_command(point: VerdictPoint, now: int) -> Sentence:
+def format_point_with_command(point: HealthStatement, now: int) -> Sentence:
     """Return the message of `format_point`, followed by the point's command."""
     message = format_point(point, now)
     if not point.commands:
@@ -36,7 +36,7 @@ def format_point_with_command(point: VerdictPoint, now: int) -> Sentence:
     return say("cluster.then-do" if point.has_condition else "cluster.see", said=message, command=point.command_line)
 
 
-def format_details(point: VerdictPoint, now: int) -> list[LocalizedText]:
+def format_details(point: HealthStatement, now: int) -> list[LocalizedText]:
     """Return the downtime, the cause, the reason and the progress as separate messages, without counts of seconds."""
     downtime, progress = _format_downtime(point, now, False), _format_progress(point.pending_action, None)
     return [message for message in (downtime, point.cause, point.reason, progress) if message]
@@ -51,7 +51,7 @@ def _append_capitalized(first: Sentence, second: LocalizedText) -> Sentence:
     return say("cluster.because", problem=first, why=second) if second else first
 
 
-def _format_downtime(point: VerdictPoint, now: int, with_seconds: bool) -> Sentence | None:
+def _format_downtime(point: HealthStatement, now: int, with_seconds: bool) -> Sentence | None:
     if not point.since or not point.is_service_down:
         return None
     seconds = max(0, now - point.since)
@@ -91,7 +91,7 @@ def _format_progress(action: PendingAction | None, now: int | None) -> Localized
     )
 
 
-def _with_age(message: Sentence, point: VerdictPoint, now: int) -> Sentence:
+def _with_age(message: Sentence, point: HealthStatement, now: int) -> Sentence:
     seconds = now - point.since if point.since else 0
     if seconds >= 2 * _DAY_S:
         return say("cluster.since-days", problem=message, days=seconds // _DAY_S)

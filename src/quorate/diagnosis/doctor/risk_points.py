@@ -25,7 +25,7 @@ from .cluster_states import (
     possibly_active_points,
     primitives_of,
 )
-from .findings import Level, VerdictPoint, make_point
+from .findings import HealthStatement, Level, make_point
 from .next_loss import PinnedService, find_pinned_services, memory_shortages
 from .obstacles import find_manual_bans, format_inactivity
 from .resource_state import (
@@ -44,7 +44,7 @@ _PIN_REASONS: tuple[tuple[str, Level], ...] = (
 )
 
 
-def risk_points(states: ClusterStates, outages: Sequence[VerdictPoint]) -> Iterator[VerdictPoint]:
+def risk_points(states: ClusterStates, outages: Sequence[HealthStatement]) -> Iterator[HealthStatement]:
     """Yield the points about what the next node failure would take down."""
     reply = states.reply
     yield from _update_points(reply)
@@ -120,13 +120,13 @@ def absent_nodes_risking_quorum(reply: StatusReply) -> tuple[str, ...]:
     return () if warning is None else tuple(map(str, warning.fields["nodes"]))  # type: ignore[arg-type]  # names
 
 
-def _drbd_points(states: ClusterStates) -> Iterator[VerdictPoint]:
+def _drbd_points(states: ClusterStates) -> Iterator[HealthStatement]:
     """Yield a point for each DRBD node that cannot safely be promoted."""
     for rsc, _ in states.services:
         for obstacle in {
             obstacle.node: obstacle for obstacle in find_obstacles(states.cluster, states.prospects.constraints, rsc)
         }.values():
-            yield VerdictPoint(
+            yield HealthStatement(
                 level="warning",
                 message=say("cluster.next-drbd", name=rsc.id, node=obstacle.node, why=obstacle.message),
                 services=(rsc.id,),
@@ -134,7 +134,7 @@ def _drbd_points(states: ClusterStates) -> Iterator[VerdictPoint]:
             )
 
 
-def _update_points(reply: StatusReply) -> Iterator[VerdictPoint]:
+def _update_points(reply: StatusReply) -> Iterator[HealthStatement]:
     """Yield the points about a rolling update.
 
     They come first, because the update is why a node is offline or empty.
@@ -143,7 +143,7 @@ def _update_points(reply: StatusReply) -> Iterator[VerdictPoint]:
         if message.code.startswith("update."):
             description, step = problem_and_remedy(message)
             level: Level = "warning" if message.code in ("update.is-stopped", "update.awaits-release") else "notice"
-            yield VerdictPoint(
+            yield HealthStatement(
                 level=level,
                 message=say("cluster.update", what=description),
                 next_step=step,
@@ -164,7 +164,7 @@ def _describe_absence(reply: StatusReply, nodes: tuple[str, ...]) -> LocalizedTe
     return say("cluster.absent-lost", nodes=lost_nodes) if lost_nodes else say("cluster.absent-offline", nodes=nodes)
 
 
-def _unmanaged_points(states: ClusterStates, services: Sequence[Resource]) -> Iterator[VerdictPoint]:
+def _unmanaged_points(states: ClusterStates, services: Sequence[Resource]) -> Iterator[HealthStatement]:
     """Yield a point for the services that were last seen running, and that the cluster has been told to leave alone."""
     parts = [part for rsc in services for part in primitives_of(rsc) if not (part.managed or part.blocked)]
     if (repair := advice.advise_managing(states.cluster, parts)) is not None:
@@ -176,7 +176,7 @@ def _unmanaged_points(states: ClusterStates, services: Sequence[Resource]) -> It
         )
 
 
-def _startup_fencing_points(states: ClusterStates) -> Iterator[VerdictPoint]:
+def _startup_fencing_points(states: ClusterStates) -> Iterator[HealthStatement]:
     """Yield a point for the nodes that are about to be fenced, because they have not joined since the cluster began."""
     reply, cluster = states.reply, states.cluster
     nodes = tuple(node.name for node in reply.nodes if node.presence == "unseen" and not node.in_view)
@@ -190,7 +190,7 @@ def _startup_fencing_points(states: ClusterStates) -> Iterator[VerdictPoint]:
         yield replace(make_point("warning", "unseen", nodes=nodes), next_step=say("outage.start-unseen", nodes=nodes))
 
 
-def _failed_device_points(states: ClusterStates) -> Iterator[VerdictPoint]:
+def _failed_device_points(states: ClusterStates) -> Iterator[HealthStatement]:
     """Yield a point for each fence device that has failed and runs nowhere, unless a point on its node has said so."""
     named_devices = {device for entry in states.unfenceable_nodes for device in entry.stopped_devices}
     for device in read_devices(states.cib) if states.cluster.fencing_enabled else ():
@@ -200,14 +200,14 @@ def _failed_device_points(states: ClusterStates) -> Iterator[VerdictPoint]:
                 yield point
 
 
-def _with_device_failure(states: ClusterStates, point: VerdictPoint, device: str) -> VerdictPoint:
+def _with_device_failure(states: ClusterStates, point: HealthStatement, device: str) -> HealthStatement:
     parts = (rsc for rsc in states.cluster.all_resources if primitive_name(rsc.id) == device)
     if failures := [failure for rsc in parts for failure in failures_of(rsc) if not failure.interval_ms]:
         return with_advice(replace(point, reason=format_failures(failures)), advice.advise_device_repair(device))
     return replace(point, commands=(f"quorate explain {device}",))
 
 
-def _unfenceable_points(states: ClusterStates) -> Iterator[VerdictPoint]:
+def _unfenceable_points(states: ClusterStates) -> Iterator[HealthStatement]:
     unfenceable_nodes = [entry for entry in states.unfenceable_nodes if not entry.has_booted]
     if nodes_with_stopped_devices := [entry for entry in unfenceable_nodes if entry.stopped_devices]:
         devices = tuple(
@@ -226,7 +226,7 @@ def _unfenceable_points(states: ClusterStates) -> Iterator[VerdictPoint]:
         yield replace(make_point("warning", "next-untried", nodes=failed_nodes), commands=("quorate doctor",))
 
 
-def _pinned_points(states: ClusterStates, pinned_services: Sequence[PinnedService]) -> Iterator[VerdictPoint]:
+def _pinned_points(states: ClusterStates, pinned_services: Sequence[PinnedService]) -> Iterator[HealthStatement]:
     """Yield the points about services that can run on no other node, one for each reason."""
     services_on_last_node = [pinned for pinned in pinned_services if pinned.reason == "alone"]
     inactive_nodes, off_nodes = states.inactive_nodes, states.nodes_in_states("off")
@@ -283,7 +283,7 @@ def _pinned_points(states: ClusterStates, pinned_services: Sequence[PinnedServic
             yield _with_pin_advice(states, replace(point, services=_service_names(matching_services)))
 
 
-def _with_pin_advice(states: ClusterStates, point: VerdictPoint) -> VerdictPoint:
+def _with_pin_advice(states: ClusterStates, point: HealthStatement) -> HealthStatement:
     cluster, name = states.cluster, point.services[0]
     point = replace(point, commands=(f"quorate explain {name}",))
     if point.code == "next-banned":
@@ -299,10 +299,10 @@ def _with_pin_advice(states: ClusterStates, point: VerdictPoint) -> VerdictPoint
     return with_advice(point, advice.advise_standby_repair(name))
 
 
-def _memory_points(states: ClusterStates) -> Iterator[VerdictPoint]:
+def _memory_points(states: ClusterStates) -> Iterator[HealthStatement]:
     """Yield a point for each node whose services would not fit into the memory of the other nodes."""
     for shortage in memory_shortages(states.cib, states.cluster.now, states.reply.usage):
-        yield VerdictPoint(
+        yield HealthStatement(
             level="warning", message=shortage.message, services=shortage.services, commands=("quorate usage",)
         )
 

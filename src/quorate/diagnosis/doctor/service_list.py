@@ -11,7 +11,7 @@ from quorate.core.scheduler.cluster import Role
 from quorate.model.cib import Cib
 
 from .cluster_states import is_service, primitives_of
-from .findings import VerdictPoint
+from .findings import HealthStatement
 from .resource_state import OverallState, failed_resource_ids, state_of
 
 
@@ -25,7 +25,7 @@ class ListedService(msgspec.Struct, frozen=True, kw_only=True):
     promoted_nodes: tuple[str, ...] = msgspec.field(name="promoted")
 
 
-def list_services(cib: Cib, now: int, points: Sequence[VerdictPoint]) -> list[ListedService] | None:
+def list_services(cib: Cib, now: int, points: Sequence[HealthStatement]) -> list[ListedService] | None:
     """Return the services, those that are down first, or None if this node or user cannot know their state.
 
     `points` is the health summary.

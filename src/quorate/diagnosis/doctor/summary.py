@@ -1,4 +1,4 @@
-"""The cluster's health summary: a list of statements (`VerdictPoint`), with the most important first.
+"""The cluster's health summary: a list of statements (`HealthStatement`), with the most important first.
 
 The console, `crm_mon`, the doctor, the API and the metrics all show it. The order is: what is down, then what the next
 node failure would take down, then the rest. The first point is the overall answer, so it must be true on its own. A
@@ -21,14 +21,14 @@ from quorate.model.messages.protocol import StatusReply
 from .cluster_states import (
     ClusterStates,
 )
-from .findings import VerdictPoint, VerdictRank, make_point
+from .findings import HealthStatement, VerdictRank, make_point
 from .obstacles import spare_node_points
 from .other_points import other_points
 from .outage_points import outage_points
 from .risk_points import risk_points
 
 
-def summarize_health(cib: Cib, now: int, reply: StatusReply) -> tuple[VerdictPoint, ...]:
+def summarize_health(cib: Cib, now: int, reply: StatusReply) -> tuple[HealthStatement, ...]:
     """Return the summary of the cluster: at least one point, the most important first. `cib` is the CIB that came with
     `reply`.
     """

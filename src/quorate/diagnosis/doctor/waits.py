@@ -13,7 +13,7 @@ from quorate.model.words import problem_and_remedy
 from .cluster_states import (
     ClusterStates,
 )
-from .findings import VerdictPoint, make_point
+from .findings import HealthStatement, make_point
 
 # These commands tell the cluster that a node is off, which is dangerous if it is not. They are never suggested
 # without an explanation.
@@ -33,7 +33,7 @@ def is_ignoring_quorum(reply: StatusReply) -> bool:
     return not reply.quorate and "fence" in reply.rights  # `rights` names the partition's permissions
 
 
-def cluster_blocked_point(states: ClusterStates) -> VerdictPoint:
+def cluster_blocked_point(states: ClusterStates) -> HealthStatement:
     """Return the point that the cluster cannot act, with what the manager is waiting for."""
     reply = states.reply
     blocking_wait = next((wait for wait in reply.wait_reasons if wait.blocks_all_starts), None)

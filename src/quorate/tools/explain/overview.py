@@ -1,7 +1,7 @@
 """`quorate explain` without a resource name: the state of all resources, problems first.
 
 For a running cluster, the output begins with a summary of the cluster's health. Each of its statements is a
-`VerdictPoint`, or *point*. Then each resource gets one line, with the cause if it does not run.
+`HealthStatement`, or *point*. Then each resource gets one line, with the cause if it does not run.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from quorate.core.scheduler.outcome import present_role, primitives
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.core.scheduler.prospects import apply_ticket_losses
 from quorate.diagnosis.doctor import (
+    HealthStatement,
     OverallState,
-    VerdictPoint,
     failed_resource_ids,
     format_point,
     is_serving,
@@ -97,7 +97,7 @@ def format_next_steps(root: etree._Element, now: int, status: StatusReply, resou
             yield escape_one_line(f"! {loop}{in_words(point.advice.message)}")
 
 
-def _are_nodes_hidden(points: tuple[VerdictPoint, ...]) -> bool:
+def _are_nodes_hidden(points: tuple[HealthStatement, ...]) -> bool:
     """Return whether ACLs hide the node states from this user. All resources would then wrongly appear stopped."""
     return any(point.code == "nodes-hidden" for point in points)
 
@@ -174,7 +174,7 @@ def _format_main_cause(plan: Schedule, parts: list[Resource]) -> str:
     )
 
 
-def _format_lines(points: tuple[VerdictPoint, ...], lines: list[OverviewLine], now: int) -> Iterator[str]:
+def _format_lines(points: tuple[HealthStatement, ...], lines: list[OverviewLine], now: int) -> Iterator[str]:
     for point in points:
         point_text = in_words(format_point(point, now))
         yield point_text

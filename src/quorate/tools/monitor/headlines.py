@@ -4,8 +4,9 @@ take down.
 The lines have two sources:
 
 - Banners are the warnings of the manager, including what it is waiting for. They arrive in its `StatusReply`.
-- Headlines show the findings of the health check, called *points* (`VerdictPoint`, from `summarize_health`). Each has a
-  rank: `OUTAGE` for a current outage, `RISK` for one that the next node failure would cause, and `OTHER` for the rest.
+- Headlines show the findings of the health check, called *points* (`HealthStatement`, from `summarize_health`). Each
+  has a rank: `OUTAGE` for a current outage, `RISK` for one that the next node failure would cause, and `OTHER` for the
+  rest.
 
 A point gets no headline if a banner covers it in more detail. A service that is down always gets one.
 """
@@ -24,7 +25,7 @@ from quorate.model.messages.protocol import StatusReply
 from quorate.model.words import in_words
 
 if TYPE_CHECKING:
-    from quorate.diagnosis.doctor import VerdictPoint
+    from quorate.diagnosis.doctor import HealthStatement
 
 # The codes of the points that the manager's own warnings already cover.
 _COVERED_BY_MANAGER = (
@@ -93,7 +94,7 @@ def top_lines(cib: etree._Element, now: int, reply: StatusReply, extra_lines: It
     return (*format_top_lines(summarize_health(Cib(cib), now, reply), now, reply), *extra_lines)
 
 
-def format_top_lines(points: Sequence[VerdictPoint], now: int, reply: StatusReply) -> tuple[str, ...]:
+def format_top_lines(points: Sequence[HealthStatement], now: int, reply: StatusReply) -> tuple[str, ...]:
     """Return the lines of `top_lines` for a health summary that the caller already has."""
     from quorate.diagnosis.doctor import VerdictRank
     from quorate.diagnosis.doctor.crash_points import is_pause_of_loop
@@ -133,7 +134,7 @@ def format_top_lines(points: Sequence[VerdictPoint], now: int, reply: StatusRepl
     )
 
 
-def format_points(points: Iterable[VerdictPoint], now: int, *, outages_only: bool = False) -> tuple[str, ...]:
+def format_points(points: Iterable[HealthStatement], now: int, *, outages_only: bool = False) -> tuple[str, ...]:
     """Return a line for each warning or error among `points` that the manager does not report itself."""
     from quorate.diagnosis.doctor import UNKNOWN_STATE_CODES, VerdictRank, format_point_with_command
 

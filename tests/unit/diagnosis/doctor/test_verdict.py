@@ -12,7 +12,7 @@ from quorate.console.reading.status import build_console_status
 from quorate.core.quorum.conditions import Presence
 from quorate.core.quorum.rights import ArbiterAnswers, Electorate, QuorumFacts, compute_rights
 from quorate.core.scheduler import schedule, unpack
-from quorate.diagnosis.doctor import VerdictPoint, format_point, format_point_with_command, summarize_health
+from quorate.diagnosis.doctor import HealthStatement, format_point, format_point_with_command, summarize_health
 from quorate.diagnosis.doctor.findings import make_point
 from quorate.diagnosis.doctor.next_loss import find_unfenceable_service_nodes
 from quorate.model.cib import Cib, status
@@ -40,7 +40,7 @@ from .states import (
 from .verdict_helpers import ALL_UP, EVERYWHERE, MATRIX, ONE, ONE_UP, SILENT
 
 
-def points(name: str) -> tuple[VerdictPoint, ...]:
+def points(name: str) -> tuple[HealthStatement, ...]:
     state, more, _ = MATRIX[name]
     return summarize_health(state.cib, NOW, state.reply(**more))
 
