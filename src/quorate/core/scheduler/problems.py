@@ -17,6 +17,7 @@ from .constraints.inheritance import as_dependent
 from .constraints.values import NODE_NAME_ATTRIBUTE
 from .outcome import find_unclean_nodes, is_about_node, primitives, will_run
 from .pipeline import Schedule
+from .stop_causes import StopKind, rank_stop_causes
 from .waits import find_awaited_service
 
 _NODES_MAX = 6
@@ -26,6 +27,11 @@ _FAILURE_TEXTS: dict[object, str] = {
     Fault.CONFIGURATION_ERROR: "the agent reported an invalid configuration",
     Fault.UNUSABLE: "the probe found it not installed or misconfigured",
     Fault.FAILED_STOP: "its stop failed",
+}
+_CLUSTER_TEXTS = {
+    StopKind.NO_QUORUM: "this partition has no quorum",
+    StopKind.NO_FENCE_DEVICE: "fencing is enabled, but no fence device is configured",
+    StopKind.UNPROTECTED: "without fencing or an arbiter, it could run on two nodes at once",
 }
 
 
@@ -90,7 +96,7 @@ def _is_start_deferred(result: Schedule, rsc: Resource, prerequisite: Resource |
     node = result.placement.node_of(rsc)
     if find_awaited_service(result, rsc) is not None:
         return True
-    if node is None or _find_cluster_obstacle(result, rsc):
+    if node is None or rank_stop_causes(result, rsc, _CLUSTER_TEXTS):
         return False
     if node.is_bundle_node and node.remote_resource is not None and not node.online:
         return will_run(result, node.remote_resource)
@@ -103,16 +109,13 @@ def _is_left_stopped(result: Schedule, rsc: Resource) -> bool:
         return True
     if not rsc.managed and not rsc.blocked and (cluster.have_fencing_device or not cluster.fencing_enabled):
         return True
-    return any(
-        owner.target_role is Role.STOPPED
-        or any(not constraint.ticket.granted for constraint in result.constraints.tickets.get(owner, ()))
-        for owner in lineage_of(rsc)
-    )
+    return bool(rank_stop_causes(result, rsc, (StopKind.DISABLED, StopKind.TICKET)))
 
 
 def _explain_unplaced(result: Schedule, rsc: Resource, prerequisite: Resource | None) -> str:
-    if obstacle := _find_cluster_obstacle(result, rsc):
-        return obstacle
+    causes = rank_stop_causes(result, rsc, (StopKind.FAILURE_POLICY, *_CLUSTER_TEXTS, StopKind.SHUTDOWN_LOCK))
+    if causes and causes[0].kind in _CLUSTER_TEXTS:
+        return _CLUSTER_TEXTS[causes[0].kind]
     if prerequisite is not None:
         return f"it must start after {prerequisite.history_id}, which does not run"
     reasons = [reason for owner in lineage_of(rsc) for reason in result.placement.reasons_of(owner)]
@@ -124,22 +127,13 @@ def _explain_unplaced(result: Schedule, rsc: Resource, prerequisite: Resource | 
             for reason in result.placement.reasons_of(member)
             if reason.cause in bans
         ]
+    if causes and causes[0].kind is StopKind.SHUTDOWN_LOCK:
+        reasons.sort(key=lambda reason: reason.cause is not Cause.SHUTDOWN_LOCK)
     nodes_by_text: dict[str, list[str]] = {}
     for node in result.cluster.nodes[:_NODES_MAX]:
         nodes_by_text.setdefault(_explain_node(result, rsc, node, reasons), []).append(node.name)
     text = "; ".join(f"{', '.join(names)}: {text}" for text, names in nodes_by_text.items())
     return f"{text} (see `quorate explain {rsc.history_id}`)"
-
-
-def _find_cluster_obstacle(result: Schedule, rsc: Resource) -> str:
-    cluster = result.cluster
-    if not cluster.has_quorum and cluster.quorum_policy.value != "ignore" and not rsc.is_harmless:
-        return "this partition has no quorum"
-    if cluster.fencing_enabled and not cluster.have_fencing_device and not rsc.skips_fencing:
-        return "fencing is enabled, but no fence device is configured"
-    if rsc in result.constraints.refused:
-        return "without fencing or an arbiter, it could run on two nodes at once"
-    return ""
 
 
 def _find_missing_prerequisites(result: Schedule) -> dict[Resource, Resource]:
@@ -170,6 +164,8 @@ def _explain_node(result: Schedule, rsc: Resource, node: Node, reasons: list[Rea
                 return _format_ban(reason)
     if rsc.role_limit_reason == "on-fail=stop":
         return "it has failed, and has on-fail=stop"
+    if rsc.role_limit_reason == "reconnect_interval":
+        return "it has failed, and waits for its reconnect_interval"
     for colocation in as_dependent(result.constraints, rsc):
         is_there = node in result.placement.nodes_of(colocation.primary)
         is_plain = colocation.node_attribute == NODE_NAME_ATTRIBUTE and colocation.dependent_role is Role.UNKNOWN

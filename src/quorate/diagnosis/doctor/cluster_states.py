@@ -15,7 +15,6 @@ from msgspec.structs import replace
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.cluster import (
     PRIMITIVE,
-    Cause,
     MultipleActive,
     Node,
     Operation,
@@ -26,7 +25,8 @@ from quorate.core.scheduler.cluster import (
 from quorate.core.scheduler.cluster.queries import operation_settings
 from quorate.core.scheduler.outcome import final_node
 from quorate.core.scheduler.pipeline import Schedule
-from quorate.core.scheduler.prospects import Prospects, assess, is_node_available, promotion_score_on
+from quorate.core.scheduler.prospects import Prospects, assess, promotion_score_on
+from quorate.core.scheduler.stop_causes import StopKind, rank_stop_causes
 from quorate.core.scheduler.waits import find_awaited_service
 from quorate.model.cib import Cib
 from quorate.model.cib.fencing_needs import fencing_needs
@@ -36,7 +36,6 @@ from quorate.model.incidents.incident_reasons import list_clause_keys
 from quorate.model.messages.protocol import FenceRecord, NodeInfo, StatusReply
 from quorate.model.return_codes import OP_STATUS_PENDING, OP_STATUS_TIMEOUT
 from quorate.model.sentences import LocalizedText, Sentence, say
-from quorate.model.values import INFINITY
 from quorate.model.words import in_words, message_or_fallback
 
 from .address_states import address_states, obstacle_reason
@@ -246,6 +245,8 @@ def running_and_lost_nodes(rsc: Resource) -> tuple[tuple[str, ...], tuple[str, .
 # The following functions find out from the status why a service is down.
 
 NO_NODE_REASONS = ("cluster.no-node", "cluster.all-standby")  # a service is down because no node accepts services
+# The other kinds have points of their own, or mean that the service is not expected to run.
+_NODE_KINDS = (StopKind.NO_AVAILABLE_NODE, StopKind.SHUTDOWN_LOCK, StopKind.BANNED, StopKind.EXCLUDED)
 _EXIT_CODE_MESSAGES = {
     "2": say("cluster.bad-parameter"),
     "4": say("cluster.no-privileges"),
@@ -264,27 +265,18 @@ def placement_obstacle(states: ClusterStates, rsc: Resource) -> LocalizedText:
     """Return why a service is not started, or "" if only the scheduler's reasons can explain it."""
     if obstacle := obstacle_reason(states.addresses, rsc):
         return obstacle
-    if not any(is_node_available(node) for node in states.cluster.nodes):
+    cause = next(iter(rank_stop_causes(states.prospects, rsc, _NODE_KINDS)), None)
+    if cause is not None and cause.kind is StopKind.NO_AVAILABLE_NODE:
         all_standby = all(node.online and node.standby for node in states.cluster.nodes)
         return say("cluster.all-standby") if all_standby else say("cluster.no-node")
     if lacks_promoted_instance(rsc) and any(primitive.running_on for primitive in primitives_of(rsc)):
         return _unpromoted_reason(states, rsc)
-    can_run = [
-        any(
-            is_node_available(node, states.prospects.scores_of(primitive).get(node, -1))
-            for node in states.cluster.nodes
-        )
-        for primitive in primitives_of(rsc)
-    ]
-    if any(can_run):
+    if cause is None:
         return format_planned_start(states, rsc)
-    reasons = [reason for primitive in primitives_of(rsc) for reason in states.prospects.reasons_of(primitive)]
-    for primitive in primitives_of(rsc):
-        if primitive.lock_node is not None and not primitive.lock_node.online:
-            return say("cluster.shutdown-locked", node=primitive.lock_node.name)
-    bans = [reason for reason in reasons if reason.cause is Cause.LOCATION and reason.score <= -INFINITY]
-    if {node.index for node in states.cluster.nodes if is_node_available(node)} <= {reason.node for reason in bans}:
-        return say("cluster.kept-away", constraints=tuple(dict.fromkeys(str(reason.subject) for reason in bans)))
+    if cause.kind is StopKind.SHUTDOWN_LOCK and cause.node is not None:
+        return say("cluster.shutdown-locked", node=cause.node.name)
+    if cause.kind is StopKind.BANNED:
+        return say("cluster.kept-away", constraints=cause.constraint_ids)
     return say("cluster.forbidden")
 
 

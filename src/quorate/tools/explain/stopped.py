@@ -1,7 +1,8 @@
 """Finds out why a resource does not run, what its start waits for, and what keeps the cluster from acting on it.
 
 The module `causes` calls these functions to fill in an `Explanation` for `quorate explain`. Each result is an
-`ExplainedCause`, which describes one cause.
+`ExplainedCause`, which describes one cause. The scheduler's `rank_stop_causes` finds and ranks the causes that do not
+depend on the table of nodes.
 """
 
 from __future__ import annotations
@@ -9,15 +10,16 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from quorate.core.scheduler import waits
-from quorate.core.scheduler.cluster import Cause, Cluster, Requires, Resource, ResourceVariant, Role
+from quorate.core.scheduler.cluster import Cause, Cluster, Node, Resource, Role
 from quorate.core.scheduler.cluster.queries import is_unsupported_connection, lineage_of
-from quorate.core.scheduler.constraints import TicketConstraint
+from quorate.core.scheduler.constraints import Order, TicketConstraint
 from quorate.core.scheduler.outcome import (
     departed_node_running,
     find_unclean_nodes,
     format_departed_node_advice,
 )
 from quorate.core.scheduler.pipeline import Schedule
+from quorate.core.scheduler.stop_causes import StopCause, StopKind, find_disabled_owner, rank_stop_causes
 from quorate.model.addresses.reports import AddressTrouble
 from quorate.model.cib.resolved import META
 from quorate.model.options.cluster import REFUSED, TWO_NODE_DEFENCE_OPTION
@@ -26,8 +28,12 @@ from quorate.model.values import INFINITY, is_true
 from . import drbd, explanation
 from .explanation import FAILURE, ExplainedCause, Explanation, cause_kind, fencing_cause
 
-# A failure can keep a resource stopped. Its `role_limit_reason` is then the setting that is responsible.
-_FAILURE_SETTINGS = ("on-fail=stop", "reconnect_interval")
+_SETTING_KINDS = (StopKind.DISABLED, StopKind.FAILURE_POLICY, StopKind.STOP_ALL, StopKind.TICKET)
+# These are not shown for a resource that a setting keeps stopped.
+_CIRCUMSTANCE_KINDS = (StopKind.NO_QUORUM, StopKind.CLONE_LIMIT, StopKind.ADDRESS, StopKind.SHUTDOWN_LOCK)
+_START_KINDS = (StopKind.NO_QUORUM, StopKind.NO_FENCE_DEVICE, StopKind.UNPROTECTED, StopKind.ORDER)
+# With only these, the explanation goes on to sum up the table of nodes.
+_PARTIAL_KINDS = (StopKind.NO_FENCE_DEVICE, StopKind.SHUTDOWN_LOCK)
 
 
 def option_owner(rsc: Resource, option: str) -> Resource:
@@ -39,56 +45,17 @@ def option_owner(rsc: Resource, option: str) -> Resource:
 
 def disabling_resource(rsc: Resource) -> Resource | None:
     """Return the resource or enclosing resource whose target-role keeps `rsc` stopped, if there is one."""
-    return next(
-        (
-            option_owner(current, "target-role")
-            for current in lineage_of(rsc)
-            if current.target_role is Role.STOPPED and current.meta.get("target-role")
-        ),
-        None,
-    )
+    owner = find_disabled_owner(rsc)
+    return None if owner is None else option_owner(owner, "target-role")
 
 
 def why_stopped(plan: Schedule, rsc: Resource, placement: Explanation) -> Iterator[ExplainedCause]:
     """Yield why a resource is not meant to run: the setting that stops it, or that no node is left for it."""
-    is_explained = False
-    stopping_resource = disabling_resource(rsc)
-    if stopping_resource is not None:
-        yield ExplainedCause(kind=cause_kind(Cause.TARGET_ROLE), subject="target-role", resource=stopping_resource.id)
-        is_explained = True
-    elif (failure_cause := _failure_stop_cause(rsc)) is not None:
-        yield failure_cause
-        is_explained = True
-    if plan.cluster.stop_all:
-        yield ExplainedCause(kind=cause_kind(Cause.OPTION), subject="stop-all-resources")
-        is_explained = True
-    for ancestor in lineage_of(rsc):
-        for constraint in plan.constraints.tickets.get(ancestor, ()):
-            if not constraint.is_met:
-                yield _ticket_cause(constraint)
-                is_explained = True
-    if not is_explained and (obstacle_causes := list(_address_obstacles(plan, rsc))):
-        yield from obstacle_causes
-        is_explained = True
-    if not is_explained and (quorum_cause := _quorum_cause(plan.cluster, rsc)) is not None:
-        yield quorum_cause
-        is_explained = True
-    if rsc.removed and rsc.parent is None:
-        yield ExplainedCause(kind=cause_kind(Cause.REMOVED), resource=rsc.id)
-        is_explained = True
-    elif rsc.parent is not None and rsc.parent.kind is ResourceVariant.CLONE and not is_explained:
-        assigned_instances = [child for child in rsc.parent.children if plan.placement.nodes_of(child)]
-        limit = rsc.parent.clone.clone_max if rsc.parent.clone is not None else 0
-        if len(assigned_instances) >= limit:
-            yield ExplainedCause(
-                kind=cause_kind(Cause.CLONE_LIMIT), subject="clone-max", resource=rsc.parent.id, score=limit
-            )
-            is_explained = True
+    causes = _select_causes(plan, rsc)
+    for cause in causes:
+        yield from _convert_cause(plan, rsc, cause)
+    is_explained = any(cause.kind not in _PARTIAL_KINDS for cause in causes)
     if not is_explained or plan.placement.node_of(rsc) is None:
-        if _lacks_fence_device(plan.cluster, rsc):
-            yield ExplainedCause(
-                kind=cause_kind(Cause.FENCING), subject="fencing-enabled", detail="no fencing device is configured"
-            )
         if not is_explained and all(node.verdict in ("forbidden", "unavailable") for node in placement.nodes):
             yield _common_exclusion_cause(rsc, placement) or ExplainedCause(kind=cause_kind(Cause.NO_NODE))
         for ancestor in lineage_of(rsc):
@@ -99,41 +66,74 @@ def why_stopped(plan: Schedule, rsc: Resource, placement: Explanation) -> Iterat
                     yield from why_not_promoted(plan, colocation.primary)
 
 
+def _select_causes(plan: Schedule, rsc: Resource) -> list[StopCause]:
+    """Return the ranked causes, without those that add nothing to the first."""
+    causes = rank_stop_causes(
+        plan, rsc, (*_SETTING_KINDS, StopKind.REMOVED, StopKind.NO_FENCE_DEVICE, *_CIRCUMSTANCE_KINDS)
+    )
+    if not causes:
+        return []
+    hidden_kinds = {StopKind.CLONE_LIMIT}
+    if causes[0].kind in _SETTING_KINDS:
+        hidden_kinds.update(_CIRCUMSTANCE_KINDS)
+    if plan.placement.node_of(rsc) is not None:
+        hidden_kinds.add(StopKind.NO_FENCE_DEVICE)
+    return [causes[0], *(cause for cause in causes[1:] if cause.kind not in hidden_kinds)]
+
+
+def _convert_cause(plan: Schedule, rsc: Resource, cause: StopCause) -> Iterator[ExplainedCause]:
+    """Yield what `quorate explain` shows for one of the ranked causes."""
+    match cause:
+        case StopCause(kind=StopKind.DISABLED, resource=Resource() as disabled):
+            owner = option_owner(disabled, "target-role")
+            yield ExplainedCause(kind=cause_kind(Cause.TARGET_ROLE), subject="target-role", resource=owner.id)
+        case StopCause(kind=StopKind.FAILURE_POLICY):
+            latest_failures = explanation.newest_failures(explanation.resources_sharing_failures(rsc), None)
+            node_name = latest_failures[0].node if latest_failures else None
+            yield ExplainedCause(kind="on-fail", subject=cause.setting, resource=rsc.id, node=node_name)
+        case StopCause(kind=StopKind.STOP_ALL):
+            yield ExplainedCause(kind=cause_kind(Cause.OPTION), subject="stop-all-resources")
+        case StopCause(ticket=TicketConstraint() as ticket):
+            yield _ticket_cause(ticket)
+        case StopCause(kind=StopKind.REMOVED):
+            yield ExplainedCause(kind=cause_kind(Cause.REMOVED), resource=rsc.id)
+        case StopCause(kind=StopKind.NO_QUORUM):
+            policy = plan.cluster.quorum_policy.value
+            yield ExplainedCause(kind=cause_kind(Cause.QUORUM), subject="no-quorum-policy", detail=policy)
+        case StopCause(kind=StopKind.CLONE_LIMIT, resource=Resource() as clone):
+            limit = clone.clone.clone_max if clone.clone is not None else 0
+            yield ExplainedCause(
+                kind=cause_kind(Cause.CLONE_LIMIT), subject="clone-max", resource=clone.id, score=limit
+            )
+        case StopCause(kind=StopKind.NO_FENCE_DEVICE):
+            yield ExplainedCause(
+                kind=cause_kind(Cause.FENCING), subject="fencing-enabled", detail="no fencing device is configured"
+            )
+        case StopCause(kind=StopKind.UNPROTECTED):
+            yield ExplainedCause(
+                kind=cause_kind(Cause.UNDEFENDED), subject=TWO_NODE_DEFENCE_OPTION, resource=rsc.id, detail=REFUSED
+            )
+        case StopCause(node=Node() as node, trouble=AddressTrouble() as trouble):
+            yield explanation.address_cause(rsc, node.name, trouble)
+        case StopCause(order=Order() as order, resource=Resource() as first):
+            yield from _order_causes(plan, order, first)
+        case StopCause(kind=StopKind.SHUTDOWN_LOCK, node=Node() as node):
+            yield ExplainedCause(kind=cause_kind(Cause.SHUTDOWN_LOCK), resource=rsc.id, node=node.name)
+        case _:
+            raise AssertionError(f"`quorate explain` has no words for {cause.kind}")
+
+
+def _order_causes(plan: Schedule, order: Order, first: Resource) -> Iterator[ExplainedCause]:
+    if order.firsts_min and first.parent is not None and first.parent.clone is not None:
+        yield explanation.clone_min_cause(plan, order.id, first.parent, order.firsts_min)
+    else:
+        yield ExplainedCause(kind=cause_kind(Cause.ORDERING), subject=order.id, resource=first.id)
+        if order.first_task == "promote":
+            yield from why_not_promoted(plan, first)
+
+
 def _has_promoted(plan: Schedule, clone: Resource) -> bool:
     return plan.placement.role_of(clone) is Role.PROMOTED
-
-
-def _lacks_fence_device(cluster: Cluster, rsc: Resource) -> bool:
-    return cluster.fencing_enabled and not cluster.have_fencing_device and not rsc.skips_fencing
-
-
-def _address_obstacles(plan: Schedule, rsc: Resource) -> Iterator[ExplainedCause]:
-    """Yield what the nodes have met when they tried to start this virtual IP."""
-    for reason in plan.placement.reasons_of(rsc):
-        if isinstance(reason.subject, AddressTrouble) and reason.subject.obstacle is not None:
-            yield explanation.address_cause(rsc, plan.cluster.nodes[reason.node].name, reason.subject)
-
-
-def _quorum_cause(cluster: Cluster, rsc: Resource) -> ExplainedCause | None:
-    if (
-        cluster.has_quorum
-        or cluster.quorum_policy.value == "ignore"
-        or (rsc.is_harmless and rsc.requires is Requires.NOTHING)
-    ):
-        return None
-    return ExplainedCause(kind=cause_kind(Cause.QUORUM), subject="no-quorum-policy", detail=cluster.quorum_policy.value)
-
-
-def _failure_stop_cause(rsc: Resource) -> ExplainedCause | None:
-    """Return the cause if a failure keeps the resource stopped: by on-fail=stop, or for a while by a remote node's
-    reconnect_interval.
-    """
-    setting = rsc.role_limit_reason if rsc.role_limit_reason in _FAILURE_SETTINGS else None
-    if setting is None:
-        return None
-    latest_failures = explanation.newest_failures(explanation.resources_sharing_failures(rsc), None)
-    node = latest_failures[0].node if latest_failures else None
-    return ExplainedCause(kind="on-fail", subject=setting, resource=rsc.id, node=node)
 
 
 def _common_exclusion_cause(rsc: Resource, placement: Explanation) -> ExplainedCause | None:
@@ -231,31 +231,10 @@ def _freeze_cause(plan: Schedule, rsc: Resource) -> ExplainedCause | None:
 
 def why_not_started(plan: Schedule, rsc: Resource) -> Iterator[ExplainedCause]:
     """Yield why a resource that is assigned to a node does not start."""
-    is_explained = False
-    # In a two-node cluster without fencing or a tie-breaker, a split could run the resource on both nodes. The
-    # scheduler then refuses to start it.
-    if rsc in plan.constraints.refused:
-        yield ExplainedCause(
-            kind=cause_kind(Cause.UNDEFENDED), subject=TWO_NODE_DEFENCE_OPTION, resource=rsc.id, detail=REFUSED
-        )
-        is_explained = True
-    if (quorum_cause := _quorum_cause(plan.cluster, rsc)) is not None:
-        yield quorum_cause
-        is_explained = True
-    if _lacks_fence_device(plan.cluster, rsc):
-        yield ExplainedCause(
-            kind=cause_kind(Cause.FENCING), subject="fencing-enabled", detail="no fencing device is configured"
-        )
-        is_explained = True
-    for order, first in waits.find_unmet_orders(plan, rsc):
-        if order.firsts_min and first.parent is not None and first.parent.clone is not None:
-            yield explanation.clone_min_cause(plan, order.id, first.parent, order.firsts_min)
-        else:
-            yield ExplainedCause(kind=cause_kind(Cause.ORDERING), subject=order.id, resource=first.id)
-            if order.first_task == "promote":
-                yield from why_not_promoted(plan, first)
-        is_explained = True
-    if not is_explained and (obstacle := waits.format_start_obstacle(plan, rsc)) is not None:
+    causes = rank_stop_causes(plan, rsc, _START_KINDS)
+    for cause in causes:
+        yield from _convert_cause(plan, rsc, cause)
+    if not causes and (obstacle := waits.format_start_obstacle(plan, rsc)) is not None:
         yield ExplainedCause(kind=cause_kind(Cause.BLOCKED), resource=rsc.id, detail=obstacle)
 
 
