@@ -277,6 +277,8 @@ def _to_causes(plan: Schedule, rsc: Resource, reason: Reason) -> Iterator[Explai
         yield from _retry_causes(cluster, rsc, host)
     elif reason.cause is Cause.LOCATION:
         yield _location_cause(cluster, str(subject), host, score)
+    elif reason.cause is Cause.SHUTDOWN_LOCK and rsc.lock_node is not None:
+        yield ExplainedCause(kind=kind, node=rsc.lock_node.name, score=score)
     elif reason.cause is Cause.UTILIZATION:
         yield ExplainedCause(
             kind=kind, node=node, score=score, detail=explanation.format_capacity_shortage(plan, rsc, host)
