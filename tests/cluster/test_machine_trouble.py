@@ -14,7 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from quorate.host.services.processes import children, read_stat
+from quorate.base.process_stat import read_stat
+from quorate.host.services.processes import children
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configuration

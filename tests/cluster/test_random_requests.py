@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.host.services.processes import read_stat
+from quorate.base.process_stat import read_stat
 from quorate.lab.stacks.quorate import BIN
 
 from .live import SHORT_TOKEN_MS

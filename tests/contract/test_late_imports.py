@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import importlib.util
 import io
+import os
 import subprocess
 import sys
 from pathlib import Path
@@ -234,3 +235,26 @@ readiness.could_start(request, Settings.parse(toml, "quorate.toml"), None)
 """
     cib = build.cib_xml(build.primitive("vip", build.parameters("vip", ip="192.0.2.10"), "ocf:heartbeat:IPaddr2"))
     assert output_of(script, modules_of("25be449b0", tmp_path), str(TOP / "src"), TOML, cib) == b"192.0.2.10\n"
+
+
+def test_release_0_3_finds_the_holder_of_a_port_until_the_reload(tmp_path: Path) -> None:
+    """Its peer RPC service imports the check of the settings from the new files, but keeps its own `base.kernel`."""
+    script = """
+import os, sys
+old, new = sys.argv[1:]
+sys.path.insert(0, old)
+from quorate.supervisor import preloading
+for name in preloading._SHARED_MODULES:
+    __import__(name)
+
+for name, module in list(sys.modules.items()):  # the upgrade
+    if name.partition(".")[0] == "quorate" and hasattr(module, "__path__"):
+        module.__path__[:] = [place.replace(old, new) for place in module.__path__]
+from quorate.base import kernel
+from quorate.tools.changes import fitness
+
+assert kernel.__file__.startswith(old) and fitness.__file__.startswith(new)
+print(*fitness._ancestors(os.getpid()))
+"""
+    ancestors = output_of(script, modules_of("25be449b0", tmp_path), str(TOP / "src")).split()
+    assert int(ancestors[1]) == os.getpid()

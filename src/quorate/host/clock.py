@@ -13,6 +13,7 @@ import os
 import time
 
 from quorate.base import kernel
+from quorate.base.process_stat import require_stat
 from quorate.model.dates.zones import LOCALTIME_FILE, Zone, find_zone
 
 _BOOT_ID_PATH = "/proc/sys/kernel/random/boot_id"
@@ -59,10 +60,10 @@ def boot_id() -> str:
     kernel_id = kernel.read_text(_BOOT_ID_PATH).strip()
     if not in_own_pid_namespace() or _has_mounted_boot_id():
         return kernel_id
-    start_time = kernel.read_text("/proc/1/stat").rpartition(")")[2].split()[19]  # field 22, starttime
+    start_ticks = require_stat(1).start_ticks
     import hashlib
 
-    digest = hashlib.sha256(f"{kernel_id} {_pid_namespace()} {start_time}".encode()).hexdigest()
+    digest = hashlib.sha256(f"{kernel_id} {_pid_namespace()} {start_ticks}".encode()).hexdigest()
     return f"{digest[:8]}-{digest[8:12]}-{digest[12:16]}-{digest[16:20]}-{digest[20:32]}"
 
 

@@ -17,8 +17,9 @@ from pathlib import Path
 
 import msgspec
 
+from quorate.base.process_stat import read_stat
 from quorate.host import clock, run_reserve
-from quorate.host.services.processes import Process, read_stat
+from quorate.host.services.processes import Process
 from quorate.model.encoding.untrusted import decode_json
 
 from .children import UNPRIVILEGED_LOGS, ChildProcess, restarts_on_settings_change, send_signal

@@ -39,6 +39,7 @@ import traceback
 from collections.abc import Callable, Collection
 
 from quorate._version import FULL_VERSION
+from quorate.base.process_stat import read_stat
 from quorate.base.shortages import (
     is_shortage,
 )
@@ -50,7 +51,6 @@ from quorate.host.process.spare import START_SIGNAL, WAIT
 from quorate.host.process.stop_signals import STOP_SIGNALS, StopSignals, forward_to_manager
 from quorate.host.shared_memory.shared_record import RecordReader
 from quorate.host.shared_memory.stamp import StampReader, read_stamp_once
-from quorate.host.slowness.tasks import read_stat_fields
 from quorate.host.state import last_exit
 from quorate.host.watchdog.device import ORPHANED_SIGNAL
 from quorate.host.watchdog.disk_list import DiskListWriter
@@ -689,7 +689,8 @@ class Supervisor:
 
 def _is_starved(pid: int) -> bool:
     """Return whether a process is runnable, or waits for a disk."""
-    return read_stat_fields(pid)[:1] in (["R"], ["D"])
+    stat = read_stat(pid)
+    return stat is not None and stat.state in ("R", "D")
 
 
 def _format_exit(code: int | None) -> str:

@@ -24,8 +24,9 @@ from pathlib import Path
 import msgspec
 
 from quorate.base import directories, kernel
+from quorate.base.process_stat import read_stat
 from quorate.host.services.keeper_program import AGENT_VARIABLE
-from quorate.host.services.processes import read_stat, read_uid
+from quorate.host.services.processes import read_uid
 
 from .process import is_group_alive, kill_group
 

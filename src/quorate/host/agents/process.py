@@ -20,6 +20,7 @@ from typing import Any
 
 import msgspec
 
+from quorate.base.process_stat import read_stat
 from quorate.base.shortages import TryAgain, is_shortage
 from quorate.host.event_loop.disk_threads import read_in_thread
 from quorate.host.event_loop.retries import wait_until_possible
@@ -301,11 +302,8 @@ class _LiveGroupCache:
     @staticmethod
     def _scan_live_groups() -> Iterator[int]:
         for entry in os.listdir("/proc"):
-            if entry.isdigit():
-                with contextlib.suppress(OSError):
-                    fields = Path("/proc", entry, "stat").read_bytes().rpartition(b")")[2].split()
-                    if fields[0] not in (b"Z", b"X"):
-                        yield int(fields[2])
+            if entry.isdigit() and (stat := read_stat(int(entry))) and not stat.has_main_thread_exited:
+                yield stat.group_id
 
 
 _live_groups = _LiveGroupCache()

@@ -17,6 +17,7 @@ import msgspec
 
 from quorate.base.checks.programs import NotChecked, output
 from quorate.base.optional_files import read_text_or_empty
+from quorate.base.process_stat import read_stat
 from quorate.host.addresses.snapshot import KernelSnapshot
 from quorate.model.readiness import ReadinessFact
 from quorate.model.sentences import say
@@ -118,12 +119,9 @@ def process_command_lines(pids: Iterable[int]) -> dict[str, str]:
 def with_descendants(pids: Iterable[int]) -> set[int]:
     """Return these PIDs and those of all their descendants."""
     children: dict[int, list[int]] = {}
-    for stat_file in Path("/proc").glob("[0-9]*/stat"):
-        try:
-            fields = stat_file.read_text(errors="replace").rpartition(")")[2].split()
-            children.setdefault(int(fields[1]), []).append(int(stat_file.parent.name))
-        except (OSError, IndexError, ValueError):
-            continue  # the process has just exited
+    for pid in (int(directory.name) for directory in Path("/proc").glob("[0-9]*")):
+        if (stat := read_stat(pid)) is not None:
+            children.setdefault(stat.parent_pid, []).append(pid)
     all_pids: set[int] = set()
     frontier = {pid for pid in pids if pid > 1}
     while frontier:

@@ -14,6 +14,7 @@ import sys
 from pathlib import Path
 
 from quorate.base import atomic_file
+from quorate.base.process_stat import require_stat
 from quorate.host import clock
 
 LOG_FILE = "/var/log/quorate-remote.log"
@@ -27,8 +28,8 @@ def container_boot_id() -> str:
 
     The kernel's boot ID is the same for every start, although no process survives from an earlier one.
     """
-    start_time = Path("/proc/1/stat").read_text(errors="replace").rpartition(")")[2].split()[19]
-    return hashlib.sha256(f"{clock.boot_id()} {os.readlink('/proc/self/ns/pid')} {start_time}".encode()).hexdigest()[
+    start_ticks = require_stat(1).start_ticks
+    return hashlib.sha256(f"{clock.boot_id()} {os.readlink('/proc/self/ns/pid')} {start_ticks}".encode()).hexdigest()[
         :32
     ]
 

@@ -11,7 +11,9 @@ import os
 import signal
 import struct
 
-from .processes import Process, read_stat
+from quorate.base.process_stat import read_stat
+
+from .processes import Process
 
 _PIDFD_GET_INFO = 0xC040FF0B  # _IOWR(0xFF, 11, 64 bytes)
 _PIDFD_INFO_EXIT = 1 << 3

@@ -12,13 +12,14 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from pathlib import Path
 
+from quorate.base.process_stat import read_stat
 from quorate.core.leftovers import ServiceProcess
 from quorate.host.event_loop.timers import Loop
 
 from .groups import Groups
 from .keeper_program import cgroup_of
 from .left_running import LeftRunningProcesses
-from .processes import Process, ProcessKey, read_process, read_stat
+from .processes import Process, ProcessKey, read_process
 from .records import RECORD_FORMAT, KeeperRecord, KeeperRecords
 from .start_periods import StartPeriods
 from .survey import (

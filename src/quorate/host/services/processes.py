@@ -15,10 +15,10 @@ from pathlib import Path, PurePath
 
 import msgspec
 
+from quorate.base.process_stat import read_stat
+
 _DELETED = " (deleted)"  # the suffix on the path of a program that an upgrade has replaced
-_EXITED_STATES = (b"Z", b"X")
 _CHAIN_MAX = 8  # the most processes that `only_child_chain` returns
-_PF_FORKNOEXEC = 0x40  # the flag of a process that has forked and not executed a program (linux/sched.h)
 _THREADS_MAX = 100
 _CHILDREN_MAX = 2000
 
@@ -133,44 +133,6 @@ def children(pid: int) -> list[int]:
             if len(pids) >= _CHILDREN_MAX:
                 break
     return pids[:_CHILDREN_MAX]
-
-
-class ProcessStat(msgspec.Struct, frozen=True, kw_only=True):
-    """The fields of /proc/PID/stat that matter here."""
-
-    name: str  # at most 15 bytes; for a script, the name of its file
-    parent_pid: int = msgspec.field(name="parent")
-    session: int
-    start_ticks: int = msgspec.field(name="began")
-    has_exited: bool  # including all its threads
-    wait_status: int
-    ignores_sigterm: bool
-    is_group_leader: bool = False
-    has_executed: bool = False
-
-
-def read_stat(pid: int) -> ProcessStat | None:
-    """Return the state of a process or a zombie, or None if there is none with this PID."""
-    try:
-        with open(f"/proc/{pid}/stat", "rb", buffering=0) as file:
-            head, _, tail = file.read().rpartition(b")")
-    except OSError:
-        return None
-    fields = tail.split()
-    ignored_signals = int(fields[30]) & ~int(
-        fields[29]
-    )  # a blocked signal is queued for sigwait(3) even if it is ignored
-    return ProcessStat(
-        name=head.partition(b"(")[2].decode(errors="backslashreplace"),
-        parent_pid=int(fields[1]),
-        session=int(fields[3]),
-        start_ticks=int(fields[19]),
-        has_exited=fields[0] in _EXITED_STATES and int(fields[17]) <= 1,
-        wait_status=int(fields[49]),
-        ignores_sigterm=bool(ignored_signals >> (signal.SIGTERM - 1) & 1),
-        is_group_leader=int(fields[2]) == pid,
-        has_executed=not int(fields[6]) & _PF_FORKNOEXEC,
-    )
 
 
 def read_uid(pid: int) -> int | None:

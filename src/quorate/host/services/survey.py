@@ -16,10 +16,11 @@ from pathlib import PurePath
 import msgspec
 
 from quorate.base import kernel
+from quorate.base.process_stat import ProcessStat, read_stat
 
 from .groups import PROCESSES_MAX, Groups
 from .keeper_program import cgroup_of, is_login_session
-from .processes import Process, ProcessStat, children, program_of, read_stat, read_uid
+from .processes import Process, children, program_of, read_uid
 
 PID_DIRECTORY = "/run"
 # One helper process serves all iSCSI volumes of a node. The first volume's agent starts it, but it belongs to no

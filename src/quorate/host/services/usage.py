@@ -17,6 +17,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.base import kernel
+from quorate.base.process_stat import read_stat
 
 from .groups import PROCESSES_MAX
 from .processes import children
@@ -98,7 +99,7 @@ def _cgroup_pids(group: str) -> list[int]:
 
 def _with_descendants(main_pids: tuple[int, ...]) -> Iterator[int]:
     """Yield those of the processes that are alive, and all their descendants."""
-    stack, count = [pid for pid in main_pids if _read(f"/proc/{pid}/stat")], 0
+    stack, count = [pid for pid in main_pids if read_stat(pid) is not None], 0
     while stack and count < PROCESSES_MAX:
         yield (pid := stack.pop())
         count += 1
@@ -150,8 +151,8 @@ def _cgroup_cpu_seconds(group: str) -> float | None:
 
 def _cpu_ticks(pid: int) -> int:
     """Return a process's CPU time in clock ticks, including that of its exited children."""
-    fields = _read(f"/proc/{pid}/stat").rpartition(b")")[2].split()
-    return sum(map(int, fields[11:15]))
+    stat = read_stat(pid)
+    return 0 if stat is None else stat.cpu_ticks
 
 
 def _read(path: str) -> bytes:

@@ -19,6 +19,8 @@ from pathlib import Path
 
 import msgspec
 
+from quorate.base.process_stat import read_stat
+
 from .holding import boottime_now
 
 # Every release recognizes a guardian by this name in its command line. `quorate._former_names` resolves it.
@@ -26,7 +28,6 @@ GUARDIAN_MODULE = "quorate.tools.store.guardian"
 KILL_DELAY_SECONDS = 5.0  # between SIGTERM and SIGKILL
 _POLL_SECONDS = 0.05
 _PR_SET_CHILD_SUBREAPER = 36
-_PF_FORKNOEXEC = 0x40
 
 
 class Process(msgspec.Struct, frozen=True, kw_only=True):
@@ -49,15 +50,16 @@ def all_processes() -> list[Process]:
     """Return all processes except zombies."""
     processes = []
     for pid in (int(name) for name in os.listdir("/proc") if name.isdecimal()):
-        fields = read_proc_file(pid, "stat").rpartition(b")")[2].split()
-        if fields and (fields[0] != b"Z" or int(fields[17]) > 1):  # other threads may outlive the main thread
+        process_stat = read_stat(pid)
+        # Other threads may outlive the main thread.
+        if process_stat is not None and (process_stat.state != "Z" or process_stat.thread_count > 1):
             processes.append(
                 Process(
                     pid=pid,
-                    parent_pid=int(fields[1]),
-                    group_id=int(fields[2]),
-                    start_ticks=int(fields[19]),
-                    is_fork=bool(int(fields[6]) & _PF_FORKNOEXEC),
+                    parent_pid=process_stat.parent_pid,
+                    group_id=process_stat.group_id,
+                    start_ticks=process_stat.start_ticks,
+                    is_fork=not process_stat.has_executed,
                 )
             )
     return processes

@@ -23,6 +23,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.base import locations
+from quorate.base.process_stat import read_stat
 from quorate.model.files import authkey
 from quorate.model.messages.peer_requests import CheckSettingsResult
 from quorate.model.sentences import say, unpack_remedy
@@ -256,8 +257,6 @@ def _ancestors(pid: int) -> Iterator[int]:
     """Yield `pid`, then its parent's PID, and so on."""
     while pid > 1:
         yield pid
-        try:
-            after_name = (_PROC / str(pid) / "stat").read_text("utf-8", "replace").rpartition(")")[2]
-        except OSError:
+        if (stat := read_stat(pid)) is None:
             return
-        pid = int(after_name.split()[1])
+        pid = stat.parent_pid

@@ -17,6 +17,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.base import kernel, optional_files
+from quorate.base.process_stat import read_stat
 from quorate.diagnosis.doctor import MachineProblem
 from quorate.model.access import confinement
 from quorate.model.access.confinement import APPARMOR, Need, Unconfined
@@ -75,11 +76,10 @@ def _describe_process(security_module: str, pid: int, root: Path) -> ConfinedPro
         return None  # neither the Corosync adapter nor a one-off command such as `check` is confined
     status = kernel.split_lines(read_text_or_empty(f"/proc/{pid}/status", root))
     namespace_pids = next((line.split()[1:] for line in status if line.startswith("NSpid:")), [])
-    fields = read_text_or_empty(f"/proc/{pid}/stat", root).rpartition(")")[2].split()
-    if len(namespace_pids) > 1 or len(fields) < 20 or fields[0] == "Z":
+    stat = read_stat(pid, str(root / "proc"))
+    if len(namespace_pids) > 1 or stat is None or stat.state == "Z":
         return None
-    # fields[19] is `starttime` in proc_pid_stat(5)
-    age = time.clock_gettime(time.CLOCK_BOOTTIME) - int(fields[19]) / os.sysconf("SC_CLK_TCK")
+    age = time.clock_gettime(time.CLOCK_BOOTTIME) - stat.start_ticks / os.sysconf("SC_CLK_TCK")
     label = next(
         filter(None, (read_text_or_empty(file, root) for file in confinement.label_files(security_module, pid))), ""
     ).strip("\0\n")

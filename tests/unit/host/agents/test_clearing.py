@@ -7,17 +7,16 @@ from collections.abc import Callable
 
 import pytest
 
+from quorate.base.process_stat import ProcessStat
 from quorate.core.leftovers import ServiceProcess
 from quorate.host import clock
 from quorate.host.services.clearing import CleanupResult, ProcessCleanup
-from quorate.host.services.processes import Process, ProcessStat
+from quorate.host.services.processes import Process
 from quorate.host.services.survey import LiveProcess
 from quorate.model.ids import SECOND
 
 SERVER = Process(10, 1, "/usr/sbin/server")
-STAT = ProcessStat(
-    name="server", parent_pid=1, session=10, start_ticks=1, has_exited=False, wait_status=0, ignores_sigterm=False
-)
+STAT = ProcessStat(b"10 (server) S 1 10 10" + b" 0" * 46)
 
 
 @pytest.mark.parametrize("is_killable", [True, False])

@@ -8,7 +8,8 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.host.services.processes import Process, read_process, read_stat
+from quorate.base.process_stat import read_stat
+from quorate.host.services.processes import Process, read_process
 from quorate.host.services.records import RECORD_FORMAT, KeeperRecord, KeeperRecords
 from tests.waiting import async_until
 
