@@ -145,5 +145,5 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 
 @pytest.hookimpl(optionalhook=True)
-def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> Sharing | None:  # noqa: ANN401 - an xdist type
+def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> Sharing | None:  # a type of pytest-xdist
     return Sharing(config, log) if config.getvalue("dist") == "loadfile" else None

@@ -7,5 +7,5 @@ from typing import Any
 from hypothesis import settings
 
 
-def at_least(number: int, **others: Any) -> settings:  # noqa: ANN401 - passed on to `settings`
+def at_least(number: int, **others: Any) -> settings:
     return settings(max_examples=max(number, settings.default.max_examples), **others)

@@ -56,5 +56,5 @@ def pytest_sessionfinish(session: pytest.Session) -> None:
 
 
 @pytest.hookimpl(optionalhook=True)
-def pytest_testnodedown(node: Any) -> None:  # noqa: ANN401 - a type of pytest-xdist
+def pytest_testnodedown(node: Any) -> None:  # a type of pytest-xdist
     add(getattr(node, "workeroutput", {}).get("outages", {}))

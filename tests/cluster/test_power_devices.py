@@ -111,7 +111,7 @@ class Pair:
 
     def _start_devices(self) -> None:
         devices = ["/dev/ttyS1", "/dev/ttyS2"]
-        log = open(f"{self.lab.directory}/devices.log", "wb")  # noqa: SIM115 - open as long as they run
+        log = open(f"{self.lab.directory}/devices.log", "wb")  # open as long as they run
         outlets = [f"{n}={node}" for n, node in enumerate(NODES, 1)]
         self.lab.popen(
             BOX, [f"{ROOT}/tests/machines/serial_switch.py", SOCKET, *devices, "--", *outlets], stdout=log, stderr=log

@@ -139,7 +139,7 @@ class Entrance:
                 429, "too-many-requests", "More than 10 requests per second were sent. Wait a moment."
             )
             return await refusal_response(Request(scope), refused)(scope, receive, send)
-        while self.is_hanging:
+        while self.is_hanging:  # noqa: ASYNC110 - another thread clears it
             await asyncio.sleep(0.05)
 
         async def with_headers(message) -> None:

@@ -128,7 +128,7 @@ def record(
         restarts = await trouble(service, rounds, seconds, seed)
         await asyncio.sleep(seconds)
         end = clock.now() + PATIENCE_NS
-        while not _shows_enough(recorders) and clock.now() < end:
+        while not _shows_enough(recorders) and clock.now() < end:  # noqa: ASYNC110 - the clients need time, and send no event
             await asyncio.sleep(seconds)
         over.set()
         await asyncio.gather(*tasks)

@@ -153,7 +153,9 @@ class StandIn(ServiceInterface):
         self.signals = True
         self.reloads = True
         self.reload_s = 0.0  # duration of a reload
-        self.is_deaf = self._is_deaf = False  # whether LoadUnit blocks during a reload
+        self.is_deaf = False  # whether LoadUnit blocks during a reload
+        self._may_load = asyncio.Event()
+        self._may_load.set()
         self.starts_refused: dict[str, None] = {}  # units that hit the start rate limit
         self._jobs = 0
         self._bus: MessageBus | None = None
@@ -183,8 +185,7 @@ class StandIn(ServiceInterface):
     @method()
     async def LoadUnit(self, name: "s") -> "o":
         await asyncio.sleep(self.answer_s)
-        while self._is_deaf:
-            await asyncio.sleep(0.01)
+        await self._may_load.wait()
         if name not in self.units:
             raise DBusError("org.freedesktop.systemd1.NoSuchUnit", f"Unit {name} not found.")
         return self.path(name)
@@ -199,9 +200,10 @@ class StandIn(ServiceInterface):
             raise DBusError(
                 "org.freedesktop.DBus.Error.Failed", "Refusing to reload, not enough space available on /run/systemd."
             )
-        self._is_deaf = self.is_deaf
+        if self.is_deaf:
+            self._may_load.clear()
         await asyncio.sleep(self.reload_s)
-        self._is_deaf = False
+        self._may_load.set()
         for unit in self.units.values():
             unit.outdated = False
 

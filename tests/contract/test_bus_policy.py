@@ -16,6 +16,7 @@ import pytest
 from dbus_fast import Message
 
 from quorate.host.agents.systemd_bus import MANAGER_INTERFACE, SystemdBus, SystemdError
+from tests.waiting import async_until
 
 POLICY = Path(__file__).parents[2] / "share/dbus-1/system.d/quorate.conf"
 NOBODY = 65_534
@@ -68,9 +69,7 @@ def test_no_other_user_sends_anything_to_the_manager(address: str) -> None:
             ]
             sending = await asyncio.create_subprocess_exec("dbus-send", f"--bus={address}", *words, user=user, cwd="/")
             assert await sending.wait() == 0
-        async with asyncio.timeout(30):
-            while "of 0" not in received:
-                await asyncio.sleep(0.01)
+        await async_until(lambda: "of 0" in received, seconds=30)
         bus.close()
         return received
 

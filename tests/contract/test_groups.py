@@ -161,11 +161,14 @@ def test_the_example_counters_agree_although_a_node_is_killed(trio: RealCluster,
         one, two, _ = counts()
         return one[-5:] == two[-5:]
 
+    def start_program(config: Path, output: Path) -> None:
+        command = [sys.executable, str(EXAMPLE), "--config", str(config), "--add", "40", "--pause", "0.02"]
+        with open(output, "wb") as file:
+            programs.append(subprocess.Popen(command, stdout=file, stderr=file))
+
     async def scenario() -> None:
         for node, output in zip(trio.nodes, outputs, strict=True):
-            command = [sys.executable, str(EXAMPLE), "--config", str(node.config), "--add", "40", "--pause", "0.02"]
-            with open(output, "wb") as file:
-                programs.append(subprocess.Popen(command, stdout=file, stderr=file))
+            start_program(node.config, output)
             await async_until(lambda node=node, output=output: f"by n{node.number}" in output.read_text())
         trio.nodes[2].kill()
         await async_until(lambda: all("done" in output.read_text() for output in outputs[:2]))

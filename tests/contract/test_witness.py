@@ -147,7 +147,7 @@ def test_nothing_is_granted_after_a_restart_until_what_may_be_out_has_run_out(tm
             async with service.drivers() as (one, two):
                 ask = partial(question, lease_ms=SHORT_MS)
                 async with asyncio.timeout(PATIENCE_SECONDS):
-                    while (answer := await two.ask(ask("n2", Operation.ACQUIRE, epoch=2))).verdict is Verdict.HELD:
+                    while (answer := await two.ask(ask("n2", Operation.ACQUIRE, epoch=2))).verdict is Verdict.HELD:  # noqa: ASYNC110 - only asking shows it
                         await asyncio.sleep(0.05)
                 assert answer.verdict is Verdict.GRANTED and answer.token > token
                 assert clock.now() - started_at >= SHORT_MS * 10**6

@@ -12,7 +12,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[2]))
 
-from tests.contract.real_engines import RealCluster  # noqa: E402
+from tests.contract.real_engines import RealCluster
 
 PREFIXES = {"udp": "10.99.1.", "multicast": "10.99.1.", "multicast6": "fd99::"}
 

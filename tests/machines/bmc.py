@@ -8,7 +8,7 @@ Both use the lab's fence device. Other requests, such as `get boot`, are ignored
 import sys
 
 sys.path.insert(0, __file__.rpartition("/")[0])
-from serial_switch import ask  # type: ignore[import-not-found]  # noqa: E402 - isolated mode omits this directory
+from serial_switch import ask  # type: ignore[import-not-found]  # isolated mode omits this directory
 
 LAN = """\
 name "{node}"

@@ -213,7 +213,7 @@ class LabSupervisor:
         self.client: IsolatedProcess | None = None  # The external HTTP client, while it runs.
         self.stopped = asyncio.Event()
         # The event log stays open for the life of the process.
-        self._events = open(f"{directory}/events.log", "a", buffering=1)  # noqa: SIM115
+        self._events = open(f"{directory}/events.log", "a", buffering=1)
 
     def log(self, event: str, **fields: object) -> None:
         """Append an event to events.log. Its time "t" is in nanoseconds of CLOCK_BOOTTIME."""

@@ -70,7 +70,7 @@ class IsolatedProcess:
 
     @classmethod
     async def start(cls, argv: Sequence[str], log: str) -> IsolatedProcess:
-        with open(log, "ab") as errors:
+        with open(log, "ab") as errors:  # noqa: ASYNC230 - a local file of the lab
             process = await asyncio.create_subprocess_exec(
                 *python.script_argv(*argv),
                 stdin=asyncio.subprocess.PIPE,
@@ -234,7 +234,7 @@ class Machine:
             self.was_reset = False
             self.boot_id = str(uuid.uuid4())
             spec, log = f"{self.directory}/spec.json", f"{self.directory}/init.log"
-            with open(spec, "w") as file:
+            with open(spec, "w") as file:  # noqa: ASYNC230 - a local file of the lab
                 json.dump(self.spec(), file)
             process = await IsolatedProcess.start([f"{LAB_PACKAGE_DIR}/node_init.py", spec], log)
             commands = []

@@ -65,5 +65,5 @@ class StoreDeparture:
 
 
 async def _wait_while(condition: Callable[[], bool], deadline: int) -> None:
-    while condition() and clock.now() < deadline:
+    while condition() and clock.now() < deadline:  # noqa: ASYNC110 - no event announces these conditions
         await asyncio.sleep(POLL_SECONDS)

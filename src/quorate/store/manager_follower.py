@@ -89,7 +89,7 @@ class ManagerStatusFollower:
         self.set_notes(notes.StoreNotes())
         self._are_notes_final = True
         deadline = clock.now() + CLEARING_WAIT_NS
-        while self._reported_notes_text != notes.format_attribute(self._notes) and clock.now() < deadline:
+        while self._reported_notes_text != notes.format_attribute(self._notes) and clock.now() < deadline:  # noqa: ASYNC110 - brief, and only at exit
             await asyncio.sleep(0.01)
 
     async def run(self) -> None:

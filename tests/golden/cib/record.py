@@ -4,8 +4,6 @@ Each case starts from one of the documents in STARTS and applies its operations 
 code and the resulting document of each operation are saved in cibadmin.json.
 """
 
-# ruff: noqa: E501 (the cases are data)
-
 from __future__ import annotations
 
 import json

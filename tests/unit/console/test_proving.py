@@ -55,7 +55,7 @@ def proved(
 
 async def ended(found: LiveCluster) -> Proof:
     async with asyncio.timeout(PATIENCE_SECONDS):
-        while (newest := (await found.proofs(ROOT))[0]).state == "running":
+        while (newest := (await found.proofs(ROOT))[0]).state == "running":  # noqa: ASYNC110 - polls as a browser does
             await asyncio.sleep(0.01)
     return newest
 

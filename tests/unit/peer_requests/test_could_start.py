@@ -119,7 +119,7 @@ def test_the_names_of_a_node_differ_by_nature_although_a_fence_device_has_them(
 def test_the_command_compares_the_nodes_that_can_answer(
     worker: PeerRequestExecutor, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def ask_peers(environ: object, work: peer_requests.PeerTask, nodes: tuple[str, ...], **_: Any) -> PeerAnswers:  # noqa: ANN401
+    def ask_peers(environ: object, work: peer_requests.PeerTask, nodes: tuple[str, ...], **_: Any) -> PeerAnswers:
         return PeerAnswers(node="n1", answers={name: worker.execute_request(work) for name in nodes})
 
     monkeypatch.setattr(checking, "ask_peers", ask_peers)
@@ -134,7 +134,7 @@ def test_the_command_compares_the_nodes_that_can_answer(
 def test_what_an_older_release_does_not_check_is_named(
     worker: PeerRequestExecutor, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def ask_peers(environ: object, work: peer_requests.PeerTask, nodes: tuple[str, ...], **_: Any) -> PeerAnswers:  # noqa: ANN401
+    def ask_peers(environ: object, work: peer_requests.PeerTask, nodes: tuple[str, ...], **_: Any) -> PeerAnswers:
         answer = worker.execute_request(work)
         fields = msgspec.msgpack.decode(answer.data)
         del fields["addresses"]

@@ -279,7 +279,7 @@ class WitnessApi(JsonApi):
         if lock.is_leased(clock.now()) or locks.is_stale(lock, lock_request) or self._service.remaining_settling_ms():
             return ""
         cluster_state.witness.enter_contest(partition, clock.now())
-        while (outcome := cluster_state.witness.contest_result(partition.holder, clock.now())).wins is None:
+        while (outcome := cluster_state.witness.contest_result(partition.holder, clock.now())).wins is None:  # noqa: ASYNC110 - time decides the contest
             await asyncio.sleep(POLL_SECONDS)
         return "" if outcome.wins else in_words(outcome.reason)
 

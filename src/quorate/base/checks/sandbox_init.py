@@ -33,7 +33,7 @@ from typing import Any
 
 REQUIRED_OVERLAYS = ("/etc", "/var", "/run")  # without an overlay on these, healthy services would fail their checks
 KERNEL_DIRECTORIES = ("/proc", "/sys", "/dev")
-TMP_DIRECTORY = "/tmp"  # noqa: S108 - only in this mount namespace
+TMP_DIRECTORY = "/tmp"  # only in this mount namespace
 OUTPUT_BYTES_MAX = 64 * 1024
 CREATED_DIRECTORIES_MAX = 50
 MOUNTS_MAX = 900  # each takes a file descriptor
@@ -169,8 +169,8 @@ def mount_overlays() -> list[tuple[str, str, str]]:
             with contextlib.suppress(OSError):  # then the program sees the directory below the mount point
                 if flags & os.ST_RDONLY or not stat.S_ISSOCK(os.stat(source).st_mode):
                     mount(source, target, flags=MS_BIND | MS_REC)  # read-only, like its source
-    if os.path.isdir("/dev/shm"):  # noqa: S108
-        mount_tmpfs("/dev/shm", "64m")  # noqa: S108
+    if os.path.isdir("/dev/shm"):
+        mount_tmpfs("/dev/shm", "64m")
     return layers
 
 

@@ -271,11 +271,11 @@ def routes(authenticator: SessionAuthenticator, ca_file: Path) -> list[BaseRoute
         )
 
     async def on_get_certificate(request: Request) -> Response:
-        if not ca_file.exists():
+        if not ca_file.exists():  # noqa: ASYNC240 - a small local file
             raise RequestRefused(
                 404, "no-authority", "This console uses an administrator's certificate, or plain HTTP."
             )
-        return PlainTextResponse(ca_file.read_text(), media_type="application/x-x509-ca-cert")
+        return PlainTextResponse(ca_file.read_text(), media_type="application/x-x509-ca-cert")  # noqa: ASYNC240 - a small local file
 
     return [
         Route("/enter", show_sign_in_page),

@@ -25,7 +25,7 @@ from .node_names import first_unmatched_rule
 
 Problems = Iterator[tuple[Literal["error", "warning"], Sentence]]
 EXPIRY_WARNING_SECONDS = 21 * 86_400
-_WILDCARD_ADDRESSES = ("0.0.0.0", "*", "::", "")  # noqa: S104 - read, not bound
+_WILDCARD_ADDRESSES = ("0.0.0.0", "*", "::", "")
 _ACCEPT_POLICY = "policy accept;"  # ends the header of an nftables chain that blocks nothing by default
 _NO_LOGIN_SHELLS = ("nologin", "false")
 

@@ -73,7 +73,7 @@ class UnitOverrides:
         if name in self._later_units or self.exists(name):
             return False
         earlier_units = set(state.earlier_units)
-        if os.path.exists(self._path(name, PACEMAKER_OVERRIDE_NAME)):
+        if os.path.exists(self._path(name, PACEMAKER_OVERRIDE_NAME)):  # noqa: ASYNC240 - /run is in memory
             earlier_units -= {*CLUSTER_UNITS}  # That is Patroni's order, which a drop-in of the same name replaces.
         elif not is_managed():
             return False

@@ -79,7 +79,7 @@ class Driver:
 
     async def ask(self, question: Question) -> ArbiterAnswer:
         """Run the program and return its verdict. Questions that arrive while it runs share the result of that run."""
-        if self._unkillable_pid and Path(f"/proc/{self._unkillable_pid}").exists():
+        if self._unkillable_pid and Path(f"/proc/{self._unkillable_pid}").exists():  # noqa: ASYNC240 - /proc needs no disk
             return silent_answer(
                 question, f"{self._check_command.argv[0]} (process {self._unkillable_pid}) cannot be killed"
             )

@@ -240,7 +240,8 @@ class ManagerDriver:
     async def wait_until_handled(self, remote_node: str) -> None:
         """Wait until all queued messages of a remote node are handled, so that it may send more."""
         await asyncio.sleep(0)
-        while not self._inbox.is_drained(remote_requester(remote_node)) and not self.finished.done():
+        requester = remote_requester(remote_node)
+        while not self._inbox.is_drained(requester) and not self.finished.done():  # noqa: ASYNC110 - yields on purpose
             await asyncio.sleep(0)  # `_process_inbox` runs in the meantime
 
     async def close(self) -> None:

@@ -59,7 +59,7 @@ class BoundedProtocol(HttpToolsProtocol):
     _refusal_reason = ""
     _timer: asyncio.TimerHandle | None = None
 
-    def __init__(self, *, listeners: list[LimitedListener], **kwargs: Any) -> None:  # noqa: ANN401 - uvicorn's own
+    def __init__(self, *, listeners: list[LimitedListener], **kwargs: Any) -> None:
         super().__init__(**kwargs)
         self._listeners = listeners
 
@@ -210,7 +210,7 @@ class WebServer(uvicorn.Server):
 
 
 def make_server(
-    application: Any,  # noqa: ANN401 - an ASGI application, for which uvicorn has no type that others share
+    application: Any,  # an ASGI application, for which uvicorn has no type that others share
     context: ssl.SSLContext | None = None,
     tls_files: tuple[str, str] = ("", ""),
     report_error: Callable[[str], None] = lambda text: None,

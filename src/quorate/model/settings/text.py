@@ -231,14 +231,14 @@ def _set_values(
         block.text = tomlkit.dumps(document)
 
 
-def _as_texts(options: Any) -> Any:  # noqa: ANN401 - whatever stood in the file
+def _as_texts(options: Any) -> Any:
     """Return an arbiter's options with each value as a string. They may be written as numbers, booleans or lists, but
     are read as strings.
     """
     if not isinstance(options, dict):
         return options
 
-    def to_text(value: Any) -> Any:  # noqa: ANN401
+    def to_text(value: Any) -> Any:
         if isinstance(value, bool):
             return str(value).lower()
         return " ".join(value) if isinstance(value, list) else str(value)
@@ -246,7 +246,7 @@ def _as_texts(options: Any) -> Any:  # noqa: ANN401 - whatever stood in the file
     return {key: to_text(value) for key, value in options.items()}
 
 
-def _default_value(table: str, key: str, values: RawTable) -> Any:  # noqa: ANN401 - of any option
+def _default_value(table: str, key: str, values: RawTable) -> Any:
     if (table, key) == ("quorum", "wait_for_all"):
         return values["two_node"]
     if (table, key) == ("arbiters", "options"):
@@ -268,7 +268,7 @@ def _format_row(table_name: str, row: RawTable, writes_all_ids: bool) -> str:
     )
 
 
-def _format_value(value: Any) -> str:  # noqa: ANN401 - what TOML has
+def _format_value(value: Any) -> str:
     match value:
         case bool():
             return "true" if value else "false"

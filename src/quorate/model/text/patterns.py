@@ -22,7 +22,7 @@ class _LazyPattern:
         self.pattern = text
         self._flags = flags
 
-    def __getattr__(self, name: str) -> Any:  # noqa: ANN401 - as the compiled expression has it
+    def __getattr__(self, name: str) -> Any:
         if name not in _METHODS:
             raise AttributeError(name)
         compiled = re.compile(self.pattern, self._flags)

@@ -57,7 +57,7 @@ def settings_change_command(
     )
     @config_option
     @functools.wraps(command)
-    def run(*arguments: Any, yes: bool, dry_run: bool, force: bool, config: str | None, **kwargs: Any) -> int:  # noqa: ANN401
+    def run(*arguments: Any, yes: bool, dry_run: bool, force: bool, config: str | None, **kwargs: Any) -> int:
         return run_reporting_errors(
             lambda: command(
                 SettingsClient(config), ChangeOptions(yes=yes, dry_run=dry_run, force=force), *arguments, **kwargs

@@ -166,7 +166,7 @@ class Cluster:
         preferred = wanted(self.now, self.way) if self.way else []
         return preferred[0] if preferred else self.home
 
-    def cib(self) -> Any:  # noqa: ANN401 - a stand-in
+    def cib(self) -> Any:
         self.looks += 1
         if self.looks == self.fails_at:
             self.happens()

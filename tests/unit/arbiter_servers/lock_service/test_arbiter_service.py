@@ -289,10 +289,15 @@ def test_a_store_warning_is_logged_when_it_first_appears(monkeypatch: pytest.Mon
     warnings: list[str] = []
 
     async def work(service: LockService) -> None:
-        tending = asyncio.create_task(service.maintain_store(warnings.append))
-        async with asyncio.timeout(PATIENCE_SECONDS):
-            while len(warnings) < 3:
-                await asyncio.sleep(0)
+        has_warned_thrice = asyncio.Event()
+
+        def warn(warning: str) -> None:
+            warnings.append(warning)
+            if len(warnings) == 3:
+                has_warned_thrice.set()
+
+        tending = asyncio.create_task(service.maintain_store(warn))
+        await asyncio.wait_for(has_warned_thrice.wait(), PATIENCE_SECONDS)
         tending.cancel()
 
     with_service(store, work)

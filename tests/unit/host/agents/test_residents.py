@@ -171,7 +171,7 @@ def test_a_resident_that_dies_just_before_an_action_is_replaced(rig: AgentRig, m
     async def scene(ask: Ask) -> None:
         former = int(said(await ask("monitor"))[1])
         os.kill(former, signal.SIGKILL)
-        os.waitid(os.P_PID, former, os.WEXITED | os.WNOWAIT)
+        os.waitid(os.P_PID, former, os.WEXITED | os.WNOWAIT)  # noqa: ASYNC222 - the loop must not see the exit
         with monkeypatch.context() as patched:
             patched.setattr(residents.ResidentProcess, "has_exited", lambda resident: False)
             answer = await ask("monitor")

@@ -204,7 +204,8 @@ def test_a_service_that_was_restarted_by_hand_is_known_by_its_pid_file(rig: Agen
         await node.starts()
         node.kill("main")
         await async_until(lambda: node.news)
-        by_hand.append(subprocess.Popen(["sleep", "600"] if program == "sleep" else ["tail", "-f", "/dev/null"]))
+        argv = ["sleep", "600"] if program == "sleep" else ["tail", "-f", "/dev/null"]
+        by_hand.append(subprocess.Popen(argv))  # noqa: ASYNC220 - outlives the loop
         (rig.root / "main.pid").write_text(f"{by_hand[0].pid}\n")
         await async_until(
             lambda: (

@@ -386,7 +386,7 @@ def test_a_watch_added_while_the_bus_is_down_is_kept_for_the_next_connection(bus
             await connection.call("/", "org.example", "Ask", "", [])
         connection._bus.disconnect()
         await connection._bus.wait_for_disconnect()
-        with open("/dev/null") as others:  # reuses the connection's descriptor number
+        with open("/dev/null") as others:  # noqa: ASYNC230 - never blocks, and reuses the connection's descriptor number
             connection.watch("/unit/u1", lambda: None)
             connection.watch("/unit/u2", lambda: None)
             connection.unwatch("/unit/u2")

@@ -25,7 +25,7 @@ def statistics() -> dict[str, int]:
 
 @pytest.fixture
 def library(statistics: dict[str, int], monkeypatch: pytest.MonkeyPatch) -> Mock:
-    def get(handle: object, key: bytes, buffer: Any, length: Any, kind: Any) -> int:  # noqa: ANN401 - of ctypes
+    def get(handle: object, key: bytes, buffer: Any, length: Any, kind: Any) -> int:
         if key.decode() not in statistics:
             return NOT_FOUND
         buffer.raw, length._obj.value, kind._obj.value = statistics[key.decode()].to_bytes(8, sys.byteorder), 8, UINT64

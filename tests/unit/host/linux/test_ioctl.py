@@ -75,7 +75,7 @@ def test_no_architecture_specific_request_number_is_hard_coded() -> None:
 
 @pytest.mark.parametrize("order", ["little", "big"])
 def test_corosync_values_are_read_in_native_byte_order(order: Order, monkeypatch: pytest.MonkeyPatch) -> None:
-    def cmap_get(handle: object, key: bytes, buffer: Any, length: Any, kind: Any) -> int:  # noqa: ANN401 - of ctypes
+    def cmap_get(handle: object, key: bytes, buffer: Any, length: Any, kind: Any) -> int:
         buffer.raw, length._obj.value, kind._obj.value = (1000).to_bytes(4, order), 4, 6
         return corosync.OK
 

@@ -257,7 +257,7 @@ def test_a_run_that_takes_too_long_is_killed_with_its_process(tmp_path: Path) ->
         assert f"took more than {timeout_ms / 1000:g} s" in rig.posted[0].error
         kept = Path(rig.posted[0].input_name)
         await async_until(kept.exists)
-        assert bz2.decompress(kept.read_bytes()) == Cib.empty().serialize()
+        assert bz2.decompress(await asyncio.to_thread(kept.read_bytes)) == Cib.empty().serialize()
         assert process.wait(PATIENCE_SECONDS) == -signal.SIGKILL
         rig.client.close()
 

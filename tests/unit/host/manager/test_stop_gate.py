@@ -37,7 +37,7 @@ def test_the_sandbox_is_gone_when_a_stop_begins(tmp_path, monkeypatch):
     async def stop():
         loop = asyncio.get_running_loop()
         gate, survivors = stop_gate.StopGate(loop, tmp_path, Mock()), loop.create_future()
-        with subprocess.Popen(argv, stdin=subprocess.PIPE, stderr=subprocess.PIPE) as check:
+        with subprocess.Popen(argv, stdin=subprocess.PIPE, stderr=subprocess.PIPE) as check:  # noqa: ASYNC220 - the loop must not reap it
             with check.stdin:
                 check.stdin.write(msgspec.msgpack.encode(Look(node="n1", candidates=(candidate,), salt=b"")))
             until(lambda: "sleep 1h" in str(process_command_lines(with_descendants([check.pid]))))

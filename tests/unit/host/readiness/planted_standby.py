@@ -148,7 +148,7 @@ def main(node: str, also: str = "{}") -> None:
     if node == "n2":
         spoil()
     write("/run/agent", AGENT, 0o755)
-    server = socket.create_server(("0.0.0.0", PORT))  # noqa: S104 - in a private network namespace
+    server = socket.create_server(("0.0.0.0", PORT))  # in a private network namespace
     if node == "n1":
         write("/run/planted.pid", f"{os.getpid()}\n")
     candidate = Candidate(

@@ -150,8 +150,7 @@ def test_a_remote_node_is_read_no_faster_than_its_messages_are_handled() -> None
             await asyncio.sleep(0)
         assert len(received) == 1
         inbox.take(0)
-        while len(received) < 2:
-            await asyncio.sleep(0)
+        await async_until(lambda: len(received) >= 2)
         serving.cancel()
 
     asyncio.run(case())

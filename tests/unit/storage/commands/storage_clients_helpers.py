@@ -14,7 +14,7 @@ from tests.unit.storage.commands.living import LivingManager
 from tests.unit.storage.commands.storage_changing_helpers import NAMES, Site, sited
 
 
-def given(site: Site, resource: str, name: str) -> str | None:  # noqa: F811
+def given(site: Site, resource: str, name: str) -> str | None:
     found = site.manager.cib.root.find(f".//primitive[@id='{resource}']/instance_attributes/nvpair[@name='{name}']")
     return None if found is None else found.get("value")
 

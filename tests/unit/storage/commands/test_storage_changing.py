@@ -142,7 +142,7 @@ def test_loosely_related_resources_stay_when_a_set_is_deleted(site: Site) -> Non
 def test_a_set_goes_on_when_its_deletion_is_interrupted(
     site: Site,  # noqa: F811
     monkeypatch: pytest.MonkeyPatch,
-    trouble: BaseException,  # noqa: F811
+    trouble: BaseException,
 ) -> None:
     def wait_for(*given: object) -> bool:
         assert b"target-role" in site.manager.cib.serialize()

@@ -84,7 +84,7 @@ def test_a_volume_with_files_comes_and_goes(files: Site) -> None:  # noqa: F811
 def test_a_lost_controller_may_still_serve_files(
     with_files: Path,  # noqa: F811
     tmp_path: Path,
-    monkeypatch: pytest.MonkeyPatch,  # noqa: F811
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """This holds until the controller is fenced."""
     pair = Controllers(tmp_path / "cib.xml")

@@ -46,7 +46,7 @@ def test_the_life_of_a_front(node: Node) -> None:  # noqa: F811
 
 def test_a_known_front_needs_one_request_and_most_notifications_none(
     node: Node,  # noqa: F811
-    monkeypatch: pytest.MonkeyPatch,  # noqa: F811
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(
         "quorate.storage.volume_export.keeper.IDLE_EXIT_DELAY_NS", PATIENCE_SECONDS * SECOND
@@ -116,7 +116,7 @@ def test_a_keeper_waits_for_the_slow_agent_that_has_started_it(node: Node, monke
 
 def test_a_keeper_does_not_exit_before_the_last_agent_has_its_reply(
     node: Node,  # noqa: F811
-    monkeypatch: pytest.MonkeyPatch,  # noqa: F811
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """A stop may take longer than the idle timeout of a keeper without fronts."""
     sent: list[object] = []

@@ -85,7 +85,7 @@ class Decisions(msgspec.Struct, eq=False):
         return [node for node, score in table.items() if score >= 0 and node in available]
 
     def has_open_node(self, table: ScoreTable) -> bool:
-        for node, score in table.items():  # noqa: SIM110 (This runs for every colocation, and a generator is slower.)
+        for node, score in table.items():  # This runs for every colocation, and a generator is slower.
             if score >= 0 and node in self.available:
                 return True
         return False
