@@ -21,6 +21,7 @@ FORMER_NAMES = {
     "quorate.command": "quorate.cli.main",
     "quorate.courier": "quorate.peer_requests",
     "quorate.host.lean_imports": "quorate.host.process.lean_imports",
+    "quorate.host.slowness.look": "quorate.host.slowness.sampler",
     "quorate.host.supervisor": "quorate.supervisor",
     "quorate.lab.command": "quorate.cli.lab",
     "quorate.laboratory": "quorate.lab",

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 import pytest
 
 from quorate.lab.stacks.quorate import BIN
-from quorate.model.messages import protocol, visits
+from quorate.model.messages import console_logins, protocol
 from tests.messages import has_message
 from tests.waiting import PATIENCE_SECONDS, until
 
@@ -131,10 +131,10 @@ def test_a_compromised_console_cannot_choose_the_user(live: Live) -> None:
         user="root",
         client="console",
     )
-    forged = visits.ForwardedRequest(proof="session x.y", request=change)
+    forged = console_logins.ForwardedRequest(proof="session x.y", request=change)
     questions = [
         protocol.encode(change),
-        visits.encode(forged),
+        console_logins.encode(forged),
         protocol.encode(protocol.CibQuery(serial=1, user="root")),
     ]
     answers = live.ok("python3", "-c", TAKEN_OVER, *(encoded.hex() for encoded in questions)).splitlines()

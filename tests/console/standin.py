@@ -19,9 +19,9 @@ from quorate.console.configuration_values import Definition, Definitions
 from quorate.console.pages.routes import routes
 from quorate.console.values import Change, ConsoleAction, Done, Effects, Fencing, Proof, Status, Text, TimeLine, Why
 from quorate.console.web.page import refusal_response
+from quorate.model.messages.console_logins import HistoryChange
 from quorate.model.messages.doctor_report import DoctorReport
 from quorate.model.messages.protocol import StatusReply
-from quorate.model.messages.visits import HistoryChange
 
 from . import samples
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import importlib.util
 import io
+import json
 import os
 import subprocess
 import sys
@@ -258,3 +259,17 @@ print(*fitness._ancestors(os.getpid()))
 """
     ancestors = output_of(script, modules_of("25be449b0", tmp_path), str(TOP / "src")).split()
     assert int(ancestors[1]) == os.getpid()
+
+
+def test_a_manager_of_release_0_3_starts_the_sampler_from_the_new_files(tmp_path: Path) -> None:
+    script = """
+import os, sys
+old, new = sys.argv[1:]
+sys.path.insert(0, old)
+from quorate.host.agents import sampling
+
+argv = sampling.sampler_argv(sampling.SampleTarget(os.getppid()), 0.01)
+os.execv(argv[0], [argument.replace(old, new) for argument in argv])
+"""
+    facts = json.loads(output_of(script, modules_of("25be449b0", tmp_path), str(TOP / "src")))
+    assert facts["first"] == os.getpid()

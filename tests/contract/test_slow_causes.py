@@ -19,7 +19,7 @@ import pytest
 from quorate.core.slowness import diagnose_wait
 from quorate.host.agents.sampling import SampleTarget, decode_sample, sampler_argv
 from quorate.host.services.processes import read_process
-from quorate.host.slowness import look, tasks
+from quorate.host.slowness import sampler, tasks
 from quorate.model.agents.waits import WaitSample
 from quorate.model.words import in_words
 from tests.waiting import make_punctual, until
@@ -147,7 +147,7 @@ def test_a_client_that_is_awake_at_the_last_sample_still_waits(monkeypatch, caps
     sample_process, numbers = tasks.sample_process, itertools.count(1)
 
     def sample_with_wakeup(pid):
-        is_awake = pid == process.pid and next(numbers) == look.SAMPLE_COUNT
+        is_awake = pid == process.pid and next(numbers) == sampler.SAMPLE_COUNT
         return tasks.ThreadSample(pid, "R") if is_awake else sample_process(pid)
 
     with server(answers=False) as port, operation(f"read </dev/tcp/127.0.0.1/{port}") as process:
@@ -155,7 +155,7 @@ def test_a_client_that_is_awake_at_the_last_sample_still_waits(monkeypatch, caps
         monkeypatch.setattr(tasks, "sample_process", sample_with_wakeup)
         monkeypatch.setattr(os, "_exit", sys.exit)
         with pytest.raises(SystemExit):
-            look.main([str(process.pid), "", "", "200", ""])
+            sampler.main([str(process.pid), "", "", "200", ""])
     assert diagnose_wait(decode_sample(capsys.readouterr().out.encode())).code == "no-answer"
 
 

@@ -22,7 +22,7 @@ from quorate.host import places
 from quorate.host.sockets.exchange import NotPermitted, NotRunning, exchange
 from quorate.model.encoding.untrusted import decode_json
 from quorate.model.messages import peer_requests
-from quorate.model.messages.visits import LOGIN_LINK_SECONDS, CreateLoginLinkRequest, LoginLink
+from quorate.model.messages.console_logins import LOGIN_LINK_SECONDS, CreateLoginLinkRequest, LoginLink
 from quorate.model.secrets import Secret
 from quorate.model.settings import SettingsError
 from quorate.model.state.console import SessionRevocation, TokenScope, build_registry

@@ -13,9 +13,9 @@ from typing import Literal, Protocol
 import msgspec
 
 from quorate.model.cib import acl
+from quorate.model.messages.console_logins import HistoryChange, LogExcerpt
 from quorate.model.messages.doctor_report import DoctorReport
 from quorate.model.messages.protocol import StatusReply
-from quorate.model.messages.visits import HistoryChange, LogExcerpt
 from quorate.model.sentences import LocalizedText, Sentence
 from quorate.model.words import in_words
 from quorate.tools.failure import CommandFailed

@@ -17,9 +17,9 @@ import msgspec
 
 from quorate.host import clock
 from quorate.model.masking.masks import SecretMasker
+from quorate.model.messages.console_logins import HistoryChange, LogExcerpt
 from quorate.model.messages.doctor_report import DoctorReport
 from quorate.model.messages.protocol import StatusReply
-from quorate.model.messages.visits import HistoryChange, LogExcerpt
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
 

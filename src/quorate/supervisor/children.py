@@ -33,7 +33,7 @@ from quorate.base.shortages import (
     require_descriptors,
 )
 from quorate.host import places
-from quorate.host.disk import coming
+from quorate.host.disk import disks_being_added
 from quorate.host.event_loop.disk_threads import read_in_thread
 from quorate.host.log import Log
 from quorate.host.log_for_others import LogForOthers
@@ -106,7 +106,7 @@ def children_for_settings(node_settings: settings.Settings, config: Path) -> lis
     disk_names = [arbiter.name for arbiter in node_settings.arbiters if arbiter.kind == "disk"]
     upcoming_disks = [
         arbiter
-        for arbiter in coming.read_pending_disks(places.places(node_settings).run)
+        for arbiter in disks_being_added.read_pending_disks(places.places(node_settings).run)
         if not any(arbiter.is_equivalent(configured_arbiter) for configured_arbiter in node_settings.arbiters)
     ]
     all_settings = msgspec.structs.replace(node_settings, source="")
@@ -239,7 +239,7 @@ class SettingsWatcher:
             file_version(self._agreed_settings_path),
             file_version(config),
         )
-        self._upcoming_disks_file_version = file_version(coming.pending_disks_path(self._run_dir))
+        self._upcoming_disks_file_version = file_version(disks_being_added.pending_disks_path(self._run_dir))
 
     def __call__(self) -> list[ChildProcess] | None:
         """Return the new list of children if something has changed, otherwise None."""
@@ -257,7 +257,9 @@ class SettingsWatcher:
         children = None
         if agreed_version != self._agreed_file_version:
             children, self._agreed_file_version = self._reload_agreed_settings(agreed_version), agreed_version
-        elif (version := file_version(coming.pending_disks_path(self._run_dir))) != self._upcoming_disks_file_version:
+        elif (
+            version := file_version(disks_being_added.pending_disks_path(self._run_dir))
+        ) != self._upcoming_disks_file_version:
             children, self._upcoming_disks_file_version = children_for_settings(self._settings, self._config), version
         elif config_version != self._config_file_version:
             children, self._config_file_version = self._reload_local_tables(config_version), config_version
@@ -291,7 +293,7 @@ class SettingsWatcher:
         return children_for_settings(self._settings, self._config)
 
     def _reload_agreed_settings(self, version: object) -> list[ChildProcess] | None:
-        coming.clear_pending(self._run_dir)
+        disks_being_added.clear_pending(self._run_dir)
         try:
             node_settings = read_in_thread(kept_settings.node_settings, self._config, version=version)
         except (places.PlaceError, settings.SettingsError) as error:

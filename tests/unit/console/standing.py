@@ -14,7 +14,7 @@ from quorate.console.manager import LiveCluster
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.model.cib import operation_digest, status
-from quorate.model.messages import protocol, visits
+from quorate.model.messages import console_logins, protocol
 from tests.entries import make_result
 from tests.unit.core.manager.arbitration_inputs_helpers import WithArbiters
 from tests.unit.core.manager.fates_helpers import Several
@@ -50,8 +50,8 @@ class Standing:
         try:
             while True:
                 length = int.from_bytes(await reader.readexactly(4), "big")
-                request = visits.decode(await reader.readexactly(length))
-                if isinstance(request, visits.NodeQuery):
+                request = console_logins.decode(await reader.readexactly(length))
+                if isinstance(request, console_logins.NodeQuery):
                     refusal = protocol.Reply(serial=request.serial, rc=1, message="This test has no peer RPC service")
                     writer.write(frame(protocol.encode(refusal)))
                     continue

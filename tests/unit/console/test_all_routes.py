@@ -13,7 +13,7 @@ from quorate.console.web.guard import Guard
 from quorate.host import places
 from quorate.host.log import Log
 from quorate.host.web.access import token_hash
-from quorate.model.messages import protocol, visits
+from quorate.model.messages import console_logins, protocol
 from quorate.model.state.console import ApiToken, Book
 from tests import build
 
@@ -23,7 +23,7 @@ from .visiting import Courier
 CHOSEN = build.settings('run_dir = "/nonexistent"\n[console]\nlisten = "10.0.0.1:7480"\n')
 
 
-async def nobody(request: visits.Request) -> protocol.Answer:
+async def nobody(request: console_logins.Request) -> protocol.Answer:
     raise AssertionError(request)
 
 

@@ -9,7 +9,7 @@ from typing import Literal
 import pytest
 
 from quorate.model.boot import BootFacts, BootUnit
-from quorate.model.messages.visits import AuthenticatedUser, NodeQuery
+from quorate.model.messages.console_logins import AuthenticatedUser, NodeQuery
 from quorate.model.readiness import AgentVerdict, ParameterProposal
 from quorate.peer_requests.visitors.judge import ConsoleRequestRefused
 from quorate.peer_requests.visitors.node_queries import require_permission

@@ -9,8 +9,8 @@ from msgspec.structs import replace
 
 from quorate.console.cluster import Principal, RequestRefused
 from quorate.console.live.doctor import AGE_SECONDS_MAX, PAUSE_SECONDS, DoctorCache
+from quorate.model.messages.console_logins import AuthenticatedUser, NodeQuery
 from quorate.model.messages.doctor_report import DoctorReport
-from quorate.model.messages.visits import AuthenticatedUser, NodeQuery
 from quorate.peer_requests.visitors.judge import ConsoleRequestRefused
 from quorate.peer_requests.visitors.node_queries import require_permission
 from tests.console.samples import HEALTHY

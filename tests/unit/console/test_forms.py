@@ -12,7 +12,7 @@ import pytest
 from lxml import html
 
 from quorate.base.timestamps import timestamp
-from quorate.model.messages.visits import AuthenticatedUser, NodeQuery
+from quorate.model.messages.console_logins import AuthenticatedUser, NodeQuery
 from quorate.peer_requests.visitors.judge import ConsoleRequestRefused
 from quorate.peer_requests.visitors.node_queries import require_permission
 from quorate.tools.report.excerpts import log_excerpt

@@ -13,7 +13,7 @@ from quorate.base.frames import frame
 from quorate.console.access.entry import SessionAuthenticator
 from quorate.host.linux.accounts import NoSuchUser
 from quorate.host.places import Places
-from quorate.model.messages import protocol, visits
+from quorate.model.messages import console_logins, protocol
 from quorate.model.state.console import REGISTRY_FILE, Book, TokenScope
 from quorate.peer_requests.visitors.console_socket import ConsoleSocket
 from quorate.peer_requests.visitors.judge import Authenticator, UserGroupCache
@@ -52,12 +52,12 @@ class Courier:
         new.write_bytes(msgspec.json.encode(book))
         new.replace(self.where.console_dir / REGISTRY_FILE)
 
-    async def ask(self, request: visits.Request) -> protocol.Answer:
+    async def ask(self, request: console_logins.Request) -> protocol.Answer:
         """Send a request as the console does over its socket, and return the reply."""
         client_end, server_end = socket.socketpair()
         handler = asyncio.create_task(self.porter.on_connection(*await asyncio.open_unix_connection(sock=server_end)))
         reader, writer = await asyncio.open_unix_connection(sock=client_end)
-        writer.write(frame(visits.encode(request)))
+        writer.write(frame(console_logins.encode(request)))
         try:
             return protocol.decode_answer(await reader.readexactly(int.from_bytes(await reader.readexactly(4), "big")))
         finally:

@@ -21,7 +21,7 @@ from quorate.console.values import Answer, Cleanup, Clear, ConsoleAction, Mainte
 from quorate.host.alerts.alert_links import incident_link
 from quorate.host.web.access import token_hash
 from quorate.model.alerts import AlertEvent
-from quorate.model.messages import protocol, visits
+from quorate.model.messages import console_logins, protocol
 from quorate.model.state.console import ApiToken, Book
 from tests.unit.console.standing import BEGAN, Standing, cluster
 from tests.unit.console.visiting import Courier
@@ -126,7 +126,7 @@ def test_a_request_has_the_rights_of_the_authenticated_user(tmp_path: Path) -> N
 
     async def work(courier: Courier, found: LiveCluster) -> None:
         async def rc(whose: str, request: protocol.Request) -> int:
-            answer = await courier.ask(visits.ForwardedRequest(serial=3, proof=whose, request=request))
+            answer = await courier.ask(console_logins.ForwardedRequest(serial=3, proof=whose, request=request))
             assert getattr(answer, "serial", 3) == 3
             return int(getattr(answer, "rc", 0))
 
@@ -227,7 +227,7 @@ def test_the_link_of_an_alert_gives_the_one_answer(tmp_path: Path) -> None:
             ADDED,
             protocol.StatusQuery(serial=1),
         ):
-            answer = await courier.ask(visits.ForwardedRequest(proof=who.credential, request=request))
+            answer = await courier.ask(console_logins.ForwardedRequest(proof=who.credential, request=request))
             assert isinstance(answer, protocol.Reply) and answer.rc == 4
         assert (await found.run_action(other, Answer(question=question.id, word="no"))).request_id, (
             "it is about the node of the alert"
@@ -244,15 +244,19 @@ def test_requests_of_one_user_take_no_slots_from_another(tmp_path: Path, monkeyp
     async def work(courier: Courier, found: LiveCluster) -> None:
         wait = protocol.WaitIdle(serial=1, timeout_ms=600_000)
         waiting = [
-            asyncio.create_task(courier.ask(visits.ForwardedRequest(proof=proof("guest", "configure"), request=wait)))
+            asyncio.create_task(
+                courier.ask(console_logins.ForwardedRequest(proof=proof("guest", "configure"), request=wait))
+            )
             for _ in range(2)
         ]
         await async_until(lambda: courier.porter._in_flight["guest", protocol.WaitIdle] >= 2)
-        refused = await courier.ask(visits.ForwardedRequest(proof=proof("guest", "configure"), request=wait))
+        refused = await courier.ask(console_logins.ForwardedRequest(proof=proof("guest", "configure"), request=wait))
         assert isinstance(refused, protocol.Reply) and refused.rc == 11
-        forwarded = visits.ForwardedRequest(proof=proof("guest", "configure"), request=protocol.StatusQuery(serial=1))
+        forwarded = console_logins.ForwardedRequest(
+            proof=proof("guest", "configure"), request=protocol.StatusQuery(serial=1)
+        )
         assert isinstance(await courier.ask(forwarded), protocol.StatusReply), "who waits can still look, and fence"
-        root = visits.ForwardedRequest(proof=proof("root", "read"), request=protocol.StatusQuery(serial=1))
+        root = console_logins.ForwardedRequest(proof=proof("root", "read"), request=protocol.StatusQuery(serial=1))
         assert isinstance(await courier.ask(root), protocol.StatusReply)
         for task in waiting:
             task.cancel()
@@ -280,7 +284,7 @@ def test_enable_acl_is_read_without_the_other_options(pair: bytes, are_there: bo
     )
 
     async def work(courier: Courier, found: LiveCluster) -> None:
-        reply = await courier.ask(visits.AuthenticateRequest(proof=proof("guest", "configure")))
+        reply = await courier.ask(console_logins.AuthenticateRequest(proof=proof("guest", "configure")))
         assert isinstance(reply, protocol.Reply) and reply.data["is_restricted"] is are_there
         (question,) = [request for request in backend.asked if isinstance(request, protocol.CibQuery)]
         assert question.xpath is not None and "enable-acl" in question.xpath

@@ -18,7 +18,7 @@ from quorate.host.sockets import admission, credentials
 from quorate.model.access import table
 from quorate.model.access.rules import Listener, Role, Share
 from quorate.model.engine import applications, control, group
-from quorate.model.messages import peer_requests, protocol, remote, visits
+from quorate.model.messages import console_logins, peer_requests, protocol, remote
 from quorate.model.store import requests
 from tests import REPO_ROOT
 
@@ -106,9 +106,9 @@ def test_every_request_type_is_in_the_table() -> None:
         protocol.Request
     )
     assert (
-        names_of(visits.Request) - names_of(protocol.Request)
+        names_of(console_logins.Request) - names_of(protocol.Request)
         < set(table.CONSOLE_BACKEND.requests)
-        < names_of(visits.Request)
+        < names_of(console_logins.Request)
     )
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from quorate.host.disk import coming
+from quorate.host.disk import disks_being_added
 from quorate.host.disk.service import arbiter_of
 from quorate.host.log import Log
 from quorate.host.state.kept_settings import store_agreed_settings
@@ -70,7 +70,7 @@ def test_an_incoming_quorum_disk_is_served_until_the_settings_apply(config: Path
     log = Log("n1", "supervisor", str(config.with_name("log")))
     renewal = SettingsWatcher(chosen, config, log, EngineSwitch(chosen, config, log), Notifier(None))
     new = Arbiter(name=f"d{COMING}", kind="disk", options={"device": "/dev/null"})
-    coming.note(config.parent, new)
+    disks_being_added.note(config.parent, new)
     children = {child.name: child for child in renewal() or ()}
     assert f"disk-{new.name}" in children and renewal() is None
     assert arbiter_of(chosen, new.name) == new
@@ -82,5 +82,5 @@ def test_an_incoming_quorum_disk_is_served_until_the_settings_apply(config: Path
     )
     store_agreed_settings(config.parent, agreed)
     assert [child.name for child in renewal() or () if child.name.startswith("disk-")] == ["disk-d"]
-    coming.note(config.parent, new)  # as by a request that was still pending
+    disks_being_added.note(config.parent, new)  # as by a request that was still pending
     assert [child.name for child in renewal() or () if child.name.startswith("disk-")] == ["disk-d"]

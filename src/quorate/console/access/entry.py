@@ -3,7 +3,7 @@ to fetch the CA certificate.
 
 A *proof* is the credential that a browser or program sends: a session cookie or a bearer token. The console runs
 unprivileged and does not check proofs itself. It sends them to the *peer RPC service*, a local quorate process that
-keeps the sessions and tokens. The module `visits` defines those requests.
+keeps the sessions and tokens. The module `console_logins` defines those requests.
 
 A user signs in with a one-time link. The link in an alert also starts a session, which is limited to one incident.
 """
@@ -23,8 +23,8 @@ from starlette.routing import BaseRoute, Route
 from quorate.host.web.access import bearer
 from quorate.model.access.rules import Role
 from quorate.model.access.table import CONSOLE
-from quorate.model.messages import protocol, visits
-from quorate.model.messages.visits import (
+from quorate.model.messages import console_logins, protocol
+from quorate.model.messages.console_logins import (
     SESSION_PROOF_PREFIX,
     SESSION_SECONDS,
     TOKEN_PROOF_PREFIX,
@@ -75,7 +75,7 @@ class SessionAuthenticator:
     """
 
     def __init__(
-        self, ask: Callable[[visits.Request], Awaitable[protocol.Answer]], node: str, *, is_plain: bool
+        self, ask: Callable[[console_logins.Request], Awaitable[protocol.Answer]], node: str, *, is_plain: bool
     ) -> None:
         self.ask = ask
         self.cookie_name = f"quorate-{node}" if is_plain else f"__Host-quorate-{node}"
@@ -100,7 +100,7 @@ class SessionAuthenticator:
 
     async def _authenticate_proof(self, proof: str) -> Authentication:
 
-        identity = await self._call_rpc(visits.AuthenticateRequest(proof=proof), AuthenticatedUser)
+        identity = await self._call_rpc(console_logins.AuthenticateRequest(proof=proof), AuthenticatedUser)
         principal = Principal(
             user=identity.user,
             scope=identity.scope,
@@ -130,7 +130,7 @@ class SessionAuthenticator:
             return ""
         try:
             return await self._call_rpc(
-                visits.RateLimitKeyRequest(proofs=proofs, code=code, link=link, link_signature=signature), str
+                console_logins.RateLimitKeyRequest(proofs=proofs, code=code, link=link, link_signature=signature), str
             )
         except RequestRefused:
             return ""
@@ -142,7 +142,7 @@ class SessionAuthenticator:
         True, so that its restart signs nobody out.
         """
         try:
-            await self._call_rpc(visits.AuthenticateRequest(proof=proof), AuthenticatedUser)
+            await self._call_rpc(console_logins.AuthenticateRequest(proof=proof), AuthenticatedUser)
         except RequestRefused as refusal:
             return refusal.status == 503
         return True
@@ -161,15 +161,15 @@ class SessionAuthenticator:
 
     async def check_link(self, code: str) -> None:
         """Check the code of a link without using it up. Raises RequestRefused if the link is invalid."""
-        await self._call_rpc(visits.CheckLoginLinkRequest(code=code))
+        await self._call_rpc(console_logins.CheckLoginLinkRequest(code=code))
 
     async def redeem_link(self, code: str) -> str:
         """Redeem the code of a link, and return the Set-Cookie header for the new session. Raises RequestRefused."""
-        return self._format_cookie(await self._call_rpc(visits.LogInRequest(code=code), NewSession))
+        return self._format_cookie(await self._call_rpc(console_logins.LogInRequest(code=code), NewSession))
 
     async def alert_subject(self, link: str) -> Duty:
         """Return what the alert with this link was about. Raises RequestRefused."""
-        return await self._call_rpc(visits.AlertLinkRequest(link=link), Duty)
+        return await self._call_rpc(console_logins.AlertLinkRequest(link=link), Duty)
 
     async def start_alert_session(self, link: str, incident: str) -> str:
         """Start a session that is limited to one incident, and return its Set-Cookie header.
@@ -177,14 +177,14 @@ class SessionAuthenticator:
         The browser keeps any other session that it already has.
         """
         return self._format_cookie(
-            await self._call_rpc(visits.AlertLinkRequest(link=link, incident=incident), NewSession),
+            await self._call_rpc(console_logins.AlertLinkRequest(link=link, incident=incident), NewSession),
             _ALERT_COOKIE_SUFFIX,
         )
 
     async def end_session(self, request: Request) -> str:
         """End the session, including for any copy of the cookie. Return the Set-Cookie header that deletes the cookie."""
         proof = await self._first_valid_proof(self._cookie_proofs(request))
-        await self._call_rpc(visits.LogOutRequest(proof=proof))
+        await self._call_rpc(console_logins.LogOutRequest(proof=proof))
         is_main_session = proof == f"{SESSION_PROOF_PREFIX} {request.cookies.get(self.cookie_name, '')}"
         return self._format_cookie(
             NewSession(cookie="", lifetime_seconds=0), "" if is_main_session else _ALERT_COOKIE_SUFFIX
@@ -194,7 +194,7 @@ class SessionAuthenticator:
         secure = "" if self.is_plain else "; Secure"
         return f"{self.cookie_name}{suffix}={session.cookie}; Path=/; Max-Age={session.lifetime_seconds}; HttpOnly; SameSite=Strict{secure}"
 
-    async def _call_rpc(self, request: visits.Request, reply_type: type[T] = type(None)) -> T:  # type: ignore[assignment]
+    async def _call_rpc(self, request: console_logins.Request, reply_type: type[T] = type(None)) -> T:  # type: ignore[assignment]
         """Send a request to the peer RPC service, and return its reply as a `reply_type`. Raises RequestRefused."""
         try:
             answer = await self.ask(request)
@@ -231,7 +231,7 @@ def form_token(proof: str) -> str:
     return hashlib.sha256(f"form {proof}".encode()).hexdigest()
 
 
-def make_sender(connection: ManagerConnection) -> Callable[[visits.Request], Awaitable[protocol.Answer]]:
+def make_sender(connection: ManagerConnection) -> Callable[[console_logins.Request], Awaitable[protocol.Answer]]:
     """Return the `ask` function that sends a request over this connection, with a timeout."""
     return lambda request: connection.ask(request, RPC_TIMEOUT_SECONDS)
 

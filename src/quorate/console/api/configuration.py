@@ -7,7 +7,7 @@ import codecs
 import msgspec
 
 from quorate.model.encoding.decoding import decoded
-from quorate.model.messages.visits import HistoryChange, LogExcerpt
+from quorate.model.messages.console_logins import HistoryChange, LogExcerpt
 
 from ..cluster import RequestRefused
 from ..configuration_values import Agent, Definitions, Edits

@@ -17,7 +17,7 @@ from typing import cast
 import msgspec
 
 from quorate.base import frames
-from quorate.model.messages import protocol, visits
+from quorate.model.messages import console_logins, protocol
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import in_words
@@ -57,14 +57,14 @@ class ManagerConnection:
     def is_open(self) -> bool:
         return self._writer is not None
 
-    async def ask(self, request: visits.Request, timeout_s: float, credential: str = "") -> protocol.Answer:
+    async def ask(self, request: console_logins.Request, timeout_s: float, credential: str = "") -> protocol.Answer:
         """Assign a serial number to a request, send it, and return the answer.
 
         `credential` is the credential of the user on whose behalf it is sent. Raises ManagerUnavailable.
         """
         if credential:
             # wrap the request so that it is forwarded on behalf of that user
-            request = visits.ForwardedRequest(proof=credential, request=cast(protocol.Request, request))
+            request = console_logins.ForwardedRequest(proof=credential, request=cast(protocol.Request, request))
         writer = await self._open()
         self._serial += 1
         serial = self._serial
@@ -72,7 +72,7 @@ class ManagerConnection:
         self._pending[serial] = future
         try:
             async with asyncio.timeout(timeout_s):
-                writer.write(frames.frame(visits.encode(msgspec.structs.replace(request, serial=serial))))
+                writer.write(frames.frame(console_logins.encode(msgspec.structs.replace(request, serial=serial))))
                 await writer.drain()
                 return await future
         except TimeoutError:

@@ -12,8 +12,8 @@ from quorate.model.agents import AgentError, AgentMetadata, parse_metadata
 from quorate.model.boot import BootAnswers
 from quorate.model.encoding.untrusted import decode_json
 from quorate.model.messages import protocol
+from quorate.model.messages.console_logins import HistoryChange, LogExcerpt, NodeQuery
 from quorate.model.messages.doctor_report import DoctorReport
-from quorate.model.messages.visits import HistoryChange, LogExcerpt, NodeQuery
 from quorate.model.readiness import AgentVerdict, ParameterProposal
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import LocalizedText

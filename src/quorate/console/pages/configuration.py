@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from quorate.model.messages.visits import HistoryChange, LogExcerpt
+from quorate.model.messages.console_logins import HistoryChange, LogExcerpt
 
 from ..configuration_values import Definition, Definitions, Operation
 from ..reading.agents import FENCE_PREFIX

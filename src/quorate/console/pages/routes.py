@@ -20,7 +20,7 @@ from starlette.routing import BaseRoute, Route
 
 from quorate._version import FULL_VERSION
 from quorate.host.clock import wall
-from quorate.model.messages.visits import HistoryChange
+from quorate.model.messages.console_logins import HistoryChange
 
 from ..cluster import Cluster, Principal, RequestRefused
 from ..configuration_values import Edits

@@ -1,7 +1,7 @@
 """Samples the processes of a slow agent action before it times out, to find out what it is waiting for.
 
 A sample is taken at 70 % of the timeout, and again shortly before the end. The sampler is a separate program
-(`host/slowness/look.py`), which may run until the action times out. A sampler can itself hang on a dead disk; no new
+(`host/slowness/sampler.py`), which may run until the action times out. A sampler can itself hang on a dead disk; no new
 one is started while `HUNG_SAMPLERS_MAX` have not exited. `core/slowness` interprets the samples.
 """
 
@@ -39,7 +39,7 @@ HUNG_SAMPLERS_MAX = 8
 _BYTES_MAX = 4 * 1024 * 1024
 _READ_BYTES = 64 * 1024
 _PROGRAM = (
-    "import sys; sys.path.append(sys.argv.pop(1)); from quorate.host.slowness.look import main; main(sys.argv[1:])"
+    "import sys; sys.path.append(sys.argv.pop(1)); from quorate.host.slowness.sampler import main; main(sys.argv[1:])"
 )
 _SAMPLE_DECODER = msgspec.json.Decoder(WaitSample)
 

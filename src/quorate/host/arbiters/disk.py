@@ -5,8 +5,8 @@ The disk process owns the node's slot on the disk and does all reads and writes 
 request within 90 % of `timeout_ms`. A timeout in this driver therefore means that the process is missing or hangs, and
 gives the verdict SILENT (no answer).
 
-If a pending settings change adds a disk (`host/disk/coming`), its disk process is started when the disk is first
-queried, and the driver waits for it.
+If a pending settings change adds a disk (`host/disk/disks_being_added`), its disk process is started when the disk is
+first queried, and the driver waits for it.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from quorate.base import frames
 from quorate.host.arbiters import Surroundings
 from quorate.host.arbiters.check_key import CHECK_KEY
 from quorate.host.arbiters.silence import silent_answer
-from quorate.host.disk import coming
+from quorate.host.disk import disks_being_added
 from quorate.host.disk.endpoint import FRAME_BYTES_MAX, socket_of
 from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Question, Verdict
 from quorate.model.encoding.untrusted import decode_msgpack
@@ -85,7 +85,7 @@ class Driver:
             except (FileNotFoundError, ConnectionError):
                 if asyncio.get_running_loop().time() - asked_at >= _SETTINGS_CHANGE_SECONDS:
                     # This makes the node's parent process start the disk process.
-                    coming.note(self._run_dir, self._arbiter)
+                    disks_being_added.note(self._run_dir, self._arbiter)
                 await asyncio.sleep(_RETRY_SECONDS)
 
     async def _send(self, question: Question) -> None:

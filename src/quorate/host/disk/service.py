@@ -69,7 +69,7 @@ from quorate.model.return_codes import EXIT_CONFIGURATION
 from quorate.model.self_fencing.promises import FeederState
 from quorate.model.words import LANGUAGES, table
 
-from . import coming
+from . import disks_being_added
 from .access import DiskError, DiskThread, QuorumDisk, open_disk
 
 CLIENTS_MAX = QUORUM_DISK.limits[CONNECTIONS].root
@@ -520,7 +520,9 @@ def arbiter_of(local_settings: settings.Settings, name: str) -> Arbiter:
 
     Raises PlaceError if no such disk is configured or being added.
     """
-    pending_disks = coming.read_pending_disks(places.places(local_settings).run) if name.endswith(COMING) else ()
+    pending_disks = (
+        disks_being_added.read_pending_disks(places.places(local_settings).run) if name.endswith(COMING) else ()
+    )
     for arbiter in (*local_settings.arbiters, *pending_disks):
         if arbiter.kind == "disk" and name in ("", arbiter.name):
             return arbiter

@@ -32,9 +32,9 @@ from quorate.model.access.rules import Role
 from quorate.model.access.table import CONNECTIONS, CONSOLE_BACKEND
 from quorate.model.cib import Cib, CibError, acl, parse_fragment
 from quorate.model.masking.masks import SecretMasker
-from quorate.model.messages import protocol, visits
+from quorate.model.messages import console_logins, protocol
+from quorate.model.messages.console_logins import AuthenticatedUser
 from quorate.model.messages.reply_codes import RC_BUSY, RC_DISCONNECTED, RC_INTERNAL, RC_NO_SUCH
-from quorate.model.messages.visits import AuthenticatedUser
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
 from quorate.model.values import is_true
@@ -204,7 +204,7 @@ class ConsoleSocket:
                 task.cancel()
             writer.close()
 
-    async def _read_request(self, reader: asyncio.StreamReader) -> tuple[visits.Request, int]:
+    async def _read_request(self, reader: asyncio.StreamReader) -> tuple[console_logins.Request, int]:
         """Read a request, and return it with its size, which counts toward the limit until it is answered.
 
         Raises OSError if the peer sends more than a genuine console would.
@@ -214,7 +214,7 @@ class ConsoleSocket:
             raise OSError("too much request data in flight")
         self._in_flight_bytes += length
         try:
-            return visits.decode(await reader.readexactly(length)), length
+            return console_logins.decode(await reader.readexactly(length)), length
         except BaseException:
             self._in_flight_bytes -= length
             raise
@@ -223,7 +223,7 @@ class ConsoleSocket:
         tasks.discard(task)
         self._in_flight_bytes -= size
 
-    async def _serve(self, request: visits.Request, writer: asyncio.StreamWriter) -> None:
+    async def _serve(self, request: console_logins.Request, writer: asyncio.StreamWriter) -> None:
         try:
             await self._dispatch(request, writer)
         except ConsoleRequestRefused as refusal:
@@ -250,7 +250,7 @@ class ConsoleSocket:
                 writer.close()
 
     @contextlib.contextmanager
-    def _request_slot(self, user: str, request: visits.Request) -> Iterator[None]:
+    def _request_slot(self, user: str, request: console_logins.Request) -> Iterator[None]:
         """Count a request as in flight for a user while the block runs. Raises ConsoleRequestRefused if the user has
         too many of its type.
         """
@@ -264,34 +264,34 @@ class ConsoleSocket:
             self._in_flight[key] -= 1
             self._in_flight += Counter()  # Drops the entries whose count is zero.
 
-    async def _dispatch(self, request: visits.Request, writer: asyncio.StreamWriter) -> None:
+    async def _dispatch(self, request: console_logins.Request, writer: asyncio.StreamWriter) -> None:
         if not CONSOLE_BACKEND.allows(Role.SERVICE, request):
             raise ConsoleRequestRefused("not-signed-in", say("entry.needs-user"))
         match request:
-            case visits.ForwardedRequest():  # a request to the manager on behalf of a user
+            case console_logins.ForwardedRequest():  # a request to the manager on behalf of a user
                 await self._serve_user_request(request, writer)
-            case visits.NodeQuery():
+            case console_logins.NodeQuery():
                 principal = await self._identify(request.proof)
                 require_permission(principal, request)
                 with self._request_slot(principal.user, request):
                     await _send(writer, _reply(request, data=await self._node_queries.answer(request)))
-            case visits.AuthenticateRequest():  # identify the user to whom a credential belongs
+            case console_logins.AuthenticateRequest():  # identify the user to whom a credential belongs
                 await _send(writer, _reply(request, data=await self._identify(request.proof)))
-            case visits.CheckLoginLinkRequest():
+            case console_logins.CheckLoginLinkRequest():
                 self._authenticator.check_login_code(request.code)
                 await _send(writer, _reply(request))
-            case visits.LogInRequest():  # log in with the code of a login link
+            case console_logins.LogInRequest():  # log in with the code of a login link
                 await _send(writer, _reply(request, data=self._authenticator.log_in(request.code)))
-            case visits.AlertLinkRequest(incident=""):  # verify the link in an alert
+            case console_logins.AlertLinkRequest(incident=""):  # verify the link in an alert
                 await _send(writer, _reply(request, data=self._authenticator.verify_alert_link(request.link)))
-            case visits.AlertLinkRequest():  # start a session from the link in an alert
+            case console_logins.AlertLinkRequest():  # start a session from the link in an alert
                 await _send(
                     writer,
                     _reply(request, data=self._authenticator.start_alert_session(request.link, request.incident)),
                 )
-            case visits.RateLimitKeyRequest():  # identify the sender of a request to a public page
+            case console_logins.RateLimitKeyRequest():  # identify the sender of a request to a public page
                 await _send(writer, _reply(request, data=self._authenticator.rate_limit_key(request)))
-            case visits.LogOutRequest():  # log out
+            case console_logins.LogOutRequest():  # log out
                 self._authenticator.log_out(request.proof)
                 await _send(writer, _reply(request))
             case _:
@@ -323,13 +323,15 @@ class ConsoleSocket:
             pair.get("id-ref") or is_true(pair.get("value")) for pair in parse_fragment(answer.data).iter("nvpair")
         )
 
-    async def _serve_user_request(self, envelope: visits.ForwardedRequest, writer: asyncio.StreamWriter) -> None:
+    async def _serve_user_request(
+        self, envelope: console_logins.ForwardedRequest, writer: asyncio.StreamWriter
+    ) -> None:
         principal = await self._authenticator.authenticate(envelope.proof)
         with self._request_slot(principal.user or principal.incident, envelope.request):
             await self._authorize_and_forward(principal, envelope, writer)
 
     async def _authorize_and_forward(
-        self, principal: AuthenticatedUser, envelope: visits.ForwardedRequest, writer: asyncio.StreamWriter
+        self, principal: AuthenticatedUser, envelope: console_logins.ForwardedRequest, writer: asyncio.StreamWriter
     ) -> None:
         request = envelope.request
         if problem := _scope_violation(principal, self._authenticator.alert_session_node(envelope.proof), request):
@@ -399,7 +401,7 @@ class ConsoleSocket:
                 await writer.drain()
 
 
-def _reply(request: visits.Request, rc: int = 0, message: str = "", data: object = None) -> protocol.Reply:
+def _reply(request: console_logins.Request, rc: int = 0, message: str = "", data: object = None) -> protocol.Reply:
     return protocol.Reply(serial=request.serial, rc=rc, message=message, data=data)
 
 

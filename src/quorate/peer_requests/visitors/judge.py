@@ -28,8 +28,7 @@ from quorate.host.web.access import token_hash
 from quorate.model.encoding import signed
 from quorate.model.encoding.decoding import decoded
 from quorate.model.ids import SECOND
-from quorate.model.messages.reply_codes import RC_DISCONNECTED, RC_PERMISSION
-from quorate.model.messages.visits import (
+from quorate.model.messages.console_logins import (
     SESSION_PROOF_PREFIX,
     SESSION_SECONDS,
     TOKEN_PROOF_PREFIX,
@@ -37,6 +36,7 @@ from quorate.model.messages.visits import (
     NewSession,
     RateLimitKeyRequest,
 )
+from quorate.model.messages.reply_codes import RC_DISCONNECTED, RC_PERMISSION
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.state.console import DUTY, REGISTRY_FILE, Book, Duty, TokenScope
 from quorate.model.words import in_words

@@ -26,8 +26,8 @@ from quorate.host.web.names import console_names, console_url
 from quorate.model.access.rules import Role
 from quorate.model.access.table import CONNECTIONS, LOGIN
 from quorate.model.encoding.untrusted import decode_json
+from quorate.model.messages.console_logins import CreateLoginLinkRequest, LoginLink
 from quorate.model.messages.reply_codes import RC_PERMISSION, RC_UNAVAILABLE
-from quorate.model.messages.visits import CreateLoginLinkRequest, LoginLink
 from quorate.model.settings import Settings
 from quorate.model.state.console import AUTHORITY_FILE, CERTIFICATE_FILE
 

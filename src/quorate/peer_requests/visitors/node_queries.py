@@ -17,7 +17,7 @@ from pathlib import Path
 from quorate.host import clock
 from quorate.model import python
 from quorate.model.ids import SECOND
-from quorate.model.messages.visits import AuthenticatedUser, NodeQuery
+from quorate.model.messages.console_logins import AuthenticatedUser, NodeQuery
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
 from quorate.model.state.history import DIRECTORY as HISTORY_DIRECTORY

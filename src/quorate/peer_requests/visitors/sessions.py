@@ -21,7 +21,7 @@ from quorate.base import atomic_file
 from quorate.host.web.access import token_hash
 from quorate.model.encoding.signed import sign
 from quorate.model.encoding.signed import verify_and_decode as read_signed
-from quorate.model.messages.visits import LOGIN_LINK_SECONDS
+from quorate.model.messages.console_logins import LOGIN_LINK_SECONDS
 from quorate.model.state.console import TokenScope
 from quorate.model.values import parse_digits
 

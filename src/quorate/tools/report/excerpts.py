@@ -16,8 +16,8 @@ import msgspec
 
 from quorate.model.masking.agent_output import mask_agent_output
 from quorate.model.masking.masks import SecretMasker
+from quorate.model.messages.console_logins import HistoryChange, LogExcerpt
 from quorate.model.messages.doctor_report import DoctorReport
-from quorate.model.messages.visits import HistoryChange, LogExcerpt
 from quorate.model.settings import SettingsError
 
 from ..failure import CommandFailed

@@ -26,7 +26,7 @@ from quorate.core.arbitration import disk_format as form
 from quorate.core.arbitration import disk_timing
 from quorate.host import clock, places
 from quorate.host.arbiters import Driver, Surroundings, open_driver
-from quorate.host.disk import coming
+from quorate.host.disk import disks_being_added
 from quorate.host.disk import setup as disk_setup
 from quorate.host.disk.access import DiskError, DiskFile, DiskThread, open_disk
 from quorate.host.disk.endpoint import socket_of
@@ -454,7 +454,7 @@ def test_a_request_for_an_incoming_disk_waits_for_its_process(house: House) -> N
         answer = asyncio.create_task(
             _once(open_driver(new, house.surroundings("n1")), question("n1", Operation.ACQUIRE))
         )
-        while not coming.read_pending_disks(run):
+        while not disks_being_added.read_pending_disks(run):
             assert not answer.done()
             await asyncio.sleep(0.05)
         house.start("n1", arbiter=new)
