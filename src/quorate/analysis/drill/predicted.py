@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from quorate.analysis.prediction import EventSimulation
 from quorate.diagnosis.prediction import Event, LiveState, NodeFails, Prediction, ServiceMoves, predict
 from quorate.model.cib import parse_fragment, status
-from quorate.model.cib.detour import RULE_ID_PREFIX, build_detour_constraint
+from quorate.model.cib.drill_constraint import RULE_ID_PREFIX, build_drill_constraint
 
 from .services import DrilledService, possible_targets
 from .trial import HOME_PREFERENCE_SECONDS, DrillPlan
@@ -35,7 +35,7 @@ def _predict_both_ways(plan: DrillPlan, state: LiveState, simulation: EventSimul
     event: Event = ServiceMoves(resource=service.id, node=plan.target)
     if plan.is_hard:
         event = NodeFails(node=plan.home, requester=state.status.node if state.status is not None else plan.target)
-        state = state if plan.is_one_way else _with_detour(state, plan)
+        state = state if plan.is_one_way else _with_drill_constraint(state, plan)
     there = predict(state, event, simulation.time_outages)
     plan = replace(
         plan,
@@ -59,10 +59,10 @@ def _predict_both_ways(plan: DrillPlan, state: LiveState, simulation: EventSimul
     )
 
 
-def _with_detour(state: LiveState, plan: DrillPlan) -> LiveState:
+def _with_drill_constraint(state: LiveState, plan: DrillPlan) -> LiveState:
     """Return the state with the constraint that a hard drill commits before the power cut, which selects the target."""
     cib, return_at = state.cib.copy(), state.now + plan.time_limit_s
-    constraint = build_detour_constraint(
+    constraint = build_drill_constraint(
         plan.service.id,
         plan.home,
         plan.target,

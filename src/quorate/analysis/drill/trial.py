@@ -2,7 +2,7 @@
 back.
 
 The service's *home* is the node on which it ran before. The whole round trip is a single location constraint
-(`model/cib/detour`), whose rules prefer the target node until a deadline and the home node afterwards. It is committed
+(`model/cib/drill_constraint`), whose rules prefer the target node until a deadline and the home node afterwards. It is committed
 before anything moves. The service therefore returns home even if this program, its node or the DC dies at any point.
 After the commit, this program only measures, and brings the return forward so that nobody has to wait for the deadline.
 
@@ -26,7 +26,7 @@ from quorate.base.checks.programs import NotChecked, run
 from quorate.base.checks.trusted_paths import command_paths
 from quorate.diagnosis.prediction import Prediction
 from quorate.model.cib import Cib
-from quorate.model.cib.detour import PREFER_ID_PREFIX, RULE_ID_PREFIX, build_detour_constraint
+from quorate.model.cib.drill_constraint import PREFER_ID_PREFIX, RULE_ID_PREFIX, build_drill_constraint
 from quorate.model.state.drills import Drill, DrillStep
 from quorate.tools.backends import Backend
 from quorate.tools.commands import fencing
@@ -307,7 +307,7 @@ class DrillRunner:
         that.
         """
         plan = self._plan
-        return build_detour_constraint(
+        return build_drill_constraint(
             plan.service.id,
             plan.home,
             target,

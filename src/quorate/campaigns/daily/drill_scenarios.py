@@ -3,7 +3,7 @@ that leads it, possibly while something else fails.
 
 A drill moves a service from its original ("home") node to a target node and back, by a constraint with date rules. The
 service must return home even if the drill is abandoned. The scenario writes the same constraint as `quorate drill`
-(`model/cib/detour`), but nothing measures the drill or removes the constraint. In about one drill in three (a "hard"
+(`model/cib/drill_constraint`), but nothing measures the drill or removes the constraint. In about one drill in three (a "hard"
 one) the home node's power is cut, and it boots at once.
 
 A `SimulatedDay` is one simulated run with its cluster and helpers.
@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import random
 
-from quorate.model.cib.detour import build_detour_constraint
+from quorate.model.cib.drill_constraint import build_drill_constraint
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 
@@ -52,7 +52,7 @@ def abandon_drill(day: SimulatedDay) -> str:
         return ""
     if not day.write_section(
         "constraints",
-        build_detour_constraint(
+        build_drill_constraint(
             resource,
             home,
             target,

@@ -51,7 +51,7 @@ from quorate.core.scheduler.revisions import doubts
 from quorate.core.update import facts as sight
 from quorate.core.update import steps, updater
 from quorate.model.cib import private, status
-from quorate.model.cib.detour import build_detour_constraint
+from quorate.model.cib.drill_constraint import build_drill_constraint
 from quorate.model.cib.remotes import remote_names
 from quorate.model.entries import ActionResult, HistoryCleared
 from quorate.model.fencing import devices
@@ -157,8 +157,8 @@ def no_way_back() -> list[Any]:
     return [
         mock.patch.object(
             drill_scenarios,
-            "build_detour_constraint",
-            lambda *args, return_at, end_at, **kwargs: build_detour_constraint(
+            "build_drill_constraint",
+            lambda *args, return_at, end_at, **kwargs: build_drill_constraint(
                 *args, return_at=return_at, end_at=return_at - 1, **kwargs
             ),
         )
@@ -171,8 +171,8 @@ def drill_without_end() -> list[Any]:
     return [
         mock.patch.object(
             drill_scenarios,
-            "build_detour_constraint",
-            lambda *args, return_at, end_at, **kwargs: build_detour_constraint(
+            "build_drill_constraint",
+            lambda *args, return_at, end_at, **kwargs: build_drill_constraint(
                 *args, return_at=end_at, end_at=end_at + 1, **kwargs
             ),
         )
@@ -186,9 +186,9 @@ def hard_drill_stays() -> list[Any]:
     """Omit the outbound phase, which prefers the target node, from the constraint of a hard drill."""
 
     def constraint(resource: str, home: str, target: str, *, marker_attribute: str, **times: Any) -> bytes:
-        return build_detour_constraint(resource, home, None if marker_attribute else target, **times)
+        return build_drill_constraint(resource, home, None if marker_attribute else target, **times)
 
-    return [mock.patch.object(drill_scenarios, "build_detour_constraint", constraint)]
+    return [mock.patch.object(drill_scenarios, "build_drill_constraint", constraint)]
 
 
 @mutant("a hard drill moves the service before the power is cut", "left-drill", "plain")
@@ -197,8 +197,8 @@ def hard_drill_moves_first() -> list[Any]:
     return [
         mock.patch.object(
             drill_scenarios,
-            "build_detour_constraint",
-            lambda *args, marker_attribute, **times: build_detour_constraint(*args, **times),
+            "build_drill_constraint",
+            lambda *args, marker_attribute, **times: build_drill_constraint(*args, **times),
         )
     ]
 

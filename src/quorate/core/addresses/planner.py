@@ -29,8 +29,8 @@ from quorate.model.addresses.reports import (
     probe_report,
 )
 from quorate.model.cib import Cib
-from quorate.model.cib.detour import PREFER_ID_PREFIX
 from quorate.model.cib.document import element_xpath
+from quorate.model.cib.drill_constraint import PREFER_ID_PREFIX
 from quorate.model.cib.holdings import may_be_running, newest_record, numeric_attribute
 from quorate.model.cib.imported import IMPORTED_META, IMPORTED_VALUE
 from quorate.model.cib.meta import find_possible_meta

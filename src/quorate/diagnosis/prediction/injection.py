@@ -8,8 +8,8 @@ from quorate.core.scheduler import Cluster
 from quorate.core.scheduler.cluster import Node, Resource
 from quorate.core.scheduler.execution import Outcome, build_unplanned_action, write_outcome
 from quorate.model.cib import Cib, status
-from quorate.model.cib.detour import PREFER_ID_PREFIX
 from quorate.model.cib.document import detach
+from quorate.model.cib.drill_constraint import PREFER_ID_PREFIX
 from quorate.model.cib.trial_edits import ensure_child
 from quorate.model.return_codes import OCF_ERROR
 

@@ -27,7 +27,7 @@ from quorate.core.readiness import find_problems, follow_up_requests
 from quorate.host.readiness import machine, paths
 from quorate.host.readiness.paths import PathOrigin, ServicePathFinder
 from quorate.model.cib import Cib
-from quorate.model.cib.detour import build_detour_constraint
+from quorate.model.cib.drill_constraint import build_drill_constraint
 from quorate.model.messages.peer_requests import encode
 from quorate.model.messages.protocol import NodeInfo, StatusReply
 from quorate.model.readiness import PrimitiveReport, Readiness, ReadinessFact
@@ -139,9 +139,9 @@ def wanted(at: int, constraint: bytes) -> list[str]:
 
 
 def test_the_constraint_alone_brings_the_service_home() -> None:
-    way = build_detour_constraint("web", "n1", "n2", return_at=T + 60, end_at=T + 120)
+    way = build_drill_constraint("web", "n1", "n2", return_at=T + 60, end_at=T + 120)
     assert [wanted(at, way) for at in (T, T + 59, T + 61, T + 119, T + 121)] == [["n2"], ["n2"], ["n1"], ["n1"], []]
-    assert wanted(T, build_detour_constraint("web", "n1", None, return_at=T + 60, end_at=T + 120)) == []
+    assert wanted(T, build_drill_constraint("web", "n1", None, return_at=T + 60, end_at=T + 120)) == []
 
 
 class Cluster:
@@ -320,7 +320,7 @@ def test_an_answer_from_before_the_switchover_does_not_end_the_measurement(monke
 
 def test_a_second_drill_at_the_same_time_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = Cluster(monkeypatch)
-    cluster.way = build_detour_constraint("web", "n1", "n2", return_at=T + 60, end_at=T + 120)
+    cluster.way = build_drill_constraint("web", "n1", "n2", return_at=T + 60, end_at=T + 120)
     with pytest.raises(CommandFailed, match="exists"):
         DrillRunner(plan(), cluster, None, lambda line: None).run(DRILL)  # type: ignore[arg-type]
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from quorate.model.addresses.reports import ADDRESS_AGENT, AddressTrouble, address_trouble, address_verdict
-from quorate.model.cib.detour import PREFER_ID_PREFIX
+from quorate.model.cib.drill_constraint import PREFER_ID_PREFIX
 from quorate.model.values import INFINITY
 
 from ..cluster import GROUP, Cause, Cluster, Node, Resource, Role

@@ -25,7 +25,7 @@ RULE_ID_PREFIX = "drill-"  # The ID prefix of the constraint's rules.
 EQUAL_SCORE = "500000"
 
 
-def build_detour_constraint(
+def build_drill_constraint(
     resource: str,
     home: str,
     target: str | None,
