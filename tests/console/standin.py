@@ -19,9 +19,9 @@ from quorate.console.configuration_values import Definition, Definitions
 from quorate.console.pages.routes import routes
 from quorate.console.values import Change, ConsoleAction, Done, Effects, Fencing, Proof, Status, Text, TimeLine, Why
 from quorate.console.web.page import refusal_response
+from quorate.model.messages.console_logins import HistoryChange
 from quorate.model.messages.doctor_report import DoctorReport
 from quorate.model.messages.protocol import StatusReply
-from quorate.model.messages.visits import HistoryChange
 
 from . import samples
 
@@ -139,7 +139,7 @@ class Entrance:
                 429, "too-many-requests", "More than 10 requests per second were sent. Wait a moment."
             )
             return await refusal_response(Request(scope), refused)(scope, receive, send)
-        while self.is_hanging:
+        while self.is_hanging:  # noqa: ASYNC110 - another thread clears it
             await asyncio.sleep(0.05)
 
         async def with_headers(message) -> None:
