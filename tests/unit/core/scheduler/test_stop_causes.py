@@ -108,3 +108,6 @@ def test_a_shutdown_lock_outranks_the_bans_from_other_nodes() -> None:
     root.findall(".//lrm_resource")[0].set("shutdown-lock", str(NOW - 10))
     assert format_log(root).startswith("n1: excluded (shutdown lock); n2: offline")
     assert explain(root) == [("shutdown-lock", "n2"), ("forbidden", None)]
+    plan = schedule(root, NOW)
+    rows = explain_placement(plan, plan.cluster.resource_by_id["a"]).nodes
+    assert {cause.node for row in rows for cause in row.causes if cause.kind == "shutdown-lock"} == {"n2"}
