@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import zip_longest
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 import msgspec
 from msgspec.structs import replace
@@ -19,7 +19,6 @@ from msgspec.structs import replace
 from quorate.core.scheduler.cluster import Cluster
 from quorate.core.scheduler.cluster import Node as ScheduledNode
 from quorate.diagnosis.doctor import (
-    HealthStatement,
     NodeState,
     format_details,
     format_point,
@@ -47,6 +46,9 @@ from .incidents import incident_records, questions
 from .resources import top_level_resources, with_crash_loop
 from .snapshot import ClusterSnapshot
 from .texts import manager_text, mask_message, mask_secrets
+
+if TYPE_CHECKING:  # A running 0.4.0 can import this file after an upgrade, and its doctor lacks the name.
+    from quorate.diagnosis.doctor import HealthStatement
 
 _encoder = msgspec.json.Encoder(order="deterministic")
 

@@ -68,9 +68,10 @@ def why_stopped(plan: Schedule, rsc: Resource, placement: Explanation) -> Iterat
 
 def _select_causes(plan: Schedule, rsc: Resource) -> list[StopCause]:
     """Return the ranked causes, without those that add nothing to the first."""
-    causes = rank_stop_causes(
-        plan, rsc, (*_SETTING_KINDS, StopKind.REMOVED, StopKind.NO_FENCE_DEVICE, *_CIRCUMSTANCE_KINDS)
-    )
+    kinds = {*_SETTING_KINDS, StopKind.REMOVED, StopKind.NO_FENCE_DEVICE, *_CIRCUMSTANCE_KINDS}
+    if not rsc.managed:
+        kinds.remove(StopKind.SHUTDOWN_LOCK)  # The return of its node would not start it.
+    causes = rank_stop_causes(plan, rsc, kinds)
     if not causes:
         return []
     hidden_kinds = {StopKind.CLONE_LIMIT}

@@ -111,3 +111,11 @@ def test_a_shutdown_lock_outranks_the_bans_from_other_nodes() -> None:
     plan = schedule(root, NOW)
     rows = explain_placement(plan, plan.cluster.resource_by_id["a"]).nodes
     assert {cause.node for row in rows for cause in row.causes if cause.kind == "shutdown-lock"} == {"n2"}
+
+
+def test_a_shutdown_lock_is_not_why_an_unmanaged_resource_is_down() -> None:
+    status = {2: build.lrm(2, build.history("a", ("start", 0, 0), ("stop", 0, 0)))}
+    options = build.nvpairs("l", {"shutdown-lock": "true"})
+    root = scenario(primitive("a", meta("a", is_managed="false")), options=options, status=status, offline=(2,))
+    root.findall(".//lrm_resource")[0].set("shutdown-lock", str(NOW - 10))
+    assert ("shutdown-lock", "n2") not in explain(root)
