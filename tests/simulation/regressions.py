@@ -21,7 +21,7 @@ from quorate.core.addresses.address import VirtualAddress
 from quorate.core.addresses.evidence import ProbeEvidence
 from quorate.core.addresses.probing import Purpose
 from quorate.core.arbitration.machine import Arbitration
-from quorate.core.manager.engine_restarts import EngineRestarts
+from quorate.core.lost_nodes.engine_restarts import EngineRestarts
 from quorate.core.membership.neighbourhood import Neighbourhood
 from quorate.core.messaging import forwarding
 from quorate.core.messaging.rounds import ViewChangeProtocol

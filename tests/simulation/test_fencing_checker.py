@@ -8,10 +8,10 @@ import pytest
 
 from quorate.campaigns.random_faults.cluster import PlannedCluster
 from quorate.campaigns.random_faults.plan import SeedPlan
-from quorate.core.arbitration import lost_node_waits
 from quorate.core.fencing import execution
 from quorate.core.fencing.jobs import FenceJob
 from quorate.core.fencing.plan import RebootSplit
+from quorate.core.lost_nodes import waits
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from tests.simulation.regressions import assert_catches
@@ -90,4 +90,4 @@ def test_a_fencing_at_the_fifth_crash_is_caught() -> None:
     def crash_five_times() -> None:
         assert not crash_engine(0, 2, 2, 2, 2)
 
-    assert_catches(mock.patch.object(lost_node_waits, "LOSSES_MAX", 4), crash_five_times, "engine-not-awaited")
+    assert_catches(mock.patch.object(waits, "LOSSES_MAX", 4), crash_five_times, "engine-not-awaited")

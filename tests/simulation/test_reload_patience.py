@@ -5,9 +5,9 @@ from unittest import mock
 import pytest
 
 from quorate.core.fencing.requester import FenceRequester
+from quorate.core.lost_nodes.rest_of_token import RestOfToken
 from quorate.core.manager import no_view, situation
 from quorate.core.manager.log_input import LogInput
-from quorate.core.manager.restart_patience import RestartPatience
 from quorate.model.cib.handovers import RELOAD_ATTRIBUTE
 from quorate.model.ids import SECOND
 from tests.simulation import patient_cluster
@@ -32,8 +32,8 @@ def reload(patient, name, trouble, offset_s):
 @pytest.mark.parametrize(
     ("protection", "reloaded", "cut_off", "offset_s", "owner", "rule"),
     [
-        ("lock", "n1", "n2", -0.5, RestartPatience, "on_own_engine_exited"),
-        ("pair", "n2", "n1", 0.02, RestartPatience, "on_peer_engine_exited"),
+        ("lock", "n1", "n2", -0.5, RestOfToken, "on_own_engine_exited"),
+        ("pair", "n2", "n1", 0.02, RestOfToken, "on_peer_engine_exited"),
         ("three", "n1", "n3", -0.5, situation, "needs_proof_of_stop"),
         ("three", "n1", "n1", 0.65, LogInput, "_may_hellos_be_held_up"),
         ("pair", "n2", "n1", 0.65, no_view, "needs_proof_of_stop"),

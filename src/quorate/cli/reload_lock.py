@@ -29,7 +29,7 @@ from quorate.model.words import in_words
 from quorate.supervisor import reloading
 
 # Peers that run an older version consider an engine faulty if it exits after a shorter uptime than this
-# (see core/manager/engine_restarts).
+# (see core/lost_nodes/engine_restarts).
 ENGINE_UPTIME_MIN_NS = 61 * SECOND
 _RETRY_SECONDS = 1.0
 _TIMEOUT_SECONDS = 30

@@ -8,9 +8,9 @@ from unittest import mock
 
 from quorate.campaigns.runner import ScenarioMutant, register_mutant
 from quorate.core.fencing import execution
+from quorate.core.lost_nodes.rest_of_token import RestOfToken
 from quorate.core.manager.feeder_terms import FeederLink
 from quorate.core.manager.leave_consent import LeaveConsent
-from quorate.core.manager.restart_patience import RestartPatience
 from quorate.model.arbiters import Arbiter
 
 BUGS: dict[str, ScenarioMutant] = {}
@@ -34,7 +34,7 @@ def last_node_bound() -> list[Any]:
 
 @mutant("a node that is silent during a reload does not get its token timeout")
 def reload_impatient() -> list[Any]:
-    return [mock.patch.object(RestartPatience, "update_excused_nodes", lambda *_: None)]
+    return [mock.patch.object(RestOfToken, "update_awaited_nodes", lambda *_: None)]
 
 
 @mutant("the promise leaves no time for the lease of a dead holder to expire")

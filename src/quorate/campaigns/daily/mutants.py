@@ -37,8 +37,8 @@ from quorate.core.executor import activity, results
 from quorate.core.fencing import execution, last_owners, plan, race
 from quorate.core.fencing.execution import FenceExecution
 from quorate.core.fencing.turns import Turns
+from quorate.core.lost_nodes.engine_restarts import EngineRestarts
 from quorate.core.manager.clients.dlm_requests import DlmFenceRequests
-from quorate.core.manager.engine_restarts import EngineRestarts
 from quorate.core.manager.updating import RollingUpdateCoordinator
 from quorate.core.remotes import OfflineRemotePoller, RemoteConnections
 from quorate.core.replication import apply as log
@@ -475,7 +475,7 @@ def engine_not_awaited() -> list[Any]:
     """Fence a node at once instead of waiting for its engine to restart."""
     return [
         mock.patch.object(
-            EngineRestarts, "update_spared_nodes", lambda self, presences, patience_ns, now, never_spared=(): None
+            EngineRestarts, "update_awaited_nodes", lambda self, presences, grace_ns, now, never_awaited=(): None
         )
     ]
 
@@ -487,7 +487,7 @@ def engine_not_awaited() -> list[Any]:
 )
 def stops_before_fencing() -> list[Any]:
     """Stop the resources that are ordered after a lost node's resources while its fencing is still held back."""
-    return [mock.patch.object(AbsentNodeWaits, "_spared_nodes", lambda self, situation, now, state: frozenset())]
+    return [mock.patch.object(AbsentNodeWaits, "_held_nodes", lambda self, situation, now, state: frozenset())]
 
 
 @mutant("two nodes that lose contact fence each other without a fencing delay", "cut")

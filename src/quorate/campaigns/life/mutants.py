@@ -19,8 +19,8 @@ from unittest import mock
 import msgspec
 
 from quorate.campaigns.runner import ScenarioMutant, register_mutant
+from quorate.core.lost_nodes.engine_restarts import EngineRestarts
 from quorate.core.manager import cluster, configuration, no_view
-from quorate.core.manager.engine_restarts import EngineRestarts
 from quorate.core.manager.settings import clients, engine_search, steps
 from quorate.core.manager.settings.clients import SettingsRequests
 from quorate.core.quorum import agreement

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from quorate.core import effects as fx
-from quorate.core.arbitration.lost_node_waits import LOSSES_MAX
+from quorate.core.lost_nodes.waits import LOSSES_MAX
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.refuted import refuted_devices
 from quorate.model.ids import MILLISECOND, SECOND

@@ -315,7 +315,7 @@ def no_grace() -> list[Any]:
     kinds="kill-engine",
 )
 def engine_not_awaited() -> list[Any]:
-    from quorate.core.manager.engine_restarts import EngineRestarts
+    from quorate.core.lost_nodes.engine_restarts import EngineRestarts
 
     return [mock.patch.object(EngineRestarts, "record_sign", lambda self, node, now: None)]
 

@@ -6,11 +6,12 @@ from collections.abc import Mapping, Sequence
 from typing import Protocol
 
 from quorate.core import effects as fx
+from quorate.core.lost_nodes.node import LostNode
 from quorate.core.quorum.rights import ArbiterAnswers
 from quorate.model.arbiters import Arbiter, ArbiterAnswer
 
 from .arbiter_state import LoggedVerdict
-from .facts import ArbitrationFacts, LostNode
+from .facts import ArbitrationFacts
 
 
 class ArbiterStateView(Protocol):

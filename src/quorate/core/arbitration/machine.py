@@ -14,7 +14,7 @@ The other jobs have their own modules:
 - `requests`, `lineages`: what an arbiter is asked, and when.
 - `answers`: what an answer means, and whether it is logged.
 - `tally`: the sum of the verdicts.
-- `failover_delays`: which failovers are delayed.
+- `lost_nodes/failover_delays`: which failovers are delayed.
 
 `host/arbiters` talks to the arbiters, and `core/quorum` derives the partition's permissions to run resources and to
 fence.
@@ -41,6 +41,9 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from quorate.core import effects as fx
+from quorate.core.lost_nodes.failover_delays import FailoverDelays
+from quorate.core.lost_nodes.node import LostNode
+from quorate.core.lost_nodes.waits import NEVER
 from quorate.core.quorum.rights import ArbiterAnswers, Electorate
 from quorate.model import entries
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Operation, Verdict
@@ -51,10 +54,8 @@ from .answers import AnswerHandler
 from .arbiter_set import ArbiterSet
 from .arbiter_state import ArbiterState, LoggedVerdict
 from .continuity import QuorumContinuity
-from .facts import NO_FACTS, ArbitrationFacts, LostNode
-from .failover_delays import FailoverDelays
+from .facts import NO_FACTS, ArbitrationFacts
 from .lineages import RequestLineages
-from .lost_node_waits import NEVER
 from .partition import Partition
 from .requests import RETRY_NS, RequestSender
 
@@ -280,7 +281,7 @@ class Arbitration:
                 if set(state.counting_members) - _nodes_without_old_grants(facts):
                     state.lost_member_counts_until = min(state.counted_until, now + 2 * self._arbiter_set.token_ns)
                 state.counting_members = ()
-        self.delays.record_losses(facts, now)
+        self.delays.record_losses(facts.lost_nodes, now, synced=facts.synced)
         if not previous_facts.needs_arbiters and facts.needs_arbiters:
             for state in self._arbiter_set.states.values():
                 self._requests.schedule_first_request(state, now)
@@ -446,7 +447,7 @@ class Arbitration:
                 self._answers.process_answer(state, pending_request, silent_answer, now)
             if state.pending_request is None and now >= state.next_request_at and facts.synced and not self._has_left:
                 self._requests.send_next_request(state, now)
-        self.delays.alert_operators(facts, now)
+        self.delays.alert_operators(facts.lost_nodes, now, synced=facts.synced, is_dc=facts.is_dc)
         self._set_timer(now)
 
     def _upcoming_changes(self, now: int) -> list[int]:
@@ -493,7 +494,7 @@ class Arbitration:
                     else max(state.next_request_at, now + MILLISECOND)
                 )
             if self.partition.facts.is_dc:
-                deadlines += self.delays.upcoming_alarms(self.partition.facts, now)
+                deadlines += self.delays.upcoming_alarms(self.partition.facts.lost_nodes, now)
         earliest = min(deadlines, default=0)
         if earliest and earliest != self._timer_at:
             self._timer_at = earliest

@@ -11,6 +11,7 @@ because the arbiter then rejects the late release.
 from __future__ import annotations
 
 from quorate.core import effects as fx
+from quorate.core.lost_nodes.waits import NEVER
 from quorate.model import entries
 from quorate.model.arbiters import RENEWAL_INTERVAL_MS_MIN, Arbiter, Operation, Question, Verdict
 from quorate.model.ids import MILLISECOND, SECOND
@@ -21,7 +22,6 @@ from .arbiter_set import ArbiterSet
 from .arbiter_state import ArbiterState, PendingArbiterRequest
 from .continuity import QuorumContinuity
 from .lineages import RequestLineages
-from .lost_node_waits import NEVER
 from .partition import Partition
 
 IDLE_POLL_INTERVALS = 5  # An arbiter whose verdict is not needed now is polled once in this many intervals.

@@ -280,8 +280,8 @@ class ActionDispatcher:
         )
 
         def is_allowed(action: Action) -> bool:
-            # `awaits_lapse`: fencing is disabled, and a lost node does not count as stopped yet
-            if self._absence.awaits_lapse and not _may_precede_lapse(action):
+            # `awaits_presumed_off`: fencing is disabled, and a lost node does not count as stopped yet
+            if self._absence.awaits_presumed_off and not _may_precede_lapse(action):
                 return False
             if action.kind is ActionKind.PSEUDO:
                 return True

@@ -10,7 +10,7 @@ This module holds the role of DC and its cycle: run the scheduler, execute the g
 to do. `entry_reactions` decides what a log entry means for that cycle, `run_requests` when the next run is due, and
 `current_transition` when an aborted transition ends.
 
-`absence` decides how long the DC waits for absent nodes and managers, `requests` how long it waits for a result, and
+`absence` decides when the DC acts against an absent node, `requests` how long it waits for a result, and
 `firing` which actions may start. `core/scheduler` decides what should run where, `core/fencing` how a node is fenced,
 and `core/quorum` what the partition is allowed to do (the executor checks that permission itself).
 
@@ -25,6 +25,8 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.fencing.interface import FencerForController
 from quorate.core.fencing.wall import WallTime
+from quorate.core.lost_nodes.manager_grace import ManagerGrace
+from quorate.core.lost_nodes.rejoin import RejoinWait
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.node_section import with_true_nodes
@@ -38,7 +40,7 @@ from quorate.model.options import ClusterOptions
 from quorate.model.sentences import Sentence
 
 from . import entry_reports, firing, plan_reports, requests, tickets
-from .absence import DEADTIME_TIMER, AbsentNodeWaits, ManagerGrace, RejoinWait
+from .absence import DEADTIME_TIMER, AbsentNodeWaits
 from .backoff import ActionBackoff
 from .current_transition import ABORT_WAIT_TIMER, CurrentTransition
 from .entry_reactions import EntryReactions
@@ -46,7 +48,7 @@ from .firing import PAUSE_TIMER, ActionDispatcher
 from .requests import ACTION_TIMEOUT_TIMER, ActionTimeouts
 from .run_requests import ABORT_AFTER_WAIT, ABORT_AT_ONCE, RETRY_NS, RETRY_TIMER, RunRequests
 from .scheduler_runs import RecheckSchedule, SchedulerFailures, must_defer_recheck
-from .transition import INFINITY, Transition
+from .transition import INFINITY, Transition, is_fencing
 
 ERROR_RETRY_NS = 10 * SECOND  # delay before running the scheduler again after it failed
 
@@ -72,8 +74,7 @@ class Controller(ManagerPart):
         # A node whose manager has exited gets a grace period to restart it.
         self._manager_grace = ManagerGrace(grace_ms, self._effects)
         self._timeouts = ActionTimeouts(self._effects)
-        # A lost node is *spared* while its fencing is held back. With fencing disabled, it *lapses* after a wait, which
-        # means that it counts as stopped.
+        # A lost node is not fenced at once. With fencing disabled, it is presumed off after a wait.
         self._absent_node_waits = AbsentNodeWaits(token_ms, self._effects)
         self._backoff = ActionBackoff(self._report_repeating_action)
         self._dispatcher = ActionDispatcher(fencer, self._absent_node_waits, self._backoff, self._effects)
@@ -102,11 +103,11 @@ class Controller(ManagerPart):
     @property
     def token_ms(self) -> int:
         """The time of silence after which a node counts as lost."""
-        return self._absent_node_waits.token_ms
+        return self._absent_node_waits.partition_waits.token_ms
 
     @token_ms.setter
     def token_ms(self, token_ms: int) -> None:
-        self._absent_node_waits.token_ms = token_ms
+        self._absent_node_waits.partition_waits.token_ms = token_ms
 
     @property
     def state_name(self) -> str:
@@ -120,7 +121,7 @@ class Controller(ManagerPart):
             return "S_POLICY_ENGINE"
         if self._current.transition is not None:
             return "S_TRANSITION_ENGINE"
-        if self._runs.reason or self._absent_node_waits.has_lapse_in_flight or self._rejoin_wait.is_waiting(self._now):
+        if self._runs.reason or self._absent_node_waits.has_entry_in_flight or self._rejoin_wait.is_waiting(self._now):
             return "S_INTEGRATION"
         return "S_IDLE"
 
@@ -141,7 +142,7 @@ class Controller(ManagerPart):
         self._now = now
         match event:
             case ev.ManagerStarted():
-                self._absent_node_waits.started_at, self._current.incarnation = now, event.incarnation
+                self._absent_node_waits.partition_waits.started_at, self._current.incarnation = now, event.incarnation
                 self._wall.set(event.wall_time, now, event.zone)
             case ev.WallClock():
                 self._wall.set(event.wall_time, now, event.zone)
@@ -293,7 +294,7 @@ class Controller(ManagerPart):
         entry = event.entry
         match entry:
             case entries.PeerLeaseExpired():
-                self._absent_node_waits.on_lapse_entry_done(entry)
+                self._absent_node_waits.on_entry_done(entry)
             case entries.ManagerLapsed():
                 self._manager_grace.on_entry_lost(entry)
             case entries.ActionRequest():
@@ -333,8 +334,8 @@ class Controller(ManagerPart):
         has_harmless = within_deadtime and has_harmless_services(state.cib)
         if within_deadtime:
             self._absent_node_waits.set_deadtime_timer(self.options(state), now, has_harmless_services=has_harmless)
-        self._manager_grace.log_lapsed_managers(now, state)
-        self._absent_node_waits.log_lapsed_nodes(situation, self.options(state), now, state, within_deadtime)
+        self._manager_grace.log_expiries(now, state)
+        self._absent_node_waits.log_presumed_off_nodes(situation, self.options(state), now, state, within_deadtime)
         may_act = self._may_act(situation, state)
         self._advance_transition(situation, now, state, may_act=may_act, within_deadtime=within_deadtime)
         if (
@@ -347,17 +348,17 @@ class Controller(ManagerPart):
             return
         if self._dispatcher.unapplied_request_keys:
             return  # requested actions must be in the status section before the next run
-        if self._absent_node_waits.has_lapse_in_flight or (
+        if self._absent_node_waits.has_entry_in_flight or (
             within_deadtime and not has_harmless and not self.options(state).stonith_enabled
         ):
             return  # it must first be known what the absent nodes are running
-        if self._absent_node_waits.awaits_lapse and not has_relaxed_start_requirement(state.cib):
+        if self._absent_node_waits.awaits_presumed_off and not has_relaxed_start_requirement(state.cib):
             return  # no action could start yet
         if self._restore_tickets(situation, now, state) or self._runs.wait_for_more_changes(self.options(state), now):
             return
         run_key = self._runs.begin_run(state)
-        spared = self._absent_node_waits.update_spared(situation, now, state)
-        cib = self._rejoin_wait.scheduler_input(with_true_nodes(state), now, spared, situation.postponed_nodes)
+        held = self._absent_node_waits.update_held_nodes(situation, now, state)
+        cib = self._rejoin_wait.scheduler_input(with_true_nodes(state), now, held, situation.postponed_nodes)
         self._effects.append(fx.RunScheduler(key=run_key, cib=cib))
 
     def _advance_transition(
@@ -377,8 +378,8 @@ class Controller(ManagerPart):
                 self._dispatcher.start_ready_actions(self._current.transition, situation, now, state, within_deadtime)
         # Abort only after starting the ready actions, so that fencing that is now allowed need not wait for a new
         # graph.
-        if no_longer_spared := self._absent_node_waits.pop_no_longer_spared(situation, now, state):
-            self._runs.request(f"{' '.join(sorted(no_longer_spared))} is not waited for any longer", ABORT_AFTER_WAIT)
+        if released_nodes := self._absent_node_waits.pop_released_nodes(situation, now, state):
+            self._runs.request(f"{' '.join(sorted(released_nodes))} is not waited for any longer", ABORT_AFTER_WAIT)
         if self._current.transition is not None:
             if self._current.transition.is_aborted and not self._current.wait_for_in_flight(
                 self._current.transition, now
@@ -444,7 +445,9 @@ class Controller(ManagerPart):
         if not self._runs.accept_result():
             return
         deadtime_ms = self.options(state).dc_deadtime_ms
-        if awaited_nodes := self._rejoin_wait.start_waits(event.graph, now, state, deadtime_ms):
+        actions = (action for synapse in event.graph.synapses for action in synapse.actions)
+        fence_targets = (action.node or "" for action in actions if is_fencing(action))
+        if awaited_nodes := self._rejoin_wait.start_waits(fence_targets, now, state, deadtime_ms):
             for name in awaited_nodes:
                 self._effects.report("notice", "return-awaited", node=name, patience_ms=str(deadtime_ms))
             self._set_rejoin_timer(now)

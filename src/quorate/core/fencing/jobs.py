@@ -146,7 +146,7 @@ class FenceJob(msgspec.Struct):
         - "settled": the request already has a result, or no longer exists.
         - "booted": the target has rebooted since the request was made.
         - "no-right": this partition has lost its permission to fence.
-        - "postponed": the cluster now waits before it acts against the target (`arbitration/lost_node_waits`).
+        - "postponed": the cluster now waits before it acts against the target (`lost_nodes/waits`).
         - "back": the target is online again, or was for a moment.
         - "fenced": the target of the cluster's unfencing is lost or is being fenced.
         - "timeout": the job's deadline has passed.

@@ -19,6 +19,7 @@ from collections.abc import Sequence
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration.own_carrier import OwnCarrier
+from quorate.core.lost_nodes.stale_requests import StaleRequests
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.replication.guard import INTERNAL_CLIENT_NAME
 from quorate.core.replication.refuted import refuted_devices
@@ -41,7 +42,6 @@ from .last_owners import SharedLoadTracker
 from .metadata import MetadataLoads
 from .observations import times_to_store
 from .power_evidence import CHECKS_TIMER, EvidenceContext, PowerEvidence
-from .race import LateFenceCommands
 from .race_times import RaceTimes
 from .request_delays import RequestDelays
 from .requester import DUE_TIMER, FenceRequester
@@ -86,7 +86,7 @@ class Fencer(ManagerPart):
         self._wall = WallTime()
         self._execution = FenceExecution(node, self._metadata_loads.capabilities, self._wall, self._outputs, engine)
         self._execution.set_token_timeout(token_ms)
-        self._late_commands = LateFenceCommands(token_ms)
+        self._stale_requests = StaleRequests(token_ms)
         self.carrier = OwnCarrier(network_links)  # `ArbitrationInputs` keeps it up to date.
         self.failover_reporter = FailoverReporter(node)
         # Device -> a node that kept running although the device reported it as off. These have been logged already.
@@ -101,7 +101,7 @@ class Fencer(ManagerPart):
             self._metadata_loads,
             self._delays,
             self._expiry,
-            self._late_commands,
+            self._stale_requests,
             self._wall,
             self._outputs,
         )
@@ -113,7 +113,7 @@ class Fencer(ManagerPart):
 
     def set_token_timeout(self, token_ms: int) -> None:
         self._delays.token_ms = token_ms
-        for part in (self._execution, self._late_commands):
+        for part in (self._execution, self._stale_requests):
             part.set_token_timeout(token_ms)
 
     def unfinished_requests(self) -> tuple[str, ...]:

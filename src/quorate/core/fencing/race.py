@@ -18,8 +18,8 @@ from collections.abc import Iterable, Mapping
 import msgspec
 
 from quorate.core import events as ev
-from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.arbitration.own_carrier import CarrierView
+from quorate.core.lost_nodes import waits
 from quorate.core.quorum.conditions import is_present
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
@@ -156,47 +156,10 @@ def yields_to_earlier_request(request: entries.FenceRequest, state: ReplicatedSt
     return False
 
 
-# Late commands: fencing commands that hit a target which has rebooted since they were issued. A virtual machine reboots
-# within seconds of a crash, and its hypervisor's API may take longer than that. The healthy node is then powered off
-# and is lost. If it were fenced for that, the next command would hit its next boot, and so on forever. So a node is not
-# fenced while a command for an earlier boot is still running, and a node that is lost just as such a command ends gets
-# time to boot again. If it does not rejoin, it is fenced after all. The lengths of both waits are in
-# `arbitration/lost_node_waits`.
+# Stale requests: fencing requests for an earlier boot of their target (see `lost_nodes/stale_requests`).
 
 
-class _LateCommand(msgspec.Struct):
-    """A successful fencing command for an earlier boot of its target."""
-
-    ended_at: int
-    rejoin_deadline: int = msgspec.field(name="back_by")  # When the target should have rejoined.
-    boot_id: str | None = None  # The boot id of the target if it was lost just as the command ended; otherwise None.
-
-
-class LateFenceCommands:
-    """Remembers the last successful late command for each target."""
-
-    def __init__(self, token_ms: int) -> None:
-        self.set_token_timeout(token_ms)
-        self._command_by_target: dict[str, _LateCommand] = {}
-
-    def set_token_timeout(self, token_ms: int) -> None:
-        self._notice_ns = waits.loss_notice_ns(token_ms)
-
-    def on_command_succeeded(self, target: str, began_at: int, now: int) -> None:
-        """Record that a command for an earlier boot of the target has succeeded."""
-        self._command_by_target[target] = _LateCommand(now, waits.late_order_boot_until(began_at, now))
-
-    def rejoin_deadline(self, target: str, boot_id: str, now: int) -> int:
-        """Return until when to wait for a target that a late command took down, or 0 if none caused its loss."""
-        command = self._command_by_target.get(target)
-        if command is None:
-            return 0
-        if command.boot_id is None and now <= command.ended_at + self._notice_ns:
-            command.boot_id = boot_id
-        return command.rejoin_deadline if command.boot_id == boot_id else 0
-
-
-def _open_late_commands(target: str, boot_id: str, state: ReplicatedState) -> list[entries.FenceRequest]:
+def _open_stale_requests(target: str, boot_id: str, state: ReplicatedState) -> list[entries.FenceRequest]:
     """Return the open requests for an earlier boot of the target."""
     requests = (fence.request for fence in state.fences.values() if fence.is_open)
     return [
@@ -206,7 +169,7 @@ def _open_late_commands(target: str, boot_id: str, state: ReplicatedState) -> li
     ]
 
 
-def late_command_deadline(
+def stale_request_deadline(
     target: str, boot_id: str, state: ReplicatedState, open_since: Mapping[str, int], now: int
 ) -> int:
     """Return until when a command for an earlier boot may still hit the target; 0 if there is none, or it counts as
@@ -214,7 +177,7 @@ def late_command_deadline(
 
     `open_since` has the time at which each request became known.
     """
-    requests = _open_late_commands(target, boot_id, state)
+    requests = _open_stale_requests(target, boot_id, state)
     devices = read_devices(state.cib) if requests else ()
     deadline = 0
     for request in requests:
@@ -226,12 +189,14 @@ def late_command_deadline(
             ),
             default=0,
         )
-        deadline = max(deadline, waits.late_order_until(open_since.get(request.id, now), needed_ms, request.delay_ms))
+        deadline = max(
+            deadline, waits.stale_request_until(open_since.get(request.id, now), needed_ms, request.delay_ms)
+        )
     return deadline if now < deadline else 0
 
 
 def busy_executors(target: str, boot_id: str, state: ReplicatedState) -> set[str]:
-    """Return the nodes that are still running a late command. The device's action limit would make a new request wait
+    """Return the nodes that are still running a stale request. The device's action limit would make a new request wait
     there.
     """
-    return {request.executor for request in _open_late_commands(target, boot_id, state)}
+    return {request.executor for request in _open_stale_requests(target, boot_id, state)}

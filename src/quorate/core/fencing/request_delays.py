@@ -11,8 +11,8 @@ from collections.abc import Sequence
 import msgspec
 
 from quorate.core import events as ev
-from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.arbitration.own_carrier import CarrierView
+from quorate.core.lost_nodes import waits
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import options_at
 from quorate.model.cib.remotes import remote_names

@@ -7,7 +7,7 @@ the target or an operator's confirmation ends the retries.
 
 A request names the target's boot id, so that a node that has since rebooted is not fenced because of its earlier boot.
 But a command that was already sent to a device cannot be revoked, and may hit the new boot. A node that goes down
-because of such a stale request (a *late command*) is given time to boot again instead of being fenced (`race`).
+because of such a stale request is given time to boot again instead of being fenced (`lost_nodes/stale_requests`).
 
 Source: docs/dev/rules.md, "Rules of the log", rules 4 and 8.
 """
@@ -21,7 +21,8 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration import lost_node_waits as waits
+from quorate.core.lost_nodes import waits
+from quorate.core.lost_nodes.stale_requests import StaleRequests
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.refuted import distrusted_devices_for, result_reason
 from quorate.core.replication.state import ReplicatedState
@@ -50,7 +51,7 @@ from .expiry import RequestExpiry
 from .jobs import CONTROLLER_CLIENT
 from .metadata import MetadataLoads
 from .plan import FenceLevel, choose_executor, levels_for, may_self_fence, total_timeout_ms
-from .race import LateFenceCommands, busy_executors, late_command_deadline
+from .race import busy_executors, stale_request_deadline
 from .request_delays import RequestDelays
 from .wall import WallTime
 from .watchdog_fencing import relies_on_self_fencing, request_device_ids, self_fence_waits
@@ -69,7 +70,7 @@ class FenceRequester:
         metadata_loads: MetadataLoads,
         delays: RequestDelays,
         expiry: RequestExpiry,
-        late_commands: LateFenceCommands,
+        stale_requests: StaleRequests,
         wall: WallTime,
         effects: fx.Effects,
     ) -> None:
@@ -78,7 +79,7 @@ class FenceRequester:
         self._metadata_loads = metadata_loads
         self._delays = delays
         self._expiry = expiry
-        self._late_commands = late_commands
+        self._stale_requests = stale_requests
         self._wall = wall
         self._effects = effects
         self.situation: ev.ClusterSituation | None = None
@@ -339,7 +340,7 @@ class FenceRequester:
             and result.boot_id != state.boot_ids.get(result.target, "")
         ):
             # A withdrawn command may have acted too, but its agent's time says nothing about the device.
-            self._late_commands.on_command_succeeded(result.target, began_at if result.confirmed else now, now)
+            self._stale_requests.on_request_succeeded(result.target, began_at if result.confirmed else now, now)
         operator_request = self._operator_requests.pop(result.id, None)
         if (
             operator_request is not None
@@ -420,15 +421,15 @@ class FenceRequester:
                 self._report_postponed(due_request)
                 continue  # This is checked again when the postponement ends.
             if not due_request.by_operator and due_request.action != "on":
-                postponed_until = late_command_deadline(
+                postponed_until = stale_request_deadline(
                     due_request.target, due_request.boot_id, state, self._expiry.open_since, now
                 )
-                postponed_until = postponed_until or self._late_commands.rejoin_deadline(
+                postponed_until = postponed_until or self._stale_requests.rejoin_deadline(
                     due_request.target, due_request.boot_id, now
                 )
                 if now < postponed_until:
                     self._report_postponed(due_request)
-                    retry_times.append(postponed_until)  # It is also checked again when the late command ends.
+                    retry_times.append(postponed_until)  # It is also checked again when the stale request ends.
                     continue
             self._choose_executor_and_submit(due_request, now, state, situation)
             if required_state in self._due_requests:

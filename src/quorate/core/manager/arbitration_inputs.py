@@ -9,7 +9,7 @@ It also acts when an arbiter objects to this node: the node stops its services, 
 `reboot`. If the services do not stop in time, the process that feeds the watchdog resets the node (`core/promises`).
 
 The *engine* is the membership process, and a *view* is a membership that it has agreed. If only a node's engine seems
-to have exited, the node is expected back and is *spared* from fencing for a while.
+to have exited, the node is expected back and is not fenced for a while (`core/lost_nodes`).
 """
 
 from __future__ import annotations
@@ -19,8 +19,7 @@ from typing import Protocol
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration import lost_node_waits as waits
-from quorate.core.arbitration.facts import ArbitrationFacts, LostNode
+from quorate.core.arbitration.facts import ArbitrationFacts
 from quorate.core.arbitration.interface import ArbitrationForConsent, ArbitrationView
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.arbitration.own_carrier import CarrierForInputs
@@ -28,25 +27,28 @@ from quorate.core.effects import ManagerOutput
 from quorate.core.executor.interface import ExecutorForStops
 from quorate.core.fencing.last_owners import LoadTrackerView
 from quorate.core.fencing.race import partition_weight
+from quorate.core.lost_nodes import waits
+from quorate.core.lost_nodes.engine_restarts import EngineRestarts, EngineRestartsView
+from quorate.core.lost_nodes.node import LostNode
+from quorate.core.lost_nodes.rest_of_token import RestOfToken, RestOfTokenView
 from quorate.core.parts import ClusterEventContext, ManagerPart
-from quorate.core.quorum.conditions import Presence, blocks_failover, stop_evidence
+from quorate.core.quorum.conditions import Presence, blocks_failover, is_present, stop_evidence
 from quorate.core.quorum.rights import ArbiterAnswers, present_votes
 from quorate.core.quorum.stop_timeouts import sequential_stop_ms
 from quorate.core.replication.interface import ReplicaForArbitration
 from quorate.model import entries
 from quorate.model.arbiters import Verdict
 from quorate.model.cib import effective_option_name
-from quorate.model.cib.handovers import RELOAD_ATTRIBUTE
+from quorate.model.cib.handovers import RELOAD_ATTRIBUTE, is_reloading
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
+from quorate.model.settings.patience import extra_patience_ms
 from quorate.model.state import arbiter_checks
 from quorate.model.storage import dlm
 
 from .cluster import ClusterWithLog
 from .degraded_nodes import find_recording_member
-from .engine_restarts import EngineRestarts, EngineRestartsView
 from .last_man_standing import VOTERS_TIMER, LastManStanding
-from .restart_patience import RestartPatience, RestartPatienceView
 
 NODE_RETURN_TIMER = "arbitration-return"
 _VOTING_PRESENCES = (Presence.ONLINE, Presence.IN_GRACE_PERIOD)  # the states in which a node's votes count
@@ -62,7 +64,7 @@ class ArbitrationInputsView(Protocol):
     @property
     def engine_restarts(self) -> EngineRestartsView: ...
     @property
-    def patience(self) -> RestartPatienceView: ...
+    def rest_of_token(self) -> RestOfTokenView: ...
     def arbiter_verdicts(self, now: int) -> ArbiterAnswers: ...
     def postponed_nodes(self, now: int) -> tuple[str, ...]: ...
 
@@ -111,7 +113,7 @@ class ArbitrationInputs(ManagerPart):
         # a node's manager restarts.
         self.ring_id = (0, 0)
         self.engine_restarts = EngineRestarts()
-        self.patience = RestartPatience(cluster)
+        self.rest_of_token = RestOfToken()
         self._carrier = carrier
         self._awaited_nodes: set[str] = set()  # lost nodes that were already reported as expected back
         self.arbitration = Arbitration(
@@ -165,7 +167,7 @@ class ArbitrationInputs(ManagerPart):
     @property
     def version(self) -> int:
         """A counter that grows whenever the state of arbitration or the set of nodes that are expected back changes."""
-        return self.arbitration.version + self.engine_restarts.version + self.patience.version
+        return self.arbitration.version + self.engine_restarts.version + self.rest_of_token.version
 
     def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         now = moment.now
@@ -179,8 +181,7 @@ class ArbitrationInputs(ManagerPart):
             case ev.HeartbeatRefused():
                 return self._on_sign_of_life(moment.name_of(event.peer), now)
             case group.LinkChanged() if event.cause in group.PEER_ENGINE_EXIT_CAUSES:
-                self.patience.on_peer_engine_exited(moment.name_of(event.peer), now)
-                return self._on_sign_of_life(moment.name_of(event.peer), now)
+                return self._on_peer_engine_exited(moment.name_of(event.peer), now)
             case group.LinkChanged() if event.up:
                 self._carrier.on_link_up(event.link)
             case group.Diagnosis() if event.code == "send-error" and event.link is not None:
@@ -190,9 +191,12 @@ class ArbitrationInputs(ManagerPart):
             case group.ViewChanged():
                 return self._on_view_changed(event.view, now)
             case group.EngineStatus():
-                self.patience.on_engine_status(event)
+                name_of = self._cluster.configuration.name_of
+                self.rest_of_token.record_silences({name_of(peer.peer): peer.heard_at for peer in event.silent_peers})
             case group.EngineDied():
-                self.patience.on_own_engine_exited(now)
+                self.rest_of_token.on_own_engine_exited(
+                    self._peers_with_long_token(), self._cluster.configuration.token_ms, now
+                )
                 return self.arbitration.on_view_changed(now)
             case ev.TimerFired():
                 return self._on_timer(event.name, now)
@@ -202,7 +206,11 @@ class ArbitrationInputs(ManagerPart):
         self.arbitration.expire(now)
 
     def _on_view_changed(self, view: group.View, now: int) -> list[fx.Effect]:
-        self.patience.on_view_changed(view, now)
+        configuration = self._cluster.configuration
+        view_nodes = {configuration.name_of(node) for node in view.nodes}
+        reloading_nodes = [name for name in self._reloading_peers() if name not in view_nodes]
+        members = map(configuration.name_of, view.members)
+        self.rest_of_token.on_view_changed(members, reloading_nodes, configuration.token_ms, now)
         if (view.id.counter, view.id.coordinator) != self.ring_id:
             self.ring_id = (view.id.counter, view.id.coordinator)
             self._reset_loss_times(view)
@@ -290,6 +298,26 @@ class ArbitrationInputs(ManagerPart):
         """
         return self.arbitration.leave(now, release_grants=not (is_serving and self.arbitration.needed_fencing_token))
 
+    def _peers_with_long_token(self) -> list[str]:
+        """Return the other members, or none if the token timeout is no longer than a new engine waits anyway."""
+        cluster = self._cluster
+        if not extra_patience_ms(cluster.configuration.token_ms):
+            return []
+        presences = cluster.state.presences
+        return [
+            name
+            for name in cluster.electorate.names
+            if name != cluster.node and is_present(presences.get(name, Presence.UNSEEN))
+        ]
+
+    def _reloading_peers(self) -> list[str]:
+        return [name for name in self._peers_with_long_token() if is_reloading(self._cluster.state.cib, name)]
+
+    def _on_peer_engine_exited(self, name: str, now: int) -> list[ManagerOutput]:
+        if name in self._reloading_peers():
+            self.rest_of_token.on_peer_engine_exited(name, self._cluster.configuration.token_ms, now)
+        return self._on_sign_of_life(name, now)
+
     def _on_sign_of_life(self, name: str, now: int) -> list[ManagerOutput]:
         """Record a sign that a peer's machine is alive although its engine (the membership process) is not."""
         self.engine_restarts.record_sign(name, now)
@@ -307,16 +335,16 @@ class ArbitrationInputs(ManagerPart):
             for name in lost_nodes
             if cluster.options.stonith_enabled and dlm.has_lockspaces(cluster.state.cib, name)
         ]
-        spared_until = self.engine_restarts.update_spared_nodes(
+        restart_until = self.engine_restarts.update_awaited_nodes(
             cluster.state.presences, grace_ms * MILLISECOND, now, dlm_nodes
         )
-        excused_until = self.patience.update_excused_nodes({*lost_nodes} - {*dlm_nodes}, now)
-        next_check_at = min((at for at in (spared_until, excused_until) if at is not None), default=None)
-        self._awaited_nodes &= set(self.engine_restarts.spared_nodes)
+        token_until = self.rest_of_token.update_awaited_nodes({*lost_nodes} - {*dlm_nodes}, now)
+        next_check_at = min((at for at in (restart_until, token_until) if at is not None), default=None)
+        self._awaited_nodes &= set(self.engine_restarts.awaited_nodes)
         known_nodes = (
             self._awaited_nodes | cluster.state.nodes_being_fenced
         )  # a node that is being fenced usually reboots
-        newly_awaited = [name for name in self.engine_restarts.spared_nodes if name not in known_nodes]
+        newly_awaited = [name for name in self.engine_restarts.awaited_nodes if name not in known_nodes]
         self._awaited_nodes |= set(newly_awaited)
         option_field = (
             {}
@@ -409,7 +437,7 @@ class ArbitrationInputs(ManagerPart):
 
     def postponed_nodes(self, now: int) -> tuple[str, ...]:
         """Return the lost nodes that must not be fenced or presumed off yet."""
-        awaited_nodes = (*self.engine_restarts.spared_nodes, *self.patience.excused_nodes)
+        awaited_nodes = (*self.engine_restarts.awaited_nodes, *self.rest_of_token.awaited_nodes)
         return waits.postponed_nodes(self.arbitration.postponed_nodes(now), awaited_nodes)
 
     def _on_situation_changed(

@@ -30,6 +30,7 @@ from quorate.core.attributes import AttributeDampener
 from quorate.core.controller import Controller
 from quorate.core.executor import Executor
 from quorate.core.fencing import Fencer
+from quorate.core.lost_nodes.engine_restarts import HEARTBEAT_REFUSED_CODE
 from quorate.core.manager.initial_cib import initial_cib
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.promises.table import PromiseTable
@@ -62,7 +63,6 @@ from .configuration import ManagerConfiguration
 from .degraded_nodes import DegradedNodeReporter
 from .departure import NodeDeparture
 from .effective_token import EffectiveTokenTimeout
-from .engine_restarts import HEARTBEAT_REFUSED_CODE
 from .feeder_terms import FeederLink, is_promise_covered_start
 from .first_cib_merge import FirstCibMerge
 from .fork_adoption import ForkAdoption
@@ -160,7 +160,7 @@ class Manager:
             cluster,
             arbitration,
             engine_restarts,
-            self.arbitration_inputs.patience,
+            self.arbitration_inputs.rest_of_token,
             self.fencer,
             signs,
             self.votequorum_wait,

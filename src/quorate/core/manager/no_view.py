@@ -8,16 +8,16 @@ from collections.abc import Sequence
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.effects import ManagerOutput
 from quorate.core.executor.interface import ExecutorForStops
+from quorate.core.lost_nodes import waits
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.model.engine import group
 from quorate.model.ids import SECOND
 
 from .cluster import ClusterView, OutputCollector
 from .departure import DepartureView
-from .restart_patience import needs_proof_of_stop
+from .safety import needs_proof_of_stop
 from .settings.interface import SettingsView
 
 NO_VIEW_STOP_NS = 5 * SECOND  # how long the node may be without a view before it stops its services

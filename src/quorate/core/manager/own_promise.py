@@ -31,8 +31,8 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration.interface import ArbitrationForOwnPromise
-from quorate.core.arbitration.lost_node_waits import CHANGE_GRACE_NS
 from quorate.core.effects import ManagerOutput
+from quorate.core.lost_nodes.waits import CHANGE_GRACE_NS
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.promises.choice import desired_promise
 from quorate.model import entries

@@ -34,6 +34,13 @@ from .own_options import stack_option_xml, watchdog_option_xml
 MAX_SERVICES_SHOWN = 5  # the most service names that the banner lists
 
 
+def needs_proof_of_stop(cluster: ClusterView) -> bool:
+    """Return whether the other nodes take over from this one only after a fencing or the expiry of its promise."""
+    record = cluster.promises.records.get(cluster.node)
+    has_promise = cluster.configuration.can_self_fence and record is not None and record.promise.off_ms > 0
+    return cluster.options.stonith_enabled or has_promise
+
+
 def relies_on_fencing(configuration: ManagerConfiguration, policy: str) -> bool:
     """Return whether only fencing prevents two partitions that lose contact from running the same services.
 

@@ -22,7 +22,7 @@ from quorate.core.quorum.rights import QuorumFacts, compute_rights
 from .arbitration_inputs import ArbitrationInputsView
 from .cluster import ClusterView, initial_situation
 from .leave_consent import has_quorum_without, needed_leaving_nodes
-from .restart_patience import needs_proof_of_stop
+from .safety import needs_proof_of_stop
 from .waiting_for import are_all_voters_accounted_for
 from .watchdog_waits import WatchdogWaitsView
 
@@ -70,7 +70,7 @@ def current_situation(
             is_searching_engines=is_searching_engines and not accounted_for,
             # A node that has promised to self-fence must not postpone its quorum decision for an engine change.
             is_engine_switch_pending=is_engine_switch_pending and not cluster.configuration.can_self_fence,
-            excused_nodes=arbitration_inputs.patience.excused_nodes if needs_proof_of_stop(cluster) else (),
+            excused_nodes=arbitration_inputs.rest_of_token.awaited_nodes if needs_proof_of_stop(cluster) else (),
         ),
     )
     expiries = watchdog_waits.expiries(granted_rights, now)

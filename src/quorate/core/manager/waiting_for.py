@@ -23,10 +23,12 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration.interface import ArbitrationView
-from quorate.core.arbitration.lost_node_waits import NEVER
 from quorate.core.controller import scheduler_runs
 from quorate.core.effects import ManagerOutput
 from quorate.core.fencing.interface import FencerView
+from quorate.core.lost_nodes.engine_restarts import EngineRestartsView
+from quorate.core.lost_nodes.rest_of_token import RestOfTokenView
+from quorate.core.lost_nodes.waits import NEVER
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import Presence, stop_evidence
 from quorate.core.quorum.file_comparison import describe_conflict
@@ -46,7 +48,6 @@ from quorate.model.words import in_words
 
 from .cluster import ClusterView
 from .cluster_wait import ClusterWait, format_with_commas, format_with_spaces
-from .engine_restarts import EngineRestartsView
 from .fencing_hints import fencing_hint, safe_command_of
 from .fencing_waits import (
     CONFIRM_COMMAND,
@@ -59,7 +60,6 @@ from .fencing_waits import (
 )
 from .harmless_waits import format_absence, format_consequences, is_anonymous_instance
 from .provisional_changes import may_write_provisionally
-from .restart_patience import RestartPatienceView
 from .signs_of_life import SignOfLife, SignsOfLife
 from .votequorum_wait import VotequorumWaitView
 
@@ -110,7 +110,7 @@ class WaitReporter(ManagerPart):
         cluster: ClusterView,
         arbitration: ArbitrationView,
         engine_restarts: EngineRestartsView,
-        patience: RestartPatienceView,
+        rest_of_token: RestOfTokenView,
         fencer: FencerView,
         signs_of_life: SignsOfLife,
         votequorum_wait: VotequorumWaitView,
@@ -118,7 +118,7 @@ class WaitReporter(ManagerPart):
         self._cluster = cluster
         self._arbitration = arbitration
         self._engine_restarts = engine_restarts
-        self._patience = patience
+        self._rest_of_token = rest_of_token
         self._fencer = fencer
         self._signs_of_life = signs_of_life
         self._votequorum_wait = votequorum_wait
@@ -465,7 +465,7 @@ class WaitReporter(ManagerPart):
             if presence is not Presence.LOST:
                 continue
             sign = self._signs_of_life.best_sign(name)
-            if name in self._engine_restarts.spared_nodes:
+            if name in self._engine_restarts.awaited_nodes:
                 seconds = max(0, -(-(self._engine_restarts.latest_deadlines[name] - now) // SECOND))
                 yield ClusterWait(
                     code="engine", localized_message=say("manager.engine-expected", node=name, seconds=seconds)
@@ -505,8 +505,8 @@ class WaitReporter(ManagerPart):
 
     def _postponed_wait(self, name: str, sign: SignOfLife | None, now: int) -> ClusterWait:
         """Describe a failover that is postponed or that an operator has denied."""
-        if name in self._patience.excused_nodes:
-            seconds = max(0, -(-(self._patience.deadlines[name] - now) // SECOND))
+        if name in self._rest_of_token.awaited_nodes:
+            seconds = max(0, -(-(self._rest_of_token.deadlines[name] - now) // SECOND))
             return ClusterWait(
                 code="engine", localized_message=say("manager.rest-of-token", node=name, seconds=seconds)
             )

@@ -18,9 +18,9 @@ from typing import Protocol
 import msgspec
 
 from quorate.core import events as ev
-from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.arbitration.interface import ArbitrationView
 from quorate.core.effects import ManagerOutput
+from quorate.core.lost_nodes import waits
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import Presence, blocks_failover
 from quorate.core.quorum.rights import QuorumFacts, check_quorum

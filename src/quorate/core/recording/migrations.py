@@ -58,6 +58,7 @@ REMOVED_ATTRIBUTES: dict[str, tuple[str, ...]] = {
     "incident-availability-tracker": ("_open_periods", "run_periods"),
     "power-evidence": ("_effects", "_inquiries"),
     "promise-records": ("_leaving_members",),
+    "restart-patience": ("_cluster",),
     "situation": ("unrivalled",),
     "transition": ("_load", "_node_limit"),
     "fencing-turns": ("clear_until", "free_retry_until"),
@@ -99,8 +100,12 @@ ADDED_ATTRIBUTES: dict[str, dict[str, Callable[[Any, Manager], object]]] = {
 # found in old recordings. A present name of the form `part.name` moves the attribute into that part.
 RENAMED_ATTRIBUTES: dict[str, dict[str, str]] = {
     "absence": {
-        "_gained_at": "_fence_permitted_at", "_lapsing": "_lapse_entries_in_flight", "_out": "_effects",
-        "_patience_set": "_deadtime_timer_at", "began": "started_at",
+        "_could_fence": "partition_waits._could_fence", "_fence_permitted_at": "partition_waits._fence_permitted_at",
+        "_gained_at": "partition_waits._fence_permitted_at", "_have_all_returned": "partition_waits._have_all_returned",
+        "_lapse_entries_in_flight": "_entries_in_flight", "_lapsing": "_entries_in_flight", "_out": "_effects",
+        "_patience_set": "_deadtime_timer_at", "_spared": "_marked_nodes", "awaits_lapse": "awaits_presumed_off",
+        "began": "partition_waits.started_at", "started_at": "partition_waits.started_at",
+        "token_ms": "partition_waits.token_ms",
     },
     "absent": {
         "_called": "_pending_calls", "_calls": "_last_call", "_interval": "_poll_interval_ns",
@@ -146,7 +151,7 @@ RENAMED_ATTRIBUTES: dict[str, dict[str, str]] = {
     "arbitration-inputs": {
         "_awaited": "_awaited_nodes", "_last_owners": "_load_tracker", "_may_keep": "_may_keep_services",
         "_patience": "_effective_token", "_serving": "_load_tracker", "_voters": "_last_man_standing",
-        "returning": "engine_restarts", "ring": "ring_id",
+        "patience": "rest_of_token", "returning": "engine_restarts", "ring": "ring_id",
     },
     "attributes": {"_on_way": "_in_flight"},
     "awaiting-metadata": {"_facts": "_metadata_by_agent", "_lacking": "_unavailable", "_out": "_effects"},
@@ -182,7 +187,10 @@ RENAMED_ATTRIBUTES: dict[str, dict[str, str]] = {
     "disk-writes": {"_doubted": "_overdue_key", "_records": "_pending_journal_records", "_since": "_started_at"},
     "doubts": {"_held": "_held_requests"},
     "effective-token": {"_until": "_longer_token_until"},
-    "engine-restarts": {"_engines": "_history_by_node", "latest": "latest_deadlines", "names": "spared_nodes"},
+    "engine-restarts": {
+        "_engines": "_history_by_node", "latest": "latest_deadlines", "names": "awaited_nodes",
+        "spared_nodes": "awaited_nodes",
+    },
     "envelopes": {"_next_number": "_next_message_number", "_parts": "_partial_messages", "_sent": "_in_flight"},
     "executor": {
         "_after_stop_all": "_stop_all._after_stop_all", "_afterwards": "_stop_all._after_stop_all",
@@ -215,6 +223,7 @@ RENAMED_ATTRIBUTES: dict[str, dict[str, str]] = {
         "turns": "turns_by_target",
     },
     "fence-requests": {"_open": "_open_requests"},
+    "fence-requester": {"_late_commands": "_stale_requests"},
     "fencer": {
         "_absent": "_requester._absent_nodes", "_absent_nodes": "_requester._absent_nodes",
         "_agent_capabilities": "_metadata_loads.capabilities", "_agents": "_metadata_loads._agents",
@@ -225,7 +234,8 @@ RENAMED_ATTRIBUTES: dict[str, dict[str, str]] = {
         "_facts": "_metadata_loads.capabilities", "_failures": "_requester._failures",
         "_given_up": "_expiry._expired_requests",
         "_has_met_a_peer": "_requester._has_met_a_peer", "_incarnation": "_requester.incarnation",
-        "_last_contacts": "_delays._last_contacts", "_late": "_late_commands", "_late_orders": "_late_commands",
+        "_last_contacts": "_delays._last_contacts", "_late": "_stale_requests",
+        "_late_commands": "_stale_requests", "_late_orders": "_stale_requests",
         "_late_until": "_delays._late_until", "_liars": "_refuted_devices",
         "_number": "_requester._request_count", "_open_since": "_expiry.open_since",
         "_operator_requests": "_requester._operator_requests", "_postponed": "_requester._reported_postponements",
@@ -256,7 +266,7 @@ RENAMED_ATTRIBUTES: dict[str, dict[str, str]] = {
         "met": "seen_members", "parted": "lost_members", "shared": "shared_loads",
     },
     "last-owners-count": {"_shares": "_load_by_resource"},
-    "late-orders": {"_orders": "_command_by_target"},
+    "late-orders": {"_command_by_target": "_request_by_target", "_orders": "_request_by_target"},
     "link-facts": {
         "_out": "_outputs", "keys": "key_state", "link_changes": "link_change_count", "status": "engine_status",
         "turns": "link_change_count",
@@ -271,7 +281,10 @@ RENAMED_ATTRIBUTES: dict[str, dict[str, str]] = {
         "_turn_at": "option_dates._next_change_at", "_viewless_since": "no_view._no_view_since", "_wire": "link_facts",
         "judge": "arbitration_inputs", "patience": "effective_token", "standstill": "waiting_for",
     },
-    "manager-grace": {"_lapsed": "_lapse_entries_in_flight", "_out": "_effects", "_since": "_grace_started_at"},
+    "manager-grace": {
+        "_lapse_entries_in_flight": "_entries_in_flight", "_lapsed": "_entries_in_flight", "_out": "_effects",
+        "_since": "_grace_started_at",
+    },
     "members": {"_number": "_change_count", "_seen": "_last_inputs"},
     "news": {"_begun": "_run_times", "_started": "_started_at", "polled": "polled_only_services"},
     "no-view": {"_out": "_outputs", "_since": "_no_view_since"},
@@ -317,6 +330,7 @@ RENAMED_ATTRIBUTES: dict[str, dict[str, str]] = {
         "_activity_seen": "_last_activity_changes", "_is_due": "_is_save_scheduled", "_judge": "_arbitration_inputs",
         "_kept": "_saved_facts", "_out": "_outputs", "_patience": "_effective_token",
     },
+    "restart-patience": {"excused_nodes": "awaited_nodes"},
     "safety": {"_number": "_change_count", "_refused": "_blocked_cache", "_seen": "_last_inputs"},
     "saving": {
         "_digest": "_saved_digest", "_out": "_outputs", "_position": "_saved_position",
@@ -364,7 +378,8 @@ RENAMED_ATTRIBUTES: dict[str, dict[str, str]] = {
         "_step_since": "_step_started_at", "_told": "_reported_step", "_written": "_last_write",
     },
     "waiting-for": {
-        "_returning": "_engine_restarts", "_signs": "_signs_of_life", "_since": "_began_at", "_told": "_reported_waits",
+        "_patience": "_rest_of_token", "_returning": "_engine_restarts", "_signs": "_signs_of_life",
+        "_since": "_began_at", "_told": "_reported_waits",
     },
     "waits": {"_own": "_local_waits", "_told": "_announced_waits"},
     "wall-times": {"_known": "_cache"},

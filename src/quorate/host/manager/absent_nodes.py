@@ -15,7 +15,7 @@ import contextlib
 from collections.abc import Awaitable, Callable, Collection, Iterator
 
 from quorate.core import events
-from quorate.core.manager.engine_restarts import HEARTBEAT_REFUSED_CODE
+from quorate.core.lost_nodes.engine_restarts import HEARTBEAT_REFUSED_CODE
 from quorate.core.manager.signs_of_life import (
     SIGNS_OF_LIFE_ATTRIBUTE,
     SignOfLife,

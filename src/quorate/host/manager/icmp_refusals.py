@@ -19,7 +19,7 @@ import struct
 from collections.abc import Callable
 from ipaddress import ip_address
 
-from quorate.core.manager.engine_restarts import HEARTBEAT_REFUSED_CODE
+from quorate.core.lost_nodes.engine_restarts import HEARTBEAT_REFUSED_CODE
 from quorate.host import clock
 from quorate.host.probes.asking import open_raw_icmp_socket
 from quorate.model.engine import group

@@ -11,8 +11,9 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.facts import ArbitrationFacts, LostNode
+from quorate.core.arbitration.facts import ArbitrationFacts
 from quorate.core.arbitration.machine import Arbitration
+from quorate.core.lost_nodes.node import LostNode
 from quorate.core.quorum import agreement
 from quorate.core.quorum.rights import Electorate
 from quorate.model import entries

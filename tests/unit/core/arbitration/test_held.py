@@ -9,8 +9,9 @@ from __future__ import annotations
 from collections import deque
 
 from quorate.core import effects as fx
-from quorate.core.arbitration.facts import ArbitrationFacts, LostNode
+from quorate.core.arbitration.facts import ArbitrationFacts
 from quorate.core.arbitration.machine import Arbitration
+from quorate.core.lost_nodes.node import LostNode
 from quorate.core.quorum.rights import Electorate
 from quorate.model.arbiters import Arbiter, Operation
 from quorate.model.entries import ArbiterGrant

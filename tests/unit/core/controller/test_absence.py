@@ -48,7 +48,7 @@ def test_who_got_its_quorum_back_gives_the_others_a_moment_to_come_back_too() ->
 @pytest.mark.parametrize(("third_node", "wait_ms"), [("online", 2_000), ("down", 2_000), ("lost", 7_500)])
 def test_a_long_token_lengthens_that_wait_only_until_all_nodes_have_been_back(third_node: str, wait_ms: int) -> None:
     rig = active(cib_with(resources=device("f", pcmk_host_list="n1 n2 n3")))
-    rig.controller._absent_node_waits.token_ms = 6_500
+    rig.controller.token_ms = 6_500
     rig.presence(n3="lost", n2="lost")
     rig.situation(rights=msgspec.structs.replace(RIGHTS, may_fence=False, quorate=False, may_take_over=False))
     rig.schedule()

@@ -28,7 +28,7 @@ def test_a_node_that_boots_while_it_is_being_fenced_is_not_reported() -> None:
         return [effect.code for effect in judge._on_sign_of_life("n2", both.now) if hasattr(effect, "code")]
 
     assert told() == []
-    assert judge.engine_restarts.spared_nodes == ("n2",)
+    assert judge.engine_restarts.awaited_nodes == ("n2",)
     fence.request = request_for("n1", "n2", boot_id="a former boot")
     assert told() == ["engine-awaited"]
     assert told() == []

@@ -24,7 +24,7 @@ OWNERS = {
     ("fencing/machine.py", "OwnCarrier"),
     ("manager/arbitration_inputs.py", "Arbitration"),
     ("manager/arbitration_inputs.py", "EngineRestarts"),
-    ("manager/arbitration_inputs.py", "RestartPatience"),
+    ("manager/arbitration_inputs.py", "RestOfToken"),
     ("manager/cluster.py", "ReplicationMachine"),
     ("remotes/node.py", "Executor"),
 }

@@ -9,8 +9,8 @@ import pytest
 from quorate.campaigns.group.cluster import engine_configuration
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.lost_nodes.engine_restarts import HEARTBEAT_REFUSED_CODE
 from quorate.core.manager import Manager
-from quorate.core.manager.engine_restarts import HEARTBEAT_REFUSED_CODE
 from quorate.core.manager.waiting_for import REPORT_AFTER_NS, WAIT_REPORT_TIMER
 from quorate.core.membership.links import FailureDetector
 from quorate.core.quorum.conditions import Presence

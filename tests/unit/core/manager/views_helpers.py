@@ -52,7 +52,7 @@ def find_parts(manager: Manager) -> dict[str, Sequence[object]]:
         "PromiseRecordsView": [manager.promise_records],
         "RemoteConnectionsView": [manager.hosts],
         "ReplicaView": [manager.replication],
-        "RestartPatienceView": [inputs.patience],
+        "RestOfTokenView": [inputs.rest_of_token],
         "RollingUpdateView": [manager.updating],
         "CarrierView": [manager.fencer.carrier],
         "SettingsView": [manager.settings],

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Collection
 
 from quorate.core import events as ev
-from quorate.core.manager.engine_restarts import HEARTBEAT_REFUSED_CODE
+from quorate.core.lost_nodes.engine_restarts import HEARTBEAT_REFUSED_CODE
 from quorate.core.manager.signs_of_life import SIGNS_OF_LIFE_ATTRIBUTE, SignOfLife, decode_signs
 from quorate.host.manager.absent_nodes import (
     PACKET_LIFETIME_NS,

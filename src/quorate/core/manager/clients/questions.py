@@ -17,9 +17,9 @@ from collections.abc import Iterator
 
 import msgspec
 
-from quorate.core.arbitration.facts import LostNode
 from quorate.core.arbitration.interface import ArbitrationView
-from quorate.core.arbitration.lost_node_waits import NEVER
+from quorate.core.lost_nodes.node import LostNode
+from quorate.core.lost_nodes.waits import NEVER
 from quorate.core.manager.signs_of_life import SignsOfLife
 from quorate.model.ids import SECOND
 from quorate.model.messages.protocol import PendingDecision

@@ -31,6 +31,7 @@ from quorate.core import events as ev
 from quorate.core.arbitration.interface import ArbitrationView
 from quorate.core.effects import ManagerOutput
 from quorate.core.executor.interface import ExecutorView
+from quorate.core.lost_nodes.engine_restarts import EngineRestartsForSettings
 from quorate.core.manager.signs_of_life import SignsOfLife
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.model import entries
@@ -40,7 +41,6 @@ from quorate.model.settings.agreed import AgreedSettings, agreed_settings, descr
 
 from ..cluster import ClusterForSettings
 from ..cluster_wait import format_with_commas
-from ..engine_restarts import EngineRestartsForSettings
 from ..promise_records import PromiseRecordsForSettings
 from .clients import SettingsRequests
 from .engine_search import EngineSearch

@@ -18,7 +18,7 @@ the new engine and return to the former one. No other node takes over its servic
 - Without fencing, safety depends on timing. The node begins to stop its services `CHANGE_GRACE_NS` after its own
   switch. It may have switched later than the others, by up to `CHANGE_LEAD_NS` plus a token timeout. (A node that hears
   of the change even later sees that the others are gone, and does not switch.) The others therefore wait for the grace
-  period, for that margin, and then for all of the node's stops (`arbitration/lost_node_waits`).
+  period, for that margin, and then for all of the node's stops (`lost_nodes/waits`).
 - A node that has promised to self-fence within a set time extends that time by `CHANGE_GRACE_NS` before its engine
   exits (`own_promise`).
 """
@@ -28,7 +28,8 @@ from __future__ import annotations
 import msgspec
 
 from quorate.core import effects as fx
-from quorate.core.arbitration.lost_node_waits import CHANGE_GRACE_NS, CHANGE_LEAD_NS, engine_change_until
+from quorate.core.lost_nodes.engine_restarts import EngineRestartsForSettings
+from quorate.core.lost_nodes.waits import CHANGE_GRACE_NS, CHANGE_LEAD_NS, engine_change_until
 from quorate.core.quorum.stop_timeouts import sequential_stop_ms
 from quorate.model import entries
 from quorate.model.ids import MILLISECOND, SECOND
@@ -37,7 +38,6 @@ from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.words import in_words
 
 from ..cluster import ClusterView
-from ..engine_restarts import EngineRestartsForSettings
 from .engine_search import EngineSearch
 
 ENGINE_CHANGE_PREFIX = "settings-engine:"  # the prefix of the request id of the log entry that announces the change

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from quorate.core import effects as fx
 from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.ids import MILLISECOND, SECOND
 
-from . import lost_node_waits as waits
-from .facts import ArbitrationFacts, LostNode
-from .lost_node_waits import NEVER
+from . import waits
+from .node import LostNode
+from .waits import NEVER
 
 
 class FailoverDelays:
@@ -28,48 +28,46 @@ class FailoverDelays:
     def reconfigure(self, arbiters: tuple[Arbiter, ...]) -> None:
         self._postponing = tuple(arbiter for arbiter in arbiters if arbiter.nature is Nature.POSTPONE)
 
-    def record_losses(self, facts: ArbitrationFacts, now: int) -> None:
+    def record_losses(self, lost_nodes: Sequence[LostNode], now: int, *, synced: bool) -> None:
         """Record the time of each new loss, and forget the losses that are over."""
-        if facts.synced:
-            lost_boots = {lost_node.node_and_boot_id for lost_node in facts.lost_nodes}
+        if synced:
+            lost_boots = {lost_node.node_and_boot_id for lost_node in lost_nodes}
             self.lost_at = {boot: at for boot, at in self.lost_at.items() if boot in lost_boots}
-        for lost_node in facts.lost_nodes:
+        for lost_node in lost_nodes:
             self.lost_at.setdefault(lost_node.node_and_boot_id, now)
 
     def postponed_until(self, lost_node: LostNode) -> int:
-        """Return when the failover delay for a lost node ends, in BOOTTIME ns. `lost_node_waits` defines its length."""
+        """Return when the failover delay for a lost node ends, in BOOTTIME ns. `waits` defines its length."""
         return waits.failover_delay_until(
             self.lost_at.get(lost_node.node_and_boot_id, 0), lost_node.decision, self._postponing
         )
 
-    def upcoming_alarms(self, facts: ArbitrationFacts, now: int) -> list[int]:
+    def upcoming_alarms(self, lost_nodes: Sequence[LostNode], now: int) -> list[int]:
         """Return the future times at which `alert_operators` may have something to report."""
         alarm_times = []
-        for lost_node in facts.lost_nodes:
+        for lost_node in lost_nodes:
             for arbiter in self._postponing:
                 alarm_at = self.lost_at[lost_node.node_and_boot_id] + arbiter.int_option("alarm_ms") * MILLISECOND
                 alarm_times += [alarm_at] if alarm_at > now else []
         return alarm_times
 
-    def alert_operators(self, facts: ArbitrationFacts, now: int) -> None:
+    def alert_operators(self, lost_nodes: Sequence[LostNode], now: int, *, synced: bool, is_dc: bool) -> None:
         """On the DC, alert operators once when a delayed failover reaches its alarm time, and again when it is decided."""
-        if facts.synced and not facts.is_dc:
+        if synced and not is_dc:
             # Another DC alerts now. If this node becomes DC again, its old alerts no longer apply.
             self._alerted_boots.clear()
             return
         is_delayed_by_boot = {
-            lost_node.node_and_boot_id: self.postponed_until(lost_node) > now for lost_node in facts.lost_nodes
+            lost_node.node_and_boot_id: self.postponed_until(lost_node) > now for lost_node in lost_nodes
         }
-        for lost_node in facts.lost_nodes:
+        for lost_node in lost_nodes:
             if lost_node.node_and_boot_id in self._alerted_boots and not is_delayed_by_boot[lost_node.node_and_boot_id]:
                 decided_by = "a person's word" if lost_node.decision else "time"
                 self._outputs.report(
                     "warning", "takeover-decided", target=lost_node.name, boot_id=lost_node.boot_id, by=decided_by
                 )
-        self._alerted_boots = {
-            boot for boot in sorted(self._alerted_boots) if is_delayed_by_boot.get(boot, not facts.synced)
-        }
-        for lost_node in facts.lost_nodes:
+        self._alerted_boots = {boot for boot in sorted(self._alerted_boots) if is_delayed_by_boot.get(boot, not synced)}
+        for lost_node in lost_nodes:
             for arbiter in self._postponing:
                 alarm_at = self.lost_at[lost_node.node_and_boot_id] + arbiter.int_option("alarm_ms") * MILLISECOND
                 if (

@@ -1,14 +1,14 @@
 """Decides which lost nodes are expected back, because their machine is alive and only their engine has exited.
 
 The engine is the process that provides membership and messaging. A killed engine is restarted within moments, and its
-node is healthy, so the node is spared: it is neither fenced nor presumed off for a while. There are three *signs* of
+node is healthy, so the node is awaited: it is neither fenced nor presumed off for a while. There are three *signs* of
 such a restart: the peer's kernel refuses heartbeats because no process receives them, a new engine process is heard, or
 the old one has announced its exit. A machine without power and a hung engine give no signs, and are not waited for.
 
 This module keeps the signs and the losses of each node's engine. A node has a limited total time for restarts. Repeated
 losses use it up, and a period of stable uptime resets it. While the cluster switches engines, for example from Corosync
-to quorate's own, a node is spared until the deadline of the switch, with or without signs (`settings/switching`).
-`arbitration/lost_node_waits` defines the length of both waits.
+to quorate's own, a node is awaited until the deadline of the switch, with or without signs (`settings/switching`).
+`waits` defines the length of both waits.
 """
 
 from __future__ import annotations
@@ -18,8 +18,9 @@ from typing import Protocol
 
 import msgspec
 
-from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.quorum.conditions import Presence, is_present, stop_evidence
+
+from . import waits
 
 HEARTBEAT_REFUSED_CODE = "refused"  # the `Diagnosis` code for a peer whose kernel refuses heartbeats
 
@@ -41,7 +42,7 @@ class _EngineLossHistory(msgspec.Struct):
     )  # a loss before this time is due to a planned engine change
 
     @property
-    def spared_by_change_until(self) -> int:
+    def change_deadline(self) -> int:
         """The end of the engine change during which the node was lost, or 0 if it was not lost during one."""
         return self.engine_change_until if self.lost_at is not None and self.lost_at < self.engine_change_until else 0
 
@@ -50,7 +51,7 @@ class EngineRestartsView(Protocol):
     """What other parts may read of `EngineRestarts`."""
 
     @property
-    def spared_nodes(self) -> tuple[str, ...]: ...
+    def awaited_nodes(self) -> tuple[str, ...]: ...
     @property
     def latest_deadlines(self) -> Mapping[str, int]: ...
     def engine_change_deadlines(self) -> tuple[tuple[str, int], ...]: ...
@@ -63,12 +64,12 @@ class EngineRestartsForSettings(Protocol):
 
 
 class EngineRestarts:
-    """Decides which lost nodes are spared because they are expected back."""
+    """Decides which lost nodes are awaited because they are expected back."""
 
     def __init__(self) -> None:
-        self.spared_nodes: tuple[str, ...] = ()  # the nodes that are spared now
-        self.version = 0  # grows whenever `spared_nodes` changes
-        self.latest_deadlines: dict[str, int] = {}  # until when each is spared if the signs keep coming, in ns
+        self.awaited_nodes: tuple[str, ...] = ()  # the nodes that are awaited now
+        self.version = 0  # grows whenever `awaited_nodes` changes
+        self.latest_deadlines: dict[str, int] = {}  # until when each is awaited if the signs keep coming, in ns
         self._history_by_node: dict[str, _EngineLossHistory] = {}
 
     def record_sign(self, node: str, at: int) -> None:
@@ -90,7 +91,7 @@ class EngineRestarts:
     def expect_engine_change(self, node: str, until: int) -> None:
         """Expect the loss of a node, as `expect_restart` does, because all nodes change to another engine.
 
-        The node is spared up to the time `until`, even if it gives no signs.
+        The node is awaited up to the time `until`, even if it gives no signs.
         """
         self._history_by_node[node] = _EngineLossHistory(engine_change_until=until)
 
@@ -102,13 +103,13 @@ class EngineRestarts:
             if engine.engine_change_until
         )
 
-    def update_spared_nodes(
-        self, presences: Mapping[str, Presence], grace_ns: int, now: int, never_spared: Collection[str] = ()
+    def update_awaited_nodes(
+        self, presences: Mapping[str, Presence], grace_ns: int, now: int, never_awaited: Collection[str] = ()
     ) -> int | None:
-        """Update `spared_nodes` and `latest_deadlines`. Return the time of the next check, or None if no node is
-        spared.
+        """Update `awaited_nodes` and `latest_deadlines`. Return the time of the next check, or None if no node is
+        awaited.
 
-        `never_spared` has the nodes that must be fenced even if their engine comes back.
+        `never_awaited` has the nodes that must be fenced even if their engine comes back.
         """
         for name, engine in list(self._history_by_node.items()):
             presence = presences.get(name, Presence.UNSEEN)
@@ -127,16 +128,16 @@ class EngineRestarts:
             for name, engine in sorted(self._history_by_node.items())
             if presences.get(name) is Presence.LOST
             and engine.loss_count <= waits.LOSSES_MAX
-            and name not in never_spared
+            and name not in never_awaited
         }
-        spared_names = tuple(name for name, end in deadlines.items() if now < end)
+        awaited_names = tuple(name for name, end in deadlines.items() if now < end)
         self.latest_deadlines = {
-            name: self._latest_deadline(self._history_by_node[name], grace_ns) for name in spared_names
+            name: self._latest_deadline(self._history_by_node[name], grace_ns) for name in awaited_names
         }
-        if spared_names != self.spared_nodes:
-            self.spared_nodes = spared_names
+        if awaited_names != self.awaited_nodes:
+            self.awaited_nodes = awaited_names
             self.version += 1
-        return min((deadlines[name] for name in spared_names), default=None)
+        return min((deadlines[name] for name in awaited_names), default=None)
 
     @staticmethod
     def _record_loss(engine: _EngineLossHistory, now: int) -> None:
@@ -148,19 +149,19 @@ class EngineRestarts:
 
     @staticmethod
     def _latest_deadline(engine: _EngineLossHistory, grace_ns: int) -> int:
-        """Return the time until which a node is spared if the signs keep coming."""
+        """Return the time until which a node is awaited if the signs keep coming."""
         if engine.lost_at is None or engine.last_sign_at is None:
-            return engine.spared_by_change_until
+            return engine.change_deadline
         return max(
-            engine.spared_by_change_until, waits.engine_restart_deadline(engine.lost_at, grace_ns, engine.total_lost_ns)
+            engine.change_deadline, waits.engine_restart_deadline(engine.lost_at, grace_ns, engine.total_lost_ns)
         )
 
     @staticmethod
     def _current_deadline(engine: _EngineLossHistory, grace_ns: int) -> int:
-        """Return the time until which a node is spared, given the signs so far."""
+        """Return the time until which a node is awaited, given the signs so far."""
         if engine.lost_at is None or engine.last_sign_at is None:
-            return engine.spared_by_change_until
+            return engine.change_deadline
         return max(
-            engine.spared_by_change_until,
+            engine.change_deadline,
             waits.engine_restart_until(engine.lost_at, grace_ns, engine.total_lost_ns, engine.last_sign_at),
         )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.arbitration import lost_node_waits as waits
+from quorate.core.lost_nodes import waits
 from quorate.core.quorum.conditions import Presence
 from quorate.model.ids import SECOND
 
@@ -27,9 +27,9 @@ BEGIN = 1_000 * SECOND
         pytest.param(waits.never_seen_until(BEGIN, 20_000), 20, id="never seen"),
         pytest.param(waits.quorum_regained_until(BEGIN, 3_000), 4, id="quorum regained"),
         pytest.param(waits.rejoin_until(BEGIN, 20_000), 20, id="rejoin"),
-        pytest.param(waits.late_order_until(BEGIN, 1_000, -1), 15, id="late order, quick device"),
-        pytest.param(waits.late_order_until(BEGIN, 10_000, 2_000), 22, id="late order, slow device and a delay"),
-        pytest.param(waits.late_order_boot_until(BEGIN - 7 * SECOND, BEGIN), 12, id="boot after a late order"),
+        pytest.param(waits.stale_request_until(BEGIN, 1_000, -1), 15, id="stale request, quick device"),
+        pytest.param(waits.stale_request_until(BEGIN, 10_000, 2_000), 22, id="stale request, slow device and a delay"),
+        pytest.param(waits.second_boot_until(BEGIN - 7 * SECOND, BEGIN), 12, id="boot after a stale request"),
         pytest.param(waits.promise_expiry_until(BEGIN, 0, 30_000), 30, id="lapse"),
         pytest.param(waits.promise_expiry_until(BEGIN, BEGIN + 2 * SECOND, 30_000), 32, id="lapse, granted later"),
     ],

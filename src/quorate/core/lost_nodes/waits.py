@@ -6,8 +6,7 @@ at once, the one that ends last applies.
 
 The *engine* is its messaging layer (quorate's own, or Corosync). A *promise* is a node's guarantee to self-fence within
 a given time. A *stale request* is a fencing request that was issued for an earlier boot of the node and is still being
-executed, so it may power off the new boot. Function names call it `late_order` here, and `late_command` in
-`fencing/race`.
+executed, so it may power off the new boot.
 
 | Wait            | Begins when                                       | Lasts                                       |
 |-----------------|---------------------------------------------------|---------------------------------------------|
@@ -40,13 +39,15 @@ After `quorate takeover no`, the failover delay never times out.
 
 The functions below are in the order of the first table. A function named `..._until` returns the first instant at which
 the wait is over, in BOOTTIME ns. The last three functions say which step of the cluster is held back. These modules
-track the times, set the timers and log the waits:
+track the times:
 
-* `controller/absence`: manager grace, never seen, quorum regained, rejoin
-* `manager/engine_restarts`: engine restart, engine change
-* `manager/restart_patience`: rest of token
-* `arbitration/failover_delays`: failover delay
-* `fencing/race`: stale request, second boot
+* `manager_grace`: manager grace
+* `engine_restarts`: engine restart, engine change
+* `rest_of_token`: rest of token
+* `failover_delays`: failover delay
+* `partition_waits`: never seen, quorum regained
+* `rejoin`: rejoin
+* `stale_requests`: stale request, second boot
 * `manager/watchdog_waits`: promise expiry
 
 Whether this partition may act at all is decided in `core/quorum`. The delays within a requested fencing are elsewhere
@@ -194,7 +195,7 @@ HUNG_MIN_MS, HUNG_FACTOR = (
 )
 
 
-def late_order_until(begun_at: int, device_ms: int, delay_ms: int) -> int:
+def stale_request_until(begun_at: int, device_ms: int, delay_ms: int) -> int:
     """Return when the wait ends for a stale request, which may still power off the new boot.
 
     After that the request counts as hung. The wait also ends when the request has a result.
@@ -212,7 +213,7 @@ def loss_notice_ns(token_ms: int) -> int:
     return LOSS_NOTICE_NS + (token_ms + LOSS_NOTICE_PACES * pace_ms(token_ms)) * MILLISECOND
 
 
-def late_order_boot_until(begun_at: int, ended_at: int) -> int:
+def second_boot_until(begun_at: int, ended_at: int) -> int:
     """Return when the wait ends for a node that a stale request has powered off.
 
     The node had managed to boot while that request was open. The request's duration is therefore enough time to boot

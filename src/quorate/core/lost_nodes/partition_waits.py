@@ -1,0 +1,48 @@
+"""Times the two waits that concern all absent nodes at once: after the manager's start, and after regained quorum.
+
+Every node times them, but only the DC acts on them (`controller/absence`).
+"""
+
+from __future__ import annotations
+
+from . import waits
+
+
+class PartitionWaits:
+    """Remembers when this manager started, and when its partition regained the permission to fence."""
+
+    def __init__(self, token_ms: int) -> None:
+        self.token_ms = token_ms
+        self.started_at: int | None = None  # when this manager started, in ns
+        self._could_fence = True  # as of the last agreed membership
+        self._fence_permitted_at: int | None = None  # when this partition got permission to fence, in ns
+        self._have_all_returned = False  # whether some membership since then has lacked only stopped nodes
+
+    def record_permission(self, now: int, *, may_fence: bool) -> bool:
+        """Record whether this partition may fence, and return whether the wait after regained quorum begins now."""
+        is_regained, self._could_fence = may_fence and not self._could_fence, may_fence
+        if is_regained:
+            self._fence_permitted_at, self._have_all_returned = now, False
+        return is_regained
+
+    def on_all_returned(self) -> None:
+        """Shorten the wait after regained quorum.
+
+        The return of a single node is not enough, because it may lose its place again while other links are still down.
+        """
+        self._have_all_returned = True
+
+    @property
+    def quorum_regained_until(self) -> int:
+        if self._fence_permitted_at is None:
+            return 0
+        return waits.quorum_regained_until(
+            self._fence_permitted_at, self.token_ms, have_all_returned=self._have_all_returned
+        )
+
+    @property
+    def meeting_until(self) -> int:
+        return waits.meeting_until(self.started_at or 0)
+
+    def never_seen_until(self, dc_deadtime_ms: int) -> int:
+        return waits.never_seen_until(self.started_at or 0, dc_deadtime_ms)
