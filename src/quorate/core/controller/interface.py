@@ -6,6 +6,8 @@ from collections.abc import Sequence
 from typing import Protocol
 
 from quorate.core.fencing.interface import FencerView
+from quorate.core.lost_nodes.outlook import Hold
+from quorate.core.replication.state import ReplicatedState
 from quorate.model.sentences import Sentence
 
 
@@ -19,3 +21,4 @@ class ControllerView(Protocol):
     @property
     def fencer(self) -> FencerView: ...
     def delay_messages(self) -> Sequence[Sentence]: ...
+    def quorum_regained_hold(self, node: str, now: int, state: ReplicatedState) -> Hold | None: ...

@@ -26,6 +26,7 @@ from quorate.core import events as ev
 from quorate.core.fencing.interface import FencerForController
 from quorate.core.fencing.wall import WallTime
 from quorate.core.lost_nodes.manager_grace import ManagerGrace
+from quorate.core.lost_nodes.outlook import Hold
 from quorate.core.lost_nodes.rejoin import RejoinWait
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import Presence
@@ -136,6 +137,9 @@ class Controller(ManagerPart):
     def delay_messages(self) -> list[Sentence]:
         """Return a localized message for each action that is delayed because it keeps repeating."""
         return self._backoff.delay_messages(self._now)
+
+    def quorum_regained_hold(self, node: str, now: int, state: ReplicatedState) -> Hold | None:
+        return self._absent_node_waits.partition_waits.quorum_regained_hold(node, state.presence(node), now)
 
     def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> list[fx.Effect]:
         now, state = moment.now, moment.state

@@ -19,6 +19,7 @@ from collections.abc import Sequence
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration.own_carrier import OwnCarrier
+from quorate.core.lost_nodes.outlook import Hold
 from quorate.core.lost_nodes.stale_requests import StaleRequests
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.replication.guard import INTERNAL_CLIENT_NAME
@@ -151,6 +152,9 @@ class Fencer(ManagerPart):
         if request.id in self._execution.unapplied_results:
             return 0
         return max(0, self._expiry.open_since.get(request.id, now) + request.delay_ms * MILLISECOND - now)
+
+    def stale_request_hold(self, target: str, now: int, state: ReplicatedState) -> Hold | None:
+        return self._requester.stale_request_hold(target, now, state)
 
     def race_times(self, state: ReplicatedState) -> RaceTimes:
         return self._delays.race_times(state)

@@ -22,6 +22,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.lost_nodes import waits
+from quorate.core.lost_nodes.outlook import Hold, HoldReason
 from quorate.core.lost_nodes.stale_requests import StaleRequests
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.refuted import distrusted_devices_for, result_reason
@@ -130,6 +131,13 @@ class FenceRequester:
         if due_request is None or (target, boot_id, False) not in self._failures:
             return None
         return due_request.cause, say("reasons.nobody")
+
+    def stale_request_hold(self, target: str, now: int, state: ReplicatedState) -> Hold | None:
+        """Return the hold for an open request against an earlier boot of the target, or else for its second boot."""
+        boot_id = state.boot_ids.get(target, "")
+        if deadline := stale_request_deadline(target, boot_id, state, self._expiry.open_since, now):
+            return Hold(node=target, reason=HoldReason.STALE_REQUEST, ends_at=deadline)
+        return self._stale_requests.second_boot_hold(target, boot_id, now)
 
     def is_in_progress(self, target: str, action: str, state: ReplicatedState) -> bool:
         """Return whether an operator's request will still lead to a result in the log, or to another attempt from this

@@ -21,6 +21,7 @@ import msgspec
 from quorate.core.quorum.conditions import Presence, is_present, stop_evidence
 
 from . import waits
+from .outlook import Hold, HoldReason
 
 HEARTBEAT_REFUSED_CODE = "refused"  # the `Diagnosis` code for a peer whose kernel refuses heartbeats
 
@@ -50,10 +51,6 @@ class _EngineLossHistory(msgspec.Struct):
 class EngineRestartsView(Protocol):
     """What other parts may read of `EngineRestarts`."""
 
-    @property
-    def awaited_nodes(self) -> tuple[str, ...]: ...
-    @property
-    def latest_deadlines(self) -> Mapping[str, int]: ...
     def engine_change_deadlines(self) -> tuple[tuple[str, int], ...]: ...
 
 
@@ -102,6 +99,12 @@ class EngineRestarts:
             for name, engine in sorted(self._history_by_node.items())
             if engine.engine_change_until
         )
+
+    def holds(self) -> list[Hold]:
+        """Return a hold for each awaited node. It ends earlier if the signs stop."""
+        return [
+            Hold(node=name, reason=HoldReason.ENGINE_RESTART, ends_at=at) for name, at in self.latest_deadlines.items()
+        ]
 
     def update_awaited_nodes(
         self, presences: Mapping[str, Presence], grace_ns: int, now: int, never_awaited: Collection[str] = ()

@@ -10,6 +10,7 @@ from quorate.model.ids import MILLISECOND, SECOND
 
 from . import waits
 from .node import LostNode
+from .outlook import Hold, HoldReason
 from .waits import NEVER
 
 
@@ -41,6 +42,13 @@ class FailoverDelays:
         return waits.failover_delay_until(
             self.lost_at.get(lost_node.node_and_boot_id, 0), lost_node.decision, self._postponing
         )
+
+    def holds(self, lost_nodes: Sequence[LostNode], now: int) -> list[Hold]:
+        return [
+            Hold(node=lost_node.name, reason=HoldReason.FAILOVER_DELAY, ends_at=ends_at)
+            for lost_node in lost_nodes
+            if now < (ends_at := self.postponed_until(lost_node))
+        ]
 
     def upcoming_alarms(self, lost_nodes: Sequence[LostNode], now: int) -> list[int]:
         """Return the future times at which `alert_operators` may have something to report."""

@@ -5,7 +5,10 @@ Every node times them, but only the DC acts on them (`controller/absence`).
 
 from __future__ import annotations
 
+from quorate.core.quorum.conditions import Presence
+
 from . import waits
+from .outlook import Hold, HoldReason
 
 
 class PartitionWaits:
@@ -39,6 +42,11 @@ class PartitionWaits:
         return waits.quorum_regained_until(
             self._fence_permitted_at, self.token_ms, have_all_returned=self._have_all_returned
         )
+
+    def quorum_regained_hold(self, node: str, presence: Presence, now: int) -> Hold | None:
+        if presence not in (Presence.LOST, Presence.UNSEEN) or now >= self.quorum_regained_until:
+            return None
+        return Hold(node=node, reason=HoldReason.QUORUM_REGAINED, ends_at=self.quorum_regained_until)
 
     @property
     def meeting_until(self) -> int:

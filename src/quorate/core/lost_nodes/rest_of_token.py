@@ -17,6 +17,7 @@ from quorate.model.ids import MILLISECOND
 from quorate.model.settings.patience import pace_ms
 
 from . import waits
+from .outlook import Hold, HoldReason
 
 
 class RestOfTokenView(Protocol):
@@ -65,6 +66,13 @@ class RestOfToken:
             self.awaited_nodes = awaited_nodes
             self.version += 1
         return min((self.deadlines[name] for name in awaited_nodes), default=None)
+
+    def holds(self) -> list[Hold]:
+        """Return a hold for each node that was awaited at the last update."""
+        return [
+            Hold(node=name, reason=HoldReason.REST_OF_TOKEN, ends_at=self.deadlines.get(name, 0))
+            for name in self.awaited_nodes
+        ]
 
     def _begin_wait(self, name: str, token_ms: int, now: int) -> None:
         silent_since = self._silent_since.get(name, now)

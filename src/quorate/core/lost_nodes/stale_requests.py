@@ -11,6 +11,7 @@ from __future__ import annotations
 import msgspec
 
 from . import waits
+from .outlook import Hold, HoldReason
 
 
 class _StaleRequest(msgspec.Struct):
@@ -34,6 +35,14 @@ class StaleRequests:
     def on_request_succeeded(self, target: str, began_at: int, now: int) -> None:
         """Record that a request for an earlier boot of the target has succeeded."""
         self._request_by_target[target] = _StaleRequest(now, waits.second_boot_until(began_at, now))
+
+    def second_boot_hold(self, target: str, boot_id: str, now: int) -> Hold | None:
+        """Return the hold for a target that a stale request has taken down, or None if none caused its loss."""
+        request = self._request_by_target.get(target)
+        if request is None or now >= request.rejoin_deadline:
+            return None
+        is_cause = now <= request.ended_at + self._notice_ns if request.boot_id is None else request.boot_id == boot_id
+        return Hold(node=target, reason=HoldReason.SECOND_BOOT, ends_at=request.rejoin_deadline) if is_cause else None
 
     def rejoin_deadline(self, target: str, boot_id: str, now: int) -> int:
         """Return until when to wait for a target that a stale request took down, or 0 if none caused its loss."""

@@ -30,6 +30,7 @@ from quorate.core.fencing.race import partition_weight
 from quorate.core.lost_nodes import waits
 from quorate.core.lost_nodes.engine_restarts import EngineRestarts, EngineRestartsView
 from quorate.core.lost_nodes.node import LostNode
+from quorate.core.lost_nodes.outlook import Hold
 from quorate.core.lost_nodes.rest_of_token import RestOfToken, RestOfTokenView
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import Presence, blocks_failover, is_present, stop_evidence
@@ -66,6 +67,7 @@ class ArbitrationInputsView(Protocol):
     @property
     def rest_of_token(self) -> RestOfTokenView: ...
     def arbiter_verdicts(self, now: int) -> ArbiterAnswers: ...
+    def postponing_holds(self, now: int) -> tuple[Hold, ...]: ...
     def postponed_nodes(self, now: int) -> tuple[str, ...]: ...
 
 
@@ -434,6 +436,11 @@ class ArbitrationInputs(ManagerPart):
     def arbiter_verdicts(self, now: int) -> ArbiterAnswers:
         """Return the arbiters' current verdicts on this partition: granted votes and objections."""
         return self.arbitration.status(now)
+
+    def postponing_holds(self, now: int) -> tuple[Hold, ...]:
+        """Return the holds that every member enforces, and that delay even harmless services."""
+        failover_delays = self.arbitration.delays.holds(self.arbitration.facts.lost_nodes, now)
+        return (*self.engine_restarts.holds(), *self.rest_of_token.holds(), *failover_delays)
 
     def postponed_nodes(self, now: int) -> tuple[str, ...]:
         """Return the lost nodes that must not be fenced or presumed off yet."""

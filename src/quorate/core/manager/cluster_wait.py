@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from quorate.model.messages.protocol import WaitReason
+from quorate.model.messages.protocol import FencingHold, WaitReason
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import in_words
 
@@ -20,6 +20,8 @@ class ClusterWait(msgspec.Struct, frozen=True, kw_only=True):
     blocks_all_starts: bool = msgspec.field(
         default=False, name="stops_all"
     )  # nothing is started in this partition meanwhile, except perhaps harmless services
+    node: str = ""  # the lost node whose services wait, if the wait is about one
+    holds: tuple[FencingHold, ...] = ()  # all holds on that node
 
     @property
     def for_client(self) -> WaitReason:
@@ -30,6 +32,8 @@ class ClusterWait(msgspec.Struct, frozen=True, kw_only=True):
             command=self.command,
             blocks_all_starts=self.blocks_all_starts,
             localized_text=self.localized_message,
+            node=self.node,
+            holds=self.holds,
         )
 
 

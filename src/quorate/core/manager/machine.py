@@ -156,15 +156,7 @@ class Manager:
         self.watchdog_waits = WatchdogWaits(cluster, self.promise_records, arbitration, self.silences)
         self.votequorum_wait = VotequorumWait(cluster)
         # what the cluster is waiting for, for the status
-        self.waiting_for = WaitReporter(
-            cluster,
-            arbitration,
-            engine_restarts,
-            self.arbitration_inputs.rest_of_token,
-            self.fencer,
-            signs,
-            self.votequorum_wait,
-        )
+        self.waiting_for = WaitReporter(cluster, self.arbitration_inputs, self.controller, signs, self.votequorum_wait)
         self.last_survivor = LastSurvivor(cluster, self.fencer, signs)
         self.degraded_nodes = DegradedNodeReporter(cluster)
         self.first_cib_merge = FirstCibMerge()

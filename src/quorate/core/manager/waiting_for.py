@@ -22,23 +22,19 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.interface import ArbitrationView
 from quorate.core.controller import scheduler_runs
+from quorate.core.controller.interface import ControllerView
 from quorate.core.effects import ManagerOutput
-from quorate.core.fencing.interface import FencerView
-from quorate.core.lost_nodes.engine_restarts import EngineRestartsView
-from quorate.core.lost_nodes.rest_of_token import RestOfTokenView
-from quorate.core.lost_nodes.waits import NEVER
+from quorate.core.lost_nodes.outlook import Hold, HoldReason, Outlook
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import Presence, stop_evidence
 from quorate.core.quorum.file_comparison import describe_conflict
 from quorate.core.quorum.rights import Electorate
 from quorate.core.remotes.offline import has_failed_start
-from quorate.core.replication.apply import SELF_FENCING_DEVICE
 from quorate.core.replication.remotes import is_unprobed, unreachable_remotes
 from quorate.model.arbiters import Verdict
 from quorate.model.cib.confirmed_nodes import read_confirmed_nodes
-from quorate.model.cib.fencing_needs import PEER_WAIT_CODE, fencing_needs
+from quorate.model.cib.fencing_needs import PEER_WAIT_CODE, FencingNeeds, fencing_needs
 from quorate.model.cib.holdings import connection_host, possibly_active_resources
 from quorate.model.cib.remotes import is_connected, remote_names
 from quorate.model.ids import SECOND
@@ -46,6 +42,7 @@ from quorate.model.self_fencing.promises import describe_promise
 from quorate.model.sentences import say
 from quorate.model.words import in_words
 
+from .arbitration_inputs import ArbitrationInputsView
 from .cluster import ClusterView
 from .cluster_wait import ClusterWait, format_with_commas, format_with_spaces
 from .fencing_hints import fencing_hint, safe_command_of
@@ -59,6 +56,8 @@ from .fencing_waits import (
     resources_active_on,
 )
 from .harmless_waits import format_absence, format_consequences, is_anonymous_instance
+from .hold_waits import hold_wait, holds_for_client, seconds_until
+from .outlooks import outlook_of
 from .provisional_changes import may_write_provisionally
 from .signs_of_life import SignOfLife, SignsOfLife
 from .votequorum_wait import VotequorumWaitView
@@ -108,25 +107,31 @@ class WaitReporter(ManagerPart):
     def __init__(
         self,
         cluster: ClusterView,
-        arbitration: ArbitrationView,
-        engine_restarts: EngineRestartsView,
-        rest_of_token: RestOfTokenView,
-        fencer: FencerView,
+        arbitration_inputs: ArbitrationInputsView,
+        controller: ControllerView,
         signs_of_life: SignsOfLife,
         votequorum_wait: VotequorumWaitView,
     ) -> None:
         self._cluster = cluster
-        self._arbitration = arbitration
-        self._engine_restarts = engine_restarts
-        self._rest_of_token = rest_of_token
-        self._fencer = fencer
+        self._arbitration_inputs = arbitration_inputs
+        self._arbitration = arbitration_inputs.arbitration
+        self._controller = controller
+        self._fencer = controller.fencer
         self._signs_of_life = signs_of_life
         self._votequorum_wait = votequorum_wait
         self._began_at: dict[str, int] = {}  # when each wait began, in ns, by `_wait_key`
         self._reported_waits: dict[str, ClusterWait] = {}  # the waits that have been reported, by `_wait_key`
 
     def current_waits(self, now: int) -> tuple[ClusterWait, ...]:
-        """Return everything that the cluster is waiting for now."""
+        """Return everything that the cluster is waiting for now, for the status."""
+        return tuple(self._add_holds(wait, now) for wait in self._find_waits(now))
+
+    def _find_waits(self, now: int) -> tuple[ClusterWait, ...]:
+        """Return the waits that are timed for the system log and for alerts.
+
+        They omit the holds whose end no `SituationChanged` marks, so that such a hold does not delay the alert for a
+        fencing that fails after it.
+        """
         situation = self._cluster.situation
         if situation.synced and situation.rights.are_voters_disputed:
             return (self._differing_files_wait(),)
@@ -182,7 +187,7 @@ class WaitReporter(ManagerPart):
     def reported_waits(self, now: int) -> tuple[ClusterWait, ...]:
         """Return the current waits that have already been reported."""
         return (
-            tuple(wait for wait in self.current_waits(now) if _wait_key(wait) in self._reported_waits)
+            tuple(wait for wait in self._find_waits(now) if _wait_key(wait) in self._reported_waits)
             if self._reported_waits
             else ()
         )
@@ -194,7 +199,7 @@ class WaitReporter(ManagerPart):
         """Record the current waits, report those that have ended, and set the timer for the next one that is due to be
         reported.
         """
-        waits_by_key = {_wait_key(wait): wait for wait in self.current_waits(now)}
+        waits_by_key = {_wait_key(wait): wait for wait in self._find_waits(now)}
         self._began_at = {key: self._began_at.get(key, now) for key in waits_by_key}
         effects: list[fx.Effect] = []
         for key in [key for key in self._reported_waits if key not in waits_by_key]:
@@ -209,7 +214,7 @@ class WaitReporter(ManagerPart):
     def _on_timer(self, now: int) -> list[fx.Effect]:
         """Report the waits that have now lasted long enough."""
         effects: list[fx.Effect] = []
-        for wait in self.current_waits(now):
+        for wait in self._find_waits(now):
             key = _wait_key(wait)
             if key not in self._reported_waits and now >= self._began_at.get(key, now) + REPORT_AFTER_NS:
                 self._reported_waits[key] = wait
@@ -270,7 +275,7 @@ class WaitReporter(ManagerPart):
                 yield msgspec.structs.replace(wait, localized_message=message)
             else:
                 yield except_harmless(wait, needs)
-        for wait in self._lost_node_waits(now):
+        for wait in self._lost_node_waits(now, needs):
             yield except_harmless(wait, needs) if wait.code in _SELF_FENCING_WAIT_CODES else wait
 
     def _nodes_without_startup_fencing(self) -> list[str]:
@@ -305,8 +310,12 @@ class WaitReporter(ManagerPart):
             if presence not in (Presence.LOST, Presence.UNSEEN):
                 continue
             sign, last_failure = self._signs_of_life.best_sign(name), self._fencer.last_failure(name, state)
-            if presence is Presence.LOST and name in situation.postponed_nodes:
-                yield self._postponed_wait(name, sign, now)
+            if presence is Presence.LOST and (hold := self._last_postponing_hold(name, now)) is not None:
+                wait = hold_wait(hold, state, sign, now)
+                # This code tells clients that harmless services wait too.
+                yield (
+                    msgspec.structs.replace(wait, code="takeover") if hold.reason is HoldReason.ENGINE_RESTART else wait
+                )
             elif last_failure is None and (devices := self._fencer.devices_in_use(name, state)):
                 if seconds := delay_left_s(state, self._fencer, name, now):
                     message = say("harmless.fencing-delayed", node=name, devices=devices, seconds=seconds)
@@ -455,76 +464,64 @@ class WaitReporter(ManagerPart):
                 blocks_all_starts=blocks_all_starts,
             )
 
-    def _lost_node_waits(self, now: int) -> Iterator[ClusterWait]:
+    def _lost_node_waits(self, now: int, needs: FencingNeeds) -> Iterator[ClusterWait]:
         """Yield for each lost node the wait that keeps its services from failing over."""
-        cluster = self._cluster
-        situation = cluster.situation
-        promise_expiries = dict(situation.self_fence_deadlines)  # by lost node: when the wait for its promise ends
-        is_outvoted = lacks_votes(situation)
-        for name, presence in cluster.state.presences.items():
+        state, is_outvoted = self._cluster.state, lacks_votes(self._cluster.situation)
+        for name, presence in state.presences.items():
             if presence is not Presence.LOST:
                 continue
-            sign = self._signs_of_life.best_sign(name)
-            if name in self._engine_restarts.awaited_nodes:
-                seconds = max(0, -(-(self._engine_restarts.latest_deadlines[name] - now) // SECOND))
-                yield ClusterWait(
-                    code="engine", localized_message=say("manager.engine-expected", node=name, seconds=seconds)
-                )
-            elif is_outvoted:
-                continue  # without the votes, no confirmation would start anything
-            elif name in situation.postponed_nodes:
-                yield self._postponed_wait(name, sign, now)
-            elif promise_expiries.get(name, 0) > now and not {*self._fencer.device_ids(cluster.state, name)} - {
-                SELF_FENCING_DEVICE
-            }:
-                seconds = -(-(promise_expiries[name] - now) // SECOND)
-                if sign is not None:
-                    message = say(
-                        "manager.alive-lapse", node=name, sign=sign.description, seconds=seconds, remedy=sign.remedy
-                    )
-                    # "lapse" is the wait for the node's promise to expire
-                    yield ClusterWait(code="lapse", localized_message=message)
-                    continue
-                command = f"{CONFIRM_COMMAND} {name}"
-                yield ClusterWait(
-                    code="lapse",
-                    localized_message=say("manager.lapse", node=name, seconds=seconds, command=command),
-                    command=command,
-                )
-            elif (
-                # fencing is disabled, but no wait proves that the node has stopped
-                name in situation.unproven_off_nodes
-                and (record := cluster.promises.records.get(name)) is not None
-                and not record.promise.off_ms
-            ):
-                command = f"{CONFIRM_COMMAND} {name}"
-                message = say("promise.unproven", node=name, promise=describe_promise(record.promise), command=command)
-                yield ClusterWait(code="unproven", localized_message=message, command=command)
+            outlook, sign = self._outlook(name, now), self._signs_of_life.best_sign(name)
+            if is_outvoted:  # Without the votes, neither a decision nor a confirmation would start anything.
+                restarts = (hold for hold in outlook.holds if hold.reason is HoldReason.ENGINE_RESTART)
+                yield from (hold_wait(hold, state, sign, now) for hold in restarts)
+            elif (hold := self._last_postponing_hold(name, now)) is not None:
+                # Harmless services fail over when this hold ends. All others wait for the last one.
+                ends_at = hold.ends_at if needs.exempt_ids else outlook.act_at
+                yield hold_wait(msgspec.structs.replace(hold, ends_at=ends_at), state, sign, now)
             else:
-                yield lost_node_wait(cluster.state, situation.online, self._fencer, name, sign, now)
+                yield msgspec.structs.replace(self._proof_wait(name, outlook, sign, now), node=name)
 
-    def _postponed_wait(self, name: str, sign: SignOfLife | None, now: int) -> ClusterWait:
-        """Describe a failover that is postponed or that an operator has denied."""
-        if name in self._rest_of_token.awaited_nodes:
-            seconds = max(0, -(-(self._rest_of_token.deadlines[name] - now) // SECOND))
-            return ClusterWait(
-                code="engine", localized_message=say("manager.rest-of-token", node=name, seconds=seconds)
-            )
-        if sign is not None:
-            message = say("manager.alive-postponed", node=name, sign=sign.description, remedy=sign.remedy)
-            return ClusterWait(code="takeover", localized_message=message)
-        command = f"quorate takeover now {name}"
-        lost_node = next((node for node in self._arbitration.facts.lost_nodes if node.name == name), None)
-        until = NEVER if lost_node is None else self._arbitration.postponed_until(lost_node)
-        if lost_node is not None and lost_node.decision == "no":
-            message = say("manager.takeover-refused", node=name, command=command)
-        elif until >= NEVER:
-            names = tuple(possibly_active_resources(self._cluster.state.cib, name))
-            services = say("manager.lost-with", names=names) if names else ""
-            message = say("manager.takeover-asked", node=name, held=services, command=command)
-        else:
-            message = say("manager.takeover-soon", node=name, seconds=-(-(until - now) // SECOND), command=command)
-        return ClusterWait(code="takeover", localized_message=message, command=command)
+    def _proof_wait(self, name: str, outlook: Outlook, sign: SignOfLife | None, now: int) -> ClusterWait:
+        """Describe the wait for a lost node's promise to expire, for its fencing, or for an operator's confirmation."""
+        cluster, command = self._cluster, f"{CONFIRM_COMMAND} {name}"
+        if outlook.free_at is not None and outlook.awaits_promise(now):
+            seconds = seconds_until(outlook.free_at, now)
+            if sign is not None:
+                message = say(
+                    "manager.alive-lapse", node=name, sign=sign.description, seconds=seconds, remedy=sign.remedy
+                )
+                return ClusterWait(code="lapse", localized_message=message)
+            message = say("manager.lapse", node=name, seconds=seconds, command=command)
+            return ClusterWait(code="lapse", localized_message=message, command=command)
+        if (
+            # fencing is disabled, but no wait proves that the node has stopped
+            name in cluster.situation.unproven_off_nodes
+            and (record := cluster.promises.records.get(name)) is not None
+            and not record.promise.off_ms
+        ):
+            message = say("promise.unproven", node=name, promise=describe_promise(record.promise), command=command)
+            return ClusterWait(code="unproven", localized_message=message, command=command)
+        return lost_node_wait(cluster.state, cluster.situation.online, self._fencer, name, sign, now)
+
+    def _outlook(self, name: str, now: int) -> Outlook:
+        return outlook_of(name, self._cluster, self._arbitration_inputs, self._controller, now)
+
+    def _last_postponing_hold(self, name: str, now: int) -> Hold | None:
+        holds = tuple(hold for hold in self._arbitration_inputs.postponing_holds(now) if hold.node == name)
+        return Outlook(holds=holds, proofs=()).last_hold
+
+    def _add_holds(self, wait: ClusterWait, now: int) -> ClusterWait:
+        """Return a wait with the holds on its node.
+
+        If it asks for a confirmation although the cluster will act by itself after a hold, that hold replaces it.
+        """
+        if not wait.node:
+            return wait
+        state, outlook = self._cluster.state, self._outlook(wait.node, now)
+        asks_operator = wait.code == "fencing" and wait.command
+        if asks_operator and outlook.last_hold and outlook.proofs and not self._fencer.last_failure(wait.node, state):
+            wait = except_harmless(hold_wait(outlook.last_hold, state, None, now), fencing_needs(state.cib))
+        return msgspec.structs.replace(wait, holds=holds_for_client(outlook, now))
 
     def _left_with_services_waits(self) -> Iterator[ClusterWait]:
         """Yield a wait for each node that has left the cluster while services kept running on it."""

@@ -61,6 +61,7 @@ REMOVED_ATTRIBUTES: dict[str, tuple[str, ...]] = {
     "restart-patience": ("_cluster",),
     "situation": ("unrivalled",),
     "transition": ("_load", "_node_limit"),
+    "waiting-for": ("_engine_restarts", "_patience", "_rest_of_token"),
     "fencing-turns": ("clear_until", "free_retry_until"),
 }
 
@@ -378,8 +379,7 @@ RENAMED_ATTRIBUTES: dict[str, dict[str, str]] = {
         "_step_since": "_step_started_at", "_told": "_reported_step", "_written": "_last_write",
     },
     "waiting-for": {
-        "_patience": "_rest_of_token", "_returning": "_engine_restarts", "_signs": "_signs_of_life",
-        "_since": "_began_at", "_told": "_reported_waits",
+        "_returning": "_engine_restarts", "_signs": "_signs_of_life", "_since": "_began_at", "_told": "_reported_waits",
     },
     "waits": {"_own": "_local_waits", "_told": "_announced_waits"},
     "wall-times": {"_known": "_cache"},

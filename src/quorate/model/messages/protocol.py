@@ -425,6 +425,13 @@ class NodeLoss(msgspec.Struct, frozen=True, kw_only=True):
     is_reload: bool = False  # The node had announced `quorate reload` when it was lost.
 
 
+class FencingHold(msgspec.Struct, frozen=True, kw_only=True):
+    """A running wait, during which the cluster neither fences a lost node nor presumes it off."""
+
+    reason: str  # It is a value of `core.lost_nodes.outlook.HoldReason`, such as "quorum-regained".
+    left_s: int | None  # The wait lasts at most this long. None means that it does not time out.
+
+
 class WaitReason(msgspec.Struct, frozen=True, kw_only=True):
     """Why the cluster, or the services of a lost node, are waiting."""
 
@@ -434,6 +441,8 @@ class WaitReason(msgspec.Struct, frozen=True, kw_only=True):
     # No resource at all is started here meanwhile.
     blocks_all_starts: bool = msgspec.field(default=False, name="stops_all")
     localized_text: Sentence | None = msgspec.field(default=None, name="said")  # `text` as a localized message.
+    node: str = ""  # The lost cluster node whose services wait, if the wait is about one.
+    holds: tuple[FencingHold, ...] = ()  # All holds on that node. The cluster acts when the last one has ended.
 
 
 class NodePromise(msgspec.Struct, frozen=True, kw_only=True):

@@ -172,10 +172,10 @@ def is_start_delayed_by_wait(
 def _lost_node(wait_reason: protocol.WaitReason) -> object:
     """Return the name of the node that a wait reason is about.
 
-    It is a field of the structured message `localized_detail`. An earlier release sends only a text, which begins with
-    the name.
+    Only the wait for a lost cluster node has `node`, and not from an earlier release. Otherwise the name is a field of
+    the structured message, or the first word of the text if there is no such message.
     """
-    return (
+    return wait_reason.node or (
         wait_reason.text.partition(" ")[0]
         if wait_reason.localized_text is None
         else wait_reason.localized_text.fields.get("node")

@@ -6,8 +6,10 @@ from __future__ import annotations
 
 import pytest
 
+from quorate.core.lost_nodes.outlook import HoldReason
 from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
+from quorate.model.ids import SECOND
 from tests.unit.core.controller.rig import ControllerRig
 from tests.unit.core.replication.bus import Bus
 
@@ -105,6 +107,12 @@ def boots(rig: ControllerRig) -> None:
     rig.all_online()
 
 
+def hold_left(rig: ControllerRig) -> tuple[HoldReason, int]:
+    hold = rig.controller.fencer.stale_request_hold("n3", rig.now, rig.state)
+    assert hold is not None
+    return hold.reason, (hold.ends_at - rig.now) // SECOND
+
+
 def test_a_node_hit_by_a_late_command_is_fenced_only_if_it_does_not_boot_again() -> None:
     rig = rig_with()
     lost(rig)
@@ -114,8 +122,10 @@ def test_a_node_hit_by_a_late_command_is_fenced_only_if_it_does_not_boot_again()
     lost(rig)
     want(rig)
     assert len(requests(rig)) == 1, "it is lost because of the order that is under way"
+    assert hold_left(rig) == (HoldReason.STALE_REQUEST, 9)
     rig.wait(3_000)
     rig.agent_exits(rc=0)
+    assert hold_left(rig) == (HoldReason.SECOND_BOOT, 14)
     rig.wait(13_000)
     assert len(requests(rig)) == 1
     rig.wait(2_000)

@@ -160,6 +160,9 @@ SENTENCES: Mapping[str, str] = {
         "只有确定太多节点已关闭且无法恢复时，才强制移除它们（docs/operate/backup.md）"
     ),
     "rest-of-token": "在重新加载或重启期间与 {node} 失去联系：再等待 {seconds} 秒让它响应",
+    "quorum-regained": "{node} 失联，而本分区刚刚恢复法定票数：集群再等待 {seconds} 秒让它重新加入，然后才采取行动",
+    "stale-request": "{node} 失联，而针对它上一次启动的隔离仍在进行：集群最多等待 {seconds} 秒以获得结果",
+    "second-boot": "针对 {node} 上一次启动的隔离刚结束，它就失联了：集群再等待 {seconds} 秒让它启动并重新加入，然后才采取行动",
     "engine-expected": "{node} 有响应，但它的集群引擎已退出：最多等待 {seconds} 秒让它重新启动，暂不接管它的服务",
     "takeover-asked": (
         "{node} 失联{held}；是否接管它的服务需要人工决定。\n请查看 {node} 是否仍在提供服务，然后决定。"

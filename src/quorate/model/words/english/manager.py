@@ -233,6 +233,18 @@ SENTENCES: Mapping[str, str] = {
         "them by force (docs/operate/backup.md)"
     ),
     "rest-of-token": "Contact with {node} was lost during a reload or restart: it has {seconds} s more to answer",
+    "quorum-regained": (
+        "{node} was lost, and this partition has only just regained quorum: {node} has {seconds} s more to rejoin "
+        "before the cluster acts"
+    ),
+    "stale-request": (
+        "{node} was lost while a fencing of its earlier boot is still running: the cluster waits up to {seconds} s "
+        "for the result"
+    ),
+    "second-boot": (
+        "{node} was lost just as a fencing of its earlier boot ended: it has {seconds} s more to boot and rejoin "
+        "before the cluster acts"
+    ),
     "engine-expected": (  # the cluster waits for the engine to restart
         "{node} answers, but its engine has exited: it is given up to {seconds} s to restart, and its services do "
         "not fail over"
