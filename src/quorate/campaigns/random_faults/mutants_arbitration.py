@@ -16,6 +16,7 @@ import msgspec
 
 from quorate.core.arbitration.answers import AnswerHandler
 from quorate.core.arbitration.machine import Arbitration
+from quorate.core.lost_nodes.failover_delays import FailoverDelays
 from quorate.core.manager import situation
 from quorate.core.quorum import rights as quorum
 from quorate.core.quorum.conditions import Presence
@@ -134,7 +135,7 @@ def thinks_for_ever() -> list[Any]:
 
 @mutant("a postponed failover is not waited for", kinds="partition power-cut", recipes="delay manual lock-delay")
 def postponement_ignored() -> list[Any]:
-    return [mock.patch.object(Arbitration, "postponed_nodes", lambda self, now: ())]
+    return [mock.patch.object(FailoverDelays, "holds", lambda self, lost_nodes, now: [])]
 
 
 @mutant("half of the votes is enough for both partitions", kinds="partition", recipes="tie-breaker")

@@ -213,10 +213,8 @@ class Arbitration:
         )
 
     def postponed_nodes(self, now: int) -> tuple[str, ...]:
-        """Return the lost nodes against which no action may be taken yet, sorted."""
-        return tuple(
-            lost_node.name for lost_node in self.partition.facts.lost_nodes if self.postponed_until(lost_node) > now
-        )
+        """Return the lost nodes that are in a failover delay, sorted."""
+        return tuple(hold.node for hold in self.delays.holds(self.partition.facts.lost_nodes, now))
 
     def postponed_until(self, lost_node: LostNode) -> int:
         return self.delays.postponed_until(lost_node)

@@ -64,10 +64,14 @@ class EngineRestarts:
     """Decides which lost nodes are awaited because they are expected back."""
 
     def __init__(self) -> None:
-        self.awaited_nodes: tuple[str, ...] = ()  # the nodes that are awaited now
         self.version = 0  # grows whenever `awaited_nodes` changes
         self.latest_deadlines: dict[str, int] = {}  # until when each is awaited if the signs keep coming, in ns
         self._history_by_node: dict[str, _EngineLossHistory] = {}
+
+    @property
+    def awaited_nodes(self) -> tuple[str, ...]:
+        """The nodes that were awaited at the last update, sorted."""
+        return tuple(self.latest_deadlines)
 
     def record_sign(self, node: str, at: int) -> None:
         """Record a sign that the node's machine is alive without its engine."""
@@ -134,12 +138,11 @@ class EngineRestarts:
             and name not in never_awaited
         }
         awaited_names = tuple(name for name, end in deadlines.items() if now < end)
+        if awaited_names != self.awaited_nodes:
+            self.version += 1
         self.latest_deadlines = {
             name: self._latest_deadline(self._history_by_node[name], grace_ns) for name in awaited_names
         }
-        if awaited_names != self.awaited_nodes:
-            self.awaited_nodes = awaited_names
-            self.version += 1
         return min((deadlines[name] for name in awaited_names), default=None)
 
     @staticmethod

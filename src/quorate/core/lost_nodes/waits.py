@@ -38,7 +38,7 @@ promise makes that needless.
 After `quorate takeover no`, the failover delay never times out.
 
 The functions below are in the order of the first table. A function named `..._until` returns the first instant at which
-the wait is over, in BOOTTIME ns. The last three functions say which step of the cluster is held back. These modules
+the wait is over, in BOOTTIME ns. The last two functions say which step of the cluster is held back. These modules
 track the times:
 
 * `manager_grace`: manager grace
@@ -234,15 +234,6 @@ def promise_expiry_until(renewed_until: int, granted_at: int, wait_ms: int) -> i
     device: it is the last fencing method, after all devices.
     """
     return max(renewed_until, granted_at) + wait_ms * MILLISECOND
-
-
-def postponed_nodes(failover_delayed: Iterable[str], engine_awaited: Iterable[str]) -> tuple[str, ...]:
-    """Return the nodes that are in a failover delay, an engine restart or change, or the rest of a token, sorted.
-
-    Every member knows this list, not only the DC. So a member that is about to fence one of these nodes on the DC's
-    behalf gives up too, unless it has already started the fence agent.
-    """
-    return tuple(sorted({*failover_delayed, *engine_awaited}))
 
 
 def is_fencing_held_back(

@@ -443,9 +443,12 @@ class ArbitrationInputs(ManagerPart):
         return (*self.engine_restarts.holds(), *self.rest_of_token.holds(), *failover_delays)
 
     def postponed_nodes(self, now: int) -> tuple[str, ...]:
-        """Return the lost nodes that must not be fenced or presumed off yet."""
-        awaited_nodes = (*self.engine_restarts.awaited_nodes, *self.rest_of_token.awaited_nodes)
-        return waits.postponed_nodes(self.arbitration.postponed_nodes(now), awaited_nodes)
+        """Return the nodes that have a postponing hold, sorted.
+
+        Every member knows this list, not only the DC. So a member that is about to fence one of these nodes on the DC's
+        behalf gives up too, unless it has already started the fence agent.
+        """
+        return tuple(sorted({hold.node for hold in self.postponing_holds(now)}))
 
     def _on_situation_changed(
         self, previous: ev.ClusterSituation, situation: ev.ClusterSituation, now: int

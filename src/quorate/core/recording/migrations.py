@@ -49,6 +49,7 @@ REMOVED_ATTRIBUTES: dict[str, tuple[str, ...]] = {
     "boot-facts": ("keepless_since", "quorum"),
     "departure": ("_expects_first_view", "_leave_deadline"),
     "disk-writes": ("_overdue_key",),
+    "engine-restarts": ("awaited_nodes", "names", "spared_nodes"),
     "engine-status": ("has_split_risk",),
     "fence-execution": ("_effects",),
     "fence-job": ("looks", "probes_again_at"),
@@ -188,10 +189,7 @@ RENAMED_ATTRIBUTES: dict[str, dict[str, str]] = {
     "disk-writes": {"_doubted": "_overdue_key", "_records": "_pending_journal_records", "_since": "_started_at"},
     "doubts": {"_held": "_held_requests"},
     "effective-token": {"_until": "_longer_token_until"},
-    "engine-restarts": {
-        "_engines": "_history_by_node", "latest": "latest_deadlines", "names": "awaited_nodes",
-        "spared_nodes": "awaited_nodes",
-    },
+    "engine-restarts": {"_engines": "_history_by_node", "latest": "latest_deadlines"},
     "envelopes": {"_next_number": "_next_message_number", "_parts": "_partial_messages", "_sent": "_in_flight"},
     "executor": {
         "_after_stop_all": "_stop_all._after_stop_all", "_afterwards": "_stop_all._after_stop_all",
