@@ -18,7 +18,6 @@ from __future__ import annotations
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.lost_nodes import waits
 from quorate.core.lost_nodes.partition_waits import PartitionWaits
 from quorate.core.quorum.conditions import Presence, blocks_failover
 from quorate.core.replication.state import ReplicatedState
@@ -112,17 +111,18 @@ class AbsentNodeWaits:
             self._deadtime_timer_at = timer_at
             self._effects.set_timer(DEADTIME_TIMER, self._deadtime_timer_at)
 
-    def is_held_back(
+    def is_held(
         self, node: str, situation: ev.ClusterSituation, now: int, state: ReplicatedState, *, within_deadtime: bool
     ) -> bool:
         """Return whether it is too early to act against this absent node. `within_deadtime` is the result of
         `is_within_deadtime`.
         """
-        return not situation.rights.may_fence or waits.is_fencing_held_back(
-            state.presence(node),
-            is_postponed=node in situation.postponed_nodes,
-            awaits_never_seen=within_deadtime,
-            has_regained_quorum=now < self.partition_waits.quorum_regained_until,
+        presence = state.presence(node)
+        return (
+            not situation.rights.may_fence
+            or node in situation.postponed_nodes
+            or (within_deadtime and presence is Presence.UNSEEN)
+            or self.partition_waits.quorum_regained_hold(node, presence, now) is not None
         )
 
     def update_held_nodes(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> frozenset[str]:
@@ -137,16 +137,14 @@ class AbsentNodeWaits:
         return released_nodes
 
     def _held_nodes(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> frozenset[str]:
-        """Return the lost nodes whose fencing is held back and has not been requested otherwise.
+        """Return the lost nodes whose fencing is held and has not been requested otherwise.
 
         Actions that would only follow from that fencing are not started either.
         """
         lost_nodes = {name for name in situation.absent if state.presence(name) is Presence.LOST}
-        held_back_nodes = {
-            name for name in lost_nodes if self.is_held_back(name, situation, now, state, within_deadtime=False)
-        }
-        held_back_nodes |= lost_nodes & {*situation.unproven_off_nodes} if situation.rights.may_fence else set()
-        return frozenset(held_back_nodes - state.nodes_being_fenced)
+        held_nodes = {name for name in lost_nodes if self.is_held(name, situation, now, state, within_deadtime=False)}
+        held_nodes |= lost_nodes & {*situation.unproven_off_nodes} if situation.rights.may_fence else set()
+        return frozenset(held_nodes - state.nodes_being_fenced)
 
     @property
     def has_entry_in_flight(self) -> bool:
@@ -171,7 +169,7 @@ class AbsentNodeWaits:
                 continue
             if name in situation.unproven_off_nodes:
                 continue  # it may still be running, so its resources cannot fail over
-            if self.is_held_back(name, situation, now, state, within_deadtime=within_deadtime):
+            if self.is_held(name, situation, now, state, within_deadtime=within_deadtime):
                 self.awaits_presumed_off = True
                 continue
             node_boot = (name, record.boot_id)

@@ -294,7 +294,7 @@ class ActionDispatcher:
                 )
             if is_fencing(action):
                 target = action.node or ""
-                return may_self_fence(situation, target) or not self._absence.is_held_back(
+                return may_self_fence(situation, target) or not self._absence.is_held(
                     target, situation, now, state, within_deadtime=within_deadtime
                 )
             if action.kind is not ActionKind.RESOURCE or requests.is_delete(action):

@@ -38,7 +38,7 @@ promise makes that needless.
 After `quorate takeover no`, the failover delay never times out.
 
 The functions below are in the order of the first table. A function named `..._until` returns the first instant at which
-the wait is over, in BOOTTIME ns. The last two functions say which step of the cluster is held back. These modules
+the wait is over, in BOOTTIME ns. The last function says which requests are held. These modules
 track the times:
 
 * `manager_grace`: manager grace
@@ -59,7 +59,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-from quorate.core.quorum.conditions import Presence
 from quorate.model.arbiters import Arbiter
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings.patience import pace_ms
@@ -234,20 +233,6 @@ def promise_expiry_until(renewed_until: int, granted_at: int, wait_ms: int) -> i
     device: it is the last fencing method, after all devices.
     """
     return max(renewed_until, granted_at) + wait_ms * MILLISECOND
-
-
-def is_fencing_held_back(
-    presence: Presence, *, is_postponed: bool, awaits_never_seen: bool, has_regained_quorum: bool
-) -> bool:
-    """Return whether the DC must neither start fencing a node nor assume that it is off.
-
-    The last two arguments say whether the "never seen" and "quorum regained" waits are running.
-    """
-    if is_postponed:
-        return True
-    if presence is Presence.UNSEEN:
-        return awaits_never_seen or has_regained_quorum
-    return presence is Presence.LOST and has_regained_quorum
 
 
 def is_request_held_back(target: str, postponed: Collection[str], *, by_operator: bool) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.lost_nodes import waits
+from quorate.core.lost_nodes.partition_waits import PartitionWaits
 from quorate.core.quorum.conditions import Presence
 from quorate.model.ids import SECOND
 
@@ -50,15 +51,16 @@ def test_an_operator_decision_ends_the_failover_delay_or_makes_it_indefinite() -
     assert [waits.failover_delay_until(BEGIN, word, ()) for word in ("", "now", "no")] == [0, 0, waits.NEVER]
 
 
-def test_each_wait_holds_back_only_the_nodes_that_it_is_for() -> None:
-    def held(is_postponed: bool = False, never_seen: bool = False, regained: bool = False) -> set[Presence]:
-        given = {"is_postponed": is_postponed, "awaits_never_seen": never_seen, "has_regained_quorum": regained}
-        return {presence for presence in Presence if waits.is_fencing_held_back(presence, **given)}
+def test_regained_quorum_holds_only_nodes_that_may_still_run_services() -> None:
+    partition = PartitionWaits(3_000)
 
-    assert held() == set()
-    assert held(is_postponed=True) == set(Presence)
-    assert held(never_seen=True) == {Presence.UNSEEN}
-    assert held(regained=True) == {Presence.UNSEEN, Presence.LOST}
+    def held(now: int) -> set[Presence]:
+        return {presence for presence in Presence if partition.quorum_regained_hold("n2", presence, now)}
+
+    assert not partition.record_permission(BEGIN, may_fence=False) and held(BEGIN) == set()
+    assert partition.record_permission(BEGIN, may_fence=True)
+    assert held(BEGIN + 4 * SECOND - 1) == {Presence.UNSEEN, Presence.LOST}
+    assert held(BEGIN + 4 * SECOND) == set()
 
 
 def test_a_fencing_requested_by_an_operator_is_not_postponed() -> None:
