@@ -21,7 +21,6 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.lost_nodes import waits
 from quorate.core.lost_nodes.outlook import Hold, HoldReason
 from quorate.core.lost_nodes.stale_requests import StaleRequests
 from quorate.core.quorum.conditions import Presence, is_present
@@ -423,22 +422,16 @@ class FenceRequester:
                 continue
             if not situation.rights.may_fence and not due_request.by_operator:
                 continue  # This is checked again when the situation changes.
-            if waits.is_request_held_back(
-                due_request.target, situation.postponed_nodes, by_operator=due_request.by_operator
-            ):
+            if not due_request.by_operator and due_request.target in situation.postponed_nodes:
                 self._report_postponed(due_request)
                 continue  # This is checked again when the postponement ends.
-            if not due_request.by_operator and due_request.action != "on":
-                postponed_until = stale_request_deadline(
-                    due_request.target, due_request.boot_id, state, self._expiry.open_since, now
-                )
-                postponed_until = postponed_until or self._stale_requests.rejoin_deadline(
-                    due_request.target, due_request.boot_id, now
-                )
-                if now < postponed_until:
-                    self._report_postponed(due_request)
-                    retry_times.append(postponed_until)  # It is also checked again when the stale request ends.
-                    continue
+            is_cluster_fencing = not due_request.by_operator and due_request.action != "on"
+            if is_cluster_fencing and (hold := self.stale_request_hold(due_request.target, now, state)):
+                if hold.reason is HoldReason.SECOND_BOOT:
+                    self._stale_requests.attribute_loss(due_request.target, due_request.boot_id)
+                self._report_postponed(due_request)
+                retry_times.append(hold.ends_at)  # It is also checked again when the stale request ends.
+                continue
             self._choose_executor_and_submit(due_request, now, state, situation)
             if required_state in self._due_requests:
                 retry_times.append(self._due_requests[required_state].not_before)

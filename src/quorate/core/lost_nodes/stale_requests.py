@@ -44,11 +44,6 @@ class StaleRequests:
         is_cause = now <= request.ended_at + self._notice_ns if request.boot_id is None else request.boot_id == boot_id
         return Hold(node=target, reason=HoldReason.SECOND_BOOT, ends_at=request.rejoin_deadline) if is_cause else None
 
-    def rejoin_deadline(self, target: str, boot_id: str, now: int) -> int:
-        """Return until when to wait for a target that a stale request took down, or 0 if none caused its loss."""
-        request = self._request_by_target.get(target)
-        if request is None:
-            return 0
-        if request.boot_id is None and now <= request.ended_at + self._notice_ns:
-            request.boot_id = boot_id
-        return request.rejoin_deadline if request.boot_id == boot_id else 0
+    def attribute_loss(self, target: str, boot_id: str) -> None:
+        """Record that the target's stale request has taken this boot down, so that the hold lasts its full time."""
+        self._request_by_target[target].boot_id = boot_id

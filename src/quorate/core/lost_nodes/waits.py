@@ -38,8 +38,7 @@ promise makes that needless.
 After `quorate takeover no`, the failover delay never times out.
 
 The functions below are in the order of the first table. A function named `..._until` returns the first instant at which
-the wait is over, in BOOTTIME ns. The last function says which requests are held. These modules
-track the times:
+the wait is over, in BOOTTIME ns. These modules track the times:
 
 * `manager_grace`: manager grace
 * `engine_restarts`: engine restart, engine change
@@ -57,7 +56,7 @@ after a failed attempt (`fencing/due_requests`).
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 
 from quorate.model.arbiters import Arbiter
 from quorate.model.ids import MILLISECOND, SECOND
@@ -233,12 +232,3 @@ def promise_expiry_until(renewed_until: int, granted_at: int, wait_ms: int) -> i
     device: it is the last fencing method, after all devices.
     """
     return max(renewed_until, granted_at) + wait_ms * MILLISECOND
-
-
-def is_request_held_back(target: str, postponed: Collection[str], *, by_operator: bool) -> bool:
-    """Return whether a needed fencing must not be submitted to the replicated log yet.
-
-    An operator's request is never held back. The cluster's own requests also wait for a stale request and for the boot
-    after it, which the caller checks.
-    """
-    return not by_operator and target in postponed

@@ -61,9 +61,3 @@ def test_regained_quorum_holds_only_nodes_that_may_still_run_services() -> None:
     assert partition.record_permission(BEGIN, may_fence=True)
     assert held(BEGIN + 4 * SECOND - 1) == {Presence.UNSEEN, Presence.LOST}
     assert held(BEGIN + 4 * SECOND) == set()
-
-
-def test_a_fencing_requested_by_an_operator_is_not_postponed() -> None:
-    assert waits.is_request_held_back("n2", ("n2",), by_operator=False)
-    assert not waits.is_request_held_back("n2", ("n2",), by_operator=True)
-    assert not waits.is_request_held_back("n3", ("n2",), by_operator=False)
