@@ -30,6 +30,7 @@ from quorate.core.attributes import AttributeDampener
 from quorate.core.controller import Controller
 from quorate.core.executor import Executor
 from quorate.core.fencing import Fencer
+from quorate.core.lost_nodes.engine_restarts import HEARTBEAT_REFUSED_CODE
 from quorate.core.manager.initial_cib import initial_cib
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.promises.table import PromiseTable
@@ -62,7 +63,6 @@ from .configuration import ManagerConfiguration
 from .degraded_nodes import DegradedNodeReporter
 from .departure import NodeDeparture
 from .effective_token import EffectiveTokenTimeout
-from .engine_restarts import HEARTBEAT_REFUSED_CODE
 from .feeder_terms import FeederLink, is_promise_covered_start
 from .first_cib_merge import FirstCibMerge
 from .fork_adoption import ForkAdoption
@@ -156,15 +156,7 @@ class Manager:
         self.watchdog_waits = WatchdogWaits(cluster, self.promise_records, arbitration, self.silences)
         self.votequorum_wait = VotequorumWait(cluster)
         # what the cluster is waiting for, for the status
-        self.waiting_for = WaitReporter(
-            cluster,
-            arbitration,
-            engine_restarts,
-            self.arbitration_inputs.patience,
-            self.fencer,
-            signs,
-            self.votequorum_wait,
-        )
+        self.waiting_for = WaitReporter(cluster, self.arbitration_inputs, self.controller, signs, self.votequorum_wait)
         self.last_survivor = LastSurvivor(cluster, self.fencer, signs)
         self.degraded_nodes = DegradedNodeReporter(cluster)
         self.first_cib_merge = FirstCibMerge()

@@ -1,14 +1,14 @@
 """Decides which lost nodes are expected back, because their machine is alive and only their engine has exited.
 
 The engine is the process that provides membership and messaging. A killed engine is restarted within moments, and its
-node is healthy, so the node is spared: it is neither fenced nor presumed off for a while. There are three *signs* of
+node is healthy, so the node is awaited: it is neither fenced nor presumed off for a while. There are three *signs* of
 such a restart: the peer's kernel refuses heartbeats because no process receives them, a new engine process is heard, or
 the old one has announced its exit. A machine without power and a hung engine give no signs, and are not waited for.
 
 This module keeps the signs and the losses of each node's engine. A node has a limited total time for restarts. Repeated
 losses use it up, and a period of stable uptime resets it. While the cluster switches engines, for example from Corosync
-to quorate's own, a node is spared until the deadline of the switch, with or without signs (`settings/switching`).
-`arbitration/lost_node_waits` defines the length of both waits.
+to quorate's own, a node is awaited until the deadline of the switch, with or without signs (`settings/switching`).
+`waits` defines the length of both waits.
 """
 
 from __future__ import annotations
@@ -18,8 +18,10 @@ from typing import Protocol
 
 import msgspec
 
-from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.quorum.conditions import Presence, is_present, stop_evidence
+
+from . import waits
+from .outlook import Hold, HoldReason
 
 HEARTBEAT_REFUSED_CODE = "refused"  # the `Diagnosis` code for a peer whose kernel refuses heartbeats
 
@@ -41,7 +43,7 @@ class _EngineLossHistory(msgspec.Struct):
     )  # a loss before this time is due to a planned engine change
 
     @property
-    def spared_by_change_until(self) -> int:
+    def change_deadline(self) -> int:
         """The end of the engine change during which the node was lost, or 0 if it was not lost during one."""
         return self.engine_change_until if self.lost_at is not None and self.lost_at < self.engine_change_until else 0
 
@@ -49,10 +51,6 @@ class _EngineLossHistory(msgspec.Struct):
 class EngineRestartsView(Protocol):
     """What other parts may read of `EngineRestarts`."""
 
-    @property
-    def spared_nodes(self) -> tuple[str, ...]: ...
-    @property
-    def latest_deadlines(self) -> Mapping[str, int]: ...
     def engine_change_deadlines(self) -> tuple[tuple[str, int], ...]: ...
 
 
@@ -63,13 +61,17 @@ class EngineRestartsForSettings(Protocol):
 
 
 class EngineRestarts:
-    """Decides which lost nodes are spared because they are expected back."""
+    """Decides which lost nodes are awaited because they are expected back."""
 
     def __init__(self) -> None:
-        self.spared_nodes: tuple[str, ...] = ()  # the nodes that are spared now
-        self.version = 0  # grows whenever `spared_nodes` changes
-        self.latest_deadlines: dict[str, int] = {}  # until when each is spared if the signs keep coming, in ns
+        self.version = 0  # grows whenever `awaited_nodes` changes
+        self.latest_deadlines: dict[str, int] = {}  # until when each is awaited if the signs keep coming, in ns
         self._history_by_node: dict[str, _EngineLossHistory] = {}
+
+    @property
+    def awaited_nodes(self) -> tuple[str, ...]:
+        """The nodes that were awaited at the last update, sorted."""
+        return tuple(self.latest_deadlines)
 
     def record_sign(self, node: str, at: int) -> None:
         """Record a sign that the node's machine is alive without its engine."""
@@ -90,7 +92,7 @@ class EngineRestarts:
     def expect_engine_change(self, node: str, until: int) -> None:
         """Expect the loss of a node, as `expect_restart` does, because all nodes change to another engine.
 
-        The node is spared up to the time `until`, even if it gives no signs.
+        The node is awaited up to the time `until`, even if it gives no signs.
         """
         self._history_by_node[node] = _EngineLossHistory(engine_change_until=until)
 
@@ -102,13 +104,19 @@ class EngineRestarts:
             if engine.engine_change_until
         )
 
-    def update_spared_nodes(
-        self, presences: Mapping[str, Presence], grace_ns: int, now: int, never_spared: Collection[str] = ()
-    ) -> int | None:
-        """Update `spared_nodes` and `latest_deadlines`. Return the time of the next check, or None if no node is
-        spared.
+    def holds(self) -> list[Hold]:
+        """Return a hold for each awaited node. It ends earlier if the signs stop."""
+        return [
+            Hold(node=name, reason=HoldReason.ENGINE_RESTART, ends_at=at) for name, at in self.latest_deadlines.items()
+        ]
 
-        `never_spared` has the nodes that must be fenced even if their engine comes back.
+    def update_awaited_nodes(
+        self, presences: Mapping[str, Presence], grace_ns: int, now: int, never_awaited: Collection[str] = ()
+    ) -> int | None:
+        """Update `awaited_nodes` and `latest_deadlines`. Return the time of the next check, or None if no node is
+        awaited.
+
+        `never_awaited` has the nodes that must be fenced even if their engine comes back.
         """
         for name, engine in list(self._history_by_node.items()):
             presence = presences.get(name, Presence.UNSEEN)
@@ -127,16 +135,15 @@ class EngineRestarts:
             for name, engine in sorted(self._history_by_node.items())
             if presences.get(name) is Presence.LOST
             and engine.loss_count <= waits.LOSSES_MAX
-            and name not in never_spared
+            and name not in never_awaited
         }
-        spared_names = tuple(name for name, end in deadlines.items() if now < end)
-        self.latest_deadlines = {
-            name: self._latest_deadline(self._history_by_node[name], grace_ns) for name in spared_names
-        }
-        if spared_names != self.spared_nodes:
-            self.spared_nodes = spared_names
+        awaited_names = tuple(name for name, end in deadlines.items() if now < end)
+        if awaited_names != self.awaited_nodes:
             self.version += 1
-        return min((deadlines[name] for name in spared_names), default=None)
+        self.latest_deadlines = {
+            name: self._latest_deadline(self._history_by_node[name], grace_ns) for name in awaited_names
+        }
+        return min((deadlines[name] for name in awaited_names), default=None)
 
     @staticmethod
     def _record_loss(engine: _EngineLossHistory, now: int) -> None:
@@ -148,19 +155,19 @@ class EngineRestarts:
 
     @staticmethod
     def _latest_deadline(engine: _EngineLossHistory, grace_ns: int) -> int:
-        """Return the time until which a node is spared if the signs keep coming."""
+        """Return the time until which a node is awaited if the signs keep coming."""
         if engine.lost_at is None or engine.last_sign_at is None:
-            return engine.spared_by_change_until
+            return engine.change_deadline
         return max(
-            engine.spared_by_change_until, waits.engine_restart_deadline(engine.lost_at, grace_ns, engine.total_lost_ns)
+            engine.change_deadline, waits.engine_restart_deadline(engine.lost_at, grace_ns, engine.total_lost_ns)
         )
 
     @staticmethod
     def _current_deadline(engine: _EngineLossHistory, grace_ns: int) -> int:
-        """Return the time until which a node is spared, given the signs so far."""
+        """Return the time until which a node is awaited, given the signs so far."""
         if engine.lost_at is None or engine.last_sign_at is None:
-            return engine.spared_by_change_until
+            return engine.change_deadline
         return max(
-            engine.spared_by_change_until,
+            engine.change_deadline,
             waits.engine_restart_until(engine.lost_at, grace_ns, engine.total_lost_ns, engine.last_sign_at),
         )

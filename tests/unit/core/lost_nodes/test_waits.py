@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.arbitration import lost_node_waits as waits
+from quorate.core.lost_nodes import waits
+from quorate.core.lost_nodes.partition_waits import PartitionWaits
 from quorate.core.quorum.conditions import Presence
 from quorate.model.ids import SECOND
 
@@ -27,9 +28,9 @@ BEGIN = 1_000 * SECOND
         pytest.param(waits.never_seen_until(BEGIN, 20_000), 20, id="never seen"),
         pytest.param(waits.quorum_regained_until(BEGIN, 3_000), 4, id="quorum regained"),
         pytest.param(waits.rejoin_until(BEGIN, 20_000), 20, id="rejoin"),
-        pytest.param(waits.late_order_until(BEGIN, 1_000, -1), 15, id="late order, quick device"),
-        pytest.param(waits.late_order_until(BEGIN, 10_000, 2_000), 22, id="late order, slow device and a delay"),
-        pytest.param(waits.late_order_boot_until(BEGIN - 7 * SECOND, BEGIN), 12, id="boot after a late order"),
+        pytest.param(waits.stale_request_until(BEGIN, 1_000, -1), 15, id="stale request, quick device"),
+        pytest.param(waits.stale_request_until(BEGIN, 10_000, 2_000), 22, id="stale request, slow device and a delay"),
+        pytest.param(waits.second_boot_until(BEGIN - 7 * SECOND, BEGIN), 12, id="boot after a stale request"),
         pytest.param(waits.promise_expiry_until(BEGIN, 0, 30_000), 30, id="lapse"),
         pytest.param(waits.promise_expiry_until(BEGIN, BEGIN + 2 * SECOND, 30_000), 32, id="lapse, granted later"),
     ],
@@ -50,18 +51,13 @@ def test_an_operator_decision_ends_the_failover_delay_or_makes_it_indefinite() -
     assert [waits.failover_delay_until(BEGIN, word, ()) for word in ("", "now", "no")] == [0, 0, waits.NEVER]
 
 
-def test_each_wait_holds_back_only_the_nodes_that_it_is_for() -> None:
-    def held(is_postponed: bool = False, never_seen: bool = False, regained: bool = False) -> set[Presence]:
-        given = {"is_postponed": is_postponed, "awaits_never_seen": never_seen, "has_regained_quorum": regained}
-        return {presence for presence in Presence if waits.is_fencing_held_back(presence, **given)}
+def test_regained_quorum_holds_only_nodes_that_may_still_run_services() -> None:
+    partition = PartitionWaits(3_000)
 
-    assert held() == set()
-    assert held(is_postponed=True) == set(Presence)
-    assert held(never_seen=True) == {Presence.UNSEEN}
-    assert held(regained=True) == {Presence.UNSEEN, Presence.LOST}
+    def held(now: int) -> set[Presence]:
+        return {presence for presence in Presence if partition.quorum_regained_hold("n2", presence, now)}
 
-
-def test_a_fencing_requested_by_an_operator_is_not_postponed() -> None:
-    assert waits.is_request_held_back("n2", ("n2",), by_operator=False)
-    assert not waits.is_request_held_back("n2", ("n2",), by_operator=True)
-    assert not waits.is_request_held_back("n3", ("n2",), by_operator=False)
+    assert not partition.record_permission(BEGIN, may_fence=False) and held(BEGIN) == set()
+    assert partition.record_permission(BEGIN, may_fence=True)
+    assert held(BEGIN + 4 * SECOND - 1) == {Presence.UNSEEN, Presence.LOST}
+    assert held(BEGIN + 4 * SECOND) == set()

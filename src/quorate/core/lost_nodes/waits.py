@@ -6,8 +6,7 @@ at once, the one that ends last applies.
 
 The *engine* is its messaging layer (quorate's own, or Corosync). A *promise* is a node's guarantee to self-fence within
 a given time. A *stale request* is a fencing request that was issued for an earlier boot of the node and is still being
-executed, so it may power off the new boot. Function names call it `late_order` here, and `late_command` in
-`fencing/race`.
+executed, so it may power off the new boot.
 
 | Wait            | Begins when                                       | Lasts                                       |
 |-----------------|---------------------------------------------------|---------------------------------------------|
@@ -39,14 +38,15 @@ promise makes that needless.
 After `quorate takeover no`, the failover delay never times out.
 
 The functions below are in the order of the first table. A function named `..._until` returns the first instant at which
-the wait is over, in BOOTTIME ns. The last three functions say which step of the cluster is held back. These modules
-track the times, set the timers and log the waits:
+the wait is over, in BOOTTIME ns. These modules track the times:
 
-* `controller/absence`: manager grace, never seen, quorum regained, rejoin
-* `manager/engine_restarts`: engine restart, engine change
-* `manager/restart_patience`: rest of token
-* `arbitration/failover_delays`: failover delay
-* `fencing/race`: stale request, second boot
+* `manager_grace`: manager grace
+* `engine_restarts`: engine restart, engine change
+* `rest_of_token`: rest of token
+* `failover_delays`: failover delay
+* `partition_waits`: never seen, quorum regained
+* `rejoin`: rejoin
+* `stale_requests`: stale request, second boot
 * `manager/watchdog_waits`: promise expiry
 
 Whether this partition may act at all is decided in `core/quorum`. The delays within a requested fencing are elsewhere
@@ -56,9 +56,8 @@ after a failed attempt (`fencing/due_requests`).
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 
-from quorate.core.quorum.conditions import Presence
 from quorate.model.arbiters import Arbiter
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings.patience import pace_ms
@@ -194,7 +193,7 @@ HUNG_MIN_MS, HUNG_FACTOR = (
 )
 
 
-def late_order_until(begun_at: int, device_ms: int, delay_ms: int) -> int:
+def stale_request_until(begun_at: int, device_ms: int, delay_ms: int) -> int:
     """Return when the wait ends for a stale request, which may still power off the new boot.
 
     After that the request counts as hung. The wait also ends when the request has a result.
@@ -212,7 +211,7 @@ def loss_notice_ns(token_ms: int) -> int:
     return LOSS_NOTICE_NS + (token_ms + LOSS_NOTICE_PACES * pace_ms(token_ms)) * MILLISECOND
 
 
-def late_order_boot_until(begun_at: int, ended_at: int) -> int:
+def second_boot_until(begun_at: int, ended_at: int) -> int:
     """Return when the wait ends for a node that a stale request has powered off.
 
     The node had managed to boot while that request was open. The request's duration is therefore enough time to boot
@@ -233,35 +232,3 @@ def promise_expiry_until(renewed_until: int, granted_at: int, wait_ms: int) -> i
     device: it is the last fencing method, after all devices.
     """
     return max(renewed_until, granted_at) + wait_ms * MILLISECOND
-
-
-def postponed_nodes(failover_delayed: Iterable[str], engine_awaited: Iterable[str]) -> tuple[str, ...]:
-    """Return the nodes that are in a failover delay, an engine restart or change, or the rest of a token, sorted.
-
-    Every member knows this list, not only the DC. So a member that is about to fence one of these nodes on the DC's
-    behalf gives up too, unless it has already started the fence agent.
-    """
-    return tuple(sorted({*failover_delayed, *engine_awaited}))
-
-
-def is_fencing_held_back(
-    presence: Presence, *, is_postponed: bool, awaits_never_seen: bool, has_regained_quorum: bool
-) -> bool:
-    """Return whether the DC must neither start fencing a node nor assume that it is off.
-
-    The last two arguments say whether the "never seen" and "quorum regained" waits are running.
-    """
-    if is_postponed:
-        return True
-    if presence is Presence.UNSEEN:
-        return awaits_never_seen or has_regained_quorum
-    return presence is Presence.LOST and has_regained_quorum
-
-
-def is_request_held_back(target: str, postponed: Collection[str], *, by_operator: bool) -> bool:
-    """Return whether a needed fencing must not be submitted to the replicated log yet.
-
-    An operator's request is never held back. The cluster's own requests also wait for a stale request and for the boot
-    after it, which the caller checks.
-    """
-    return not by_operator and target in postponed
