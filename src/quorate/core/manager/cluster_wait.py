@@ -26,12 +26,15 @@ class ClusterWait(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def for_client(self) -> WaitReason:
         """This wait in the form that is sent to clients."""
+        message, text = self.localized_message, in_words(self.localized_message)
+        if self.code == "hold":  # The commands of 0.4.0 fail on a message about a lost node whose code they lack.
+            message = Sentence("why.other", {"text": text, "node": self.node})
         return WaitReason(
             code=self.code,
-            text=in_words(self.localized_message),
+            text=text,
             command=self.command,
             blocks_all_starts=self.blocks_all_starts,
-            localized_text=self.localized_message,
+            localized_text=message,
             node=self.node,
             holds=self.holds,
         )

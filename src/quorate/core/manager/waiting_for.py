@@ -25,7 +25,7 @@ from quorate.core import events as ev
 from quorate.core.controller import scheduler_runs
 from quorate.core.controller.interface import ControllerView
 from quorate.core.effects import ManagerOutput
-from quorate.core.lost_nodes.outlook import Hold, HoldReason, Outlook
+from quorate.core.lost_nodes.outlook import Hold, HoldReason, Outlook, ProofKind
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import Presence, stop_evidence
 from quorate.core.quorum.file_comparison import describe_conflict
@@ -187,7 +187,9 @@ class WaitReporter(ManagerPart):
     def reported_waits(self, now: int) -> tuple[ClusterWait, ...]:
         """Return the current waits that have already been reported."""
         return (
-            tuple(wait for wait in self._find_waits(now) if _wait_key(wait) in self._reported_waits)
+            tuple(
+                self._add_holds(wait, now) for wait in self._find_waits(now) if _wait_key(wait) in self._reported_waits
+            )
             if self._reported_waits
             else ()
         )
@@ -471,8 +473,9 @@ class WaitReporter(ManagerPart):
             if presence is not Presence.LOST:
                 continue
             outlook, sign = self._outlook(name, now), self._signs_of_life.best_sign(name)
-            if is_outvoted:  # Without the votes, neither a decision nor a confirmation would start anything.
-                restarts = (hold for hold in outlook.holds if hold.reason is HoldReason.ENGINE_RESTART)
+            restarts = [hold for hold in outlook.holds if hold.reason is HoldReason.ENGINE_RESTART]
+            # A node that is expected back needs no decision. Nor would one start anything without the votes.
+            if restarts or is_outvoted:
                 yield from (hold_wait(hold, state, sign, now) for hold in restarts)
             elif (hold := self._last_postponing_hold(name, now)) is not None:
                 # Harmless services fail over when this hold ends. All others wait for the last one.
@@ -519,9 +522,17 @@ class WaitReporter(ManagerPart):
             return wait
         state, outlook = self._cluster.state, self._outlook(wait.node, now)
         asks_operator = wait.code == "fencing" and wait.command
-        if asks_operator and outlook.last_hold and outlook.proofs and not self._fencer.last_failure(wait.node, state):
+        if asks_operator and outlook.last_hold and self._can_prove_stop(wait.node, outlook):
             wait = except_harmless(hold_wait(outlook.last_hold, state, None, now), fencing_needs(state.cib))
         return msgspec.structs.replace(wait, holds=holds_for_client(outlook, now))
+
+    def _can_prove_stop(self, name: str, outlook: Outlook) -> bool:
+        """Return whether the node has a proof, and it is no device that has failed or that no member may use."""
+        state = self._cluster.state
+        if not outlook.proofs or self._fencer.last_failure(name, state):
+            return False
+        needs_device = all(proof.kind is ProofKind.DEVICE for proof in outlook.proofs)
+        return not (needs_device and fencing_hint(state, self._fencer, name, ""))
 
     def _left_with_services_waits(self) -> Iterator[ClusterWait]:
         """Yield a wait for each node that has left the cluster while services kept running on it."""
