@@ -126,7 +126,7 @@ def _follow_counterpart(decisions: Decisions, rsc: Resource, colocation: Colocat
     """Apply the colocation to the primary's instance on the best node. With `avoided-instances`, others repel too."""
     table, cluster, hosts = decisions.scores[rsc].by_node, decisions.problem.cluster, find_hosts(decisions, colocation)
     best = find_best_node(decisions, table, [node for node in hosts if node in table])
-    # A wish that drives the instance off its node must not drive it to the next rival. Else it counts as in Pacemaker.
+    # A finite score counts on all hosts only if it already repels the instance, which would otherwise move between them.
     is_repelled = colocation.score < 0 and (colocation.mandatory or best in rsc.running_on)
     if is_repelled and cluster.policy.avoided_instances and has_role(decisions, rsc, colocation.dependent_role):
         # Where the two run side by side already, only the counterpart repels, so that an import moves nothing.
