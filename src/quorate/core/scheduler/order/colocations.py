@@ -11,7 +11,9 @@ from ..cluster import PRIMITIVE, Resource, Role
 from ..cluster.queries import instances_of, is_blocked, primitives_below, replicas_of
 from ..constraints import Colocation, Constraints
 from ..constraints.orders import OPPOSITE_TASKS
+from ..placement import Placement
 from ..policy import Policy
+from ..steps.connections import is_left_up
 from ..steps.terms import Step, StepIndex
 from .edges import ENABLES, PRECEDES, SUPPORTS, Edge, link
 from .phases import confirmations_of, milestone, work_of
@@ -20,10 +22,13 @@ from .phases import confirmations_of, milestone, work_of
 _TASKS_INTO = {Role.PROMOTED: ("promote",), Role.UNPROMOTED: ("start", "demote")}
 
 
-def list_colocation_edges(policy: Policy, constraints: Constraints, steps: StepIndex) -> Iterator[Edge]:
+def list_colocation_edges(
+    policy: Policy, constraints: Constraints, placement: Placement, steps: StepIndex
+) -> Iterator[Edge]:
     followers: dict[tuple[Resource, str], list[Step]] = {}
     for colocation in constraints.colocations:
-        if not colocation.mandatory or (policy.usable_connection and _is_inside_unmanaged(colocation)):
+        is_inside = colocation.dependent.container is colocation.primary
+        if not colocation.mandatory or (is_inside and is_left_up(policy, placement, colocation.primary)):
             continue
         if colocation.score < 0:
             yield from _keep_apart(steps, colocation)
@@ -42,13 +47,6 @@ def list_colocation_edges(policy: Policy, constraints: Constraints, steps: StepI
             presence = milestone(primary, task, supporters_min=1)
             yield from link(supporters, [presence], SUPPORTS)
             yield from link([presence], thens, ENABLES)
-
-
-def _is_inside_unmanaged(colocation: Colocation) -> bool:
-    """Return whether the dependent's primary is its container, which stays up even if it could not start again."""
-    container = colocation.primary
-    is_left_up = not container.managed and not container.failed and any(host.online for host in container.running_on)
-    return colocation.dependent.container is container and is_left_up
 
 
 def _keep_apart(steps: StepIndex, colocation: Colocation) -> Iterator[Edge]:

@@ -99,7 +99,7 @@ class _Planner:
         for rsc in collectives:
             edges += list_collective_edges(cluster.policy, steps, rsc)
         edges += list_member_edges(steps, list_group_pairs(cluster, self.orders))
-        edges += list_colocation_edges(cluster.policy, constraints, steps)
+        edges += list_colocation_edges(cluster.policy, constraints, placement, steps)
         edges += list_absence_edges(cluster, constraints, self.orders, steps)
         orders = expand_orders(cluster.policy, self.orders, placement, routes, steps)
         nodes = add_node_steps(cluster, placement, self.outlook, self.changes, self.orders, steps)

@@ -13,7 +13,7 @@ import msgspec
 from ..cluster import Cluster, Resource
 from ..cluster.queries import guest_connection_in, is_blocked
 from ..placement import Placement
-from ..steps.connections import DOWNWARD_TASKS, is_wanted, uses_next_session
+from ..steps.connections import DOWNWARD_TASKS, is_left_up, is_wanted, uses_next_session
 from ..steps.terms import Step, StepIndex
 from .edges import ENABLES, FORCES, PRECEDES, Edge, link
 from .plan import Plan
@@ -50,7 +50,7 @@ class RemoteRules(msgspec.Struct, frozen=True):
                 inner_stops, outer_stops = self.steps.of(rsc, "stop"), self.steps.of(container, "stop")
                 yield from link(self._starts_of(container), self.steps.of(rsc, "start"), PRECEDES, ENABLES, FORCES)
                 yield from link(inner_stops, outer_stops, PRECEDES)
-                if not self._is_left_up(container):
+                if not is_left_up(self.cluster.policy, self.placement, container):
                     yield from link(outer_stops, inner_stops, FORCES)
 
     def order_steps(self, new_steps: Iterable[Step]) -> Iterator[Edge]:
@@ -90,9 +90,4 @@ class RemoteRules(msgspec.Struct, frozen=True):
 
     def _starts_of(self, rsc: Resource) -> Sequence[Step]:
         """Return the start of a connection or container, unless it is up and the cluster leaves it alone."""
-        return () if self._is_left_up(rsc) else self.steps.of(rsc, "start")
-
-    def _is_left_up(self, rsc: Resource) -> bool:
-        assignment = self.placement.assignments.get(rsc)
-        is_up = not rsc.failed and not rsc.start_pending and any(host.online for host in rsc.running_on)
-        return is_up and assignment is not None and not assignment.managed and self.cluster.policy.usable_connection
+        return () if is_left_up(self.cluster.policy, self.placement, rsc) else self.steps.of(rsc, "start")

@@ -7,6 +7,7 @@ from __future__ import annotations
 from ..cluster import Cluster, Node, Resource, Role
 from ..cluster.queries import current_node, is_fenced_remote
 from ..placement import Placement
+from ..policy import Policy
 from .terms import Step
 
 DOWNWARD_TASKS = frozenset({"cancel", "demote", "stop", "migrate_to", "migrate_from"})
@@ -19,6 +20,13 @@ def is_healthy(node: Node) -> bool:
 def is_wanted(placement: Placement, rsc: Resource | None) -> bool:
     """Return whether there is such a primitive, and it is to run."""
     return rsc is not None and placement.role_of(rsc) is not Role.STOPPED
+
+
+def is_left_up(policy: Policy, placement: Placement, rsc: Resource) -> bool:
+    """Return whether a connection or container is up and unmanaged, so that no order stops or restarts it."""
+    assignment = placement.assignments.get(rsc)
+    is_up = not rsc.failed and not rsc.start_pending and any(host.online for host in rsc.running_on)
+    return policy.usable_connection and is_up and assignment is not None and not assignment.managed
 
 
 def container_of(node: Node) -> Resource | None:
