@@ -10,6 +10,9 @@ from quorate.model.messages.protocol import FencingHold, WaitReason
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import in_words
 
+# The commands of 0.4.0 fail on a wait whose message they lack. So clients get these as plain text, in a message they have.
+_NEWER_MESSAGES = ("manager.corosync-waits", "manager.quorum-regained", "manager.second-boot", "manager.stale-request")
+
 
 class ClusterWait(msgspec.Struct, frozen=True, kw_only=True):
     """One thing that the cluster is waiting for."""
@@ -27,7 +30,7 @@ class ClusterWait(msgspec.Struct, frozen=True, kw_only=True):
     def for_client(self) -> WaitReason:
         """This wait in the form that is sent to clients."""
         message, text = self.localized_message, in_words(self.localized_message)
-        if self.code == "hold":  # The commands of 0.4.0 fail on a message about a lost node whose code they lack.
+        if message.code in _NEWER_MESSAGES:
             message = Sentence("why.other", {"text": text, "node": self.node})
         return WaitReason(
             code=self.code,
