@@ -27,7 +27,8 @@ def list_colocation_edges(
 ) -> Iterator[Edge]:
     followers: dict[tuple[Resource, str], list[Step]] = {}
     for colocation in constraints.colocations:
-        is_inside = colocation.dependent.container is colocation.primary
+        # A container that a lost ticket has frozen does not count, because the other site may start its services.
+        is_inside = colocation.dependent.container is colocation.primary and not colocation.primary.managed
         if not colocation.mandatory or (is_inside and is_left_up(policy, placement, colocation.primary)):
             continue
         if colocation.score < 0:
