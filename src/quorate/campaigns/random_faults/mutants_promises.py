@@ -28,6 +28,7 @@ from quorate.core.arbitration.lineages import RequestLineages
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.fencing.execution import FenceExecution
 from quorate.core.fencing.turns import Turns
+from quorate.core.lost_nodes import promise_expiry
 from quorate.core.manager import feeder_terms, own_promise, watchdog_waits
 from quorate.core.manager.own_promise import OwnPromise
 from quorate.core.manager.promise_records import PromiseRecords
@@ -125,7 +126,10 @@ def no_promise_no_wait() -> list[Any]:
     "rule 4: the survivors wait two seconds less than the promised time", kinds="slow-stop", recipes="majority-lapse"
 )
 def wait_too_short() -> list[Any]:
-    return [mock.patch.object(watchdog_waits, "wait_ms", lambda off_ms, drift_ppm=0: off_ms - 2_000)]
+    return [
+        mock.patch.object(module, "wait_ms", lambda off_ms, drift_ppm=0: off_ms - 2_000)
+        for module in (promise_expiry, watchdog_waits)
+    ]
 
 
 @mutant(

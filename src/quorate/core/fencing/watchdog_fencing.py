@@ -1,7 +1,7 @@
 """Fencing without a device: the target self-fences, and the other nodes wait until it must have done so.
 
 A *promise* is a node's guarantee that all its services are stopped within a given time of losing contact with a
-majority of the voters. `manager/watchdog_waits` decides when a promise expires.
+majority of the voters. `lost_nodes/promise_expiry` decides when a promise expires.
 
 The wait is modelled as a fence device that runs no agent, a *virtual device*. There are two. The device "watchdog"
 (`stonith-watchdog-timeout`) confirms that the node was reset. The device `SELF_FENCING_DEVICE`, shown as "(lapse)",

@@ -47,7 +47,7 @@ the wait is over, in BOOTTIME ns. These modules track the times:
 * `partition_waits`: never seen, quorum regained
 * `rejoin`: rejoin
 * `stale_requests`: stale request, second boot
-* `manager/watchdog_waits`: promise expiry
+* `promise_expiry`: promise expiry
 
 Whether this partition may act at all is decided in `core/quorum`. The delays within a requested fencing are elsewhere
 too: the fencing delay in a fence race (`fencing/race`), the watchdog wait (`fencing/watchdog_fencing`) and the backoff
@@ -59,6 +59,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from quorate.model.arbiters import Arbiter
+from quorate.model.engine.absences import CHANGE_GRACE_NS, CHANGE_LEAD_NS, tolerated_silence_ns
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings.patience import pace_ms
 
@@ -111,13 +112,6 @@ def engine_restart_until(lost_at: int, grace_ns: int, spent_ns: int, last_sign_o
     return min(engine_restart_deadline(lost_at, grace_ns, spent_ns), last_sign_of_life_at + SIGN_OF_LIFE_NS)
 
 
-# The time from the announcement of an engine change to the change itself. All nodes have received the announcement by
-# then; the process that supervises each node's daemons checks for it twice a second.
-CHANGE_LEAD_NS = 1500 * MILLISECOND
-# How long after the change a node may keep its services without a membership: enough to switch and to switch back.
-CHANGE_GRACE_NS = 15 * SECOND
-
-
 def engine_change_until(announced_at: int, token_ms: int, stop_services_ms: int) -> int:
     """Return when the wait for another node ends while all nodes change their engine. Signs of life do not matter here.
 
@@ -130,7 +124,7 @@ def engine_change_until(announced_at: int, token_ms: int, stop_services_ms: int)
 
 def rest_of_token_until(silent_since: int, token_ms: int) -> int:
     """Return when the wait ends for a member that a restart has dropped early. The pace is its time to join again."""
-    return silent_since + (token_ms + pace_ms(token_ms)) * MILLISECOND
+    return silent_since + tolerated_silence_ns(token_ms)
 
 
 def failover_delay_until(lost_at: int, decision: str, postponing_arbiters: Iterable[Arbiter]) -> int:

@@ -10,9 +10,9 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
 from quorate.core.executor.interface import ExecutorForStops
-from quorate.core.lost_nodes import waits
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.model.engine import group
+from quorate.model.engine.absences import tolerated_silence_ns
 from quorate.model.ids import SECOND
 
 from .cluster import ClusterView, OutputCollector
@@ -59,7 +59,7 @@ class NoViewTimeout(ManagerPart):
             case group.EngineStatus() if event.silent_peers and self._no_view_since is not None:
                 silent_since = min(member.heard_at for member in event.silent_peers)
                 if needs_proof_of_stop(self._cluster) and not self._silence_ends_at:
-                    self._silence_ends_at = waits.rest_of_token_until(silent_since, event.token_ms)
+                    self._silence_ends_at = silent_since + tolerated_silence_ns(event.token_ms)
             case group.EngineDied() if self._no_view_since is None:
                 # The engine (the membership process) has exited. Only its first exit starts the clock, because the
                 # other nodes do not extend their wait for later exits.

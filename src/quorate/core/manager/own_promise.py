@@ -32,11 +32,11 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration.interface import ArbitrationForOwnPromise
 from quorate.core.effects import ManagerOutput
-from quorate.core.lost_nodes.waits import CHANGE_GRACE_NS
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.promises.choice import desired_promise
 from quorate.model import entries
 from quorate.model.engine import group
+from quorate.model.engine.absences import CHANGE_GRACE_NS
 from quorate.model.entries import PROMISES
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.self_fencing.promises import COMPATIBLE, NOTHING, Promise, describe_promise, strongest

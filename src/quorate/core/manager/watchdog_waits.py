@@ -1,13 +1,6 @@
-"""Computes when each lost node's promise to self-fence expires, so that its services may fail over without a fence
-device.
+"""Collects the facts from which `lost_nodes/promise_expiry` derives when each lost node's promise expires.
 
-A promise says that the node runs no services once a set time (`off_ms`) has passed since the promise was last renewed.
-It is renewed whenever nodes with a majority of the votes answer the node. The wait depends only on the lost node's
-promise. It counts from the last moment at which a member of this partition could have renewed that promise (rules 3 and
-4 of docs/decisions/0500-self-fencing-promises.md).
-
-A view is the agreed membership. `view.nodes` are the nodes whose engine (the membership process) is in it, and
-`view.members` are those whose manager is in it too.
+It also says which lost nodes need no such wait, and which nodes a watchdog can fence.
 """
 
 from __future__ import annotations
@@ -15,32 +8,22 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Protocol
 
-import msgspec
-
 from quorate.core import events as ev
 from quorate.core.arbitration.interface import ArbitrationView
 from quorate.core.effects import ManagerOutput
-from quorate.core.lost_nodes import waits
+from quorate.core.lost_nodes.node import LostNode
+from quorate.core.lost_nodes.promise_expiry import Departure, PromiseExpiry, find_departed_ids, find_expiry, is_proof
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import Presence, blocks_failover
 from quorate.core.quorum.rights import QuorumFacts, check_quorum
 from quorate.model.engine import group
-from quorate.model.ids import MILLISECOND
 from quorate.model.options.cluster import ACCEPTED
-from quorate.model.self_fencing.promises import Promise, wait_ms
+from quorate.model.self_fencing.promises import wait_ms
 
 from .cluster import ClusterView
 from .promise_records import PromiseRecordsView
 from .safety import relies_on_fencing
 from .silences import SilencesView
-
-
-class PromiseExpiry(msgspec.Struct, frozen=True):
-    """The expiry of a lost node's promise."""
-
-    node: str
-    wait_ms: int  # the length of the whole wait
-    expires_at: int  # BOOTTIME ns
 
 
 class WatchdogWaitsView(Protocol):
@@ -85,12 +68,8 @@ class WatchdogWaits(ManagerPart):
         assert isinstance(event, group.ViewChanged)
         previous_view, view = self.view, event.view
         self.view = view
-        if previous_view is None:
-            return ()
-        is_new_ring = (previous_view.id.counter, previous_view.id.coordinator) != (view.id.counter, view.id.coordinator)
-        for node in {*previous_view.nodes, *view.nodes} if is_new_ring else previous_view.members:
-            if node not in view.members:
-                self.left_at[node] = moment.now
+        if previous_view is not None:
+            self.left_at |= dict.fromkeys(find_departed_ids(previous_view, view), moment.now)
         return ()
 
     def expiries(self, rights: ev.PartitionRights, now: int) -> tuple[PromiseExpiry, ...]:
@@ -102,25 +81,19 @@ class WatchdogWaits(ManagerPart):
             or not (rights.quorate and rights.may_fence and self._knows_all_promises(now))
         ):
             return ()
-        cluster, expiries = self._cluster, []
-        for lost_node in lost_nodes:
-            promise, lost_at = (
-                self._promise_records.promise_of(lost_node.name),
-                self._arbitration.lost_at.get(lost_node.node_and_boot_id),
-            )
-            is_enforced = promise.off_ms > 0 and (promise.has_watchdog or not cluster.options.stonith_enabled)
-            if not is_enforced or lost_at is None or not blocks_failover(cluster.state.presence(lost_node.name)):
-                continue
-            if (renewed_until := self._last_possible_renewal_at(lost_node.name, promise, lost_at, now)) is not None:
-                duration_ms = wait_ms(promise.off_ms, cluster.timing.drift_ppm)
-                expiries.append(
-                    PromiseExpiry(
-                        lost_node.name,
-                        duration_ms,
-                        waits.promise_expiry_until(renewed_until, self._arbitration.granted_at, duration_ms),
-                    )
-                )
-        return tuple(expiries)
+        return tuple(expiry for lost_node in lost_nodes if (expiry := self._find_expiry(lost_node, now)) is not None)
+
+    def _find_expiry(self, lost_node: LostNode, now: int) -> PromiseExpiry | None:
+        cluster, promise = self._cluster, self._promise_records.promise_of(lost_node.name)
+        view, lost_at = cluster.log.view, self._arbitration.lost_at.get(lost_node.node_and_boot_id)
+        if view is None or lost_at is None or not blocks_failover(cluster.state.presence(lost_node.name)):
+            return None
+        if not is_proof(promise, is_fencing_enabled=cluster.options.stonith_enabled):
+            return None
+        departure = self._describe_departure(lost_node.name, lost_at, now)
+        return find_expiry(
+            promise, departure, view, granted_at=self._arbitration.granted_at, drift_ppm=cluster.timing.drift_ppm
+        )
 
     def unproven_nodes(self, expiries: Sequence[PromiseExpiry]) -> tuple[str, ...]:
         """Return the lost nodes that must not be presumed off although fencing is disabled.
@@ -205,17 +178,13 @@ class WatchdogWaits(ManagerPart):
         )
         return not cluster.electorate.allows_dual_quorum and check_quorum(cluster.electorate, facts)[0]
 
-    def _last_possible_renewal_at(self, node: str, promise: Promise, lost_at: int, now: int) -> int | None:
-        """Return the last moment at which this partition can have renewed a lost node's promise, or None while it still
-        renews it.
-        """
-        view, node_id = self._cluster.log.view, self._cluster.state.record(node).id
-        if view is None or node_id in view.members:
-            return None
-        if node_id not in view.nodes:
-            left_at = max(lost_at, self.left_at.get(node_id, 0))
-            record = self._cluster.promises.records.get(node)
-            if record is None or record.is_assumed:  # A release without promises does not count from renewals.
-                return left_at
-            return min(left_at, self._silences.silent_since(node_id, now))
-        return max(lost_at, self.left_at.get(node_id, lost_at) + promise.grace_ms * MILLISECOND)
+    def _describe_departure(self, node: str, lost_at: int, now: int) -> Departure:
+        node_id, record = self._cluster.state.record(node).id, self._cluster.promises.records.get(node)
+        counts_from_renewals = record is not None and not record.is_assumed
+        return Departure(
+            node=node,
+            node_id=node_id,
+            lost_at=lost_at,
+            left_at=self.left_at.get(node_id),
+            silent_since=self._silences.silent_since(node_id, now) if counts_from_renewals else None,
+        )

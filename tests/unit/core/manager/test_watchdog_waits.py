@@ -6,6 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from quorate.core.lost_nodes.promise_expiry import last_possible_renewal_at
 from quorate.core.manager.watchdog_waits import WatchdogWaits
 from quorate.model.engine.group import View, ViewChanged
 from quorate.model.ids import SECOND, ViewId
@@ -38,4 +39,5 @@ def test_the_last_possible_renewal(nodes, members, is_assumed, lost_s, expected_
     waits = WatchdogWaits(cluster, None, None, SimpleNamespace(silent_since=lambda *_: 95 * SECOND))
     waits.handle(ViewChanged(view=first_view), SimpleNamespace(now=0))
     waits.handle(ViewChanged(view=view), SimpleNamespace(now=100 * SECOND))
-    assert waits._last_possible_renewal_at("n3", PROMISE, lost_s * SECOND, 120 * SECOND) == expected_at
+    departure = waits._describe_departure("n3", lost_s * SECOND, 120 * SECOND)
+    assert last_possible_renewal_at(PROMISE, departure, view) == expected_at

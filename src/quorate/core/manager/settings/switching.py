@@ -29,9 +29,10 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core.lost_nodes.engine_restarts import EngineRestartsForSettings
-from quorate.core.lost_nodes.waits import CHANGE_GRACE_NS, CHANGE_LEAD_NS, engine_change_until
+from quorate.core.lost_nodes.waits import engine_change_until
 from quorate.core.quorum.stop_timeouts import sequential_stop_ms
 from quorate.model import entries
+from quorate.model.engine.absences import CHANGE_GRACE_NS, CHANGE_LEAD_NS
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings.agreed import AgreedSettings
