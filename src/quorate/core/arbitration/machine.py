@@ -43,7 +43,7 @@ from collections.abc import Callable, Mapping
 from quorate.core import effects as fx
 from quorate.core.lost_nodes.failover_delays import FailoverDelays
 from quorate.core.lost_nodes.node import LostNode
-from quorate.core.lost_nodes.waits import NEVER
+from quorate.core.lost_nodes.outlook import NEVER, Hold
 from quorate.core.quorum.rights import ArbiterAnswers, Electorate
 from quorate.model import entries
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Operation, Verdict
@@ -212,12 +212,13 @@ class Arbitration:
             continuity_ms * MILLISECOND - self._arbiter_set.token_ns, self._arbiter_set.shortest_lease_ns
         )
 
-    def postponed_nodes(self, now: int) -> tuple[str, ...]:
-        """Return the lost nodes that are in a failover delay, sorted."""
-        return tuple(hold.node for hold in self.delays.holds(self.partition.facts.lost_nodes, now))
+    def delay_holds(self, now: int) -> list[Hold]:
+        """Return the running failover delays, sorted by node."""
+        return self.delays.holds(self.partition.facts.lost_nodes, now)
 
-    def postponed_until(self, lost_node: LostNode) -> int:
-        return self.delays.postponed_until(lost_node)
+    def delay_ends_at(self, lost_node: LostNode) -> int:
+        """Return when a lost node's failover delay ends or has ended."""
+        return self.delays.ends_at(lost_node)
 
     def self_fence_objection(self, status: ArbiterAnswers) -> str:
         """Return the objection that makes this node self-fence at once (arbiter option `reboot`), or "" if there is
@@ -458,16 +459,14 @@ class Arbitration:
         times += [state.handover_until for state in self._arbiter_set.states.values() if state.handover_until > now]
         if self._grace_until > now:
             times.append(self._grace_until)
-        times += [
-            at for lost_node in self.partition.facts.lost_nodes if now < (at := self.postponed_until(lost_node)) < NEVER
-        ]
+        times += [hold.ends_at for hold in self.delay_holds(now) if hold.ends_at < NEVER]
         return times
 
     def _recount(self, now: int) -> None:
         """Recompute the status and the postponed nodes, and increment `version` if they have changed."""
         status = self.status(now)
         self._note_veto(status, now)
-        result = (status, self.postponed_nodes(now))
+        result = (status, tuple(hold.node for hold in self.delay_holds(now)))
         if result != self._last_result:
             self._last_result = result
             self.version += 1

@@ -11,7 +11,7 @@ because the arbiter then rejects the late release.
 from __future__ import annotations
 
 from quorate.core import effects as fx
-from quorate.core.lost_nodes.waits import NEVER
+from quorate.core.lost_nodes.outlook import NEVER
 from quorate.model import entries
 from quorate.model.arbiters import RENEWAL_INTERVAL_MS_MIN, Arbiter, Operation, Question, Verdict
 from quorate.model.ids import MILLISECOND, SECOND

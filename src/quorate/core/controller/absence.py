@@ -93,10 +93,10 @@ class AbsentNodeWaits:
         """Return whether nodes never seen are still waited for. They get `dc-deadtime` from this manager's start to
         appear.
         """
-        if self.partition_waits.started_at is None:
-            return False
-        has_unseen_node = any(state.presence(name) is Presence.UNSEEN for name in situation.absent)
-        return has_unseen_node and now < self.partition_waits.never_seen_until(options.dc_deadtime_ms)
+        return any(
+            self.partition_waits.never_seen_hold(name, state.presence(name), options.dc_deadtime_ms, now)
+            for name in situation.absent
+        )
 
     def is_meeting_time_over(self, now: int) -> bool:
         """Return whether nodes that boot together have had the time to meet, so that harmless services may start."""

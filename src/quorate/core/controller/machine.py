@@ -122,7 +122,7 @@ class Controller(ManagerPart):
             return "S_POLICY_ENGINE"
         if self._current.transition is not None:
             return "S_TRANSITION_ENGINE"
-        if self._runs.reason or self._absent_node_waits.has_entry_in_flight or self._rejoin_wait.is_waiting(self._now):
+        if self._runs.reason or self._absent_node_waits.has_entry_in_flight or self._rejoin_wait.holds(self._now):
             return "S_INTEGRATION"
         return "S_IDLE"
 
@@ -138,8 +138,16 @@ class Controller(ManagerPart):
         """Return a localized message for each action that is delayed because it keeps repeating."""
         return self._backoff.delay_messages(self._now)
 
-    def quorum_regained_hold(self, node: str, now: int, state: ReplicatedState) -> Hold | None:
-        return self._absent_node_waits.partition_waits.quorum_regained_hold(node, state.presence(node), now)
+    def holds_on(self, node: str, now: int, state: ReplicatedState) -> list[Hold]:
+        """Return the holds on a node that only the DC acts on. Other members time them too, except the rejoin."""
+        partition_waits, presence = self._absent_node_waits.partition_waits, state.presence(node)
+        holds = (
+            *self._manager_grace.holds(now),
+            partition_waits.never_seen_hold(node, presence, self.options(state).dc_deadtime_ms, now),
+            partition_waits.quorum_regained_hold(node, presence, now),
+            *self._rejoin_wait.holds(now),
+        )
+        return [hold for hold in holds if hold is not None and hold.node == node]
 
     def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> list[fx.Effect]:
         now, state = moment.now, moment.state
@@ -462,8 +470,8 @@ class Controller(ManagerPart):
         self._begin_transition(event.graph, event.input_name, now, state)
 
     def _set_rejoin_timer(self, now: int) -> None:
-        if self._rejoin_wait.is_waiting(now):
-            self._effects.set_timer(REJOIN_TIMER, self._rejoin_wait.next_deadline(now))
+        if holds := self._rejoin_wait.holds(now):
+            self._effects.set_timer(REJOIN_TIMER, min(hold.ends_at for hold in holds))
 
     def _begin_transition(self, graph: Graph, input_name: str, now: int, state: ReplicatedState) -> None:
         situation = self.situation

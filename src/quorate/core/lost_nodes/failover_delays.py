@@ -10,8 +10,7 @@ from quorate.model.ids import MILLISECOND, SECOND
 
 from . import waits
 from .node import LostNode
-from .outlook import Hold, HoldReason
-from .waits import NEVER
+from .outlook import NEVER, Hold, HoldReason
 
 
 class FailoverDelays:
@@ -37,7 +36,7 @@ class FailoverDelays:
         for lost_node in lost_nodes:
             self.lost_at.setdefault(lost_node.node_and_boot_id, now)
 
-    def postponed_until(self, lost_node: LostNode) -> int:
+    def ends_at(self, lost_node: LostNode) -> int:
         """Return when the failover delay for a lost node ends, in BOOTTIME ns. `waits` defines its length."""
         return waits.failover_delay_until(
             self.lost_at.get(lost_node.node_and_boot_id, 0), lost_node.decision, self._postponing
@@ -47,7 +46,7 @@ class FailoverDelays:
         return [
             Hold(node=lost_node.name, reason=HoldReason.FAILOVER_DELAY, ends_at=ends_at)
             for lost_node in lost_nodes
-            if now < (ends_at := self.postponed_until(lost_node))
+            if now < (ends_at := self.ends_at(lost_node))
         ]
 
     def upcoming_alarms(self, lost_nodes: Sequence[LostNode], now: int) -> list[int]:
@@ -65,9 +64,7 @@ class FailoverDelays:
             # Another DC alerts now. If this node becomes DC again, its old alerts no longer apply.
             self._alerted_boots.clear()
             return
-        is_delayed_by_boot = {
-            lost_node.node_and_boot_id: self.postponed_until(lost_node) > now for lost_node in lost_nodes
-        }
+        is_delayed_by_boot = {lost_node.node_and_boot_id: self.ends_at(lost_node) > now for lost_node in lost_nodes}
         for lost_node in lost_nodes:
             if lost_node.node_and_boot_id in self._alerted_boots and not is_delayed_by_boot[lost_node.node_and_boot_id]:
                 decided_by = "a person's word" if lost_node.decision else "time"
@@ -82,11 +79,11 @@ class FailoverDelays:
                     lost_node.node_and_boot_id in self._alerted_boots
                     or lost_node.decision
                     or now < alarm_at
-                    or self.postponed_until(lost_node) <= now
+                    or self.ends_at(lost_node) <= now
                 ):
                     continue
                 self._alerted_boots.add(lost_node.node_and_boot_id)
-                until = self.postponed_until(lost_node)
+                until = self.ends_at(lost_node)
                 self._outputs.report(
                     "critical",
                     "takeover-postponed",

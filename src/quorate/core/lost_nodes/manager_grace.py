@@ -13,6 +13,7 @@ from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 
 from . import waits
+from .outlook import Hold, HoldReason
 
 GRACE_TIMER = "controller-grace:"
 
@@ -39,11 +40,18 @@ class ManagerGrace:
                 self._effects.set_timer(GRACE_TIMER + name, waits.manager_grace_until(now, self._grace_ms))
                 self._effects.report("warning", "manager-gone", node=name, grace_ms=str(self._grace_ms))
 
+    def holds(self, now: int) -> list[Hold]:
+        return [
+            Hold(node=name, reason=HoldReason.MANAGER_GRACE, ends_at=ends_at)
+            for name, started_at in self._grace_started_at.items()
+            if now < (ends_at := waits.manager_grace_until(started_at, self._grace_ms))
+        ]
+
     def log_expiries(self, now: int, state: ReplicatedState) -> None:
         """Log a `ManagerLapsed` entry for each manager whose grace period has expired. Only the DC calls this."""
-        for name, started_at in sorted(self._grace_started_at.items()):
-            if now < waits.manager_grace_until(started_at, self._grace_ms):
-                continue
+        if not self._grace_started_at:
+            return
+        for name in sorted(self._grace_started_at.keys() - {hold.node for hold in self.holds(now)}):
             record = state.nodes.get(name)
             if (
                 record is None

@@ -13,14 +13,19 @@ import enum
 
 import msgspec
 
+NEVER = 1 << 62  # The end time of a wait that never times out.
+
 
 class HoldReason(enum.Enum):
     """The wait that a hold belongs to (see the table in `waits`). The values appear in the status."""
 
+    MANAGER_GRACE = "manager-grace"
     ENGINE_RESTART = "engine-restart"  # This includes an engine change.
     REST_OF_TOKEN = "rest-of-token"
     FAILOVER_DELAY = "failover-delay"
+    NEVER_SEEN = "never-seen"
     QUORUM_REGAINED = "quorum-regained"
+    REJOIN = "rejoin"
     STALE_REQUEST = "stale-request"
     SECOND_BOOT = "second-boot"
 
@@ -30,7 +35,7 @@ class Hold(msgspec.Struct, frozen=True, kw_only=True):
 
     node: str
     reason: HoldReason
-    ends_at: int  # This is the latest end, or `waits.NEVER` if only an operator or the node's return ends the wait.
+    ends_at: int  # This is the latest end, or `NEVER` if only an operator or the node's return ends the wait.
 
 
 class ProofKind(enum.Enum):

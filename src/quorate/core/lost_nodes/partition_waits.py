@@ -54,3 +54,9 @@ class PartitionWaits:
 
     def never_seen_until(self, dc_deadtime_ms: int) -> int:
         return waits.never_seen_until(self.started_at or 0, dc_deadtime_ms)
+
+    def never_seen_hold(self, node: str, presence: Presence, dc_deadtime_ms: int, now: int) -> Hold | None:
+        ends_at = self.never_seen_until(dc_deadtime_ms)
+        if presence is not Presence.UNSEEN or self.started_at is None or now >= ends_at:
+            return None
+        return Hold(node=node, reason=HoldReason.NEVER_SEEN, ends_at=ends_at)

@@ -35,7 +35,7 @@ class Departure(msgspec.Struct, frozen=True, kw_only=True):
     node_id: int
     lost_at: int  # when this partition agreed on the loss
     left_at: int | None  # when its manager left the view, or when its engine did if that was later
-    # Since when no member has heard it. This is None for a release that does not count its promise from renewals.
+    # Since when no member has heard it. This is None while its engine is heard, and for a release without promises.
     silent_since: int | None
 
 

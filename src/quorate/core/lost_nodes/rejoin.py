@@ -19,6 +19,7 @@ from quorate.model.cib.overlap import POSTPONED_ATTRIBUTE
 from quorate.model.cib.status import find_node_state
 
 from . import waits
+from .outlook import Hold, HoldReason
 
 
 class RejoinWait:
@@ -54,14 +55,13 @@ class RejoinWait:
         self._deadlines |= {node: waits.rejoin_until(now, dc_deadtime_ms) for node in new_targets}
         return new_targets
 
-    def is_waiting(self, now: int) -> bool:
-        return any(now < at for at in self._deadlines.values())
+    def holds(self, now: int) -> list[Hold]:
+        return [
+            Hold(node=node, reason=HoldReason.REJOIN, ends_at=at) for node, at in self._deadlines.items() if now < at
+        ]
 
     def is_due(self, now: int) -> bool:
         return any(now >= at for at in self._deadlines.values())
-
-    def next_deadline(self, now: int) -> int:
-        return min(at for at in self._deadlines.values() if now < at)
 
     def scheduler_input(
         self, cib: Cib, now: int, held_nodes: Collection[str] = (), postponed_nodes: Collection[str] = ()
@@ -69,7 +69,7 @@ class RejoinWait:
         """Return the CIB for the scheduler, with the awaited nodes marked. `held_nodes` has the lost nodes whose
         fencing is held back. Harmless services wait only for those of them that are in `postponed_nodes`.
         """
-        awaited_nodes = {node for node, at in self._deadlines.items() if now < at} | {*held_nodes}
+        awaited_nodes = {hold.node for hold in self.holds(now)} | {*held_nodes}
         if not awaited_nodes:
             return cib
         marked_cib = cib.copy()

@@ -63,7 +63,7 @@ from quorate.model.engine.absences import CHANGE_GRACE_NS, CHANGE_LEAD_NS, toler
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings.patience import pace_ms
 
-NEVER = 1 << 62  # The end time of a wait that never times out.
+from .outlook import NEVER
 
 
 def manager_grace_until(manager_gone_at: int, grace_ms: int) -> int:

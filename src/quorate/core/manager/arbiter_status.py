@@ -8,7 +8,7 @@ result of the latest poll. A banner is a warning at the top of the status.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 from typing import Any
 
 from quorate.core.arbitration.interface import ArbitrationView
@@ -73,22 +73,18 @@ def failed_checks(cluster: ClusterView, arbiter: str) -> dict[str, FailedCheck]:
     }
 
 
-def arbiter_states(
-    cluster: ClusterView, arbitration: ArbitrationView, postponed_nodes: Collection[str], now: int
-) -> Iterator[ArbiterState]:
-    """Yield a summary of each arbiter for the cluster status.
-
-    `postponed_nodes` names the lost nodes whose failover is postponed.
-    """
+def arbiter_states(cluster: ClusterView, arbitration: ArbitrationView, now: int) -> Iterator[ArbiterState]:
+    """Yield a summary of each arbiter for the cluster status."""
     for arbiter in arbitration.arbiters:
         state = next((state for state in arbitration.states if state.arbiter is arbiter), None)
         if state is None:  # this arbiter is not polled: it only postpones failovers
-            message = say("manager.postpones", nodes=tuple(postponed_nodes)) if postponed_nodes else None
+            delayed_nodes = tuple(hold.node for hold in arbitration.delay_holds(now))
+            message = say("manager.postpones", nodes=delayed_nodes) if delayed_nodes else None
             detail = in_words(message) if message is not None else ""
             yield ArbiterState(
                 name=arbiter.name,
                 kind=arbiter.kind,
-                granted=not postponed_nodes,
+                granted=not delayed_nodes,
                 detail=detail,
                 localized_detail=message,
             )

@@ -439,8 +439,7 @@ class ArbitrationInputs(ManagerPart):
 
     def postponing_holds(self, now: int) -> tuple[Hold, ...]:
         """Return the holds that every member enforces, and that delay even harmless services."""
-        failover_delays = self.arbitration.delays.holds(self.arbitration.facts.lost_nodes, now)
-        return (*self.engine_restarts.holds(), *self.rest_of_token.holds(), *failover_delays)
+        return (*self.engine_restarts.holds(), *self.rest_of_token.holds(), *self.arbitration.delay_holds(now))
 
     def postponed_nodes(self, now: int) -> tuple[str, ...]:
         """Return the nodes that have a postponing hold, sorted.

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import assert_never
 
-from quorate.core.lost_nodes.outlook import Hold, HoldReason, Outlook
-from quorate.core.lost_nodes.waits import NEVER
+from quorate.core.lost_nodes.outlook import NEVER, Hold, HoldReason, Outlook
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib.holdings import possibly_active_resources
 from quorate.model.ids import SECOND
@@ -28,6 +27,12 @@ def hold_wait(hold: Hold, state: ReplicatedState, sign: SignOfLife | None, now: 
             code, message = "engine", say("manager.rest-of-token", node=node, seconds=seconds)
         case HoldReason.QUORUM_REGAINED:
             code, message = "hold", say("manager.quorum-regained", node=node, seconds=seconds)
+        case HoldReason.MANAGER_GRACE:
+            code, message = "hold", say("manager.manager-grace", node=node, seconds=seconds)
+        case HoldReason.NEVER_SEEN:
+            code, message = "hold", say("manager.never-seen", node=node, seconds=seconds)
+        case HoldReason.REJOIN:
+            code, message = "hold", say("manager.rejoin", node=node, seconds=seconds)
         case HoldReason.STALE_REQUEST:
             code, message = "hold", say("manager.stale-request", node=node, seconds=seconds)
         case HoldReason.SECOND_BOOT:

@@ -19,7 +19,7 @@ def outlook_of(
     """Return the outlook of a lost node as this node times it. The DC may have begun a wait at another time."""
     holds = (
         *arbitration_inputs.postponing_holds(now),
-        controller.quorum_regained_hold(node, now, cluster.state),
+        *controller.holds_on(node, now, cluster.state),
         controller.fencer.stale_request_hold(node, now, cluster.state) if cluster.options.stonith_enabled else None,
     )
     return Outlook(

@@ -90,7 +90,7 @@ class WatchdogWaits(ManagerPart):
             return None
         if not is_proof(promise, is_fencing_enabled=cluster.options.stonith_enabled):
             return None
-        departure = self._describe_departure(lost_node.name, lost_at, now)
+        departure = self._describe_departure(lost_node.name, lost_at, view, now)
         return find_expiry(
             promise, departure, view, granted_at=self._arbitration.granted_at, drift_ppm=cluster.timing.drift_ppm
         )
@@ -178,13 +178,13 @@ class WatchdogWaits(ManagerPart):
         )
         return not cluster.electorate.allows_dual_quorum and check_quorum(cluster.electorate, facts)[0]
 
-    def _describe_departure(self, node: str, lost_at: int, now: int) -> Departure:
+    def _describe_departure(self, node: str, lost_at: int, view: group.View, now: int) -> Departure:
         node_id, record = self._cluster.state.record(node).id, self._cluster.promises.records.get(node)
-        counts_from_renewals = record is not None and not record.is_assumed
+        counts_from_silence = node_id not in view.nodes and record is not None and not record.is_assumed
         return Departure(
             node=node,
             node_id=node_id,
             lost_at=lost_at,
             left_at=self.left_at.get(node_id),
-            silent_since=self._silences.silent_since(node_id, now) if counts_from_renewals else None,
+            silent_since=self._silences.silent_since(node_id, now) if counts_from_silence else None,
         )

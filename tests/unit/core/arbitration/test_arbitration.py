@@ -124,6 +124,10 @@ def test_a_former_dc_polls_until_its_last_failure_is_over(verdict: Verdict) -> N
     assert len(rig.asked) == 2
 
 
+def delayed_nodes(rig):
+    return tuple(hold.node for hold in rig.machine.delay_holds(rig.now))
+
+
 def test_smart_asks_only_once_a_node_is_lost() -> None:
     rig = ArbitrationRig(LOCK)
     rig.view(alone=False)
@@ -405,14 +409,14 @@ def test_without_a_grace_period_a_silent_arbiter_objects() -> None:
 def test_a_delay_expires_after_an_alarm() -> None:
     rig = ArbitrationRig(DELAY)
     rig.view()
-    assert rig.machine.postponed_nodes(rig.now) == ("n2",)
+    assert delayed_nodes(rig) == ("n2",)
     rig.wait(1_000)
     assert rig.codes() == ["takeover-postponed"]
     version = rig.machine.version
     rig.wait(3_999)
-    assert rig.machine.postponed_nodes(rig.now) == ("n2",)
+    assert delayed_nodes(rig) == ("n2",)
     rig.wait(2)
-    assert rig.machine.postponed_nodes(rig.now) == () and rig.machine.version > version
+    assert delayed_nodes(rig) == () and rig.machine.version > version
     assert rig.codes() == ["takeover-postponed", "takeover-decided"]
 
 
@@ -454,7 +458,7 @@ def test_a_view_change_does_not_extend_a_delay() -> None:
     rig.wait(4_000)
     rig.view()
     rig.wait(1_001)
-    assert rig.machine.postponed_nodes(rig.now) == ()
+    assert delayed_nodes(rig) == ()
 
 
 @pytest.mark.parametrize(("word", "postponed"), [("", ("n2",)), ("now", ()), ("no", ("n2",))])
@@ -462,16 +466,16 @@ def test_an_operator_decision_ends_both_kinds_of_postponement(word: str, postpon
     for arbiter in (DELAY, PERSON):
         rig = ArbitrationRig(arbiter)
         rig.view(lost=(LostNode(name="n2", boot_id="b2", decision=word),))
-        assert rig.machine.postponed_nodes(rig.now) == postponed
+        assert delayed_nodes(rig) == postponed
     rig.wait(3_600_000)
-    assert rig.machine.postponed_nodes(rig.now) == postponed, "a person is waited for without end"
+    assert delayed_nodes(rig) == postponed, "a person is waited for without end"
 
 
 def test_an_operators_no_outlasts_the_delay() -> None:
     rig = ArbitrationRig(DELAY)
     rig.view(lost=(LostNode(name="n2", boot_id="b2", decision="no"),))
     rig.wait(10_000_000)
-    assert rig.machine.postponed_nodes(rig.now) == ("n2",)
+    assert delayed_nodes(rig) == ("n2",)
 
 
 def test_an_entry_lost_by_the_log_is_requested_again_soon() -> None:

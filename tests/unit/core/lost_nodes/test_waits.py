@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.lost_nodes import waits
+from quorate.core.lost_nodes.outlook import NEVER
 from quorate.core.lost_nodes.partition_waits import PartitionWaits
 from quorate.core.quorum.conditions import Presence
 from quorate.model.ids import SECOND
@@ -48,7 +49,7 @@ def test_an_engine_is_awaited_no_longer_than_a_manager_unless_its_node_must_stop
 
 
 def test_an_operator_decision_ends_the_failover_delay_or_makes_it_indefinite() -> None:
-    assert [waits.failover_delay_until(BEGIN, word, ()) for word in ("", "now", "no")] == [0, 0, waits.NEVER]
+    assert [waits.failover_delay_until(BEGIN, word, ()) for word in ("", "now", "no")] == [0, 0, NEVER]
 
 
 def test_regained_quorum_holds_only_nodes_that_may_still_run_services() -> None:

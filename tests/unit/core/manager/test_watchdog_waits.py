@@ -39,5 +39,5 @@ def test_the_last_possible_renewal(nodes, members, is_assumed, lost_s, expected_
     waits = WatchdogWaits(cluster, None, None, SimpleNamespace(silent_since=lambda *_: 95 * SECOND))
     waits.handle(ViewChanged(view=first_view), SimpleNamespace(now=0))
     waits.handle(ViewChanged(view=view), SimpleNamespace(now=100 * SECOND))
-    departure = waits._describe_departure("n3", lost_s * SECOND, 120 * SECOND)
+    departure = waits._describe_departure("n3", lost_s * SECOND, view, 120 * SECOND)
     assert last_possible_renewal_at(PROMISE, departure, view) == expected_at

@@ -168,7 +168,7 @@ def find_lasting_loss(
     """
     state, situation = cluster.state, cluster.situation
     expiries, recent_since = dict(situation.self_fence_deadlines), asked_at - (deadline - asked_at)
-    delay_ends = {lost_node.name: arbitration.postponed_until(lost_node) for lost_node in arbitration.facts.lost_nodes}
+    delay_ends = {lost_node.name: arbitration.delay_ends_at(lost_node) for lost_node in arbitration.facts.lost_nodes}
     for node in unfenced_nodes(cluster):
         if node in expiries and expiries[node] <= deadline:
             continue

@@ -19,7 +19,7 @@ import msgspec
 
 from quorate.core.arbitration.interface import ArbitrationView
 from quorate.core.lost_nodes.node import LostNode
-from quorate.core.lost_nodes.waits import NEVER
+from quorate.core.lost_nodes.outlook import NEVER
 from quorate.core.manager.signs_of_life import SignsOfLife
 from quorate.model.ids import SECOND
 from quorate.model.messages.protocol import PendingDecision
@@ -63,13 +63,12 @@ def open_questions(
     """Yield the questions that an operator can answer now."""
     if lacks_votes(cluster.situation):
         return
-    postponed = arbitration.postponed_nodes(now) if cluster.situation.synced else ()
+    delay_ends = {hold.node: hold.ends_at for hold in arbitration.delay_holds(now) if cluster.situation.synced}
     for lost_node in arbitration.facts.lost_nodes:
-        if lost_node.name in postponed:
-            postponed_until = arbitration.postponed_until(lost_node)
+        if (ends_at := delay_ends.get(lost_node.name)) is not None:
             question = _failover_question(
                 lost_node,
-                0 if postponed_until >= NEVER else wall_times.wall_time_of(postponed_until, now, cluster.wall_time),
+                0 if ends_at >= NEVER else wall_times.wall_time_of(ends_at, now, cluster.wall_time),
             )
             if signs.best_sign(lost_node.name) is not None:  # a "now" would be refused, because the node is alive
                 question = msgspec.structs.replace(
@@ -79,7 +78,7 @@ def open_questions(
                 yield question
     for wait in waiting_for.reported_waits(now):
         command, _, name = wait.command.rpartition(" ")
-        if command == CONFIRM_COMMAND and name not in postponed:
+        if command == CONFIRM_COMMAND and name not in delay_ends:
             record = cluster.state.record(name)
             yield PendingDecision(
                 id=f"off:{name}:{record.boot_id}",
@@ -91,11 +90,11 @@ def open_questions(
             )
 
 
-def _failover_question(lost_node: LostNode, postponed_until: int) -> PendingDecision:
+def _failover_question(lost_node: LostNode, ends_at: int) -> PendingDecision:
     """Return the question whether a lost node's services may fail over. After a "no", the operator can still answer
     "now".
 
-    `postponed_until` is the wall-clock time at which the postponement ends by itself, or 0 if it never does.
+    `ends_at` is the wall-clock time at which the postponement ends by itself, or 0 if it never does.
     """
     is_refused = lost_node.decision == "no"
     message = say("manager.takeover-denied" if is_refused else "manager.takeover-open", node=lost_node.name)
@@ -106,5 +105,5 @@ def _failover_question(lost_node: LostNode, postponed_until: int) -> PendingDeci
         text=in_words(message),
         boot_id=lost_node.boot_id,
         loss_number=lost_node.loss_number,
-        deadline_at=postponed_until,
+        deadline_at=ends_at,
     )

@@ -146,9 +146,7 @@ class StatusReplyBuilder:
             key_epoch=self._link_facts.key_state.newest_epoch if self._link_facts.key_state is not None else 0,
             nodes_with_old_key=self._nodes_with_outdated_key(),
             wait_reasons=tuple(wait.for_client for wait in waits),
-            arbiters=tuple(
-                arbiter_status.arbiter_states(cluster, self._arbitration, self._arbitration.postponed_nodes(now), now)
-            ),
+            arbiters=tuple(arbiter_status.arbiter_states(cluster, self._arbitration, now)),
             pending_decisions=tuple(
                 open_questions(cluster, self._arbitration, self._waiting_for, self._signs, self._wall_times, now)
             ),

@@ -237,6 +237,15 @@ SENTENCES: Mapping[str, str] = {
         "{node} was lost, and this partition has only just regained quorum: {node} has {seconds} s more to rejoin "
         "before the cluster acts"
     ),
+    "manager-grace": (
+        "{node} answers, but its manager is not running: the manager has {seconds} s more to restart before {node} "
+        "counts as lost"
+    ),
+    "never-seen": (
+        "{node} has not been seen since the cluster started: it has {seconds} s more to join (dc-deadtime) before "
+        "the cluster acts"
+    ),
+    "rejoin": "{node} left with services running: it has {seconds} s more to rejoin (dc-deadtime) before it is fenced",
     "stale-request": (
         "{node} was lost while a fencing of its earlier boot is still running: the cluster waits up to {seconds} s "
         "for the result"
