@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import dataclasses
 import time
+from pathlib import Path
 
 import pytest
 
@@ -21,27 +22,31 @@ from quorate.lab.stacks.configuration import (
     nginx_primitive,
     virtual_ip_primitive,
 )
+from quorate.lab.stacks.quorate import BIN
 from quorate.model.settings.options import TOKEN_MS_DEFAULT
 from tests.waiting import until
 
 from .live import SHORT_TOKEN_MS, plan_web_cluster, retrying, start_cluster
+from .mixed_versions_helpers import unpack_release
 from .rounds import cuts, tell
 from .settling import wait_until_recovered
 
 pytestmark = pytest.mark.namespaces
 
 NODES = ("n1", "n2")
+LAST_RELEASE = "c1dfdbae3"
 SWITCH_S = 2.0  # from the request to the confirmation, typical of a BMC
 
 
 class Pair:
     """Two nodes with the default values of `wait_for_all` and `stonith-action`."""
 
-    def __init__(self, stack: QuorateStack, token_ms: int = TOKEN_MS_DEFAULT) -> None:
+    def __init__(self, stack: QuorateStack, token_ms: int = TOKEN_MS_DEFAULT, **changes: object) -> None:
+        """Start the pair. `changes` replaces fields of the lab's plan."""
         self.stack = stack
         self.silenced_at = 0
         plan = plan_web_cluster(self.stack, NODES, token_ms=token_ms)
-        self.lab = start_cluster(dataclasses.replace(plan, switch_delay_s=SWITCH_S), NODES)
+        self.lab = start_cluster(dataclasses.replace(plan, switch_delay_s=SWITCH_S, **changes), NODES)
         self.stack.configure(
             self.lab,
             "n1",
@@ -112,6 +117,41 @@ def test_after_a_shared_power_cut_the_missing_node_is_named_and_can_be_confirmed
 
 @cuts(3)
 def test_all_networks_are_cut_and_the_one_that_serves_is_left(pair: Pair, number: int) -> None:
+    check_split(pair, number)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("is_dc_old", [True, False])
+@pytest.mark.parametrize("is_dc_active", [True, False])
+def test_a_pair_of_mixed_releases_survives_a_split(tmp_path, is_dc_old: bool, is_dc_active: bool) -> None:
+    """Both nodes must compute the same turns, or both are powered off."""
+    unpack_release(LAST_RELEASE, tmp_path)
+    stack, old_node = QuorateStack(), "n1" if is_dc_old else "n2"
+    start = (
+        f'[ "$(hostname)" != {old_node} ] || export PYTHONPATH={tmp_path}/src; '
+        f"exec {BIN}/python -Pm quorate.command run --config /etc/quorate/quorate.toml"
+    )
+    keep_paths = (*plan_web_cluster(stack, NODES).keep_paths, str(tmp_path))
+    pair = Pair(stack, boot=(("/bin/sh", "-c", start),), keep_paths=keep_paths)
+    pair.settle()
+    if pair.lab.dc() != "n1":
+        pair.lab.expect_fencing("n2")
+        pair.lab.power_off("n2")
+        until(retrying(lambda: pair.lab.dc() == "n1"), "n1 is the DC")
+        pair.lab.power_on("n2")
+        pair.settle()
+    active = "n1" if is_dc_active else "n2"
+    if pair.settle() != active:
+        pair.lab.run("n1", ["crm", "--wait", "resource", "move", "web", active])
+        pair.lab.run("n1", ["crm", "--wait", "resource", "clear", "web"])
+    assert (pair.lab.dc(), pair.settle()) == ("n1", active)
+    for node in NODES:
+        (manager,) = pair.lab.pids(node, "quorated")
+        assert (str(tmp_path).encode() in Path(f"/proc/{manager}/environ").read_bytes()) == (node == old_node)
+    check_split(pair, 2)
+
+
+def check_split(pair: Pair, number: int) -> None:
     serving = pair.settle()
     other = next(node for node in NODES if node != serving)
     pair.lab.expect_fencing(other)
