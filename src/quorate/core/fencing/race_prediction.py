@@ -1,4 +1,4 @@
-"""Says what would happen if the two nodes of a pair lost each other now, for the status."""
+"""Says what would happen if the two nodes of a pair lost each other now, for the status and the doctor."""
 
 from __future__ import annotations
 
@@ -14,7 +14,20 @@ from . import race
 from .former import delay as former_delay
 from .last_owners import LoadTrackerView
 from .race_delays import begin_turns
-from .race_times import read_race_times
+from .race_times import RaceTimes, read_race_times
+
+
+def first_command_ms(times: RaceTimes, partitions: race.RacePartitions, target: str) -> int:
+    """Return how long after a loss this partition would send its first command, without the devices' random delays."""
+    lead_in_ms = times.lead_in_ms(target)
+    if times.configured_delay_ms == 0 or not (turns := begin_turns(times, partitions, "", 0)).first_turn:
+        return lead_in_ms
+    return turns.command_window(0, lead_in_ms * MILLISECOND)[0] // MILLISECOND
+
+
+def longest_random_ms(times: RaceTimes) -> int:
+    """Return the most that `pcmk_delay_max` may add to the first command against any node."""
+    return max(sum(step.random_ms for step in times.opening_steps(node)) for node in times.steps_by_target)
 
 
 def predict_race(
@@ -39,19 +52,18 @@ def predict_race(
             is_heavier=weights[node] > weights[peer],
             is_faulty=race.has_reported_fault(state.cib, node) and not tracker.has_plain_turns,
         )
-        waits_ms[node] = times.lead_in_ms(peer)
         if tracker.has_former_turns:
             position = former_delay.race_position(state, partitions, options, token_ms, tracker)
             has_turns = position is not None
-            waits_ms[node] += 0 if position is None else position.first_delay_ms
-        elif has_turns and (turns := begin_turns(times, partitions, "", 0)).first_turn:
-            waits_ms[node] = turns.command_window(0, waits_ms[node] * MILLISECOND)[0] // MILLISECOND
+            waits_ms[node] = times.lead_in_ms(peer) + (0 if position is None else position.first_delay_ms)
+        else:
+            waits_ms[node] = first_command_ms(times, partitions, peer)
     first, second = sorted(nodes, key=waits_ms.__getitem__)
     return FenceRacePrediction(
         first=first,
         first_after_ms=waits_ms[first],
         second=second,
         second_after_ms=waits_ms[second],
-        random_ms=max(sum(step.random_ms for step in times.opening_steps(node)) for node in nodes),
+        random_ms=longest_random_ms(times),
         has_turns=has_turns,
     )

@@ -109,6 +109,11 @@ class DoctorFacts(msgspec.Struct, frozen=True, kw_only=True):
         )
 
     @property
+    def present_status(self) -> protocol.StatusReply | None:
+        """The status of the running cluster, or None if there is none or the configuration is a proposed one."""
+        return None if self.running_cluster is None or self.is_planned else self.running_cluster.status
+
+    @property
     def options(self) -> ClusterOptions:
         return DEFAULT_CLUSTER_OPTIONS if self.cib is None else options_at(self.cib, self.now)
 
@@ -148,6 +153,13 @@ def planned_promises(settings: Settings, cib: Cib, options: ClusterOptions) -> t
         )
         for name, promise in promises
     )
+
+
+def node_promises(facts: DoctorFacts) -> tuple[protocol.NodePromise, ...]:
+    """Return the promises that the nodes have stated, or else those that they would make."""
+    if (status := facts.present_status) is not None and status.promises:
+        return status.promises
+    return () if facts.cib is None else planned_promises(facts.settings, facts.cib, facts.options)
 
 
 # The fencing and quorum rules use the following summary of what keeps two partitions from both running services.

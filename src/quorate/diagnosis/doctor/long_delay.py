@@ -13,12 +13,11 @@ from msgspec.structs import replace
 from quorate.core.fencing.device_times import ASSUMED_POWER_OFF_MS, OBSERVED_FACTOR, SLOW_AGENTS, agent_delay_ms
 from quorate.core.fencing.race import RacePartitions
 from quorate.core.fencing.race_delays import begin_turns
-from quorate.core.fencing.race_times import RETRIES_MS, RaceTimes
-from quorate.core.fencing.turns import Turns
+from quorate.core.fencing.race_prediction import first_command_ms, longest_random_ms
+from quorate.core.fencing.race_times import RETRIES_MS, RaceSchedule, RaceTimes
 from quorate.model.cib import Cib
 from quorate.model.fencing.devices import FenceDevice
 from quorate.model.fencing.stored_times import longest_stored_ms
-from quorate.model.ids import MILLISECOND
 from quorate.model.sentences import Sentence, say
 
 from .facts import DoctorFacts
@@ -41,7 +40,7 @@ def long_delay_finding(
     cib, nodes = facts.cib, tuple(times.steps_by_target)
     if cib is None or len(nodes) != 2 or not all(map(times.opening_steps, nodes)):
         return None
-    wait_ms, random_ms = _wait_ms(times), _random_ms(times)
+    wait_ms, random_ms = _longest_wait_ms(times), longest_random_ms(times)
     used_ids = {step.device for steps in times.steps_by_target.values() for step in steps}
     devices = [device for device in devices if device.id in used_ids]
     delay_causes = [*_delay_causes(facts, cib, times, devices), *_device_delay_causes(devices, nodes)]
@@ -49,7 +48,7 @@ def long_delay_finding(
     if delay_causes and wait_ms + random_ms > LONG_DELAY_MS:
         remedies.append(_delay_remedy(times, devices, advised_s))
     other_causes = list(_other_causes(times))
-    status = facts.running_cluster.status if facts.running_cluster and not facts.is_planned else None
+    status = facts.present_status
     if status is not None and (prediction := status.fence_race) and prediction.second_after_ms > wait_ms:
         wait_ms = prediction.second_after_ms
         other_causes.append((say("delay.by-release"), (say("delay.upgrade"), ())))
@@ -71,32 +70,27 @@ def long_delay_finding(
     )
 
 
-def _standby_turns(times: RaceTimes) -> Iterator[tuple[str, Turns]]:
-    """Yield each node with the turns that its peer has against it if it is the active one, and both are healthy."""
+def _standby_partitions(times: RaceTimes) -> Iterator[tuple[str, RacePartitions]]:
+    """Yield each node with the partitions as its peer sees them if it is the active one, and both are healthy."""
     first, second = times.steps_by_target
     for node, target in ((first, second), (second, first)):
-        partitions = RacePartitions(local_nodes=(node,), other_nodes=(target,), is_heavier=False, is_faulty=False)
-        yield target, begin_turns(times, partitions, "", 0)
+        yield target, RacePartitions(local_nodes=(node,), other_nodes=(target,), is_heavier=False, is_faulty=False)
 
 
-def _wait_ms(times: RaceTimes) -> int:
+def _schedules(times: RaceTimes) -> list[RaceSchedule]:
+    """Return the schedule of the race for each node as the active one."""
+    return [begin_turns(times, partitions, "", 0).schedule for _, partitions in _standby_partitions(times)]
+
+
+def _longest_wait_ms(times: RaceTimes) -> int:
     """Return the longest wait that the status would announce for a healthy pair, wherever the services run."""
-    if times.configured_delay_ms == 0:
-        return max(map(times.lead_in_ms, times.steps_by_target))
-    return max(
-        turns.command_window(0, times.lead_in_ms(target) * MILLISECOND)[0] // MILLISECOND
-        for target, turns in _standby_turns(times)
-    )
-
-
-def _random_ms(times: RaceTimes) -> int:
-    return max(sum(step.random_ms for step in times.opening_steps(node)) for node in times.steps_by_target)
+    return max(first_command_ms(times, partitions, target) for target, partitions in _standby_partitions(times))
 
 
 def _delay_causes(facts: DoctorFacts, cib: Cib, times: RaceTimes, devices: Sequence[FenceDevice]) -> Iterator[Sentence]:
     """Yield what makes the first turn longer than one ordinary device needs."""
     delay_ms = times.configured_delay_ms
-    if any(turns.schedule.is_set_by_devices for _, turns in _standby_turns(times)):
+    if any(schedule.is_set_by_devices for schedule in _schedules(times)):
         return
     if delay_ms is not None and delay_ms == facts.options.priority_fencing_delay_ms:
         if delay_ms > times.skew_ms + ASSUMED_POWER_OFF_MS + RETRIES_MS:
@@ -141,7 +135,7 @@ def _delay_remedy(times: RaceTimes, devices: Sequence[FenceDevice], advised_s: i
     """
     usual_ms = times.skew_ms + ASSUMED_POWER_OFF_MS + RETRIES_MS
     advised_times = replace(times, configured_delay_ms=usual_ms if advised_s is None else advised_s * 1000)
-    is_still_long = _wait_ms(advised_times) + _random_ms(times) > LONG_DELAY_MS
+    is_still_long = _longest_wait_ms(advised_times) + longest_random_ms(times) > LONG_DELAY_MS
     deletions = tuple(
         f"crm resource param {device.id} delete {name}"
         for device in devices
@@ -163,8 +157,8 @@ def _is_worth_setting(times: RaceTimes, advised_s: int) -> bool:
         target: tuple(replace(step, delay_ms=0, random_ms=0) for step in steps)
         for target, steps in times.steps_by_target.items()
     }
-    wait_ms = _wait_ms(replace(times, configured_delay_ms=advised_s * 1000, steps_by_target=undelayed_steps))
-    return wait_ms <= max(LONG_DELAY_MS, _wait_ms(times) + _random_ms(times) - SAVING_MS_MIN)
+    wait_ms = _longest_wait_ms(replace(times, configured_delay_ms=advised_s * 1000, steps_by_target=undelayed_steps))
+    return wait_ms <= max(LONG_DELAY_MS, _longest_wait_ms(times) + longest_random_ms(times) - SAVING_MS_MIN)
 
 
 def _other_causes(times: RaceTimes) -> Iterator[tuple[Sentence, _Remedy]]:
@@ -174,6 +168,6 @@ def _other_causes(times: RaceTimes) -> Iterator[tuple[Sentence, _Remedy]]:
         commands = tuple(f"crm resource param {name} set timeout SECONDS" for name in waits_ms)
         cause = say("delay.by-kdump", devices=tuple(waits_ms), wait_ms=max(waits_ms.values()))
         yield cause, (say("delay.shorten-kdump"), commands)
-    patience_ms = max(turns.schedule.first_patience_ms for _, turns in _standby_turns(times))
+    patience_ms = max(schedule.first_patience_ms for schedule in _schedules(times))
     if times.configured_delay_ms != 0 and patience_ms >= _NAMED_PATIENCE_MS_MIN:
         yield say("delay.by-token", added_ms=patience_ms), (say("delay.shorten-token"), ())
