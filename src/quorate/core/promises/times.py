@@ -71,7 +71,11 @@ class PromiseTiming(msgspec.Struct, frozen=True, kw_only=True):
         )
 
     def failover_ms(self, off_ms: int, *, is_assumed: bool = False) -> int:
-        """Return the time from the loss of a node until its services may start elsewhere, without a wait for a lease."""
+        """Return the value of `failover-time` that stands for this promise.
+
+        A node derives its own promise from it, so it must not depend on `lost_nodes/forecast`. That gives the whole
+        time, which is longer with a held lease or a failover delay.
+        """
         start_ms = 0 if self.counts_from_silence and not is_assumed else self.token_ms + GRANT_MS
         return start_ms + wait_ms(off_ms, self.drift_ppm)
 

@@ -27,7 +27,7 @@ def fencing_delay_findings(facts: DoctorFacts, protection: SplitBrainProtection)
     if not protection.both_may_continue or cib is None:
         return
     names = [node.name for node in facts.settings.nodes]
-    times = read_race_times(_with_settings(cib, facts.settings), facts.options, facts.settings.token_ms, names)
+    times = race_times_of(facts, cib)
     device_ms = [observed_ms(cib, device) for device in protection.devices if not is_passive(device)]
     leads_ms = [_lead_ms(times, name, [other for other in names if other != name]) for name in names]
     is_tested = bool(device_ms) and all(device_ms)
@@ -65,6 +65,12 @@ def fencing_delay_findings(facts: DoctorFacts, protection: SplitBrainProtection)
             remedy=say("doctor.lengthen-lead"),
             remedy_lines=(_format_command(_advised_s(times, expected_ms)),),
         )
+
+
+def race_times_of(facts: DoctorFacts, cib: Cib) -> RaceTimes:
+    """Return the times of a fence race as the managers would read them."""
+    names = [node.name for node in facts.settings.nodes]
+    return read_race_times(_with_settings(cib, facts.settings), facts.options, facts.settings.token_ms, names)
 
 
 def _with_settings(cib: Cib, settings: Settings) -> Cib:

@@ -15,7 +15,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from msgspec.structs import replace
+
 from quorate.core.fencing.watchdog_fencing import may_be_armed
+from quorate.core.lost_nodes.forecast import forecast_loss
 from quorate.core.promises.choice import times_for
 from quorate.diagnosis.promise_summary import summarize_promises
 from quorate.model.cib import Cib, effective_option_name
@@ -28,7 +31,8 @@ from quorate.model.self_fencing.watchdog_driver import SOFTDOG, whole_seconds
 from quorate.model.sentences import say
 
 from .dependencies import is_database
-from .facts import DoctorFacts, SplitBrainProtection, planned_promises, timing_of
+from .facts import DoctorFacts, SplitBrainProtection, node_promises, timing_of
+from .failover_forecast import loss_with_promise
 from .fencing import WATCHDOG_SETTINGS_LINES, nodes_with_only_bmcs
 from .findings import CONFIGURATION_LOCATION, Finding, Severity
 from .primitives import all_primitives
@@ -53,10 +57,7 @@ _EMULATED_WATCHDOG = "i6300ESB timer"  # the identity of QEMU's emulated watchdo
 def findings(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
     if len(facts.settings.nodes) < 2 or facts.cib is None:
         return
-    stated_promises = (
-        facts.running_cluster.status.promises if facts.running_cluster is not None and not facts.is_planned else ()
-    )
-    promises = stated_promises or planned_promises(facts.settings, facts.cib, facts.options)
+    promises = node_promises(facts)
     if protection.is_fencing_enabled:
         yield from _check_unused_watchdog_wait(facts, protection)
     yield from _check_minimum_failover_time(facts, facts.cib, promises)
@@ -75,7 +76,7 @@ def findings(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[F
         problem=say(
             "doctor.self-fencing",
             promises=summarize_promises(promises),
-            seconds=_failover_s(facts, _longest_ms(promises)),
+            seconds=_failover_s(facts, promises),
         ),
         location=CONFIGURATION_LOCATION,
         remedy=say("doctor.mind-resets"),
@@ -93,19 +94,22 @@ def _longest_ms(promises: Sequence[NodePromise]) -> int:
     return max(entry.promise.off_ms for entry in promises)
 
 
-def _failover_s(facts: DoctorFacts, off_ms: int) -> int:
-    """Return the failover time for a promise, in whole seconds.
+def _failover_s(facts: DoctorFacts, promises: Sequence[NodePromise]) -> int:
+    """Return the longest failover time of these nodes if no fence device answers, in whole seconds."""
+    return max(
+        _forecast_s(facts, entry.promise.off_ms, is_assumed=entry.is_assumed)
+        for entry in promises
+        if entry.promise.off_ms
+    )
 
-    An arbiter is a tie-breaker outside the cluster that leases its votes. With the arbiter option `hold`, the active
-    node holds that lease permanently, so a failover must also wait for the lease to expire.
-    """
-    settings, timing = facts.settings, timing_of(facts.settings)
-    leases = [
-        arbiter.lease_for_cluster(len(settings.nodes), settings.token_ms)
-        for arbiter in settings.arbiters
-        if arbiter.always_holds_grant
-    ]
-    return whole_seconds(timing.failover_ms(off_ms) + max(leases, default=0))
+
+def _forecast_s(facts: DoctorFacts, off_ms: int, *, is_assumed: bool = False) -> int:
+    """Return the failover time for a promise, in whole seconds. An operator who must decide does so at once."""
+    loss = loss_with_promise(facts.settings, off_ms, is_assumed=is_assumed)
+    arbiters = tuple(arbiter for arbiter in loss.arbiters if arbiter.kind != "manual")
+    total_ms = forecast_loss(replace(loss, arbiters=arbiters)).total_ms
+    assert total_ms is not None  # The promise is the proof, and nothing waits for an operator.
+    return whole_seconds(total_ms)
 
 
 def _check_unused_watchdog_wait(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
@@ -178,7 +182,7 @@ def _check_watchdogs(facts: DoctorFacts, promises: Sequence[NodePromise]) -> Ite
             yield Finding(
                 code="watchdog-slow",
                 severity=Severity.ADVICE,
-                problem=say("doctor.watchdog-slow", node=node_promise.node, seconds=_failover_s(facts, promise.off_ms)),
+                problem=say("doctor.watchdog-slow", node=node_promise.node, seconds=_failover_s(facts, [node_promise])),
                 location=node_promise.node,
                 remedy=say("doctor.accept-slow-watchdog"),
                 remedy_lines=(f"crm configure property failover-time={whole_seconds(node_promise.failover_ms)}s",),
@@ -257,14 +261,17 @@ def _check_slow_failover(
     timing = timing_of(facts.settings)
     shortest_failover_s = whole_seconds(timing.failover_ms(times_for(facts.options, timing).automatic_off_ms))
     off_ms = timing.off_ms_for(shortest_failover_s * 1000)
-    if off_ms < _longest_ms(slow_promises):
+    if off_ms >= _longest_ms(slow_promises):
+        return
+    present_s, shortened_s = _failover_s(facts, slow_promises), _forecast_s(facts, off_ms)
+    if shortened_s < present_s:  # A failover delay may outlast either promise.
         yield Finding(
             code="failover-slow",
             severity=Severity.ADVICE,
             is_intended=True,
-            problem=say("doctor.failover-slow", seconds=_failover_s(facts, _longest_ms(slow_promises))),
+            problem=say("doctor.failover-slow", seconds=present_s),
             location=CONFIGURATION_LOCATION,
-            remedy=say("doctor.quicken-failover", seconds=_failover_s(facts, off_ms), off_s=off_ms // 1000),
+            remedy=say("doctor.quicken-failover", seconds=shortened_s, off_s=off_ms // 1000),
             remedy_lines=(f"crm configure property failover-time={shortest_failover_s}s",),
         )
 

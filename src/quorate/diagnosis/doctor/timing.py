@@ -100,8 +100,7 @@ def _check_disk_times(facts: DoctorFacts, protection: SplitBrainProtection) -> I
             times = msgspec.structs.replace(
                 times,
                 fence_timeout_ms=_fencing_ms(facts.options, device),
-                # "letter_wait" is the poison-pill timeout
-                pill_timeout_ms=_int_parameter(device, "letter_wait"),
+                pill_timeout_ms=pill_timeout_ms(device),
             )
         for problem in disk_timing.timing_problems(times):
             yield Finding(
@@ -117,6 +116,7 @@ def _fencing_ms(options: ClusterOptions, device: FenceDevice) -> int:
     return min(device.action_timeout_ms(action, options.stonith_timeout_ms) for action in ("off", "reboot"))
 
 
-def _int_parameter(device: FenceDevice, name: str) -> int:
-    text = device.parameters.get(name, "")
+def pill_timeout_ms(device: FenceDevice) -> int:
+    """Return the poison-pill timeout that is set on the device, or 0 if it is automatic."""
+    text = device.parameters.get("letter_wait", "")
     return parse_digits(text) if text.isdecimal() else 0
