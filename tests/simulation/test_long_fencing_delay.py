@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from unittest import mock
 
+import msgspec
 import pytest
 
 from quorate.analysis.shell import SimulatedConnection, run_crm
@@ -103,7 +104,8 @@ def test_a_link_fault_that_an_earlier_release_has_reported_counts_until_the_upgr
     manager = pair.cluster.nodes["n1"].manager
     set_private_attribute(manager.state.cib, "n2", FAULTY_LINKS_ATTRIBUTE, "net0")
     assert diagnose(pair, is_running=True) == []
-    manager.fencer.load_tracker.has_plain_turns = False
+    tracker = manager.fencer.load_tracker
+    tracker.rules = msgspec.structs.replace(tracker.rules, has_plain_turns=False)
     with mock.patch.object(entries, "PLAIN_TURNS", entries.RULES + 1):
         (finding,) = diagnose(pair, is_running=True)
         assert finding.problem.fields["wait_ms"] == announced_ms(pair)

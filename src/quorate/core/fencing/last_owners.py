@@ -33,6 +33,7 @@ from quorate.model.fencing.configuration import service_state, started_resources
 from quorate.model.store import won
 from quorate.model.values import parse_score
 
+from .race_rules import RaceRules
 from .race_times import RaceTimes
 from .turns import Turns
 
@@ -95,7 +96,10 @@ class _LoadSnapshot(msgspec.Struct, frozen=True):
 
 
 class RaceFacts(msgspec.Struct, frozen=True, kw_only=True):
-    """What the next manager of this boot needs to keep to the same turns. The fields are those of `SharedLoadTracker`."""
+    """What the next manager of this boot needs to keep to the same turns.
+
+    The fields are those of `SharedLoadTracker` and its `RaceRules`. They are not nested, because earlier releases read them.
+    """
 
     members: tuple[int, ...]
     snapshot: _LoadSnapshot | None
@@ -199,27 +203,15 @@ class LoadTrackerView(Protocol):
     @property
     def lost_members(self) -> frozenset[int]: ...
     @property
-    def has_former_turns(self) -> bool: ...
-    @property
-    def has_older_version(self) -> bool: ...
-    @property
-    def has_paced_turns(self) -> bool: ...
-    @property
-    def has_plain_turns(self) -> bool: ...
-    @property
-    def shares_fence_times(self) -> bool: ...
+    def rules(self) -> RaceRules: ...
     def facts(self) -> RaceFacts | None: ...
 
 
 class LoadTrackerForRecorder(Protocol):
     """One part keeps the tracker in step with the log."""
 
-    has_former_turns: bool
-    has_older_version: bool
-    has_paced_turns: bool
-    has_plain_turns: bool
     may_peer_be_fencing: bool
-    shares_fence_times: bool
+    rules: RaceRules
 
     def enter_view(self, members: Collection[int]) -> None: ...
     def leave_view(self, is_acknowledged_by_all: Callable[[int], bool]) -> None: ...
@@ -251,15 +243,7 @@ class SharedLoadTracker:
         self.lost_members: frozenset[int] = frozenset()  # The ids of the members that were lost then.
         # The ids of all nodes that have shared a view (membership) with this process.
         self.seen_members: frozenset[int] = frozenset()
-        # The last shared view had a member with an older quorate version, whose fencing delay leaves no time for
-        # retries.
-        self.has_older_version = False
-        # This process has shared a view with another member, and all members of the last such view knew the rules of
-        # `entries.STORED_FENCE_TIMES`.
-        self.shares_fence_times = False
-        self.has_former_turns = False  # The last shared view had a member that lacks `entries.CONFIGURED_TURNS`.
-        self.has_paced_turns = True  # The last shared view had no member that lacks `entries.PATIENCE`.
-        self.has_plain_turns = False  # All members of the last shared view knew `entries.PLAIN_TURNS`.
+        self.rules = RaceRules()  # Those of the last view that had another member.
         self.may_peer_be_fencing = False  # Another member may have entered that view with a command under way.
         self.begun_turns: dict[str, Turns] = {}  # By target: this partition's turns since the loss.
         self.has_unsaved_facts = False  # The result of `facts` may have changed.
@@ -282,11 +266,11 @@ class SharedLoadTracker:
             shared_loads=self.shared_loads,
             shared_race_times=self.shared_race_times,
             begun_turns=self.begun_turns,
-            has_older_version=self.has_older_version,
-            shares_fence_times=self.shares_fence_times,
-            has_former_turns=self.has_former_turns,
-            has_paced_turns=self.has_paced_turns,
-            has_plain_turns=self.has_plain_turns,
+            has_older_version=self.rules.has_older_version,
+            shares_fence_times=self.rules.shares_fence_times,
+            has_former_turns=self.rules.has_former_turns,
+            has_paced_turns=self.rules.has_paced_turns,
+            has_plain_turns=self.rules.has_plain_turns,
         )
 
     def restore(self, facts: RaceFacts) -> None:
@@ -294,9 +278,14 @@ class SharedLoadTracker:
         self._members, self.lost_members = frozenset(facts.members), frozenset(facts.lost_members)
         self._snapshots.extend([facts.snapshot] if facts.snapshot else [])
         self.shared_loads, self.shared_race_times = facts.shared_loads, facts.shared_race_times
-        self.begun_turns, self.has_plain_turns = dict(facts.begun_turns), facts.has_plain_turns
-        self.has_older_version, self.has_former_turns = facts.has_older_version, facts.has_former_turns
-        self.shares_fence_times, self.has_paced_turns = facts.shares_fence_times, facts.has_paced_turns
+        self.begun_turns = dict(facts.begun_turns)
+        self.rules = RaceRules(
+            has_older_version=facts.has_older_version,
+            shares_fence_times=facts.shares_fence_times,
+            has_former_turns=facts.has_former_turns,
+            has_paced_turns=facts.has_paced_turns,
+            has_plain_turns=facts.has_plain_turns,
+        )
 
     def on_turns_begun(self, target: str, turns: Turns) -> None:
         self.begun_turns[target] = turns
@@ -349,7 +338,7 @@ class SharedLoadTracker:
                 counter.recount(cib, resource)
         remotes = remote_names(cib)
         self._counters = {
-            name: self._counters.get(name) or _LoadCounter(cib, name, self.has_former_turns)
+            name: self._counters.get(name) or _LoadCounter(cib, name, self.rules.has_former_turns)
             for name in (*state.nodes, *remotes)
         }
         loads = {}

@@ -44,7 +44,7 @@ def has_own_fault(node: str, carrier: CarrierView, load_tracker: SharedLoadTrack
 
     Release 0.3.0 counts any dead heartbeat link. So does its peer, or the passive node would overtake the active one.
     """
-    if load_tracker.has_plain_turns:
+    if load_tracker.rules.has_plain_turns:
         return carrier.is_unplugged(now)
     return carrier.has_faulty_link(now) or has_reported_fault(cib, node)
 

@@ -21,7 +21,7 @@ def predict_race(
     state: ReplicatedState, nodes: tuple[str, ...], options: ClusterOptions, token_ms: int, tracker: LoadTrackerView
 ) -> FenceRacePrediction | None:
     """Return when each of two nodes would send its first command, or None unless each has a device for the other."""
-    times = read_race_times(state.cib, options, token_ms, nodes, is_paced=tracker.has_paced_turns)
+    times = read_race_times(state.cib, options, token_ms, nodes, is_paced=tracker.rules.has_paced_turns)
     devices = read_devices(state.cib)
     if not all(
         ways_to_fence(
@@ -37,10 +37,10 @@ def predict_race(
             local_nodes=(node,),
             other_nodes=(peer,),
             is_heavier=weights[node] > weights[peer],
-            is_faulty=race.has_reported_fault(state.cib, node) and not tracker.has_plain_turns,
+            is_faulty=race.has_reported_fault(state.cib, node) and not tracker.rules.has_plain_turns,
         )
         waits_ms[node] = times.lead_in_ms(peer)
-        if tracker.has_former_turns:
+        if tracker.rules.has_former_turns:
             position = former_delay.race_position(state, partitions, options, token_ms, tracker)
             has_turns = position is not None
             waits_ms[node] += 0 if position is None else position.first_delay_ms

@@ -66,7 +66,11 @@ class RequestDelays:
     def race_times(self, state: ReplicatedState) -> RaceTimes:
         """Return the times of a fence race: those from before the split, if this manager has seen one."""
         return self._load_tracker.shared_race_times or read_race_times(
-            state.cib, self._options(state), self.token_ms, state.nodes, is_paced=self._load_tracker.has_paced_turns
+            state.cib,
+            self._options(state),
+            self.token_ms,
+            state.nodes,
+            is_paced=self._load_tracker.rules.has_paced_turns,
         )
 
     def fencing_delay_ms(
@@ -90,14 +94,14 @@ class RequestDelays:
         turns = self._execution.turns_against(target, boot_id) if attempt > 1 else None
         self._execution.turns_by_target.pop(target, None)
         tracker = self._load_tracker
-        contact = self._last_contacts.get(race.node_id(state, target)) if tracker.shares_fence_times else None
-        if contact and tracker.has_plain_turns:
+        contact = self._last_contacts.get(race.node_id(state, target)) if tracker.rules.shares_fence_times else None
+        if contact and tracker.rules.has_plain_turns:
             contact = anchors.contact_after_meeting(contact, self._met_at, self.token_ms)
         is_faulty = race.has_own_fault(situation.node, self._carrier, tracker, state.cib, now)
         partitions = race.race_partitions(state, situation, target, is_faulty, tracker)
         if partitions is None:
             return due_request.delay_ms
-        if isinstance(turns, FenceRaceTurns) or (turns is None and self._load_tracker.has_former_turns):
+        if isinstance(turns, FenceRaceTurns) or (turns is None and self._load_tracker.rules.has_former_turns):
             return self._former_delay_ms(due_request, turns, partitions, contact, attempt, now, state)
         earliest, inherited_turns = now, self._load_tracker.begun_turns.get(target)
         if turns is None and inherited_turns and partitions.is_target_unseen:

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
 from quorate.core.fencing.last_owners import LoadTrackerForRecorder
+from quorate.core.fencing.race_rules import choose_race_rules
 from quorate.core.fencing.race_times import RaceTimes, read_race_times
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.model import entries
@@ -52,11 +53,7 @@ class NodeLoadRecorder(ManagerPart):
             and (cluster.electorate.allows_dual_quorum or cluster.options.effective_no_quorum_policy == "ignore")
         ):
             if len(replica.hellos) > 1:  # `hellos` has one item for each current member
-                self._last_owners.has_older_version = bool(replica.members_older_than(entries.PROMISES))
-                self._last_owners.shares_fence_times = not replica.members_older_than(entries.STORED_FENCE_TIMES)
-                self._last_owners.has_former_turns = bool(replica.members_older_than(entries.CONFIGURED_TURNS))
-                self._last_owners.has_paced_turns = not replica.members_older_than(entries.PATIENCE)
-                self._last_owners.has_plain_turns = not replica.members_older_than(entries.PLAIN_TURNS)
+                self._last_owners.rules = choose_race_rules(replica.members_older_than)
                 self._last_owners.may_peer_be_fencing &= any(
                     key.startswith("fence:")
                     for hello in replica.hellos.values()
@@ -75,7 +72,7 @@ class NodeLoadRecorder(ManagerPart):
     def _current_race_times(self, log_epoch: int) -> RaceTimes | None:
         """Return the times of a fence race. They are read again in each view and after each change of the configuration."""
         cluster, cib = self._cluster, self._cluster.state.cib
-        is_paced = self._last_owners.has_paced_turns
+        is_paced = self._last_owners.rules.has_paced_turns
         key = (log_epoch, is_paced, self.token_ms, cib.configuration_changes, cluster.options.priority_fencing_delay_ms)
         if key != self._race_times_key:
             self._race_times_key = key

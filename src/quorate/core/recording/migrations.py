@@ -23,6 +23,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from quorate.core.controller.slots import ActionSlots
+from quorate.core.fencing.race_rules import RaceRules
 from quorate.core.manager import Manager
 
 # The tags of classes, events and methods that no longer exist. A replay skips a retired event. A value of a retired
@@ -79,13 +80,16 @@ def _recount_slots(transition: Any, manager: Manager) -> object:
     return transition._slots
 
 
+def _gather_race_rules(tracker: Any, manager: Manager) -> object:
+    """Return the rules of a tracker that had an attribute for each. A release without an attribute had the former rule."""
+    flags = {name: vars(tracker).pop(name) for name in RaceRules.__struct_fields__ if name in vars(tracker)}
+    return RaceRules(**{"has_former_turns": True, "has_paced_turns": False, **flags})
+
+
 # Attributes that an earlier release did not have, by the tag of their class. The function gets the restored object and its manager.
 ADDED_ATTRIBUTES: dict[str, dict[str, Callable[[Any, Manager], object]]] = {
     "awaiting-metadata": {"_log": lambda waiting, manager: manager.executor._result_log.log_result},
-    "last-owners": {
-        "has_former_turns": lambda tracker, manager: True,
-        "has_paced_turns": lambda tracker, manager: False,
-    },
+    "last-owners": {"rules": _gather_race_rules},
     "last-owners-count": {"_has_former_turns": lambda counter, manager: True},
     "manager": {"_marks_survivor": lambda owner, manager: False},
     "replication": {

@@ -10,6 +10,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.fencing import race
 from quorate.core.fencing.last_owners import SharedLoadTracker
+from quorate.core.fencing.race_rules import RaceRules
 from quorate.core.replication.apply import increment_num_updates
 from quorate.model.cib import status
 from quorate.model.cib.private import set_private_attribute
@@ -85,7 +86,7 @@ def test_a_third_node_that_was_already_offline_counts_for_neither_partition() ->
 
 def test_against_an_earlier_release_the_delay_is_the_one_that_it_knows() -> None:
     rig = half("n2")
-    rig.fencer.load_tracker.has_older_version = rig.fencer.load_tracker.has_former_turns = True
+    rig.fencer.load_tracker.rules = RaceRules(has_older_version=True, has_former_turns=True)
     assert first_shot_ms(rig) == 7_000
 
 
@@ -426,7 +427,7 @@ def test_the_priority_of_a_template_counts_once_both_nodes_are_upgraded(has_form
     rig = ControllerRig(cib_with(resources=template + '<primitive id="db" template="t"/>'))
     started(rig, "n1", "db")
     tracker = SharedLoadTracker()
-    tracker.has_former_turns = has_former_turns
+    tracker.rules = RaceRules(has_former_turns=has_former_turns)
     tracker.enter_view((1, 2))
     tracker.record_loads(1, rig.state)
     tracker.enter_view((1,))

@@ -174,9 +174,14 @@ def race_position(
 ) -> RacePosition | None:
     """Return this partition's position in the fence race, or None if the delay is disabled or set on the devices."""
     devices, is_favoured = read_devices(state.cib), partitions.is_heavier
-    counts_stored = load_tracker.shares_fence_times
+    counts_stored = load_tracker.rules.shares_fence_times
     delay_ms = fencing_delay_ms(
-        state, options, devices, token_ms, has_older_version=load_tracker.has_older_version, counts_stored=counts_stored
+        state,
+        options,
+        devices,
+        token_ms,
+        has_older_version=load_tracker.rules.has_older_version,
+        counts_stored=counts_stored,
     )
     if not delay_ms:
         return None
