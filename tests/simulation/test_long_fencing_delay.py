@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from quorate.analysis.shell import SimulatedConnection, run_crm
-from quorate.core.fencing.race import FAULTY_LINKS_ATTRIBUTE
+from quorate.core.fencing.former.faults import FAULTY_LINKS_ATTRIBUTE
 from quorate.diagnosis.doctor import DoctorFacts, RunningClusterFacts, examine_cluster
 from quorate.model import entries
 from quorate.model.cib import Cib

@@ -33,6 +33,7 @@ from quorate.model.fencing.configuration import service_state, started_resources
 from quorate.model.store import won
 from quorate.model.values import parse_score
 
+from .former import loads as former_loads
 from .race_rules import RaceRules
 from .race_times import RaceTimes
 from .turns import Turns
@@ -73,18 +74,6 @@ def _sum(loads: Iterable[NodeLoad]) -> NodeLoad:
 def resource_priority(cib: Cib, instance: str) -> int:
     """Return the `priority` that is in effect for a primitive, or 0 if it is negative."""
     return max(0, parse_score(find_meta(cib, instance.partition(":")[0], "priority")) or 0)
-
-
-def _former_priority(cib: Cib, instance: str) -> int:
-    """Return the priority as releases up to 0.2.0 read it: without templates, references and defaults."""
-    element = cib.find_id(instance.partition(":")[0])
-    while element is not None and element.tag in ("primitive", "group", "clone", "master", "bundle"):
-        pair = element.find("meta_attributes/nvpair[@name='priority']")
-        priority = parse_score(pair.get("value")) if pair is not None else None
-        if priority is not None:
-            return max(0, priority)
-        element = element.getparent()
-    return 0
 
 
 class _LoadSnapshot(msgspec.Struct, frozen=True):
@@ -137,7 +126,7 @@ class _LoadCounter:
         )
 
     def _priority(self, cib: Cib, resource: str) -> int:
-        return (_former_priority if self._has_former_turns else resource_priority)(cib, resource)
+        return (former_loads.resource_priority if self._has_former_turns else resource_priority)(cib, resource)
 
     def _count(self, resource: str, resource_load: NodeLoad) -> None:
         previous_load = self._load_by_resource.pop(resource, (0, 0, 0))

@@ -24,29 +24,19 @@ from quorate.core.quorum.conditions import is_present
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib
-from quorate.model.cib.private import get_any_attribute
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.storage.dlm import FENCE_PROGRAM as DLM_CLIENT
 
 from .device_times import agent_delay_ms, power_off_time
+from .former import faults as former_faults
 from .last_owners import NodeLoad, SharedLoadTracker, load_of_node
-
-# A node of 0.3.0 or earlier sets this private attribute while a link is down. Its peer then expects it to skip a turn.
-FAULTY_LINKS_ATTRIBUTE = "#faulty-links"
-
-
-def has_reported_fault(cib: Cib, node: str) -> bool:
-    return get_any_attribute(cib, node, FAULTY_LINKS_ATTRIBUTE) is not None
 
 
 def has_own_fault(node: str, carrier: CarrierView, load_tracker: SharedLoadTracker, cib: Cib, now: int) -> bool:
-    """Return whether this node should lose a race, because it is unplugged.
-
-    Release 0.3.0 counts any dead heartbeat link. So does its peer, or the passive node would overtake the active one.
-    """
+    """Return whether this node should lose a race, because it is unplugged."""
     if load_tracker.rules.has_plain_turns:
         return carrier.is_unplugged(now)
-    return carrier.has_faulty_link(now) or has_reported_fault(cib, node)
+    return former_faults.has_own_fault(node, carrier, cib, now)
 
 
 # A partition's load (resource priorities, promoted instances, instances), followed by its negated lowest node id.

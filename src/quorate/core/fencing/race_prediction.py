@@ -12,6 +12,7 @@ from quorate.model.options import ClusterOptions
 
 from . import race
 from .former import delay as former_delay
+from .former import faults as former_faults
 from .last_owners import LoadTrackerView
 from .race_delays import begin_turns
 from .race_times import read_race_times
@@ -37,7 +38,7 @@ def predict_race(
             local_nodes=(node,),
             other_nodes=(peer,),
             is_heavier=weights[node] > weights[peer],
-            is_faulty=race.has_reported_fault(state.cib, node) and not tracker.rules.has_plain_turns,
+            is_faulty=former_faults.has_reported_fault(state.cib, node) and not tracker.rules.has_plain_turns,
         )
         waits_ms[node] = times.lead_in_ms(peer)
         if tracker.rules.has_former_turns:

@@ -23,8 +23,7 @@ from quorate.model.options import ClusterOptions
 from . import anchors, race
 from .due_requests import PendingFenceRequest
 from .execution import FenceExecution
-from .former import anchors as former_anchors
-from .former import delay as former_delay
+from .former import requests as former_requests
 from .former.turns import FenceRaceTurns
 from .last_owners import SharedLoadTracker
 from .plan import FenceLevel
@@ -102,7 +101,21 @@ class RequestDelays:
         if partitions is None:
             return due_request.delay_ms
         if isinstance(turns, FenceRaceTurns) or (turns is None and self._load_tracker.rules.has_former_turns):
-            return self._former_delay_ms(due_request, turns, partitions, contact, attempt, now, state)
+            turns, delay_ms = former_requests.turns_and_delay(
+                due_request,
+                turns,
+                partitions,
+                contact,
+                attempt,
+                now,
+                state,
+                self._options(state),
+                self.token_ms,
+                tracker,
+            )
+            if turns is not None:
+                self._execution.turns_by_target[target] = turns
+            return delay_ms
         earliest, inherited_turns = now, self._load_tracker.begun_turns.get(target)
         if turns is None and inherited_turns and partitions.is_target_unseen:
             turns = msgspec.structs.replace(inherited_turns, boot_id=boot_id)
@@ -131,32 +144,6 @@ class RequestDelays:
         options = self._options(state)
         starts_at = request_start(turns, levels, target, state.cib, options, earliest, is_first_attempt=attempt == 1)
         return -((now - starts_at) // MILLISECOND)
-
-    def _former_delay_ms(
-        self,
-        due_request: PendingFenceRequest,
-        turns: FenceRaceTurns | None,
-        partitions: race.RacePartitions,
-        contact: tuple[int, int] | None,
-        attempt: int,
-        now: int,
-        state: ReplicatedState,
-    ) -> int:
-        """Do the same as `fencing_delay_ms` by the rules of a peer that has not been upgraded."""
-        options = self._options(state)
-        position = former_delay.race_position(state, partitions, options, self.token_ms, self._load_tracker)
-        if position is not None and contact is not None and former_anchors.can_anchor_turns(state, options):
-            position = former_anchors.anchor_position(position, contact, self.token_ms)
-        if turns is not None:
-            delay_ms = turns.retry_delay_ms(now, is_faulty=(position or partitions).is_faulty)
-        elif position is not None:
-            turns, delay_ms = former_anchors.first_turns(
-                position, due_request.boot_id, self.token_ms, now, is_first_attempt=attempt == 1
-            )
-        else:
-            return due_request.delay_ms
-        self._execution.turns_by_target[due_request.target] = turns
-        return delay_ms
 
     def _options(self, state: ReplicatedState) -> ClusterOptions:
         return options_at(state.cib, self._wall.local_time)

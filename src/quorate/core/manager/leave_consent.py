@@ -27,6 +27,7 @@ from quorate.model.ids import MILLISECOND, SECOND
 
 from .cluster import ClusterView
 from .feeder_terms import FeederLinkView
+from .former import leaving as former_leaving
 from .own_promise import RETRY_NS, OwnPromiseForDeparture
 
 CONSENT_TIMER = "node-departure-consent"
@@ -110,8 +111,7 @@ class LeaveConsent:
         if not cluster.situation.needed_leaving_nodes or members == (cluster.node,):
             return ()
         if cluster.log.members_older_than(entries.WATCHDOGS):
-            # Earlier releases know no consent. They expect a short stay, in which a weaker promise can be recorded.
-            return members if self._loses_quorum() and now < self._leaving_since + STANDSTILL_NS else ()
+            return former_leaving.awaited_members(members, self._leaving_since, now, loses_quorum=self._loses_quorum())
         # This node awaits its own consent too, so that all leaving nodes go at the same entry.
         return tuple(name for name in members if self._consent_indexes.get(name, 0) < self._needed_index)
 
@@ -127,7 +127,7 @@ class LeaveConsent:
         if cluster.log.members_older_than(entries.WATCHDOGS):
             if self._loses_quorum() and not self._is_safe_without_votes():
                 outputs += self._own_promise.withdraw_for_quorum_loss(now)
-            return [*outputs, *self._wake_at(self._leaving_since + STANDSTILL_NS, now)]
+            return [*outputs, *self._wake_at(former_leaving.stays_until(self._leaving_since), now)]
         if self._sent_index >= self._needed_index or now < self._retry_at:
             return self._wake_at(self._retry_at, now)
         if not self._is_safe_without_votes():

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.core.fencing.race import FAULTY_LINKS_ATTRIBUTE
+from quorate.core.fencing.former.faults import FAULTY_LINKS_ATTRIBUTE
 from quorate.model.cib import status
 from quorate.model.cib.private import set_private_attribute
 from quorate.model.entries import ActionResult
