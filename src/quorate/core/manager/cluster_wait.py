@@ -6,12 +6,10 @@ from collections.abc import Sequence
 
 import msgspec
 
+from quorate.model.messages.newer_messages import NEWER_MESSAGES, PLAIN_TEXT_CODE
 from quorate.model.messages.protocol import FencingHold, WaitReason
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import in_words
-
-# The commands of 0.4.0 fail on a wait whose message they lack. So clients get these as plain text, in a message they have.
-_NEWER_MESSAGES = ("manager.corosync-waits", "manager.quorum-regained", "manager.second-boot", "manager.stale-request")
 
 
 class ClusterWait(msgspec.Struct, frozen=True, kw_only=True):
@@ -30,8 +28,8 @@ class ClusterWait(msgspec.Struct, frozen=True, kw_only=True):
     def for_client(self) -> WaitReason:
         """This wait in the form that is sent to clients."""
         message, text = self.localized_message, in_words(self.localized_message)
-        if message.code in _NEWER_MESSAGES:
-            message = Sentence("why.other", {"text": text, "node": self.node})
+        if message.code in NEWER_MESSAGES:  # The commands of 0.4.0 also need to know which node the wait concerns.
+            message = Sentence(PLAIN_TEXT_CODE, {"text": text, "node": self.node})
         return WaitReason(
             code=self.code,
             text=text,

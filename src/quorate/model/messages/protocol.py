@@ -8,6 +8,7 @@ user in `user`. Exit codes are Pacemaker's (`model.reports`).
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any, Union
 
 import msgspec
@@ -23,6 +24,7 @@ from quorate.model.update import Updates
 from quorate.model.words import message_or_fallback
 
 from . import RequestFields as _Request
+from . import newer_messages
 from .settings import SettingsChange as SettingsChange
 from .settings import SettingsQuery as SettingsQuery
 from .settings import SettingsReply as SettingsReply
@@ -563,8 +565,19 @@ _request_decoder: msgspec.msgpack.Decoder[Request] = msgspec.msgpack.Decoder(Req
 _answer_decoder: msgspec.msgpack.Decoder[Answer] = msgspec.msgpack.Decoder(Answer)
 
 
+def map_status_messages(status: StatusReply, transform: Callable[[Sentence], Sentence]) -> StatusReply:
+    """Return the status with `transform` applied to the message of each banner and each wait."""
+    waits = tuple(
+        msgspec.structs.replace(wait, localized_text=wait.localized_text and transform(wait.localized_text))
+        for wait in status.wait_reasons
+    )
+    return msgspec.structs.replace(
+        status, banner_messages=tuple(map(transform, status.banner_messages)), wait_reasons=waits
+    )
+
+
 def encode(value: Request | Answer) -> bytes:
-    return _encoder.encode(value)
+    return _encoder.encode(map_status_messages(value, newer_messages.wrap) if isinstance(value, StatusReply) else value)
 
 
 def decode_request(data: bytes) -> Request:
@@ -574,4 +587,5 @@ def decode_request(data: bytes) -> Request:
 
 def decode_answer(data: bytes) -> Answer:
     """Decode the manager's answer. Raises msgspec.ValidationError or msgspec.DecodeError."""
-    return decoded(_answer_decoder, data)
+    answer: Answer = decoded(_answer_decoder, data)
+    return map_status_messages(answer, newer_messages.unwrap) if isinstance(answer, StatusReply) else answer

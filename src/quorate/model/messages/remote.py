@@ -18,7 +18,7 @@ from quorate.model.encoding.untrusted import decode_bounded
 from quorate.model.entries import ActionCancel, ActionRequest, ActionResult, HistoryCleared
 from quorate.model.secrets import Secret
 
-from . import protocol
+from . import newer_messages, protocol
 
 VERSION = 1  # Both ends use the lower of their versions.
 PORT = 3121  # The same as Pacemaker Remote.
@@ -164,6 +164,10 @@ _from_remote_decoder: msgspec.msgpack.Decoder[FromRemote] = msgspec.msgpack.Deco
 
 
 def encode(message: ToRemote | FromRemote) -> bytes:
+    if isinstance(message, Answered) and isinstance(message.answer, protocol.StatusReply):
+        # The remote node passes it on, and the command there unwraps it.
+        answer = protocol.map_status_messages(message.answer, newer_messages.wrap)
+        message = msgspec.structs.replace(message, answer=answer)
     return _encoder.encode(message)
 
 
