@@ -4,7 +4,7 @@ from unittest import mock
 
 import pytest
 
-from quorate.core.replication import establish, sought
+from quorate.core.replication import establish, possibly_running
 from quorate.core.scheduler.steps import probes
 from quorate.model.cib.status import find_history
 from quorate.model.ids import SECOND
@@ -65,7 +65,7 @@ def test_it_is_found_although_no_manager_has_kept_its_history():
         cluster.wait(8 * SECOND)
         assert cluster.owners("one") == [owner]
 
-    assert_catches(mock.patch.object(establish, "seek_unrecorded_services", lambda *_: None), scenario, "two-owners")
+    assert_catches(mock.patch.object(establish, "mark_unrecorded_services", lambda *_: None), scenario, "two-owners")
 
 
 def test_a_ban_and_a_cleanup_end_the_search_where_the_agent_has_broken():
@@ -80,4 +80,4 @@ def test_a_ban_and_a_cleanup_end_the_search_where_the_agent_has_broken():
         cluster.wait(3 * SECOND)
         assert cluster.owners("one"), "still blocked"
 
-    assert_catches(mock.patch.object(sought, "mark_dismissed", lambda _: None), scenario, "still blocked")
+    assert_catches(mock.patch.object(possibly_running, "mark_dismissed", lambda _: None), scenario, "still blocked")

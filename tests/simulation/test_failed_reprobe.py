@@ -5,7 +5,7 @@ from unittest import mock
 import pytest
 from msgspec.structs import replace
 
-from quorate.core.replication import sought
+from quorate.core.replication import possibly_running
 from quorate.core.scheduler.placement import promotion
 from quorate.model.ids import SECOND
 from quorate.model.return_codes import OCF_NOT_INSTALLED
@@ -29,7 +29,9 @@ def test_its_failed_stop_gets_the_node_fenced():
         hang_and_refresh(cluster, node)
         assert set(cluster.owners("one")) - {node}, "no failover"
 
-    assert_catches(mock.patch.object(sought, "is_sought", lambda *_: False), scenario, "no failover")
+    assert_catches(
+        mock.patch.object(possibly_running, "is_possibly_running", lambda *_: False), scenario, "no failover"
+    )
 
 
 @pytest.mark.parametrize("in_maintenance", [False, pytest.param(True, marks=pytest.mark.soak)])
@@ -44,7 +46,7 @@ def test_no_other_instance_is_promoted_until_it_answers(in_maintenance):
         assert cluster.crm("resource cleanup") and cluster.crm(f"node standby {node}")
         assert cluster.wait_until(lambda: set(promoted_nodes(cluster)) - {node}, 20 * SECOND)
 
-    mutant = mock.patch.object(promotion, "STILL_SOUGHT_ATTRIBUTE", "never-set")
+    mutant = mock.patch.object(promotion, "STILL_POSSIBLY_RUNNING_ATTRIBUTE", "never-set")
     assert_catches(mutant, scenario, "two-promoted")
 
 
@@ -63,4 +65,4 @@ def test_a_node_that_loses_the_agent_of_a_started_service_is_fenced():
         assert cluster.crm(f"configure location away ms role=Promoted -inf: {node}")
         assert cluster.wait_until(lambda: set(promoted_nodes(cluster)) - {node}, 20 * SECOND)
 
-    assert_catches(mock.patch.object(sought, "has_erased_start", lambda *_: False), scenario, "two-promoted")
+    assert_catches(mock.patch.object(possibly_running, "has_erased_start", lambda *_: False), scenario, "two-promoted")

@@ -100,7 +100,7 @@ LOST_HISTORIES = 12  # A cleanup keeps the history of a node that is lost and no
 STORED_FENCE_TIMES = 13
 FABRIC_FENCES = 14  # A node that keeps running refutes no fabric device, whatever its agent.
 CONFIGURED_TURNS = 15  # The turns of a fence race follow from the configuration, and each covers a whole topology.
-# A failed probe does not make a sought resource count as never started.
+# A failed probe does not make a possibly running resource count as never started.
 WATCHDOGS = 16  # A leaving node stays until the members that self-fence can do without its vote.
 PATIENCE = 17  # Waits no longer grow with multiples of the token, and a member may lack a usable state disk.
 INCIDENTS = 18  # The members exchange their incident records.

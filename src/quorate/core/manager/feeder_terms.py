@@ -34,7 +34,7 @@ from quorate.core.promises.choice import times_for
 from quorate.core.promises.coverage import covered_services, needs_quorum
 from quorate.core.promises.feeding import start_refusal
 from quorate.core.promises.times import RENEWAL_FRESH_MS_MIN
-from quorate.core.promises.unknown_services import is_exclusive, is_state_open, sought_resources
+from quorate.core.promises.unknown_services import is_exclusive, is_state_open, possibly_running_resources
 from quorate.core.quorum.rights import Electorate
 from quorate.model import entries
 from quorate.model.engine import group
@@ -162,7 +162,7 @@ class FeederLink(ManagerPart):
         if cluster.situation.rights.quorate != self._was_quorate:
             self._was_quorate = cluster.situation.rights.quorate
             if self._was_quorate:
-                self._expect_probes(sought_resources(cluster.state.cib, cluster.node))
+                self._expect_probes(possibly_running_resources(cluster.state.cib, cluster.node))
         if (self.arriving_services or self._unprobed_services) and self._knows_outcome_of_migrations():
             self.arriving_services = tuple(filter(self._is_state_open, self.arriving_services))
             for service in list(takewhile(lambda name: not self._is_state_open(name), self._unprobed_services)):

@@ -26,7 +26,7 @@ def is_state_open(cib: Cib, pending_actions: Iterable[ActionRequest], node: str,
     )
 
 
-def sought_resources(cib: Cib, node: str) -> Iterator[str]:
+def possibly_running_resources(cib: Cib, node: str) -> Iterator[str]:
     """Yield the resources that ran on the node when the log last knew, and have not been probed since."""
     state = find_node_state(cib, node)
     for history in state.iterfind("lrm/lrm_resources/lrm_resource") if state is not None else ():

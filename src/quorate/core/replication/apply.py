@@ -67,7 +67,7 @@ from quorate.model.settings.agreed import is_configured_node
 from quorate.model.values import expand_score
 from quorate.model.words import in_words
 
-from . import sought, unseen
+from . import possibly_running, unseen
 from .guard import apply_guarded, may_delete_status, protected_nodes, restore_histories, save_histories
 from .notices import (
     drop_notices_of_node,
@@ -152,11 +152,15 @@ def _dispatch(state: ReplicatedState, entry: entries.Entry, rules: ApplyContext)
             version_before = state.cib.version
             has_locks = rules.version >= entries.SHUTDOWN_LOCKS
             _increment_if_changed(state, has_locks and release_locks(state.cib, entry))
-            dismissed = sought.find_dismissed_histories(state.cib, entry) if rules.version >= entries.WATCHDOGS else []
+            dismissed = (
+                possibly_running.find_dismissed_histories(state.cib, entry)
+                if rules.version >= entries.WATCHDOGS
+                else []
+            )
             with keeping_locks(state.cib, entry.node, is_enabled=has_locks):
                 for cleanup in _split_cleanup_for_absent_nodes(state, entry, rules):
                     _increment_if_changed(state, clear_history(state.cib, cleanup, rules.version))
-            sought.mark_dismissed(dismissed)
+            possibly_running.mark_dismissed(dismissed)
             probe_unconfirmed_arrivals(state.cib)
             _forget_monitors(state, entry)
             state.record_request_outcome(entry.request_id, RC_OK, "")
@@ -314,7 +318,7 @@ def _apply_action_request(state: ReplicatedState, entry: entries.ActionRequest, 
     on_action_requested(state.owed_notices, entry)
     if rules.version >= entries.REQUESTED_NOTICES:
         note_requested_change(state.live_instances, entry)
-    is_sought = rules.version >= entries.WATCHDOGS and sought.is_sought(state.cib, entry)
+    is_possibly_running = rules.version >= entries.WATCHDOGS and possibly_running.is_possibly_running(state.cib, entry)
     is_never_started_stop = is_stop_of_never_started(state.cib, entry.node, entry.resource, entry.operation)
     should_mark_first_probe = rules.version >= entries.REFUTED_FENCINGS and is_first_probe(state.cib, entry)
     marks = _history_marks(state, entry, rules)
@@ -325,8 +329,8 @@ def _apply_action_request(state: ReplicatedState, entry: entries.ActionRequest, 
         mark_first_probe(state.cib, entry)
     unseen.apply_marks(state.cib, entry, marks)
     mark_migration_target(state.cib, entry.resource, entry.operation, entry.meta)
-    if is_sought:
-        sought.update_sought_marks(state.cib, entry)
+    if is_possibly_running:
+        possibly_running.update_possibly_running_marks(state.cib, entry)
     elif is_never_started_stop:
         mark_never_started(state.cib, entry.node, entry.resource)
     return EntryOutcome()
@@ -420,7 +424,7 @@ def _apply_action_result(state: ReplicatedState, entry: entries.ActionResult, ru
     if entry.status == OP_STATUS_CANCELLED:
         _remove_monitors(state, entry.node, entry.resource, (entry.operation, entry.interval_ms))
     is_repeated_failure = status.is_known_failure(state.cib, entry)
-    is_sought = rules.version >= entries.WATCHDOGS and sought.is_sought(state.cib, entry)
+    is_possibly_running = rules.version >= entries.WATCHDOGS and possibly_running.is_possibly_running(state.cib, entry)
     is_never_started_stop = is_stop_of_never_started(state.cib, entry.node, entry.resource, entry.operation)
     marks = _history_marks(state, entry, rules)
     is_crash = entry.rc and rules.version >= entries.CRASH_LOOPS and crash_loops.is_crash(entry)
@@ -428,13 +432,13 @@ def _apply_action_result(state: ReplicatedState, entry: entries.ActionResult, ru
     changed = status.record_result(state.cib, entry, rules.feature_set)
     if is_crash and changed:
         crash_loops.record_crash(state.cib, entry, crashes, is_repeated=is_repeated_failure)
-    if is_sought or (
+    if is_possibly_running or (
         entry.rc
         and entry.operation != "monitor"
         and rules.version >= entries.WATCHDOGS
-        and sought.has_erased_start(state.cib, entry)
+        and possibly_running.has_erased_start(state.cib, entry)
     ):
-        sought.update_sought_marks(state.cib, entry)
+        possibly_running.update_possibly_running_marks(state.cib, entry)
     elif is_never_started_stop:
         mark_never_started(state.cib, entry.node, entry.resource)
     unseen.apply_marks(state.cib, entry, marks)

@@ -53,6 +53,7 @@ from .apply import (
 from .former_definitions import restore_running_histories
 from .membership import sync_nodes_with_settings
 from .notices import find_unreported_operations, on_node_lost
+from .possibly_running import mark_unrecorded_services
 from .refuted import own_fencing_report, presumed_device, refute_fencing
 from .remotes import (
     forget_closed_connections,
@@ -61,7 +62,6 @@ from .remotes import (
     reprobe_node,
     reprobe_remotes_of,
 )
-from .sought import seek_unrecorded_services
 from .state import ReplicatedState, entry_for_rules, fence_result_for_rules
 from .unseen import is_still_followed, set_followed_since_boot
 
@@ -442,7 +442,7 @@ def _admit_member(
             restore_running_histories(state.cib, hello)
         drop_pending_actions(state, hello.node, kept_keys=())
         if plan.rules_version >= entries.WATCHDOGS and is_configured_node(state.cib, hello.node):
-            seek_unrecorded_services(state.cib, hello.node, hello.active)
+            mark_unrecorded_services(state.cib, hello.node, hello.active)
             if has_restarted and not hello.synced:
                 forget_closed_connections(state, hello.node, hello.active)
             elif (

@@ -243,7 +243,7 @@ def save_histories(state: ReplicatedState) -> list[SavedHistory]:
         SavedHistory(name, copy.deepcopy(history))
         for name in protected_nodes(state)
         for history in _histories(state, name)
-        if may_be_running(history) or is_awaiting_probe(history)  # "sought" marks a resource that is due to be probed
+        if may_be_running(history) or is_awaiting_probe(history)
     ]
 
 

@@ -4,7 +4,7 @@ The cluster uses this when a node leaves, when its history is cleaned up, and wh
 must not forget a resource that may still be running. Two marks in the status section record such knowledge:
 
 - A node is a *holder* if it has left the cluster while resources may still run on it, as in maintenance mode.
-- A resource is *sought* on a node if its history there was cleared while it may have been running. It must be probed.
+- A resource is *possibly running* on a node if its history there was cleared while it may have been running. It must be probed.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ _ACTIVATING_OPERATIONS = frozenset({"start", "promote", "demote", "migrate_from"
 def possibly_active_resources(cib: Cib, node: str) -> tuple[str, ...]:
     """Return the resources that may be active on the node, in document order. Fence devices do not count.
 
-    A sought resource counts only if it cannot be probed: the node has left, or the resource is no longer configured.
+    A possibly running resource counts only if it cannot be probed: the node has left, or the resource is no longer configured.
     """
     state = find_node_state(cib, node)
     histories = state.findall("lrm/lrm_resources/lrm_resource") if state is not None else []
@@ -128,7 +128,7 @@ def keep_only_histories(cib: Cib, node: str, resources: Collection[str]) -> None
 def reset_history_for_probing(cib: Cib, node: str, kept_resources: Collection[str] = ()) -> None:
     """Reset the history of a node whose new manager does not know what is running.
 
-    A configured resource is marked as sought, so that it is probed even if it is deleted from the configuration before
+    A configured resource is marked as possibly running, so that it is probed even if it is deleted from the configuration before
     the probe. A resource that is no longer configured keeps its history, so that it can be stopped. The `shutdown`
     attribute is cleared, because the new manager has not been asked to shut down. Everything else about the node stays
     valid, as does the history of the resources in `kept_resources`.
@@ -205,7 +205,7 @@ def is_probe_that_found_active(record: Element) -> bool:
 
 
 def forget_history(history: Element) -> None:
-    """Clear an `lrm_resource` element. If the resource may be running, keep that fact by marking it as sought."""
+    """Clear an `lrm_resource` element. If the resource may be running, keep that fact by marking it as possibly running."""
     parent = history.getparent()
     if is_awaiting_probe(history) or may_be_running(history) and not _counts_as_stopped(history):
         mark_awaiting_probe(history)

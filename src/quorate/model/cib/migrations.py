@@ -178,4 +178,4 @@ def probe_unconfirmed_arrivals(cib: Cib) -> None:
             if not has_source_record and not any(
                 record.get("op-status") == str(OP_STATUS_PENDING) for record in history
             ):
-                mark_awaiting_probe(history)  # "Sought" means that the resource may run there and must be probed.
+                mark_awaiting_probe(history)  # The resource may run there and must be probed.

@@ -1,7 +1,7 @@
 """The marks that quorate adds to Pacemaker's status section. There are four kinds, each explained below:
 - pending: quorate, and not Pacemaker, has requested the operation, and it has no result yet.
 - never seen: the agent has only failed on this node since it booted, so nothing suggests that the resource runs there.
-- sought: the resource may run on the node, nothing else is known, and it must be probed.
+- possibly running (stored as `sought`): the resource may run on the node, nothing else is known, and it must be probed.
 - the reason why an operation failed, in a form that can be translated.
 """
 
@@ -68,21 +68,21 @@ def is_running_elsewhere(history: Element) -> bool:
     )
 
 
-# Sought. A resource's history on a node may be cleared although the resource may still run there. A configured resource
+# Possibly running. A resource's history on a node may be cleared although the resource may still run there. A configured resource
 # is probed wherever it has no history. But one that was deleted or renamed while running would not be probed, and its
-# history may have been the last trace of it. So the history stays as an empty `lrm_resource` with the sought mark,
+# history may have been the last trace of it. So the history stays as an empty `lrm_resource` with this mark,
 # until the next operation there is recorded. The scheduler probes the resource with the agent that it had when it ran
 # (`core/scheduler/steps/probes`).
 
-SOUGHT_ATTRIBUTE = "sought"  # An attribute of an `lrm_resource`: it may run there, and nothing else is known.
+POSSIBLY_RUNNING_ATTRIBUTE = "sought"  # An attribute of an `lrm_resource`: it may run there, and nothing else is known.
 DISMISSED = "dismissed"  # Its value if an administrator has cleaned up a failed probe or stop there. Else it is "true".
-# An attribute of the records of a sought resource, until an agent shows its state (`core/replication/sought`).
-STILL_SOUGHT_ATTRIBUTE = "still-sought"
+# An attribute of the records of such a resource, until an agent shows its state (`core/replication/possibly_running`).
+STILL_POSSIBLY_RUNNING_ATTRIBUTE = "still-sought"
 _IDENTITY_ATTRIBUTES = frozenset({"id", "class", "provider", "type", "container"})
 
 
 def mark_awaiting_probe(history: Element) -> None:
-    """Mark a resource as sought on a node, and clear the rest of its `history`, an `lrm_resource`.
+    """Mark a resource as possibly running on a node, and clear the rest of its `history`, an `lrm_resource`.
 
     A resource that was never seen there is removed entirely.
     """
@@ -94,17 +94,17 @@ def mark_awaiting_probe(history: Element) -> None:
         history.remove(record)
     for name in [name for name in history.attrib if name not in _IDENTITY_ATTRIBUTES]:
         del history.attrib[name]
-    history.set(SOUGHT_ATTRIBUTE, "true")
+    history.set(POSSIBLY_RUNNING_ATTRIBUTE, "true")
 
 
 def is_awaiting_probe(history: Element) -> bool:
-    return SOUGHT_ATTRIBUTE in history.attrib
+    return POSSIBLY_RUNNING_ATTRIBUTE in history.attrib
 
 
-def clear_sought(history: Element) -> None:
-    """Remove the sought mark of a resource, because an operation is being recorded for it."""
-    if SOUGHT_ATTRIBUTE in history.attrib:
-        del history.attrib[SOUGHT_ATTRIBUTE]
+def clear_possibly_running(history: Element) -> None:
+    """Remove the mark "possibly running", because an operation is being recorded for it."""
+    if POSSIBLY_RUNNING_ATTRIBUTE in history.attrib:
+        del history.attrib[POSSIBLY_RUNNING_ATTRIBUTE]
 
 
 # Why an operation failed, as stored in its record. Pacemaker's `exit-reason` has the English text. A second attribute

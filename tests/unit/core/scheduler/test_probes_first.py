@@ -95,12 +95,12 @@ def test_a_resource_being_probed_stops_no_dependent_that_it_would_not_have_moved
 
 
 @pytest.mark.parametrize("why", ["failed", "moves"])
-@pytest.mark.parametrize("is_sought", [True, False], ids=["refreshed", "never looked for"])
+@pytest.mark.parametrize("is_possibly_running", [True, False], ids=["refreshed", "never looked for"])
 @pytest.mark.parametrize(
     "needs", [colocated("app", "db", "INFINITY"), ordered("db", "app")], ids=["colocated", "ordered"]
 )
 def test_a_probe_over_a_new_connection_does_not_block_the_stop_of_the_old_one(
-    why: str, is_sought: bool, needs: str
+    why: str, is_possibly_running: bool, needs: str
 ) -> None:
     """The connection to the remote node is stopped after the services there, and the probe there waits for the next
     connection.
@@ -119,7 +119,9 @@ def test_a_probe_over_a_new_connection_does_not_block_the_stop_of_the_old_one(
         nodes=2,
         status={1: connected + elsewhere, 2: history("far", ("monitor", 0, 7)).replace(DUMMY, remote) + elsewhere},
     )
-    there = history("app", ("start", 0, 0)) + (history("db").replace(">", ' sought="true">', 1) if is_sought else "")
+    there = history("app", ("start", 0, 0)) + (
+        history("db").replace(">", ' sought="true">', 1) if is_possibly_running else ""
+    )
     known = f'<lrm id="far"><lrm_resources>{there}</lrm_resources></lrm>'
     root.find("status").append(
         etree.fromstring(f'<node_state id="far" uname="far" remote_node="true" in_ccm="true">{known}</node_state>')

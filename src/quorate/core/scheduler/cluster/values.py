@@ -76,7 +76,7 @@ class Node(NodeSettings, frozen=True, eq=False, kw_only=True):
     # By the ID of the `lrm_resource`, oldest entry first. On a healthy node, one that has only a probe with the result
     # "not running" may be left out, here and in `Resource.operations`.
     histories: Mapping[str, Sequence[Operation]] = {}
-    sought_ids: frozenset[str] = frozenset()  # The histories that were cleared, and await a probe.
+    possibly_running_ids: frozenset[str] = frozenset()  # The histories that were cleared, and await a probe.
     dismissed_ids: Sequence[str] = ()  # Those of them whose failed probe or stop an administrator has cleaned up.
 
     def __repr__(self) -> str:

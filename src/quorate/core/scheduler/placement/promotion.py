@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from functools import reduce
 
-from quorate.model.cib.status_marks import STILL_SOUGHT_ATTRIBUTE
+from quorate.model.cib.status_marks import STILL_POSSIBLY_RUNNING_ATTRIBUTE
 from quorate.model.values import INFINITY, add_scores, score_or_zero
 
 from ..cluster import Cause, Cluster, Node, Resource, Role
@@ -165,7 +165,7 @@ def _drop_held(problem: Problem, clone: Resource, candidates: Sequence[Resource]
     if holds & problem.restrictions.pinned:
         return [instance for instance in incumbents if not any(part.failed for part in primitives_below(instance))]
     has_unknown_role = any(
-        STILL_SOUGHT_ATTRIBUTE in failure.xml.attrib
+        STILL_POSSIBLY_RUNNING_ATTRIBUTE in failure.xml.attrib
         for part in parts
         if part in problem.unmanaged and part.running_on
         for failure in part.failures

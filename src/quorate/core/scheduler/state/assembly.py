@@ -14,7 +14,7 @@ from msgspec.structs import astuple, force_setattr, replace
 
 from quorate.model.cib.document import attributes_of
 from quorate.model.cib.holdings import RETURN_AWAITED_ATTRIBUTE
-from quorate.model.cib.status_marks import DISMISSED, LOGGED_SINCE_BOOT_ATTRIBUTE, SOUGHT_ATTRIBUTE
+from quorate.model.cib.status_marks import DISMISSED, LOGGED_SINCE_BOOT_ATTRIBUTE, POSSIBLY_RUNNING_ATTRIBUTE
 from quorate.model.cib.update_marks import drained_node
 from quorate.model.node_names import ByNodeName
 from quorate.model.values import is_true, parse_digits, parse_integer
@@ -172,9 +172,11 @@ class Assembly:
             health=sum_health(cluster.options, settings.attributes),
             priority=self._priorities[tally],
             histories=histories,
-            sought_ids=frozenset(tally.sought_ids),
+            possibly_running_ids=frozenset(tally.possibly_running_ids),
             dismissed_ids=[
-                name for name in tally.sought_ids if tally.elements[name].get(SOUGHT_ATTRIBUTE) == DISMISSED
+                name
+                for name in tally.possibly_running_ids
+                if tally.elements[name].get(POSSIBLY_RUNNING_ATTRIBUTE) == DISMISSED
             ],
         )
         failed, expired = self._failed_entries, self._tallies.expired_entries

@@ -87,12 +87,12 @@ def is_guest_being_probed(tallies: Tallies, node: NodeTally) -> bool:
     if any(part.failed or any(host.unclean for host in part.running_on) for part in parts):
         return False
     unknown_ids = {part.slot.id for part in parts if part.role is not Role.STARTED}
-    sought_ids = {name for host in tallies.nodes if host.is_healthy for name in host.sought_ids}
+    possibly_running_ids = {name for host in tallies.nodes if host.is_healthy for name in host.possibly_running_ids}
     machine_id = node.container.slot.id
     is_unprobed = any(host.is_healthy and machine_id not in host.elements for host in node.connection.running_on)
     if is_unprobed and not tallies.cluster.fencing_enabled:
-        sought_ids.add(machine_id)  # Otherwise, what the guest runs would count as stopped.
-    return bool(unknown_ids) and unknown_ids <= sought_ids
+        possibly_running_ids.add(machine_id)  # Otherwise, what the guest runs would count as stopped.
+    return bool(unknown_ids) and unknown_ids <= possibly_running_ids
 
 
 def is_guest_migrating(tallies: Tallies, node: NodeTally) -> bool:

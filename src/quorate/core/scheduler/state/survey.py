@@ -129,7 +129,7 @@ class Survey:
         if slot is not None and not node.online and not has_lock and _is_written_off(slot, node):
             return
         if _is_refreshed(history):
-            node.sought_ids.append(history.name)
+            node.possibly_running_ids.append(history.name)
             if not node.online and not node.may_hold and _may_hide_copy(history):
                 self._refreshed.append((node, history))
             if entries or slot is None or (node.may_hold and not node.online):

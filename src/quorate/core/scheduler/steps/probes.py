@@ -39,7 +39,7 @@ def find_unknown(
 
 def is_refreshed(rsc: Resource, node: Node) -> bool:
     """Return whether the resource has had a history on the node that is gone, or is being probed there."""
-    return bool(node.sought_ids) and fail_count_name(rsc) in node.sought_ids
+    return bool(node.possibly_running_ids) and fail_count_name(rsc) in node.possibly_running_ids
 
 
 def is_guest_unsettled(placement: Placement, node: Node) -> bool:

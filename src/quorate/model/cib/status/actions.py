@@ -197,7 +197,7 @@ def pending_transition_keys(cib: Cib, node: str) -> tuple[str, ...]:
 
 
 def _is_monitor_awaiting_probe(cib: Cib, operation: ActionRequest | ActionResult) -> bool:
-    """Return whether this is a recurring monitor of a resource that is waiting for a probe (a sought one).
+    """Return whether this is a recurring monitor of a resource that is waiting for a probe.
 
     Such a monitor was requested before the history was cleared, and does not show with which parameters the resource
     runs.

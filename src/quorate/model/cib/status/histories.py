@@ -5,7 +5,7 @@ from __future__ import annotations
 from lxml import etree
 
 from ..document import Cib, Element, detach
-from ..status_marks import clear_sought
+from ..status_marks import clear_possibly_running
 from .elements import compile_query, set_if_changed
 from .nodes import ensure_node_state, find_node_state
 
@@ -19,7 +19,7 @@ def ensure_history(cib: Cib, node: str, resource: str, agent_class: str, provide
     state = ensure_node_state(cib, node)
     history = _lookup_history(cib, state, node, resource)
     if history is not None:
-        clear_sought(history)
+        clear_possibly_running(history)
         set_if_changed(history, "type", agent)
         set_if_changed(history, "class", agent_class)
         set_if_changed(history, "provider", provider)

@@ -1,7 +1,7 @@
 """Remembers that a resource may run on a node, for as long as the probes and stops that look for it fail.
 
-A refresh or a new manager reduces the history of a running resource to the mark "sought", and the probe's record
-replaces that mark. If the probe fails, the history would look like that of a resource that was never started. The same
+A refresh or a new manager reduces the history of a running resource to the mark "possibly running", and the probe's
+record replaces that mark. If the probe fails, the history would look like that of a resource that was never started. The same
 holds if the record of a refused promote, demote or reload replaces that of the start.
 """
 
@@ -23,8 +23,8 @@ from quorate.model.cib.holdings import (
 from quorate.model.cib.resolved import resolved
 from quorate.model.cib.status_marks import (
     DISMISSED,
-    SOUGHT_ATTRIBUTE,
-    STILL_SOUGHT_ATTRIBUTE,
+    POSSIBLY_RUNNING_ATTRIBUTE,
+    STILL_POSSIBLY_RUNNING_ATTRIBUTE,
     is_awaiting_probe,
     mark_awaiting_probe,
 )
@@ -37,11 +37,11 @@ from .unseen import is_definite_result
 _OPERATIONS_AFTER_START = ("promote", "demote", "reload", "reload-agent")
 
 
-def is_sought(cib: Cib, entry: ActionRequest | ActionResult) -> bool:
+def is_possibly_running(cib: Cib, entry: ActionRequest | ActionResult) -> bool:
     """Return whether the entry's resource may run from before its history. Call this before the entry is recorded."""
     history = status.find_history(cib, entry.node, entry.resource)
     return history is not None and (
-        is_awaiting_probe(history) or history.find(f"lrm_rsc_op[@{STILL_SOUGHT_ATTRIBUTE}]") is not None
+        is_awaiting_probe(history) or history.find(f"lrm_rsc_op[@{STILL_POSSIBLY_RUNNING_ATTRIBUTE}]") is not None
     )
 
 
@@ -52,15 +52,15 @@ def has_erased_start(cib: Cib, result: ActionResult) -> bool:
     )
 
 
-def update_sought_marks(cib: Cib, entry: ActionRequest | ActionResult) -> None:
-    """Mark the records of a sought resource, or clear the marks if the entry has shown its state."""
+def update_possibly_running_marks(cib: Cib, entry: ActionRequest | ActionResult) -> None:
+    """Mark the records of a possibly running resource, or clear the marks if the entry has shown its state."""
     history = status.find_history(cib, entry.node, entry.resource)
     is_known = isinstance(entry, ActionResult) and _shows_state(entry)
     for record in history if history is not None else ():
         if is_known:
-            record.attrib.pop(STILL_SOUGHT_ATTRIBUTE, "")
+            record.attrib.pop(STILL_POSSIBLY_RUNNING_ATTRIBUTE, "")
         else:
-            record.set(STILL_SOUGHT_ATTRIBUTE, "true")
+            record.set(STILL_POSSIBLY_RUNNING_ATTRIBUTE, "true")
 
 
 def _shows_state(result: ActionResult) -> bool:
@@ -77,7 +77,7 @@ def _shows_state(result: ActionResult) -> bool:
     return is_expected and result.operation != "notify"
 
 
-def seek_unrecorded_services(cib: Cib, node: str, active_resources: Iterable[str]) -> None:
+def mark_unrecorded_services(cib: Cib, node: str, active_resources: Iterable[str]) -> None:
     """Mark the services that a new manager has inherited, if no member has kept their history."""
     for name in active_resources:
         resource = (
@@ -94,14 +94,14 @@ def find_dismissed_histories(cib: Cib, cleanup: HistoryCleared) -> list[Element]
     return [
         history
         for history in (affected_elements(cib, cleanup) if is_by_administrator else ())
-        if history.get(SOUGHT_ATTRIBUTE) == DISMISSED or _ends_without_answer(history)
+        if history.get(POSSIBLY_RUNNING_ATTRIBUTE) == DISMISSED or _ends_without_answer(history)
     ]
 
 
 def mark_dismissed(histories: Iterable[Element]) -> None:
     """Let `resource-discovery=never` apply again. That is the way out if the agent no longer works on the node."""
     for history in filter(is_awaiting_probe, histories):
-        history.set(SOUGHT_ATTRIBUTE, DISMISSED)
+        history.set(POSSIBLY_RUNNING_ATTRIBUTE, DISMISSED)
 
 
 def _ends_without_answer(history: Element) -> bool:
