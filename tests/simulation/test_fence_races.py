@@ -192,7 +192,7 @@ MUTANTS = {
     brief_meeting_during_the_standbys_command: (race_times.RaceSchedule, "command_ms", lambda *_: 0),
     staggered_cut_with_tight_delay: (race_times.RaceSchedule, "first_patience_ms", 0),
     crossed_cuts_and_late_devices: (race_times, "LATER_TURN_PATIENCES", 1),
-    paused_node_on_corosync: (race_delays, "extra_patience_ms", lambda token_ms: 0),
+    paused_node_on_corosync: (race_delays, "token_beyond_pace_ms", lambda token_ms: 0),
     token_that_only_one_node_has_changed: (request_delays, "begin_turns", forget_agreed_token),
     slow_second_level: (turns.Turns, "command_window", ignore_device_time),
     delayed_agent: (device_times, "_parameter_ms", lambda device, name: 0),

@@ -23,7 +23,7 @@ def test_only_the_lease_of_a_new_arbiter_outlasts_nearly_a_token_timeout(monkeyp
 
 
 def test_a_grant_that_is_renewed_at_the_usual_interval_would_expire(monkeypatch):
-    monkeypatch.setattr(arbiter_requests, "extra_patience_ms", lambda token_ms: 0)
+    monkeypatch.setattr(arbiter_requests, "token_beyond_pace_ms", lambda token_ms: 0)
     assert PatientCluster(**PROTECTIONS["lock-and-one-of-two"]).suffer(PatientCluster.black_out)
 
 

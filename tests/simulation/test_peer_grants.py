@@ -21,4 +21,4 @@ def test_a_peers_grant_keeps_a_long_watchdog_fed():
         assert not cluster.reset, "a healthy node was reset"
         assert not cluster.stopped
 
-    assert_catches(mock.patch.object(times, "extra_patience_ms", lambda token_ms: 0), scenario, "a healthy node")
+    assert_catches(mock.patch.object(times, "token_beyond_pace_ms", lambda token_ms: 0), scenario, "a healthy node")

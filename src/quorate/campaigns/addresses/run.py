@@ -8,7 +8,7 @@ import msgspec
 
 from quorate.campaigns.random_faults.checkers import SingleOwnerChecker
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.settings.patience import extra_patience_ms
+from quorate.model.settings.token_beyond_pace import token_beyond_pace_ms
 from quorate.simulation.idle import busy_reason
 from quorate.simulation.world import Violation, format_violation
 
@@ -129,8 +129,8 @@ class AddressRun:
 
     def _check_single_fault(self, name: str, new_holders: list[str], actions: Counter[tuple[str, str, str]]) -> None:
         cluster = self._cluster
-        patience_ns = extra_patience_ms(self._plan.token_ms) * MILLISECOND if name == "nic-down" else 0
-        if cluster.outage_ns > OUTAGE_S_MAX.get(name, DEFAULT_OUTAGE_S_MAX) * SECOND + patience_ns:
+        beyond_pace_ns = token_beyond_pace_ms(self._plan.token_ms) * MILLISECOND if name == "nic-down" else 0
+        if cluster.outage_ns > OUTAGE_S_MAX.get(name, DEFAULT_OUTAGE_S_MAX) * SECOND + beyond_pace_ns:
             raise Violation("long-outage", f"{name} has cost the client {cluster.outage_ns / SECOND} s")
         stopped_nodes = {node for node, _, operation in actions if operation == "stop"}
         if new_holders and stopped_nodes.issuperset(new_holders):

@@ -15,7 +15,7 @@ from quorate.core import effects as fx
 from quorate.model.addresses.reports import AddressTrouble, FailedCheck
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings.options import TOKEN_MS_VIRTUAL_IP
-from quorate.model.settings.patience import pace_ms
+from quorate.model.settings.token_beyond_pace import pace_ms
 
 from .interface import ClusterNodes, ConfiguredAddress, Observation
 

@@ -16,7 +16,7 @@ from quorate.model import entries
 from quorate.model.arbiters import RENEWAL_INTERVAL_MS_MIN, Arbiter, Operation, Question, Verdict
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.self_fencing.promises import UNPLUGGED_MS
-from quorate.model.settings.patience import extra_patience_ms
+from quorate.model.settings.token_beyond_pace import token_beyond_pace_ms
 
 from .arbiter_set import ArbiterSet
 from .arbiter_state import ArbiterState, PendingArbiterRequest
@@ -132,7 +132,7 @@ class RequestSender:
         swallowed. A longer lease would do that too, but would delay a failover.
         """
         interval_ns = min(arbiter.interval_ms * MILLISECOND, self.renewal_interval_ns or NEVER)
-        if not extra_patience_ms(self._arbiter_set.token_ns // MILLISECOND):
+        if not token_beyond_pace_ms(self._arbiter_set.token_ns // MILLISECOND):
             return interval_ns
         counted_ns = self._arbiter_set.grant_validity_ns(arbiter) - (
             self._arbiter_set.token_ns if self._partition.peers else 0

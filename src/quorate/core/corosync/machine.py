@@ -67,7 +67,7 @@ from quorate.core.corosync.interface import (
 from quorate.core.corosync.send_queue import SendQueue
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, NO_VIEW, NodeId, ViewId
-from quorate.model.settings.patience import pace_ms
+from quorate.model.settings.token_beyond_pace import pace_ms
 
 SEND_BUFFER_BYTES = 32 * 1024 * 1024
 # the successive pauses before a multicast that Corosync did not accept is retried

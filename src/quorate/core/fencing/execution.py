@@ -45,7 +45,7 @@ from quorate.model.fencing.devices import (
 from quorate.model.fencing.stored_times import StoredFenceTime
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import LocalizedText, say
-from quorate.model.settings.patience import pace_ms
+from quorate.model.settings.token_beyond_pace import pace_ms
 from quorate.model.state.fencings import NEW_BOOT_DEVICE
 from quorate.model.words import in_words
 

@@ -8,7 +8,7 @@ from quorate.model.cib import Cib
 from quorate.model.fencing.devices import FenceDevice
 from quorate.model.ids import MILLISECOND
 from quorate.model.options import ClusterOptions
-from quorate.model.settings.patience import extra_patience_ms
+from quorate.model.settings.token_beyond_pace import token_beyond_pace_ms
 
 from . import anchors
 from .device_times import PowerOffTime, agent_delay_ms, is_passive
@@ -46,13 +46,13 @@ def begin_turns(
     counts_faults = not schedule.is_set_by_devices
     began_at = now
     skips_turn = partitions.is_target_unseen or (counts_faults and partitions.is_faulty)
-    patience_ns = extra_patience_ms(times.token_ms) * MILLISECOND
+    beyond_pace_ns = token_beyond_pace_ms(times.token_ms) * MILLISECOND
     if contact is not None and schedule.is_anchored:
         anchor = anchors.anchor_of(contact, times.token_ms or token_ms, is_favoured=is_favoured)
         # A restarted engine has no anchor, and may have given its peer up without waiting for a token timeout.
-        began_at = anchor or (now if is_favoured else now + patience_ns)
+        began_at = anchor or (now if is_favoured else now + beyond_pace_ns)
         skips_turn |= is_favoured and not anchor
-    elif was_paused and patience_ns:
+    elif was_paused and beyond_pace_ns:
         skips_turn |= is_favoured  # It may be late by the pause and a token timeout, for which the turn has no room.
     return Turns(
         boot_id=boot_id,

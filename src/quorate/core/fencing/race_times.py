@@ -18,7 +18,7 @@ from quorate.model.fencing.configuration import disabled_devices, fencing_levels
 from quorate.model.fencing.devices import UNKNOWN_AGENT, FenceDevice
 from quorate.model.options import ClusterOptions
 from quorate.model.settings.agreed import AgreedSettingsError, agreed_settings
-from quorate.model.settings.patience import extra_patience_ms, pace_ms
+from quorate.model.settings.token_beyond_pace import pace_ms, token_beyond_pace_ms
 
 from .anchors import can_use_anchors
 from .device_times import (
@@ -36,7 +36,7 @@ DETECTION_SKEW_TOKENS = 2  # Two partitions notice a split at most this many tok
 # The part of the detection skew that is kept free at the end of a turn. The counts of two partitions differ by at most
 # a token timeout and two heartbeat intervals.
 GUARD_FRACTION = 0.75
-# How often the extra patience is added to each turn after the first, and kept free. The last echoes of two nodes may be
+# How often the token beyond the pace is added to each turn after the first, and kept free. The last echoes of two nodes may be
 # a token timeout apart, and an anchor may be `HEARD_AFTER_ECHO_TOKENS` later still.
 LATER_TURN_PATIENCES = 2.5
 PROMPT_START_MS = 1_200  # A healthy node needs no longer from the loss until its first agent starts.
@@ -58,7 +58,7 @@ class StepTimes(msgspec.Struct, frozen=True, kw_only=True):
 class RaceTimes(msgspec.Struct, frozen=True, kw_only=True):
     """All that the configuration says about a fence race."""
 
-    skew_ms: int  # The detection skew without the extra patience.
+    skew_ms: int  # The detection skew without the token beyond the pace.
     configured_delay_ms: int | None  # `priority-fencing-delay`, lengthened if a device was seen to need more.
     steps_by_target: Mapping[str, tuple[StepTimes, ...]]
     power_off_times: Mapping[str, PowerOffTime]  # By device, disabled ones included.
@@ -68,7 +68,7 @@ class RaceTimes(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def later_patience_ms(self) -> int:
         """The time that a long token timeout adds to the end of each turn after the first."""
-        return round(LATER_TURN_PATIENCES * extra_patience_ms(self.token_ms))
+        return round(LATER_TURN_PATIENCES * token_beyond_pace_ms(self.token_ms))
 
     def opening_steps(self, target: str) -> Sequence[StepTimes]:
         """Return the steps up to the first that can stop the target."""
@@ -125,7 +125,7 @@ class RaceSchedule(msgspec.Struct, frozen=True, kw_only=True):
 
         Anchors need none, because the other node's count is then never ahead of the favored node's.
         """
-        return 0 if self.is_anchored else extra_patience_ms(self.times.token_ms)
+        return 0 if self.is_anchored else token_beyond_pace_ms(self.times.token_ms)
 
     def guard_ms(self, turn: int) -> int:
         """Return how long before the end of a turn its commands must have taken effect."""

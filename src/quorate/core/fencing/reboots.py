@@ -20,7 +20,7 @@ from quorate.model.cib.status_marks import is_never_seen
 from quorate.model.entries import FenceRequest
 from quorate.model.fencing.machines import is_hypervisor_device, switches_physical_power
 from quorate.model.fencing.outcomes import is_power_device
-from quorate.model.settings.patience import pace_ms
+from quorate.model.settings.token_beyond_pace import pace_ms
 
 from .device_times import is_passive
 from .plan import FenceStep, RebootSplit

@@ -14,7 +14,7 @@ from collections.abc import Collection, Iterable, Mapping
 from typing import Protocol
 
 from quorate.model.ids import MILLISECOND
-from quorate.model.settings.patience import pace_ms
+from quorate.model.settings.token_beyond_pace import pace_ms
 
 from . import waits
 from .outlook import Hold, HoldReason

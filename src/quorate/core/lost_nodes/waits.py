@@ -60,7 +60,7 @@ from collections.abc import Iterable
 
 from quorate.model.arbiters import Arbiter
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.settings.patience import pace_ms
+from quorate.model.settings.token_beyond_pace import pace_ms
 
 NEVER = 1 << 62  # The end time of a wait that never times out.
 

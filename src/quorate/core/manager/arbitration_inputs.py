@@ -43,7 +43,7 @@ from quorate.model.cib import effective_option_name
 from quorate.model.cib.handovers import RELOAD_ATTRIBUTE, is_reloading
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
-from quorate.model.settings.patience import extra_patience_ms
+from quorate.model.settings.token_beyond_pace import token_beyond_pace_ms
 from quorate.model.state import arbiter_checks
 from quorate.model.storage import dlm
 
@@ -303,7 +303,7 @@ class ArbitrationInputs(ManagerPart):
     def _peers_with_long_token(self) -> list[str]:
         """Return the other members, or none if the token timeout is no longer than a new engine waits anyway."""
         cluster = self._cluster
-        if not extra_patience_ms(cluster.configuration.token_ms):
+        if not token_beyond_pace_ms(cluster.configuration.token_ms):
             return []
         presences = cluster.state.presences
         return [

@@ -15,7 +15,7 @@ from quorate.model.arbiters import Arbiter
 from quorate.model.self_fencing.promises import has_feeder
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import AgreedSettings
-from quorate.model.settings.patience import PACE_MS_MAX, pace_limit_ms
+from quorate.model.settings.token_beyond_pace import PACE_MS_MAX, pace_limit_ms
 
 
 class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):

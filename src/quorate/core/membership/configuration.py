@@ -26,7 +26,7 @@ from quorate.model.engine import wire
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.options import SETTABLE_KEY_NAMES
-from quorate.model.settings.patience import pace_limit_ms
+from quorate.model.settings.token_beyond_pace import pace_limit_ms
 
 TOKEN_MS_MIN = 200
 TOKEN_MS_MAX = 30_000

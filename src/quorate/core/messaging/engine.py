@@ -63,7 +63,7 @@ from quorate.core.messaging.rounds import KEEP_HEARD_MEMBERS_NS, ViewChangeProto
 from quorate.model.engine import group, wire
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
 from quorate.model.settings.agreed import AgreedSettings, AgreedSettingsError
-from quorate.model.settings.patience import PACE_MS_MAX
+from quorate.model.settings.token_beyond_pace import PACE_MS_MAX
 
 ENGINE_NAME = "heartbeat"
 GOODBYE_COPIES = 3

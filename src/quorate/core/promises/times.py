@@ -21,7 +21,7 @@ from quorate.model.self_fencing.promises import (
 )
 from quorate.model.self_fencing.watchdog_driver import whole_seconds
 from quorate.model.settings.parts import WatchdogSettings
-from quorate.model.settings.patience import PACE_MS_MAX, extra_patience_ms
+from quorate.model.settings.token_beyond_pace import PACE_MS_MAX, token_beyond_pace_ms
 
 from .feeding import CHECK_INTERVAL_NS
 
@@ -122,7 +122,7 @@ def derive_times(timing: PromiseTiming, *, stop_ms: int = 0, watchdog_wait_ms: i
     # A peer's grant counts as one token old when it arrives, and must still let the watchdog be fed. The usual
     # freshness covers one pace of that. After the loss of other nodes, `handover_ms` covers it.
     if voters and timing.node_count > 2:
-        fresh_ms += extra_patience_ms(token_ms)
+        fresh_ms += token_beyond_pace_ms(token_ms)
 
     shortest_off_ms, limit = max(
         (fresh_ms + max(watchdog_ms, WATCHDOG_MS_MIN), "watchdog" if is_chosen else "token"),

@@ -23,7 +23,7 @@ from quorate.model.messages.peer_requests import MachineProblem as MachineProble
 from quorate.model.options import DEFAULT_CLUSTER_OPTIONS, ClusterOptions
 from quorate.model.self_fencing.promises import COMPATIBLE, has_feeder
 from quorate.model.settings import Settings
-from quorate.model.settings.patience import pace_limit_ms
+from quorate.model.settings.token_beyond_pace import pace_limit_ms
 from quorate.model.state.drills import DrillRecord, ReadinessProblem
 from quorate.model.state.durations import DurationsByAction
 from quorate.model.state.fencings import FencingAttempts

@@ -27,7 +27,7 @@ from quorate.host.manager.link_faults import DIAGNOSIS_LIFETIME_NS
 from quorate.host.probes import ProbeError, echo, interface, neighbour
 from quorate.model.engine import group
 from quorate.model.settings import NetworkLink, SerialLink, Settings
-from quorate.model.settings.patience import pace_ms
+from quorate.model.settings.token_beyond_pace import pace_ms
 
 PROBE_TIMEOUT_SECONDS = 1.5
 PROBE_INTERVAL_SECONDS = 60.0

@@ -32,7 +32,7 @@ from quorate.model.options.cluster import ACCEPTED
 from quorate.model.self_fencing.promises import COMPATIBLE
 from quorate.model.self_fencing.watchdog_driver import whole_seconds
 from quorate.model.sentences import LocalizedText, Sentence, say
-from quorate.model.settings.patience import pace_ms
+from quorate.model.settings.token_beyond_pace import pace_ms
 
 from ..cluster import ClusterView
 from ..safety import relies_on_fencing

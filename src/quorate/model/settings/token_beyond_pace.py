@@ -1,4 +1,4 @@
-"""Splits the token timeout into the pace of a cluster and its extra patience.
+"""Splits the token timeout into the pace of a cluster and the part beyond it.
 
 The token timeout is how long a node may be silent. Heartbeats, retries and view changes go at the *pace*, which does
 not grow beyond that of a token timeout of one second. So a wait counts the token timeout once for each silence that it
@@ -19,7 +19,7 @@ def pace_ms(token_ms: int) -> int:
     return min(token_ms, PACE_MS_MAX)
 
 
-def extra_patience_ms(token_ms: int) -> int:
+def token_beyond_pace_ms(token_ms: int) -> int:
     """Return by how much the token timeout exceeds the pace."""
     return token_ms - pace_ms(token_ms)
 
