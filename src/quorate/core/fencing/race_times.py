@@ -38,7 +38,7 @@ DETECTION_SKEW_TOKENS = 2  # Two partitions notice a split at most this many tok
 GUARD_FRACTION = 0.75
 # How often the token beyond the pace is added to each turn after the first, and kept free. The last echoes of two nodes may be
 # a token timeout apart, and an anchor may be `HEARD_AFTER_ECHO_TOKENS` later still.
-LATER_TURN_PATIENCES = 2.5
+LATER_EXTENSION_FACTOR = 2.5
 PROMPT_START_MS = 1_200  # A healthy node needs no longer from the loss until its first agent starts.
 RETRIES_MS = 3_000  # A turn has at least this much room for a late start and for retries.
 RETRIES_FRACTION = 0.3  # They get this part of a delay that the administrator has set, unless a device needs it.
@@ -66,9 +66,9 @@ class RaceTimes(msgspec.Struct, frozen=True, kw_only=True):
     token_ms: int = 0  # The agreed token timeout. It is 0 before `entries.PATIENCE`, when `skew_ms` covers all of it.
 
     @property
-    def later_patience_ms(self) -> int:
+    def later_extension_ms(self) -> int:
         """The time that a long token timeout adds to the end of each turn after the first."""
-        return round(LATER_TURN_PATIENCES * token_beyond_pace_ms(self.token_ms))
+        return round(LATER_EXTENSION_FACTOR * token_beyond_pace_ms(self.token_ms))
 
     def opening_steps(self, target: str) -> Sequence[StepTimes]:
         """Return the steps up to the first that can stop the target."""
@@ -120,7 +120,7 @@ class RaceSchedule(msgspec.Struct, frozen=True, kw_only=True):
         return self.times.can_anchor and not self.is_delay_tight
 
     @property
-    def first_patience_ms(self) -> int:
+    def first_extension_ms(self) -> int:
         """The time that a long token timeout adds to the end of the first turn.
 
         Anchors need none, because the other node's count is then never ahead of the favored node's.
@@ -129,8 +129,8 @@ class RaceSchedule(msgspec.Struct, frozen=True, kw_only=True):
 
     def guard_ms(self, turn: int) -> int:
         """Return how long before the end of a turn its commands must have taken effect."""
-        patience_ms = self.times.later_patience_ms if turn else self.first_patience_ms
-        return round(GUARD_FRACTION * self.times.skew_ms) + patience_ms
+        extension_ms = self.times.later_extension_ms if turn else self.first_extension_ms
+        return round(GUARD_FRACTION * self.times.skew_ms) + extension_ms
 
     def power_off_ms(self, time: PowerOffTime) -> int:
         bound_ms = time.bound_ms(self.assumed_ms)
@@ -260,6 +260,6 @@ def schedule_race(times: RaceTimes, favoured_nodes: Collection[str], other_nodes
     )
     return msgspec.structs.replace(
         schedule,
-        first_turn_ms=first_turn_ms + schedule.first_patience_ms,
-        turn_ms=times.skew_ms + span_ms + times.later_patience_ms,
+        first_turn_ms=first_turn_ms + schedule.first_extension_ms,
+        turn_ms=times.skew_ms + span_ms + times.later_extension_ms,
     )

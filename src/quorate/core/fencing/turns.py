@@ -60,7 +60,7 @@ class Turns(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def _overhead_ms(self) -> int:
         """The part of a later turn that is not meant for a device."""
-        return self.schedule.times.skew_ms + self.schedule.times.later_patience_ms + RETRIES_MS
+        return self.schedule.times.skew_ms + self.schedule.times.later_extension_ms + RETRIES_MS
 
     def begins_at(self, turn: int) -> int:
         if not turn:

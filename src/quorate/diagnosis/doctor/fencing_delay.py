@@ -82,7 +82,7 @@ def _lead_ms(times: RaceTimes, node: str, rivals: Sequence[str]) -> int:
     if times.configured_delay_ms != 0:
         schedule = schedule_race(times, [node], rivals)
         # The patience is used up if this node notices the split a token later than its rival.
-        return decisive_lead_ms(times, rivals, [node]) or schedule.first_turn_ms - schedule.first_patience_ms
+        return decisive_lead_ms(times, rivals, [node]) or schedule.first_turn_ms - schedule.first_extension_ms
     own_ms, rival_ms = times.own_delays_ms([node]), times.own_delays_ms(rivals)
     return max(0, own_ms[0] - rival_ms[1], rival_ms[0] - own_ms[1])
 

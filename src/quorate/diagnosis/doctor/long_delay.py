@@ -174,6 +174,6 @@ def _other_causes(times: RaceTimes) -> Iterator[tuple[Sentence, _Remedy]]:
         commands = tuple(f"crm resource param {name} set timeout SECONDS" for name in waits_ms)
         cause = say("delay.by-kdump", devices=tuple(waits_ms), wait_ms=max(waits_ms.values()))
         yield cause, (say("delay.shorten-kdump"), commands)
-    patience_ms = max(turns.schedule.first_patience_ms for _, turns in _standby_turns(times))
+    patience_ms = max(turns.schedule.first_extension_ms for _, turns in _standby_turns(times))
     if times.configured_delay_ms != 0 and patience_ms >= _NAMED_PATIENCE_MS_MIN:
         yield say("delay.by-token", added_ms=patience_ms), (say("delay.shorten-token"), ())
