@@ -22,7 +22,7 @@ from quorate.model.return_codes import OCF_REFUSED, OP_STATUS_CANCELLED, OP_STAT
 from . import entry_reports, multiple_active, overlaps, requests
 from .absence import AbsentNodeWaits
 from .current_transition import CurrentTransition
-from .firing import ActionDispatcher, fence_key, lapse_key
+from .firing import ActionDispatcher, fence_key, presumed_off_key
 from .requests import ActionTimeouts
 from .run_requests import ABORT_AFTER_WAIT, ABORT_AT_ONCE, RETRY_NS, RunRequests
 
@@ -109,7 +109,7 @@ class EntryReactions:
                 self._runs.request(f"the manager of {entry.node} has not come back", ABORT_AFTER_WAIT)
             case entries.ShutdownAsked():
                 self._runs.request(f"{entry.node} is shutting down", ABORT_AFTER_WAIT)
-            case entries.PeerLeaseExpired() if self._current.confirm_action_by_key(lapse_key(entry.node)):
+            case entries.PeerLeaseExpired() if self._current.confirm_action_by_key(presumed_off_key(entry.node)):
                 pass  # a guest node, as the graph expects
             case entries.PeerLeaseExpired():
                 self._absent_node_waits.on_entry_done(entry)

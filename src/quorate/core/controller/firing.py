@@ -281,7 +281,7 @@ class ActionDispatcher:
 
         def is_allowed(action: Action) -> bool:
             # `awaits_presumed_off`: fencing is disabled, and a lost node does not count as stopped yet
-            if self._absence.awaits_presumed_off and not _may_precede_lapse(action):
+            if self._absence.awaits_presumed_off and not _may_precede_presumed_off(action):
                 return False
             if action.kind is ActionKind.PSEUDO:
                 return True
@@ -379,7 +379,7 @@ class ActionDispatcher:
         # `stop_evidence` returns how a node is known to be stopped, or None if it is not
         if action.operation != "stonith" or record is None or stop_evidence(record.presence) is not None:
             return False
-        transition.begin(InFlightAction(action=action, key=lapse_key(node), blocks_abort=False))
+        transition.begin(InFlightAction(action=action, key=presumed_off_key(node), blocks_abort=False))
         self._effects.log(entries.PeerLeaseExpired(node=node, boot_id=record.boot_id, cause="its host was stopped"))
         return True
 
@@ -435,10 +435,10 @@ class ActionDispatcher:
         )
 
 
-def _may_precede_lapse(action: Action) -> bool:
-    """Return whether an action may start before a lost node has lapsed.
+def _may_precede_presumed_off(action: Action) -> bool:
+    """Return whether an action may start before a lost node is presumed off.
 
-    With fencing disabled, a lost node *lapses* after a wait: it then counts as stopped. The graph treats it as stopped
+    With fencing disabled, a lost node is *presumed off* after a wait. The graph treats it as stopped
     from the start, so only actions that do not rely on that may run during the wait.
     """
     if action.kind is ActionKind.PSEUDO:
@@ -478,7 +478,7 @@ def _has_operations_in_flight(node: str, state: ReplicatedState) -> bool:
     )
 
 
-def lapse_key(node: str) -> str:
+def presumed_off_key(node: str) -> str:
     return f"lapsed:{node}"
 
 
