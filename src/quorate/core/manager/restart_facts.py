@@ -270,7 +270,7 @@ class RestartFacts(ManagerPart):
                 own_status=b"" if is_exiting else encode_own_status(cluster.state, cluster.node),
                 ticket_withdrawals=self._tickets.revocations if is_exiting else self._tickets.withdrawals,
                 unstored_expiries=replica.unstored_expiries,
-                excused_until={} if is_exiting else dict(arbitration_inputs.rest_of_token.deadlines),
+                awaited_until={} if is_exiting else dict(arbitration_inputs.rest_of_token.deadlines),
             )
         )
 

@@ -74,7 +74,9 @@ class SavedFacts(msgspec.Struct, frozen=True, kw_only=True):
     unsaved: UnsavedState | None = None
     lineage_ceiling: int | None = None  # as in `Replica`, together with `unsaved`
     unstored_expiries: tuple[entries.UnstoredExpiry, ...] = ()  # as in `Replica`
-    excused_until: dict[str, int] = {}  # as `RestOfToken.deadlines`
+    awaited_until: dict[str, int] = msgspec.field(
+        default_factory=dict, name="excused_until"
+    )  # as `RestOfToken.deadlines`
     own_status: bytes = b""  # see `own_status`
     ticket_withdrawals: dict[str, TicketWithdrawal] = {}  # by ticket id
     format: int = 1

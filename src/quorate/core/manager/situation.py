@@ -70,7 +70,7 @@ def current_situation(
             is_searching_engines=is_searching_engines and not accounted_for,
             # A node that has promised to self-fence must not postpone its quorum decision for an engine change.
             is_engine_switch_pending=is_engine_switch_pending and not cluster.configuration.can_self_fence,
-            excused_nodes=arbitration_inputs.rest_of_token.awaited_nodes if needs_proof_of_stop(cluster) else (),
+            awaited_nodes=arbitration_inputs.rest_of_token.awaited_nodes if needs_proof_of_stop(cluster) else (),
         ),
     )
     expiries = watchdog_waits.expiries(granted_rights, now)

@@ -102,7 +102,7 @@ def restore_parts(
     losses.restore(facts.losses)
     for name, until in facts.engine_change_deadlines:
         arbitration_inputs.engine_restarts.expect_engine_change(name, until)
-    arbitration_inputs.rest_of_token.deadlines = dict(facts.excused_until)
+    arbitration_inputs.rest_of_token.deadlines = dict(facts.awaited_until)
     arbitration_inputs.ring_id = facts.ring
     exclusive_until = facts.exclusive_until if facts.exclusive_until != -1 else now if facts.quorate else None
     arbitration_inputs.arbitration.restore(quorate=facts.quorate, exclusive_until=exclusive_until)

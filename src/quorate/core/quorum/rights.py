@@ -217,7 +217,7 @@ class QuorumFacts(msgspec.Struct, frozen=True, kw_only=True):
     is_searching_engines: bool = False
     # the cluster is changing its engine; this node still runs the old one, and the others may have switched already
     is_engine_switch_pending: bool = False
-    excused_nodes: tuple[str, ...] = ()  # lost nodes that a restart has dropped before their token timeout
+    awaited_nodes: tuple[str, ...] = ()  # lost nodes that a restart has dropped before their token timeout
     arbiter_answers: ArbiterAnswers = NO_ARBITER_ANSWERS
 
 
@@ -272,11 +272,11 @@ def _facts_for_former_electorate(facts: QuorumFacts) -> QuorumFacts:
     )
 
 
-def _is_waiting_for_excused_nodes(electorate: Electorate, facts: QuorumFacts) -> bool:
-    """Return whether the partition could have quorum if the excused nodes came back."""
-    if not facts.excused_nodes:
+def _is_waiting_for_awaited_nodes(electorate: Electorate, facts: QuorumFacts) -> bool:
+    """Return whether the partition could have quorum if the awaited nodes came back."""
+    if not facts.awaited_nodes:
         return False
-    presences = {**facts.presences, **dict.fromkeys(facts.excused_nodes, Presence.ONLINE)}
+    presences = {**facts.presences, **dict.fromkeys(facts.awaited_nodes, Presence.ONLINE)}
     answers = ArbiterAnswers(granted_votes=electorate.arbiter_votes)
     return check_quorum(electorate, msgspec.structs.replace(facts, presences=presences, arbiter_answers=answers))[0]
 
@@ -314,7 +314,7 @@ def compute_rights(electorate: Electorate, facts: QuorumFacts) -> PartitionRight
     is_quorum_ignored = is_quorum_ignored and not facts.is_searching_engines
     is_waiting = _is_waiting_for_arbiter(electorate, facts, bool(possibly_running_nodes)) or (
         not (quorate or is_quorum_ignored)
-        and (facts.is_engine_switch_pending or _is_waiting_for_excused_nodes(electorate, facts))
+        and (facts.is_engine_switch_pending or _is_waiting_for_awaited_nodes(electorate, facts))
     )
     is_vetoed = bool(possibly_running_nodes and answers.objections)
     if is_vetoed or (possibly_running_nodes and answers.unanswered_vetoers):
