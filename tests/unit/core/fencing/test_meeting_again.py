@@ -113,7 +113,7 @@ def hold_left(rig: ControllerRig) -> tuple[HoldReason, int]:
     return hold.reason, (hold.ends_at - rig.now) // SECOND
 
 
-def test_a_node_hit_by_a_late_command_is_fenced_only_if_it_does_not_boot_again() -> None:
+def test_a_node_hit_by_a_stale_request_is_fenced_only_if_it_does_not_boot_again() -> None:
     rig = rig_with()
     lost(rig)
     want(rig)
