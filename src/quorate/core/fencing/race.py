@@ -15,44 +15,20 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-import msgspec
-
 from quorate.core import events as ev
-from quorate.core.arbitration.own_carrier import CarrierView
 from quorate.core.lost_nodes import waits
 from quorate.core.quorum.conditions import is_present
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
-from quorate.model.cib import Cib
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.storage.dlm import FENCE_PROGRAM as DLM_CLIENT
 
 from .device_times import agent_delay_ms, power_off_time
-from .former import faults as former_faults
 from .last_owners import NodeLoad, SharedLoadTracker, load_of_node
-
-
-def has_own_fault(node: str, carrier: CarrierView, load_tracker: SharedLoadTracker, cib: Cib, now: int) -> bool:
-    """Return whether this node should lose a race, because it is unplugged."""
-    if load_tracker.rules.has_plain_turns:
-        return carrier.is_unplugged(now)
-    return former_faults.has_own_fault(node, carrier, cib, now)
-
+from .partitions import RacePartitions as RacePartitions
 
 # A partition's load (resource priorities, promoted instances, instances), followed by its negated lowest node id.
 PartitionWeight = tuple[int, int, int, int]
-
-
-class RacePartitions(msgspec.Struct, frozen=True, kw_only=True):
-    """The two partitions of a fence race, as one of them sees them."""
-
-    local_nodes: tuple[str, ...]
-    other_nodes: tuple[str, ...]
-    is_heavier: bool  # This partition was running more than the other.
-    is_faulty: bool  # It knows of a fault of its own.
-    is_target_unseen: bool = (
-        False  # This manager has never been in a view with the target, which may be about to fence.
-    )
 
 
 def race_partitions(

@@ -13,8 +13,8 @@ from quorate.model.settings.token_beyond_pace import token_beyond_pace_ms
 from . import anchors
 from .device_times import PowerOffTime, agent_delay_ms, is_passive
 from .former.turns import FenceRaceTurns
+from .partitions import RacePartitions
 from .plan import FenceLevel
-from .race import RacePartitions
 from .race_times import RaceTimes, decisive_lead_ms, schedule_race, step_times
 from .turns import AgentRun, Turns
 

@@ -42,7 +42,7 @@ def predict_race(
         )
         waits_ms[node] = times.lead_in_ms(peer)
         if tracker.rules.has_former_turns:
-            position = former_delay.race_position(state, partitions, options, token_ms, tracker)
+            position = former_delay.race_position(state, partitions, options, token_ms, tracker.rules)
             has_turns = position is not None
             waits_ms[node] += 0 if position is None else position.first_delay_ms
         elif has_turns and (turns := begin_turns(times, partitions, "", 0)).first_turn:

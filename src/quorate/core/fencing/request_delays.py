@@ -23,6 +23,7 @@ from quorate.model.options import ClusterOptions
 from . import anchors, race
 from .due_requests import PendingFenceRequest
 from .execution import FenceExecution
+from .former import faults as former_faults
 from .former import requests as former_requests
 from .former.turns import FenceRaceTurns
 from .last_owners import SharedLoadTracker
@@ -96,7 +97,7 @@ class RequestDelays:
         contact = self._last_contacts.get(race.node_id(state, target)) if tracker.rules.shares_fence_times else None
         if contact and tracker.rules.has_plain_turns:
             contact = anchors.contact_after_meeting(contact, self._met_at, self.token_ms)
-        is_faulty = race.has_own_fault(situation.node, self._carrier, tracker, state.cib, now)
+        is_faulty = self._has_own_fault(situation.node, state, now)
         partitions = race.race_partitions(state, situation, target, is_faulty, tracker)
         if partitions is None:
             return due_request.delay_ms
@@ -111,7 +112,7 @@ class RequestDelays:
                 state,
                 self._options(state),
                 self.token_ms,
-                tracker,
+                tracker.rules,
             )
             if turns is not None:
                 self._execution.turns_by_target[target] = turns
@@ -144,6 +145,12 @@ class RequestDelays:
         options = self._options(state)
         starts_at = request_start(turns, levels, target, state.cib, options, earliest, is_first_attempt=attempt == 1)
         return -((now - starts_at) // MILLISECOND)
+
+    def _has_own_fault(self, node: str, state: ReplicatedState, now: int) -> bool:
+        """Return whether this node should lose a race, because it is unplugged."""
+        if self._load_tracker.rules.has_plain_turns:
+            return self._carrier.is_unplugged(now)
+        return former_faults.has_own_fault(node, self._carrier, state.cib, now)
 
     def _options(self, state: ReplicatedState) -> ClusterOptions:
         return options_at(state.cib, self._wall.local_time)

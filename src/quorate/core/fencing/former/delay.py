@@ -21,8 +21,8 @@ from quorate.model.ids import MILLISECOND
 from quorate.model.options import ClusterOptions
 from quorate.model.values import parse_digits
 
-from ..last_owners import LoadTrackerView
-from ..race import RacePartitions
+from ..partitions import RacePartitions
+from ..race_rules import RaceRules
 from .turns import FenceRaceTurns
 
 DETECTION_SKEW_TOKENS = 2  # After a one-way failure, one partition notices the loss this many token timeouts later.
@@ -170,17 +170,17 @@ def race_position(
     partitions: RacePartitions,
     options: ClusterOptions,
     token_ms: int,
-    load_tracker: LoadTrackerView,
+    rules: RaceRules,
 ) -> RacePosition | None:
     """Return this partition's position in the fence race, or None if the delay is disabled or set on the devices."""
     devices, is_favoured = read_devices(state.cib), partitions.is_heavier
-    counts_stored = load_tracker.rules.shares_fence_times
+    counts_stored = rules.shares_fence_times
     delay_ms = fencing_delay_ms(
         state,
         options,
         devices,
         token_ms,
-        has_older_version=load_tracker.rules.has_older_version,
+        has_older_version=rules.has_older_version,
         counts_stored=counts_stored,
     )
     if not delay_ms:

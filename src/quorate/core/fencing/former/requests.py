@@ -6,8 +6,8 @@ from quorate.core.replication.state import ReplicatedState
 from quorate.model.options import ClusterOptions
 
 from ..due_requests import PendingFenceRequest
-from ..last_owners import LoadTrackerView
-from ..race import RacePartitions
+from ..partitions import RacePartitions
+from ..race_rules import RaceRules
 from . import anchors, delay
 from .turns import FenceRaceTurns
 
@@ -22,10 +22,10 @@ def turns_and_delay(
     state: ReplicatedState,
     options: ClusterOptions,
     token_ms: int,
-    load_tracker: LoadTrackerView,
+    rules: RaceRules,
 ) -> tuple[FenceRaceTurns | None, int]:
     """Return this partition's turns, or None if the race has none, and the delay of the request in milliseconds."""
-    position = delay.race_position(state, partitions, options, token_ms, load_tracker)
+    position = delay.race_position(state, partitions, options, token_ms, rules)
     if position is not None and contact is not None and anchors.can_anchor_turns(state, options):
         position = anchors.anchor_position(position, contact, token_ms)
     if turns is not None:
