@@ -52,13 +52,13 @@ FILES_BY_REASON = {
     "only looks whether a name occurs at all, to save work": """
         model/cib/overlap.py model/cib/recovery.py model/cib/start_requirements.py
         tools/pacemaker_commands/resource_request.py core/scheduler/configuration/__init__.py
-        core/scheduler/configuration/options.py
+        core/scheduler/configuration/options.py core/fencing/last_owners.py
     """,
     "finds `remote-node`, which counts only where it is written": """
         core/manager/clients/writes.py model/cib/remotes.py model/fencing/advice.py
     """,
     "must get the same result as a node with an earlier release": """
-        core/fencing/last_owners.py core/quorum/stop_timeouts.py model/cib/holdings.py
+        core/fencing/former/loads.py core/quorum/stop_timeouts.py model/cib/holdings.py
         supervisor/preconditions/former_reading.py model/cib/status/fail_counts.py
     """,
 }
