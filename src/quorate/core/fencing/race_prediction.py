@@ -12,6 +12,7 @@ from quorate.model.options import ClusterOptions
 
 from . import race
 from .former import delay as former_delay
+from .former import faults as former_faults
 from .last_owners import LoadTrackerView
 from .race_delays import begin_turns
 from .race_times import RaceTimes, read_race_times
@@ -34,7 +35,7 @@ def predict_race(
     state: ReplicatedState, nodes: tuple[str, ...], options: ClusterOptions, token_ms: int, tracker: LoadTrackerView
 ) -> FenceRacePrediction | None:
     """Return when each of two nodes would send its first command, or None unless each has a device for the other."""
-    times = read_race_times(state.cib, options, token_ms, nodes, is_paced=tracker.has_paced_turns)
+    times = read_race_times(state.cib, options, token_ms, nodes, is_paced=tracker.rules.has_paced_turns)
     devices = read_devices(state.cib)
     if not all(
         ways_to_fence(
@@ -50,10 +51,10 @@ def predict_race(
             local_nodes=(node,),
             other_nodes=(peer,),
             is_heavier=weights[node] > weights[peer],
-            is_faulty=race.has_reported_fault(state.cib, node) and not tracker.has_plain_turns,
+            is_faulty=former_faults.has_reported_fault(state.cib, node) and not tracker.rules.has_plain_turns,
         )
-        if tracker.has_former_turns:
-            position = former_delay.race_position(state, partitions, options, token_ms, tracker)
+        if tracker.rules.has_former_turns:
+            position = former_delay.race_position(state, partitions, options, token_ms, tracker.rules)
             has_turns = position is not None
             waits_ms[node] = times.lead_in_ms(peer) + (0 if position is None else position.first_delay_ms)
         else:

@@ -23,8 +23,8 @@ from quorate.model.options import ClusterOptions
 from . import anchors, race
 from .due_requests import PendingFenceRequest
 from .execution import FenceExecution
-from .former import anchors as former_anchors
-from .former import delay as former_delay
+from .former import faults as former_faults
+from .former import requests as former_requests
 from .former.turns import FenceRaceTurns
 from .last_owners import SharedLoadTracker
 from .plan import FenceLevel
@@ -66,7 +66,11 @@ class RequestDelays:
     def race_times(self, state: ReplicatedState) -> RaceTimes:
         """Return the times of a fence race: those from before the split, if this manager has seen one."""
         return self._load_tracker.shared_race_times or read_race_times(
-            state.cib, self._options(state), self.token_ms, state.nodes, is_paced=self._load_tracker.has_paced_turns
+            state.cib,
+            self._options(state),
+            self.token_ms,
+            state.nodes,
+            is_paced=self._load_tracker.rules.has_paced_turns,
         )
 
     def fencing_delay_ms(
@@ -90,15 +94,29 @@ class RequestDelays:
         turns = self._execution.turns_against(target, boot_id) if attempt > 1 else None
         self._execution.turns_by_target.pop(target, None)
         tracker = self._load_tracker
-        contact = self._last_contacts.get(race.node_id(state, target)) if tracker.shares_fence_times else None
-        if contact and tracker.has_plain_turns:
+        contact = self._last_contacts.get(race.node_id(state, target)) if tracker.rules.shares_fence_times else None
+        if contact and tracker.rules.has_plain_turns:
             contact = anchors.contact_after_meeting(contact, self._met_at, self.token_ms)
-        is_faulty = race.has_own_fault(situation.node, self._carrier, tracker, state.cib, now)
+        is_faulty = self._has_own_fault(situation.node, state, now)
         partitions = race.race_partitions(state, situation, target, is_faulty, tracker)
         if partitions is None:
             return due_request.delay_ms
-        if isinstance(turns, FenceRaceTurns) or (turns is None and self._load_tracker.has_former_turns):
-            return self._former_delay_ms(due_request, turns, partitions, contact, attempt, now, state)
+        if isinstance(turns, FenceRaceTurns) or (turns is None and self._load_tracker.rules.has_former_turns):
+            turns, delay_ms = former_requests.turns_and_delay(
+                due_request,
+                turns,
+                partitions,
+                contact,
+                attempt,
+                now,
+                state,
+                self._options(state),
+                self.token_ms,
+                tracker.rules,
+            )
+            if turns is not None:
+                self._execution.turns_by_target[target] = turns
+            return delay_ms
         earliest, inherited_turns = now, self._load_tracker.begun_turns.get(target)
         if turns is None and inherited_turns and partitions.is_target_unseen:
             turns = msgspec.structs.replace(inherited_turns, boot_id=boot_id)
@@ -128,31 +146,11 @@ class RequestDelays:
         starts_at = request_start(turns, levels, target, state.cib, options, earliest, is_first_attempt=attempt == 1)
         return -((now - starts_at) // MILLISECOND)
 
-    def _former_delay_ms(
-        self,
-        due_request: PendingFenceRequest,
-        turns: FenceRaceTurns | None,
-        partitions: race.RacePartitions,
-        contact: tuple[int, int] | None,
-        attempt: int,
-        now: int,
-        state: ReplicatedState,
-    ) -> int:
-        """Do the same as `fencing_delay_ms` by the rules of a peer that has not been upgraded."""
-        options = self._options(state)
-        position = former_delay.race_position(state, partitions, options, self.token_ms, self._load_tracker)
-        if position is not None and contact is not None and former_anchors.can_anchor_turns(state, options):
-            position = former_anchors.anchor_position(position, contact, self.token_ms)
-        if turns is not None:
-            delay_ms = turns.retry_delay_ms(now, is_faulty=(position or partitions).is_faulty)
-        elif position is not None:
-            turns, delay_ms = former_anchors.first_turns(
-                position, due_request.boot_id, self.token_ms, now, is_first_attempt=attempt == 1
-            )
-        else:
-            return due_request.delay_ms
-        self._execution.turns_by_target[due_request.target] = turns
-        return delay_ms
+    def _has_own_fault(self, node: str, state: ReplicatedState, now: int) -> bool:
+        """Return whether this node should lose a race, because it is unplugged."""
+        if self._load_tracker.rules.has_plain_turns:
+            return self._carrier.is_unplugged(now)
+        return former_faults.has_own_fault(node, self._carrier, state.cib, now)
 
     def _options(self, state: ReplicatedState) -> ClusterOptions:
         return options_at(state.cib, self._wall.local_time)

@@ -61,7 +61,7 @@ from collections.abc import Iterable
 from quorate.model.arbiters import Arbiter
 from quorate.model.engine.absences import CHANGE_GRACE_NS, CHANGE_LEAD_NS, tolerated_silence_ns
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.settings.patience import pace_ms
+from quorate.model.settings.token_beyond_pace import pace_ms
 
 from .outlook import NEVER
 

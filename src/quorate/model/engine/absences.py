@@ -6,7 +6,7 @@ Both sides count with these times: the node itself, which then stops its service
 from __future__ import annotations
 
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.settings.patience import pace_ms
+from quorate.model.settings.token_beyond_pace import pace_ms
 
 # The time from the announcement of an engine change to the change itself. All nodes have received the announcement by
 # then; the process that supervises each node's daemons checks for it twice a second.
