@@ -20,7 +20,7 @@ from quorate.model.ids import MILLISECOND
 from quorate.model.self_fencing.promises import GRANT_MS
 
 from . import waits
-from .outlook import Hold, HoldReason, Outlook, Proof, ProofKind
+from .outlook import NEVER, Hold, HoldReason, Outlook, Proof, ProofKind
 
 
 class StepKind(enum.Enum):
@@ -91,7 +91,7 @@ def forecast_loss(loss: SupposedLoss) -> Forecast:
     detected_at = lost_at + GRANT_MS * MILLISECOND
     ends = {StepKind.DETECTION: detected_at}
     if not loss.has_quorum:
-        return _forecast_from({**ends, StepKind.QUORUM: waits.NEVER})
+        return _forecast_from({**ends, StepKind.QUORUM: NEVER})
 
     lease_waits_ms = (_lease_wait_ms(arbiter, loss) for arbiter in loss.arbiters if arbiter.always_holds_grant)
     granted_at = detected_at + max(lease_waits_ms, default=0) * MILLISECOND
@@ -116,7 +116,7 @@ def forecast_loss(loss: SupposedLoss) -> Forecast:
     elif loss.is_presumed_off:
         last_step, proof = StepKind.ASSUMPTION, Proof(kind=ProofKind.ASSUMPTION, ready_at=permitted_at)
     else:
-        return _forecast_from({**ends, StepKind.CONFIRMATION: waits.NEVER})
+        return _forecast_from({**ends, StepKind.CONFIRMATION: NEVER})
     free_at = msgspec.structs.replace(outlook, proofs=(proof,)).free_at
     assert free_at is not None  # The proof has a time.
     return _forecast_from({**ends, last_step: free_at}, is_last_estimate=fencing is not None and fencing.is_estimate)
@@ -135,7 +135,7 @@ def _forecast_from(ends: dict[StepKind, int], *, is_last_estimate: bool = False)
     """Turn the end times into steps. A wait that adds nothing is left out, unless it is the last, which is the proof."""
     steps, reached_at = list[Step](), 0
     for number, (kind, ends_at) in enumerate(ends.items(), 1):
-        if ends_at >= waits.NEVER:
+        if ends_at >= NEVER:
             return Forecast(steps=(*steps, Step(kind=kind, length_ms=None)))
         is_last, length_ms = number == len(ends), max(0, ends_at - reached_at) // MILLISECOND
         if length_ms or is_last:

@@ -23,6 +23,7 @@ from quorate.core.manager.upkeep import ConfigurationUpkeep
 from quorate.core.quorum.rights import can_any_partition_take_over, partitions_may_overlap
 from quorate.core.replication.guard import INTERNAL_CLIENT_NAME, two_node_refusal_element, two_node_refusal_xml
 from quorate.core.scheduler.outcome import resources_refused_without_protection
+from quorate.model.options import ClusterOptions
 from quorate.model.options.cluster import ACCEPTED, REFUSED
 from quorate.model.sentences import Sentence, say
 
@@ -53,6 +54,13 @@ def relies_on_fencing(configuration: ManagerConfiguration, policy: str) -> bool:
     if len(configuration.nodes) != 2 or not can_any_partition_take_over(electorate, policy):
         return False
     return not (configuration.can_self_fence and policy in ("stop", "suicide"))
+
+
+def is_split_brain_accepted(configuration: ManagerConfiguration, options: ClusterOptions) -> bool:
+    """Return whether only fencing could prevent a split brain, and the operator has chosen to run without it."""
+    return options.two_nodes_without_defence == ACCEPTED and relies_on_fencing(
+        configuration, options.effective_no_quorum_policy
+    )
 
 
 class SplitBrainGuardView(Protocol):

@@ -17,12 +17,11 @@ from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import Presence, blocks_failover
 from quorate.core.quorum.rights import QuorumFacts, check_quorum
 from quorate.model.engine import group
-from quorate.model.options.cluster import ACCEPTED
 from quorate.model.self_fencing.promises import wait_ms
 
 from .cluster import ClusterView
 from .promise_records import PromiseRecordsView
-from .safety import relies_on_fencing
+from .safety import is_split_brain_accepted
 from .silences import SilencesView
 
 
@@ -105,9 +104,7 @@ class WatchdogWaits(ManagerPart):
         # `allows_dual_quorum`: two partitions can be quorate at the same time
         if options.stonith_enabled or not cluster.configuration.can_self_fence or cluster.electorate.allows_dual_quorum:
             return ()
-        is_accepted = options.two_nodes_without_defence == ACCEPTED and relies_on_fencing(
-            cluster.configuration, options.effective_no_quorum_policy
-        )
+        is_accepted = is_split_brain_accepted(cluster.configuration, options)
         expiring_nodes = {expiry.node for expiry in expiries}
         lost_nodes = (node.name for node in self._arbitration.facts.lost_nodes if node.name not in expiring_nodes)
         return tuple(

@@ -24,7 +24,6 @@ from quorate.model.cib import Cib
 from quorate.model.fencing.devices import FenceDevice
 from quorate.model.fencing.stored_times import longest_stored_ms
 from quorate.model.messages.protocol import StatusReply
-from quorate.model.options.cluster import ACCEPTED
 from quorate.model.self_fencing.promises import wait_ms
 from quorate.model.settings import Settings
 
@@ -43,6 +42,7 @@ def forecast_failover(facts: DoctorFacts, node: str) -> Forecast | None:
     """
     # The console loads this module, and must not load the manager with it.
     from quorate.core.manager.configuration import ManagerConfiguration
+    from quorate.core.manager.safety import is_split_brain_accepted
 
     settings, cib, options = facts.settings, facts.cib, facts.options
     names = [member.name for member in settings.nodes]
@@ -62,11 +62,13 @@ def forecast_failover(facts: DoctorFacts, node: str) -> Forecast | None:
         entry.promise.off_ms if entry is not None and is_enforced else 0,
         is_assumed=entry is not None and entry.is_assumed,
     )
+    has_no_proof = not configuration.can_self_fence or configuration.electorate.allows_dual_quorum
     loss = msgspec.structs.replace(
         loss,
         has_quorum=has_quorum,
         needs_grant=not _may_fence(facts, cib, configuration, survivors, 0),
-        is_presumed_off=_is_presumed_off(facts, configuration),
+        is_presumed_off=not options.stonith_enabled
+        and (has_no_proof or is_split_brain_accepted(configuration, options)),
     )
     if has_quorum and options.stonith_enabled:
         loss = _with_fencing(loss, facts, cib, node, survivors)
@@ -103,18 +105,6 @@ def _may_fence(
         arbiter_answers=ArbiterAnswers(granted_votes=arbiter_votes),
     )
     return compute_rights(electorate, quorum_facts).may_fence
-
-
-def _is_presumed_off(facts: DoctorFacts, configuration: ManagerConfiguration) -> bool:
-    """Return whether a lost node without a promise is presumed off, as in `WatchdogWaits.unproven_nodes`."""
-    from quorate.core.manager.safety import relies_on_fencing  # See `forecast_failover`.
-
-    options = facts.options
-    is_accepted = options.two_nodes_without_defence == ACCEPTED and relies_on_fencing(
-        configuration, options.effective_no_quorum_policy
-    )
-    needs_no_proof = is_accepted or not configuration.can_self_fence or configuration.electorate.allows_dual_quorum
-    return needs_no_proof and not options.stonith_enabled
 
 
 def _with_fencing(

@@ -28,14 +28,13 @@ from quorate.model.entries import PROMISES
 from quorate.model.fencing.advice import ways_to_fence
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.messages import protocol
-from quorate.model.options.cluster import ACCEPTED
 from quorate.model.self_fencing.promises import COMPATIBLE
 from quorate.model.self_fencing.watchdog_driver import whole_seconds
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.settings.token_beyond_pace import pace_ms
 
 from ..cluster import ClusterView
-from ..safety import relies_on_fencing
+from ..safety import is_split_brain_accepted
 
 FAILOVER_TIME_OPTION = "failover-time"
 
@@ -66,10 +65,7 @@ def fencing_off_banner(cluster: ClusterView) -> Sentence:
     The conditions are the same as in `WatchdogWaits.unproven_nodes`.
     """
     configuration, options = cluster.configuration, cluster.options
-    # the operator has explicitly accepted running two nodes without split-brain protection
-    is_accepted = options.two_nodes_without_defence == ACCEPTED and relies_on_fencing(
-        configuration, options.effective_no_quorum_policy
-    )
+    is_accepted = is_split_brain_accepted(configuration, options)
     waits_for_promises = configuration.can_self_fence and not cluster.electorate.allows_dual_quorum and not is_accepted
     return say("promise.fencing-off" if waits_for_promises else "manager.fencing-off")
 
