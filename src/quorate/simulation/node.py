@@ -87,6 +87,7 @@ class SimulatedNode(SimulatedSupervisor):
     )
     edit_scheduler_input: Callable[[etree._Element], None] | None = None  # changes the scheduler's copy of the CIB
     _last_reported_wall_time = 0  # the wall clock time that was last passed to the manager
+    _observed_situation: ev.ClusterSituation | None = None  # the last one that the observers were told
     _startup_arbiters: tuple[Arbiter, ...] = ()  # the arbiters in the settings with which the manager started
 
     def __init__(self, machine: SimulatedMachine, environment: NodeEnvironment, manager: ManagerConfiguration) -> None:
@@ -249,6 +250,9 @@ class SimulatedNode(SimulatedSupervisor):
                 wall_ns = wall * SECOND + self.environment.world.now % SECOND
                 self._execute_effects(manager.handle(ev.WallClock(wall_time=wall, wall_ns=wall_ns), now))
             effects = manager.handle(event, now)
+            if (situation := manager.situation) is not self._observed_situation:
+                self._observed_situation = situation
+                self.environment.notify(lambda observer: observer.on_situation_changed(self.name, situation))
             if self.address_driver is not None:
                 self.address_driver.follow_manager(manager)
             if self.before_start is not None and any(map(is_promise_covered_start, effects)):

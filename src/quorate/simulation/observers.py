@@ -11,6 +11,7 @@ from collections.abc import Collection
 from lxml import etree
 
 from quorate.core import effects as fx
+from quorate.core import events as ev
 from quorate.model.arbiters import Arbiter
 from quorate.model.graph import Graph
 
@@ -22,6 +23,9 @@ class Observer:
 
     def on_report(self, node: str, report: fx.Report) -> None:
         """Called when a manager writes a report to its log."""
+
+    def on_situation_changed(self, node: str, situation: ev.ClusterSituation) -> None:
+        """Called when a manager has a new membership or new permissions, before its effects are executed."""
 
     def on_plan(self, node: str, cib: etree._Element, graph: Graph) -> None:
         """Called when a node's scheduler has computed a transition graph from this CIB, which may change afterwards."""

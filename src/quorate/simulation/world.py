@@ -17,6 +17,7 @@ from collections.abc import Callable
 Action = Callable[[], None]
 
 TRACE_LINES = 4000
+_NEVER = 1 << 62
 BACKLOG_MAX = 400  # the number of datagrams that the socket buffers of a paused computer hold
 
 
@@ -58,6 +59,8 @@ class World:
         self._cancelled: set[int] = set()  # the handles of cancelled actions that are still in the queue
         self._streams: list[tuple[str, random.Random]] = []
         self._fault_phase = 0  # counts the calls of `drop_fault_steps`
+        self._watchers: list[tuple[int, int, Action]] = []  # (next time, interval, watcher)
+        self._watch_at = _NEVER  # the earliest of these times
 
     def random_stream(self, name: str) -> random.Random:
         """Return a separate random generator, so that the draws of one component do not shift those of another."""
@@ -91,6 +94,21 @@ class World:
         """Drop the fault steps that have not run yet, so that none of them disturbs the check of a healed cluster."""
         self._fault_phase += 1
 
+    def watch(self, interval_ns: int, watcher: Action) -> None:
+        """Call a function that only reads at regular times. It is no scheduled action, so the run stays the same."""
+        self._watchers.append((self.now + interval_ns, interval_ns, watcher))
+        self._watch_at = min(self._watch_at, self.now + interval_ns)
+
+    def _call_watchers(self, before: int) -> None:
+        """Call the watchers that are due before a time. They see the effects of all actions of their own instant."""
+        while self._watch_at < before:
+            self.now = max(self.now, self._watch_at)
+            for index, (due_at, interval_ns, watcher) in enumerate(self._watchers):
+                if due_at <= self.now:
+                    self._watchers[index] = (self.now + interval_ns, interval_ns, watcher)
+                    watcher()
+            self._watch_at = min(due_at for due_at, _, _ in self._watchers)
+
     def cancel(self, handle: int) -> None:
         self._cancelled.add(handle)
 
@@ -104,6 +122,8 @@ class World:
             if handle in self._cancelled:
                 self._cancelled.discard(handle)
                 continue
+            if due_at > self._watch_at:
+                self._call_watchers(due_at)
             self.now = due_at
             self.step_count += 1
             action()
@@ -117,9 +137,12 @@ class World:
             if handle in cancelled:
                 cancelled.discard(handle)
                 continue
+            if due_at > self._watch_at:
+                self._call_watchers(due_at)
             self.now = due_at
             self.step_count += 1
             action()
+        self._call_watchers(end_at)
         self.now = max(self.now, end_at)
 
     def wait_for(self, condition: Callable[[], object], timeout_ns: int, poll_ns: int) -> bool:

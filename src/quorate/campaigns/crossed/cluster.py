@@ -16,6 +16,7 @@ from quorate.campaigns.daily.configuration import REMOTE_NODE_NAME, format_cib, 
 from quorate.campaigns.daily.run import Shell
 from quorate.campaigns.random_faults.promise_checkers import PromiseChecker
 from quorate.campaigns.service_rules import ServiceChecker
+from quorate.campaigns.stated_waits import StatedWaitChecker
 from quorate.core import effects as fx
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.cluster import LINKS, SimulatedCluster
@@ -97,6 +98,7 @@ class CrossedCluster(SimulatedCluster):
             TransitionLoopChecker(self, owners),
             FenceRaceChecker(self),
             PromiseChecker(self, harmless_resources=(ADDRESS,)),
+            StatedWaitChecker(self),
         ]
         if plan.engine == "views":
             StallChecker(self).start_polling()

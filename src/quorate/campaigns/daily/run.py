@@ -17,6 +17,7 @@ import msgspec
 
 from quorate.campaigns.service_rules import ServiceChecker, Tally
 from quorate.campaigns.shipped import SHORT_TOKEN_MS
+from quorate.campaigns.stated_waits import StatedWaitChecker
 from quorate.core import effects as fx
 from quorate.core.manager import ManagerConfiguration
 from quorate.model.cib import parse_fragment
@@ -174,6 +175,7 @@ class SimulatedDay:
             FenceRaceChecker(cluster),
             FreezePolicyChecker(cluster),
             self.monitor_checker,
+            StatedWaitChecker(cluster),
         ]
         StallChecker(cluster).start_polling()
         UnexplainedOutageChecker(cluster, self._explain).watch()

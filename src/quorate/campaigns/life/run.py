@@ -24,6 +24,7 @@ from quorate.campaigns.daily.checkers import ExclusiveResourceChecker, FencingCh
 from quorate.campaigns.daily.configuration import remote_site
 from quorate.campaigns.daily.unexplained_outage import UnexplainedOutageChecker
 from quorate.campaigns.shipped import choose_token_ms
+from quorate.campaigns.stated_waits import StatedWaitChecker
 from quorate.core.manager import Manager
 from quorate.core.quorum.agreement import electorate_of
 from quorate.model.arbiters import Arbiter
@@ -80,7 +81,7 @@ class LifecycleSimulation:
         self.owner_checker = ExclusiveResourceChecker(self.cluster)
         self.fencing_checker = FencingChecker(self.cluster, token_ms)
         self.stop_checker = StopChecker()
-        self.cluster.observers += [self.owner_checker, self.fencing_checker, self.stop_checker]
+        self.cluster.observers += [self.owner_checker, self.fencing_checker, self.stop_checker, StatedWaitChecker(self.cluster)]
         self.acknowledged_settings: dict[
             int, AgreedSettings
         ] = {}  # the settings that clients were told are in force, by epoch

@@ -14,6 +14,7 @@ from collections.abc import Callable
 
 import msgspec
 
+from quorate.campaigns.stated_waits import StatedWaitChecker
 from quorate.core import effects as fx
 from quorate.core.fencing.power_evidence import CHECK_KEY_PREFIX, QUERY_KEY_PREFIX
 from quorate.core.manager import Manager, ManagerConfiguration
@@ -110,6 +111,7 @@ class PlannedCluster(SimulatedCluster):
             WaitForAllChecker(self, plan),
             FencingChecker(self, plan),
             self._arbiter_checker,
+            StatedWaitChecker(self),
         ]
         self._reset_checker = ResetChecker(self, self.configuration.exclusive_resources)
         self._serving_node_checker = ServingNodeChecker(self, plan, self.unsettled_reason)
