@@ -90,6 +90,11 @@ def lost_node_wait(
     return ClusterWait(code="fencing", localized_message=message, command=safe_command_of(hint) or command)
 
 
+def planning_wait(node: str) -> ClusterWait:
+    """Describe the wait for the transition that deals with a lost node."""
+    return ClusterWait(code="planning", localized_message=say("manager.planning", node=node), node=node)
+
+
 def delay_left_s(state: ReplicatedState, fencer: FencerView, node: str, now: int) -> int:
     """Return what is left of the delay before a lost node is fenced, rounded up."""
     return -(-fencer.delay_left_ns(node, now, state) // SECOND)

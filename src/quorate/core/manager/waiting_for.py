@@ -53,6 +53,7 @@ from .fencing_waits import (
     except_harmless,
     lost_node_wait,
     member_fencing_waits,
+    planning_wait,
     resources_active_on,
 )
 from .harmless_waits import format_absence, format_consequences, is_anonymous_instance
@@ -516,14 +517,17 @@ class WaitReporter(ManagerPart):
     def _add_holds(self, wait: ClusterWait, now: int) -> ClusterWait:
         """Return a wait with the holds on its node.
 
-        If it asks for a confirmation although the cluster will act by itself after a hold, that hold replaces it.
+        If it asks for a confirmation although the cluster will act by itself after a hold, that hold replaces it. So
+        does the DC's unfinished work, of which the other members do not know.
         """
         if not wait.node:
             return wait
         state, outlook = self._cluster.state, self._outlook(wait.node, now)
         asks_operator = wait.code == "fencing" and wait.command
-        if asks_operator and outlook.last_hold and self._can_prove_stop(wait.node, outlook):
-            wait = except_harmless(hold_wait(outlook.last_hold, state, None, now), fencing_needs(state.cib))
+        is_planning = self._cluster.situation.dc == self._cluster.node and not self._controller.is_idle
+        if asks_operator and (outlook.last_hold or is_planning) and self._can_prove_stop(wait.node, outlook):
+            wait = hold_wait(outlook.last_hold, state, None, now) if outlook.last_hold else planning_wait(wait.node)
+            wait = except_harmless(wait, fencing_needs(state.cib))
         return msgspec.structs.replace(wait, holds=holds_for_client(outlook, now))
 
     def _can_prove_stop(self, name: str, outlook: Outlook) -> bool:

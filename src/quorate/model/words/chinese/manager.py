@@ -185,6 +185,7 @@ SENTENCES: Mapping[str, str] = {
         "或者手动关闭 {node} 的电源，然后确认：`{command}`"
     ),
     "fencing-delayed": "{node} 失联。对它的隔离（{devices:row}）正在等待隔离延迟，还剩 {seconds} 秒。隔离成功后会在别处启动它的服务",
+    "planning": "{node} 失联。集群正在结束当前的状态转换，并计划下一步",
     "being-fenced": "{node} 失联，正在被隔离（{devices:row}）。隔离成功后会在别处启动它的服务",
     "store-closed": "{node} 的存储不接受更改：{why}",
     "claims-by-store": "{look}{node} 通过 `quorate claim NAME` 持有名称。如果它只是挂起或暂停，就不算已关机，同一任务会运行两次。",

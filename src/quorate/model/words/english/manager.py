@@ -287,6 +287,7 @@ SENTENCES: Mapping[str, str] = {
         "{node} was lost. Its fencing ({devices:row}) waits for the fencing delay, which ends in {seconds} s. "
         "Its services fail over when fencing has succeeded"
     ),
+    "planning": "{node} was lost. The cluster is finishing its current transition and planning the next step",
     "being-fenced": (
         "{node} was lost and is being fenced ({devices:row}). Its services fail over when fencing has succeeded"
     ),
