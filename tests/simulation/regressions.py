@@ -10,6 +10,7 @@ from contextlib import AbstractContextManager
 from typing import Any
 from unittest import mock
 
+import msgspec
 import pytest
 
 from quorate.campaigns import shipped
@@ -21,7 +22,15 @@ from quorate.core.addresses.address import VirtualAddress
 from quorate.core.addresses.evidence import ProbeEvidence
 from quorate.core.addresses.probing import Purpose
 from quorate.core.arbitration.machine import Arbitration
+from quorate.core.controller.absence import AbsentNodeWaits
+from quorate.core.fencing.requester import FenceRequester
+from quorate.core.lost_nodes import waits
 from quorate.core.lost_nodes.engine_restarts import EngineRestarts
+from quorate.core.lost_nodes.outlook import HoldReason
+from quorate.core.lost_nodes.partition_waits import PartitionWaits
+from quorate.core.manager import waiting_for
+from quorate.core.manager.arbitration_inputs import ArbitrationInputs
+from quorate.core.manager.waiting_for import WaitReporter
 from quorate.core.membership.neighbourhood import Neighbourhood
 from quorate.core.messaging import forwarding
 from quorate.core.messaging.rounds import ViewChangeProtocol
@@ -69,9 +78,9 @@ def _wrap(owner: object, name: str, wrapper: Callable[..., object]) -> Mutant:
 def _patch_during(owner: object, name: str, patch: Mutant) -> Mutant:
     """Apply a patch only while a certain function runs."""
 
-    def call(original: Any, *args: object) -> object:
+    def call(original: Any, *args: object, **kwargs: object) -> object:
         with patch:
-            return original(*args)
+            return original(*args, **kwargs)
 
     return _wrap(owner, name, call)
 
@@ -192,3 +201,69 @@ def hide_who_stays_promoted() -> Mutant:
         return set() if state == "promoted" else original(request, state)
 
     return _wrap(notices, "_listed_instances", listed_instances)
+
+
+def _edit_shown_holds(edit: Callable[[Any], Any]) -> Mutant:
+    """Pass each hold through `edit` while the status is built. The result None hides it."""
+
+    def edit_holds(holds: Any) -> tuple[Any, ...]:
+        return tuple(edited for hold in holds if (edited := edit(hold)) is not None)
+
+    def outlook_of(original: Any, *args: object) -> Any:
+        outlook = original(*args)
+        return msgspec.structs.replace(outlook, holds=edit_holds(outlook.holds))
+
+    def current_waits(original: Any, reporter: WaitReporter, now: int) -> Any:
+        last_hold = _wrap(WaitReporter, "_last_postponing_hold", lambda find, *args: (h := find(*args)) and edit(h))
+        with _wrap(waiting_for, "outlook_of", outlook_of), last_hold:
+            return original(reporter, now)
+
+    return _wrap(WaitReporter, "current_waits", current_waits)
+
+
+def hide_hold(reason: str) -> Mutant:
+    """Leave the holds with this reason out of the status."""
+    return _edit_shown_holds(lambda hold: None if hold.reason.value == reason else hold)
+
+
+def misname_hold(reason: str, shown_reason: str) -> Mutant:
+    """Show the holds with this reason under another one."""
+    shown = HoldReason(shown_reason)
+    return _edit_shown_holds(
+        lambda hold: msgspec.structs.replace(hold, reason=shown) if hold.reason.value == reason else hold
+    )
+
+
+def shift_shown_holds(shift_ns: int) -> Mutant:
+    """Announce the end of each hold too late or too early."""
+    return _edit_shown_holds(lambda hold: msgspec.structs.replace(hold, ends_at=hold.ends_at + shift_ns))
+
+
+def ignore_hold(reason: str) -> Mutant:
+    """Let the acting code ignore the holds with this reason, which the status still shows."""
+
+    def stale_request_hold(original: Any, *args: object) -> Any:
+        hold = original(*args)
+        return None if hold is not None and hold.reason.value == reason else hold
+
+    def postponed_nodes(inputs: ArbitrationInputs, now: int) -> tuple[str, ...]:
+        return tuple(sorted({hold.node for hold in inputs.postponing_holds(now) if hold.reason.value != reason}))
+
+    if reason == "quorum-regained":
+        patch = mock.patch.object(PartitionWaits, "quorum_regained_hold", lambda *_: None)
+        return _patch_during(AbsentNodeWaits, "is_held", patch)
+    if reason in ("stale-request", "second-boot"):
+        patch = _wrap(FenceRequester, "stale_request_hold", stale_request_hold)
+        return _patch_during(FenceRequester, "submit_due", patch)
+    return mock.patch.object(ArbitrationInputs, "postponed_nodes", postponed_nodes)
+
+
+def skip_wait(function_name: str) -> Mutant:
+    """End a wait of `core/lost_nodes/waits.py` as soon as it begins."""
+    return mock.patch.object(waits, function_name, lambda began_at, *_: began_at)
+
+
+def ask_to_confirm_while_planning() -> Mutant:
+    """Offer only the manual confirmation while the DC has yet to plan the fencing."""
+    idle = mock.patch("quorate.core.controller.machine.Controller.is_idle", True)
+    return _patch_during(WaitReporter, "current_waits", idle)

@@ -81,7 +81,12 @@ class LifecycleSimulation:
         self.owner_checker = ExclusiveResourceChecker(self.cluster)
         self.fencing_checker = FencingChecker(self.cluster, token_ms)
         self.stop_checker = StopChecker()
-        self.cluster.observers += [self.owner_checker, self.fencing_checker, self.stop_checker, StatedWaitChecker(self.cluster)]
+        self.cluster.observers += [
+            self.owner_checker,
+            self.fencing_checker,
+            self.stop_checker,
+            StatedWaitChecker(self.cluster),
+        ]
         self.acknowledged_settings: dict[
             int, AgreedSettings
         ] = {}  # the settings that clients were told are in force, by epoch

@@ -22,14 +22,18 @@ class WaitCauses:
     def __init__(self, cluster: SimulatedCluster) -> None:
         self._cluster = cluster
         self._engine_down_at: dict[str, int] = {}  # when a running machine last had no engine, or was changing it
+        self._stalled_at: dict[str, int] = {}  # when a manager was last stopped
         self._nodes_without_right: set[str] = set()  # the nodes that may not fence
         self._right_gained_at: dict[str, int] = {}  # in the node's own BOOTTIME
-        self._requests: dict[str, list[tuple[str, str]]] = {}  # by target: the id and the boot id of each request
+        self._requests: dict[str, dict[str, str]] = {}  # the boot id of each fencing request, by target and by id
 
-    def record_engines(self) -> None:
+    def record_processes(self) -> None:
+        now = self._cluster.world.now
         for name, node in self._cluster.nodes.items():
             if node.machine.is_on and (not node.engine_process.is_alive or node.machine.disk.switching_engines):
-                self._engine_down_at[name] = self._cluster.world.now
+                self._engine_down_at[name] = now
+            if node.manager_process.stopped_until > now:
+                self._stalled_at[name] = now
 
     def record_right(self, node: str, *, may_fence: bool) -> None:
         if not may_fence:
@@ -39,7 +43,10 @@ class WaitCauses:
             self._right_gained_at[node] = self._cluster.nodes[node].now
 
     def record_request(self, target: str, request_id: str, boot_id: str) -> None:
-        self._requests.setdefault(target, []).append((request_id, boot_id))
+        self._requests.setdefault(target, {})[request_id] = boot_id
+
+    def knows_request(self, target: str, request_id: str) -> bool:
+        return request_id in self._requests.get(target, ())
 
     def has_cause(self, reason: str, node: str, manager: Manager, target: str, lost_at: int) -> bool:
         """Return whether something has happened that explains a hold's reason, or the code of a wait for a proof.
@@ -54,7 +61,9 @@ class WaitCauses:
                 is_changing = self._engine_down_at.get(node, since) > since  # The target may have missed the change.
                 return is_changing or self._has_engine_exited(target, manager, since)
             case "rest-of-token":
-                return any(self._has_engine_exited(name, manager, since) for name in (node, target))
+                # A manager that has stalled joins its engine again, as it does after the engine's restart.
+                has_rejoined = self._stalled_at.get(node, since) > since
+                return has_rejoined or any(self._has_engine_exited(name, manager, since) for name in (node, target))
             case "failover-delay":
                 is_configured = any(arbiter.nature is Nature.POSTPONE for arbiter in configuration.arbiters)
                 return is_configured or manager.state.record(target).failover_decision == "no"
@@ -78,6 +87,6 @@ class WaitCauses:
     def _stale_requests_open(self, target: str, manager: Manager) -> Iterator[bool]:
         """Yield for each request against an earlier boot of the target whether it is still open."""
         state = manager.state
-        for request_id, boot_id in self._requests.get(target, ()):
+        for request_id, boot_id in self._requests.get(target, {}).items():
             if boot_id != state.boot_ids.get(target, ""):
                 yield request_id in state.fences and state.fences[request_id].is_open

@@ -15,6 +15,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import Manager
 from quorate.core.quorum.conditions import Presence
+from quorate.model.cib.document import CibVersion
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import say
 from quorate.model.words import in_words
@@ -23,13 +24,21 @@ from quorate.simulation.observers import Observer
 from quorate.simulation.world import Violation
 
 from .causes import WaitCauses
-from .statement import DEVICE_CODE, HOLD_CODES, PROMISE_CODE, Statement, find_statement
+from .statement import DEVICE_CODE, HOLD_CODES, PLANNING_CODE, PROMISE_CODE, Statement, find_statement
 
 POLL_NS = 500 * MILLISECOND
 REACTION_NS = SECOND  # The DC gets this time to plan and to log its next step.
+ABORT_NS = 5 * SECOND  # An aborted transition waits this long for its probes.
 ROUNDING_NS = SECOND  # The status rounds its times up to whole seconds.
 _PRESUMED_OFF_REPORTS = ("right-lapsed", "fencing-disabled")
 _UPPER_BOUNDS = ("engine-restart", "stale-request")  # These holds are announced with "up to", and may end at any time.
+
+
+class _Work(msgspec.Struct):
+    """Until when the DC may be busy: a change of the CIB, an action's result or the end of a hold aborts a transition."""
+
+    done_at: int = 0
+    cib_version: CibVersion | None = None
 
 
 class _Loss(msgspec.Struct):
@@ -37,6 +46,7 @@ class _Loss(msgspec.Struct):
 
     lost_at: int  # when the checker first saw the loss, in simulation time
     circumstances: tuple[object, ...]
+    work: _Work = msgspec.field(default_factory=_Work)  # This outlasts a change of the circumstances.
     last: Statement | None = None
     end_times: dict[str, int] = {}  # the first announced end of each countdown that still runs
     unexplained_since: int | None = None  # since when the status has named nothing, or only the confirmation
@@ -59,7 +69,7 @@ class StatedWaitChecker(Observer):
             if dc == node and target in situation.online:
                 del self._losses[dc, target]
             elif dc == node and loss.circumstances[:2] != (situation.view, situation.rights):
-                self._losses[dc, target] = _Loss(loss.lost_at, ())
+                self._losses[dc, target] = _Loss(loss.lost_at, (), loss.work)
 
     def on_report(self, node: str, report: fx.Report) -> None:
         if report.code != "fencing-requested" and report.code not in _PRESUMED_OFF_REPORTS:
@@ -69,14 +79,15 @@ class StatedWaitChecker(Observer):
             return
         if report.code in _PRESUMED_OFF_REPORTS:
             self._check_action(node, manager, fields.get("node", ""), is_presumed_off=True)
-        elif fields["action"] != "on":
+        # The executor repeats the request of a fencing that is under way, if a merge has dropped it from the log.
+        elif fields["action"] != "on" and not self._causes.knows_request(fields["target"], fields["request"]):
             target = fields["target"]
             self._causes.record_request(target, fields["request"], manager.state.boot_ids.get(target, ""))
             if not fields["cause"].startswith(self._operator_cause):
                 self._check_action(node, manager, target, is_presumed_off=False)
 
     def _poll(self) -> None:
-        self._causes.record_engines()
+        self._causes.record_processes()
         now, losses = self._cluster.world.now, {}
         for name, node in self._cluster.nodes.items():
             manager = node.manager
@@ -105,7 +116,7 @@ class StatedWaitChecker(Observer):
             state.record(target).failover_decision,
         )
         loss = self._losses.get((node, target)) or _Loss(self._cluster.world.now, circumstances)
-        return loss if loss.circumstances == circumstances else _Loss(loss.lost_at, circumstances)
+        return loss if loss.circumstances == circumstances else _Loss(loss.lost_at, circumstances, loss.work)
 
     def _check_statement(self, node: str, manager: Manager, target: str, loss: _Loss, statement: Statement) -> None:
         """Check a statement against the true causes and the earlier statements, and remember it."""
@@ -130,6 +141,19 @@ class StatedWaitChecker(Observer):
         elif not code and now > loss.unexplained_since + REACTION_NS:
             raise Violation("wait-not-stated", f"{subject} names no wait, although {node} may fence")
         loss.last = statement
+        self._check_planning(node, manager, target, loss.work, statement)
+
+    def _check_planning(self, node: str, manager: Manager, target: str, work: _Work, statement: Statement) -> None:
+        """Check that the DC has work to do if its status says so. Otherwise that wait could stand in for any hold."""
+        now, state = statement.at, manager.state
+        if statement.holds or state.pending_actions or work.cib_version not in (None, state.cib.version):
+            work.done_at = now + ABORT_NS
+        elif statement.code != PLANNING_CODE or work.cib_version is None:
+            work.done_at = max(work.done_at, now + POLL_NS)
+        work.cib_version = state.cib.version
+        delay_ns = manager.controller.options(state).transition_delay_ms * MILLISECOND
+        if statement.code == PLANNING_CODE and now > work.done_at + delay_ns + REACTION_NS:
+            raise Violation("wait-without-cause", f"{node} names planning for {target}, but has nothing to do")
 
     def _check_action(self, node: str, manager: Manager, target: str, *, is_presumed_off: bool) -> None:
         """Check that the status has announced no more time, and has not left the failover to the operator."""
@@ -149,4 +173,4 @@ class StatedWaitChecker(Observer):
         if loss.unexplained_since is not None and now > loss.unexplained_since + REACTION_NS:
             waited_s = (now - loss.unexplained_since) / SECOND
             raise Violation("wait-not-stated", f"{action}, but for {waited_s:.1f} s its status offered only --confirm")
-        self._losses[node, target] = _Loss(loss.lost_at, loss.circumstances)
+        self._losses[node, target] = _Loss(loss.lost_at, loss.circumstances, loss.work)

@@ -12,6 +12,7 @@ from quorate.model.ids import SECOND
 HOLD_CODES = ("engine", "hold", "takeover")
 PROMISE_CODE = "lapse"
 DEVICE_CODE = "device"
+PLANNING_CODE = "planning"
 
 
 class Statement(msgspec.Struct, frozen=True, kw_only=True):

@@ -1,0 +1,231 @@
+"""The status names each wait for a lost node, the cluster keeps to it, and the checker notices if either does not."""
+
+from __future__ import annotations
+
+import functools
+from unittest import mock
+
+import pytest
+
+from quorate.campaigns.random_faults.campaign import run_seed
+from quorate.campaigns.stated_waits import StatedWaitChecker
+from quorate.model.cib.handovers import RELOAD_ATTRIBUTE
+from quorate.model.ids import SECOND
+from quorate.model.messages import protocol
+from quorate.simulation.world import World
+from tests.unit.tools.served_cluster import format_settings
+
+from . import outages, regressions
+from .outages import Outage
+from .regressions import assert_catches
+
+DELAY = '[[arbiters]]\nname = "night"\nkind = "delay"\n[arbiters.options]\nalarm_ms = 500\ntakeover_ms = 15000\n'
+WITHOUT_FENCING = "-F configure property stonith-enabled=false"
+
+
+def start(*commands, tables="", token_ms=1000, device_s=1):
+    """Return three nodes that the checker observes. Their last restart is too long ago to explain a wait."""
+    with mock.patch.object(outages, "format_settings", functools.partial(format_settings, token_ms=token_ms)):
+        outage = Outage(3, *commands, tables=tables)
+    outage.cluster.observers.append(StatedWaitChecker(outage.cluster))
+    outage.cluster.fence_device.duration_range_ns = (device_s * SECOND, device_s * SECOND)
+    outage.wait(60)
+    return outage
+
+
+def follow_until_stopped(outage, reason):
+    """Return the sentences in which the status names a hold on n3, up to the moment at which n3 counts as stopped."""
+    sentences = []
+    for _ in range(60):
+        reply = outage.status()
+        if reply.nodes[2].presence in ("down", "lapsed"):
+            return sentences
+        sentences += [wait.text for wait in reply.wait_reasons if reason in {hold.reason for hold in wait.holds}]
+        outage.wait(1)
+    raise AssertionError("n3 is never fenced")
+
+
+def lose_an_engine():
+    outage = start()
+    node = outage.nodes["n3"]
+    node.missing_engines.add(node.engine_name)
+    node.kill_engine()
+    return outage
+
+
+def lose_a_node_during_a_reload():
+    outage = start(token_ms=10_000)
+    node = outage.nodes["n3"]
+    node.set_attribute("reload", RELOAD_ATTRIBUTE, str(node.wall_time))
+    outage.wait(1)
+    node.replace_engine()
+    outage.wait(0.02)
+    node.power_off()
+    return outage
+
+
+def lose_a_node_with_a_failover_delay():
+    outage = start(tables=DELAY)
+    outage.nodes["n3"].power_off()
+    return outage
+
+
+def heal_a_split_in_part():
+    outage = start(token_ms=10_000)
+    for name in ("n3", "n2"):
+        outage.nodes[name].power_off()
+    outage.wait(60)
+    outage.nodes["n2"].boot()
+    return outage
+
+
+def crash_twice_while_a_reboot_is_requested():
+    outage = start(device_s=18)
+    serial, key = outage.cluster.new_request("fence")
+    outage.cluster.ask("n1", protocol.FenceNodeRequest(serial=serial, request=key, target="n3", action="reboot"))
+    outage.wait(1)
+    for step in (outage.nodes["n3"].power_off, outage.nodes["n3"].boot):
+        step()
+    outage.wait(2)
+    outage.nodes["n3"].power_off()
+    outage.wait(2)
+    return outage
+
+
+def let_a_late_command_hit_the_next_boot():
+    outage = start(device_s=12)
+    serial, key = outage.cluster.new_request("fence")
+    outage.cluster.ask("n1", protocol.FenceNodeRequest(serial=serial, request=key, target="n3", action="reboot"))
+    outage.wait(1)
+    for step in (outage.nodes["n3"].power_off, outage.nodes["n3"].boot):
+        step()
+    outage.nodes["n3"].is_unplugged = True
+    outage.wait(12)
+    return outage
+
+
+FAULTS = {
+    "engine-restart": lose_an_engine,
+    "rest-of-token": lose_a_node_during_a_reload,
+    "failover-delay": lose_a_node_with_a_failover_delay,
+    "quorum-regained": heal_a_split_in_part,
+    "stale-request": crash_twice_while_a_reboot_is_requested,
+    "second-boot": let_a_late_command_hit_the_next_boot,
+}
+
+
+def run_hold(reason):
+    follow_until_stopped(FAULTS[reason](), reason)
+
+
+@pytest.mark.parametrize(
+    ("reason", "sentence"),
+    [
+        ("engine-restart", "n3 answers, but its engine has exited: it is given up to 3 s to restart"),
+        ("rest-of-token", "Contact with n3 was lost during a reload or restart: it has 3 s more"),
+        ("failover-delay", "n3 was lost; the failover begins in 3 s"),
+        ("quorum-regained", "n3 was lost, and this partition has only just regained quorum: n3 has 3 s more"),
+        ("stale-request", "n3 was lost while a fencing of its earlier boot is still running: the cluster waits up to"),
+        ("second-boot", "n3 was lost just as a fencing of its earlier boot ended: it has 3 s more to boot and rejoin"),
+    ],
+)
+def test_the_status_names_the_hold_and_asks_for_no_confirmation(reason, sentence):
+    sentences = follow_until_stopped(FAULTS[reason](), reason)
+    assert any(text.startswith(sentence) for text in sentences), sentences
+    assert not any("--confirm" in text for text in sentences)
+
+
+@pytest.mark.parametrize("reason", FAULTS)
+def test_a_hidden_hold_is_caught(reason):
+    assert_catches(regressions.hide_hold(reason), lambda: run_hold(reason), "wait-not-stated|names planning")
+
+
+@pytest.mark.parametrize(
+    ("reason", "shown_reason"),
+    [
+        ("engine-restart", "failover-delay"),
+        ("rest-of-token", "quorum-regained"),
+        ("failover-delay", "engine-restart"),
+        ("failover-delay", "rest-of-token"),
+        ("quorum-regained", "second-boot"),
+        ("stale-request", "second-boot"),
+        ("second-boot", "stale-request"),
+    ],
+)
+def test_a_hold_under_another_name_is_caught(reason, shown_reason):
+    mutant = regressions.misname_hold(reason, shown_reason)
+    assert_catches(mutant, lambda: run_hold(reason), f"wait-without-cause: .* names {shown_reason}")
+
+
+@pytest.mark.parametrize(("shift_s", "violation"), [(3, "wait-cut-short"), (-3, "wait-overrun")])
+def test_a_wrong_time_is_caught(shift_s, violation):
+    assert_catches(regressions.shift_shown_holds(shift_s * SECOND), lambda: run_hold("failover-delay"), violation)
+
+
+@pytest.mark.parametrize("reason", FAULTS)
+def test_a_fencing_during_a_hold_is_caught(reason):
+    assert_catches(regressions.ignore_hold(reason), lambda: run_hold(reason), f"wait-cut-short: n. fences .* {reason}")
+
+
+def test_a_presumption_during_a_hold_is_caught():
+    def scenario():
+        outage = start(WITHOUT_FENCING, tables=DELAY)
+        outage.nodes["n3"].power_off()
+        follow_until_stopped(outage, "failover-delay")
+
+    assert_catches(regressions.ignore_hold("failover-delay"), scenario, "wait-cut-short: n1 presumes")
+
+
+def test_no_confirmation_is_offered_while_the_dc_has_yet_to_plan_the_fencing():
+    def scenario():
+        outage = start("configure property transition-delay=4s")
+        outage.nodes["n3"].power_off()
+        outage.wait(3)
+        texts = [wait.text for wait in outage.status().wait_reasons]
+        outage.wait(5)
+        assert texts == ["n3 was lost. The cluster is finishing its current transition and planning the next step"]
+
+    assert_catches(regressions.ask_to_confirm_while_planning(), scenario, "wait-not-stated")
+
+
+def test_a_node_whose_manager_restarts_is_not_fenced():
+    def scenario():
+        outage = start()
+        outage.nodes["n3"].kill_manager()
+        outage.wait(10)
+        assert not outage.fenced, "fenced"
+
+    assert_catches(regressions.skip_wait("manager_grace_until"), scenario, "fenced")
+
+
+def test_a_node_that_boots_late_is_not_fenced():
+    def scenario():
+        outage = start()
+        outage.power_off(*outage.nodes)
+        for node in outage.nodes.values():
+            node.boot()
+            outage.wait(3)
+        assert not outage.fenced, "fenced"
+
+    assert_catches(regressions.skip_wait("never_seen_until"), scenario, "fenced")
+
+
+def test_a_node_that_left_with_services_gets_time_to_rejoin():
+    def scenario():
+        outage = start("configure location home web 500: n3", "configure property maintenance-mode=true")
+        outage.nodes["n3"].ask_to_stop()
+        outage.wait(5)
+        assert outage.crm("-F configure property maintenance-mode=false")[0] == 0
+        outage.wait(4)
+        outage.nodes["n3"].start_software()
+        outage.wait(15)
+        assert not outage.fenced, "fenced"
+
+    assert_catches(regressions.skip_wait("rejoin_until"), scenario, "fenced")
+
+
+def test_the_checker_does_not_change_a_run():
+    checked = run_seed(1)
+    with mock.patch.object(World, "watch", lambda *_: None), mock.patch.object(StatedWaitChecker, "on_report"):
+        unchecked = run_seed(1)
+    assert (checked.digest, checked.steps) == (unchecked.digest, unchecked.steps)
