@@ -8,10 +8,13 @@ from unittest import mock
 import pytest
 
 from quorate.campaigns.random_faults.campaign import run_seed
+from quorate.campaigns.random_faults.pairs import run_script
 from quorate.campaigns.stated_waits import StatedWaitChecker
+from quorate.core.fencing.execution import FenceExecution
 from quorate.model.cib.handovers import RELOAD_ATTRIBUTE
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
+from quorate.model.messages.newer_messages import unwrap
 from quorate.simulation.world import World
 from tests.unit.tools.served_cluster import format_settings
 
@@ -222,6 +225,57 @@ def test_a_node_that_left_with_services_gets_time_to_rejoin():
         assert not outage.fenced, "fenced"
 
     assert_catches(regressions.skip_wait("rejoin_until"), scenario, "fenced")
+
+
+def lose_a_manager():
+    outage = start()
+    outage.nodes["n3"].stop_process("manager", 90 * SECOND, is_killable=False)
+    return outage
+
+
+def boot_without_a_node():
+    outage = start()
+    outage.power_off(*outage.nodes)
+    for name in ("n1", "n2"):
+        outage.nodes[name].boot()
+    outage.wait(3)
+    return outage
+
+
+def manage_the_services_of_a_node_that_has_left():
+    outage = start("configure location home web 500: n3", "configure property maintenance-mode=true")
+    outage.nodes["n3"].ask_to_stop()
+    outage.wait(5)
+    assert outage.crm("-F configure property maintenance-mode=false")[0] == 0
+    return outage
+
+
+@pytest.mark.parametrize(
+    ("begin", "code"),
+    [
+        (lose_a_manager, "manager.manager-grace"),
+        (boot_without_a_node, "manager.never-seen"),
+        (manage_the_services_of_a_node_that_has_left, "manager.rejoin"),
+    ],
+)
+def test_the_status_counts_down_to_the_fencing_of_a_node_that_is_still_expected(begin, code):
+    outage, countdown = begin(), []
+    while not outage.fenced and len(countdown) < 200:
+        messages = map(unwrap, outage.status().banner_messages)
+        countdown.append(next((message.fields["seconds"] for message in messages if message.code == code), None))
+        outage.wait(0.5)
+    first = next(index for index, seconds in enumerate(countdown) if seconds)
+    assert outage.fenced and 0 <= (len(countdown) - first) / 2 - countdown[first] + 1 <= 3.5
+
+
+def test_the_countdown_to_a_fencing_includes_a_turn_that_it_will_miss():
+    def scenario():
+        assert not (violation := run_script(("reference-reboot", ("partition", "arbiter-restart"))).violation), (
+            violation
+        )
+
+    mutant = mock.patch.object(FenceExecution, "next_command_at", lambda _, job, *__: job.delay_ends_at)
+    assert_catches(mutant, scenario, "wait-overrun")
 
 
 def test_the_checker_does_not_change_a_run():

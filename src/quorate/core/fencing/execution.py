@@ -471,6 +471,15 @@ class FenceExecution:
         is_race = job.is_for_lost_node and not job.was_off
         return self.turns_against(job.request.target, job.request.boot_id) if is_race else None
 
+    def next_command_at(self, job: FenceJob, now: int, state: ReplicatedState) -> int:
+        """Return when a job's delay ends. That includes the wait for a later turn, if the first is over by then."""
+        turns, levels = self._turns_of(job), job.remaining_levels
+        if turns is None or job.level_index >= 0 or not levels or now >= job.delay_ends_at:
+            return job.delay_ends_at
+        is_first_try = job.request.attempt == 1 or not isinstance(turns, Turns)
+        run = AgentRun(device=levels[0].devices[0], is_first_try=is_first_try)
+        return turns.window(run, state.cib, job.delay_ends_at)[0]
+
     def _await_turn(self, job: FenceJob, opens_at: int, now: int) -> None:
         """Put off the agent run that the job has just prepared, because it is not this partition's turn."""
         wait_ns = opens_at - now

@@ -148,7 +148,7 @@ class Fencer(ManagerPart):
             return 0
         request = fence.request
         if (job := self._execution.jobs.get(request.id)) is not None:
-            return max(0, job.delay_ends_at - now)
+            return max(0, self._execution.next_command_at(job, now, state) - now)
         if request.id in self._execution.unapplied_results:
             return 0
         return max(0, self._expiry.open_since.get(request.id, now) + request.delay_ms * MILLISECOND - now)

@@ -1,8 +1,9 @@
 """Combines the waits for a lost node into one answer: when the cluster may act, and when its services may fail over.
 
 A *hold* is a running wait, during which the cluster neither fences the node nor presumes it off. Holds overlap, so the
-last one counts. A *proof* is a way in which the node can come to count as stopped. Proofs compete, so the first one
-counts: a promise does not delay a fence device. An operator's confirmation is always possible, and is not listed.
+last one counts. A *proof* is a way in which the node can come to count as stopped. One proof is enough. A promise
+does not delay a fence device, and counts only if there is none or all have failed. An operator's confirmation is always
+possible, and is not listed.
 
 An outlook is a forecast, and permits nothing. Its times are this node's BOOTTIME in ns, and are never replicated.
 """

@@ -25,7 +25,7 @@ from quorate.core import events as ev
 from quorate.core.controller import scheduler_runs
 from quorate.core.controller.interface import ControllerView
 from quorate.core.effects import ManagerOutput
-from quorate.core.lost_nodes.outlook import Hold, HoldReason, Outlook, ProofKind
+from quorate.core.lost_nodes.outlook import NEVER, Hold, HoldReason, Outlook, ProofKind
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import Presence, stop_evidence
 from quorate.core.quorum.file_comparison import describe_conflict
@@ -39,7 +39,7 @@ from quorate.model.cib.holdings import connection_host, possibly_active_resource
 from quorate.model.cib.remotes import is_connected, remote_names
 from quorate.model.ids import SECOND
 from quorate.model.self_fencing.promises import describe_promise
-from quorate.model.sentences import say
+from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
 
 from .arbitration_inputs import ArbitrationInputsView
@@ -68,6 +68,7 @@ REPORT_AFTER_NS = 10 * SECOND  # how long a wait lasts before it is logged and a
 MAX_DIFFERENCES_SHOWN = 4  # the most differences between two settings files that a message lists
 # The waits for a lost node that end by themselves or need its promise. `lost_node_wait` words the others.
 _SELF_FENCING_WAIT_CODES = ("engine", "lapse", "unproven")
+_EXPECTED_NODE_REASONS = (HoldReason.MANAGER_GRACE, HoldReason.NEVER_SEEN, HoldReason.REJOIN)
 # `IN_GRACE_PERIOD`: the node is up, but its manager is gone and within its grace period
 _PRESENT_STATES = (Presence.ONLINE, Presence.JOINING, Presence.IN_GRACE_PERIOD)
 
@@ -94,6 +95,7 @@ class WaitsView(Protocol):
     def current_waits(self, now: int) -> tuple[ClusterWait, ...]: ...
     def reported_waits(self, now: int) -> tuple[ClusterWait, ...]: ...
     def lost_remote_waits(self, now: int) -> Iterator[ClusterWait]: ...
+    def format_expected_nodes(self, now: int) -> Iterator[Sentence]: ...
 
 
 class WaitReporter(ManagerPart):
@@ -146,6 +148,26 @@ class WaitReporter(ManagerPart):
             *self._left_with_services_waits(),
             *self._unjoined_node_waits(),
         )
+
+    def format_expected_nodes(self, now: int) -> Iterator[Sentence]:
+        """Yield the countdown for each node that is not lost yet, and against which the cluster acts unless it returns.
+
+        These are no `ClusterWait`s, because they belong to every normal start and reload, and need no operator.
+        """
+        state, situation, options = self._cluster.state, self._cluster.situation, self._cluster.options
+        if not situation.synced or not situation.rights.may_fence or fencing_needs(state.cib).are_all_exempt:
+            return
+        for name in (*situation.nodes_in_grace_period, *situation.absent):
+            if state.presence(name) is Presence.LOST or name in state.nodes_being_fenced:
+                continue
+            is_left_alone = options.stonith_enabled and not options.startup_fencing
+            if state.presence(name) is Presence.UNSEEN and (is_left_alone or self._fencer.last_failure(name, state)):
+                continue
+            outlook = self._outlook(name, now)
+            for hold in outlook.holds:
+                if hold.reason in _EXPECTED_NODE_REASONS and outlook.act_at < NEVER:
+                    last_hold = msgspec.structs.replace(hold, ends_at=outlook.act_at)
+                    yield hold_wait(last_hold, state, None, now).localized_message
 
     def lost_remote_waits(self, now: int) -> Iterator[ClusterWait]:
         """Yield a wait for each lost remote node that no device fences.

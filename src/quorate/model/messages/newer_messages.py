@@ -21,6 +21,7 @@ NEWER_MESSAGES = frozenset(
         "manager.disk-stale",
         "manager.manager-grace",
         "manager.never-seen",
+        "manager.planning",
         "manager.quorum-regained",
         "manager.rejoin",
         "manager.second-boot",

@@ -115,6 +115,7 @@ class StatusReplyBuilder:
         # The banners about services that are down come first.
         banners = (
             *(wait.localized_message for wait in waits),
+            *self._waiting_for.format_expected_nodes(now),
             *self._signs.format_fenced_nodes(),
             *self._link_facts.outsider_banners(now),
             *self._banners(needs_protection=needs_protection),
