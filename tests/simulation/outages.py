@@ -63,8 +63,8 @@ class Outage(Observer):
     def crm(self, line: str) -> tuple[int, str]:
         return run_crm(self.cluster, "n1", line)
 
-    def status(self) -> protocol.StatusReply:
-        return SimulatedConnection(self.cluster, "n1").ask(protocol.StatusQuery(serial=1), protocol.StatusReply)
+    def status(self, node: str = "n1") -> protocol.StatusReply:
+        return SimulatedConnection(self.cluster, node).ask(protocol.StatusQuery(serial=1), protocol.StatusReply)
 
     def cut(self, *names: str) -> None:
         Partition.isolating(self.cluster, names).inject(self.cluster)

@@ -14,7 +14,7 @@ from quorate.campaigns.shipped import SHORT_TOKEN_MS
 from quorate.core import effects as fx
 from quorate.core.fencing.power_evidence import QUERY_KEY_PREFIX
 from quorate.core.lost_nodes.forecast import Forecast
-from quorate.diagnosis.doctor import DoctorFacts
+from quorate.diagnosis.doctor import DoctorFacts, promises, split_brain_protection
 from quorate.diagnosis.doctor.failover_forecast import forecast_failover
 from quorate.model.cib import parse_fragment
 from quorate.model.fencing.configuration import read_devices
@@ -145,3 +145,13 @@ def test_a_short_promise_does_not_overtake_a_slow_device() -> None:
 
 def test_a_short_promise_does_not_shorten_the_watchdog_timeout() -> None:
     assert_close(*cut_power(ClusterWithoutEarlyOff(1, plan_for("watchdog", 3, SHORT_TOKEN_MS, failover_time="10s"))))
+
+
+def test_the_doctor_prints_a_time_that_includes_the_watchdog_timeout():
+    cluster = ClusterWithoutEarlyOff(1, plan_for("watchdog", 3, 3000, failover_time="10s"))
+    _, outage_ms = cut_power(cluster)
+    facts = doctor_facts(cluster, cluster.owners(SERVICE)[0], 2000)
+    (finding,) = (
+        item for item in promises.findings(facts, split_brain_protection(facts)) if item.code == "self-fencing"
+    )
+    assert abs(finding.problem.fields["seconds"] - outage_ms / 1000) <= 1.5

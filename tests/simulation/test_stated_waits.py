@@ -14,7 +14,6 @@ from quorate.core.fencing.execution import FenceExecution
 from quorate.model.cib.handovers import RELOAD_ATTRIBUTE
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
-from quorate.model.messages.newer_messages import unwrap
 from quorate.simulation.world import World
 from tests.unit.tools.served_cluster import format_settings
 
@@ -261,11 +260,31 @@ def manage_the_services_of_a_node_that_has_left():
 def test_the_status_counts_down_to_the_fencing_of_a_node_that_is_still_expected(begin, code):
     outage, countdown = begin(), []
     while not outage.fenced and len(countdown) < 200:
-        messages = map(unwrap, outage.status().banner_messages)
+        messages = [message for name in ("n1", "n2") for message in outage.status(name).banner_messages]
         countdown.append(next((message.fields["seconds"] for message in messages if message.code == code), None))
         outage.wait(0.5)
     first = next(index for index, seconds in enumerate(countdown) if seconds)
     assert outage.fenced and 0 <= (len(countdown) - first) / 2 - countdown[first] + 1 <= 3.5
+
+
+@pytest.mark.parametrize("begin", [boot_without_a_node, manage_the_services_of_a_node_that_has_left])
+def test_no_fencing_is_announced_in_maintenance(begin):
+    outage = begin()
+    assert outage.crm("-F configure property maintenance-mode=true")[0] == 0
+    outage.wait(1)
+    codes = {message.code for name in ("n1", "n2") for message in outage.status(name).banner_messages}
+    assert not codes & {"manager.never-seen", "manager.rejoin"}
+
+
+def test_planning_does_not_hide_the_confirmation_in_maintenance():
+    outage = start(
+        "configure location home web 500: n3", "configure property maintenance-mode=true transition-delay=10s"
+    )
+    outage.nodes["n3"].power_off()
+    outage.wait(40)
+    assert outage.crm("node attribute n2 set a 1")[0] == 0
+    outage.wait(1)
+    assert [wait.code for name in ("n1", "n2") for wait in outage.status(name).wait_reasons] == ["fencing"] * 2
 
 
 def test_the_countdown_to_a_fencing_includes_a_turn_that_it_will_miss():

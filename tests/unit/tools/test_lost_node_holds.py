@@ -30,7 +30,6 @@ def test_the_status_counts_down_the_wait_after_regained_quorum_and_asks_for_no_c
                 (hold,) = reason.holds
                 assert hold.reason == "quorum-regained" and f"n3 has {hold.left_s} s more" in reason.text
                 assert not reply.fences and not reply.pending_decisions
-                assert reason.localized_text.code == "why.other"  # The commands of 0.4.0 know this one.
                 seconds_left.append(hold.left_s)
     assert [*dict.fromkeys(seconds_left)] == [8, 7, 6, 5, 4, 3, 2, 1]
     assert [node.presence for node in status(cluster).nodes] == ["online", "online", "down"]

@@ -462,11 +462,14 @@ class Arbitration:
         times += [hold.ends_at for hold in self.delay_holds(now) if hold.ends_at < NEVER]
         return times
 
+    def _delayed_nodes(self, now: int) -> tuple[str, ...]:
+        return tuple(hold.node for hold in self.delay_holds(now))
+
     def _recount(self, now: int) -> None:
         """Recompute the status and the postponed nodes, and increment `version` if they have changed."""
         status = self.status(now)
         self._note_veto(status, now)
-        result = (status, tuple(hold.node for hold in self.delay_holds(now)))
+        result = (status, self._delayed_nodes(now))
         if result != self._last_result:
             self._last_result = result
             self.version += 1

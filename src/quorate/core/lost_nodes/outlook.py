@@ -1,4 +1,4 @@
-"""Combines the waits for a lost node into one answer: when the cluster may act, and when its services may fail over.
+"""Combines the waits for a lost node into one answer: when the cluster may act, and when it expects the proof.
 
 A *hold* is a running wait, during which the cluster neither fences the node nor presumes it off. Holds overlap, so the
 last one counts. A *proof* is a way in which the node can come to count as stopped. One proof is enough. A promise

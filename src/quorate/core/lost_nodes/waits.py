@@ -30,7 +30,7 @@ promise makes that needless.
 | the node rejoins                           | all                                                                |
 | an operator runs `stonith_admin --reboot`  | all: such a request needs only the partition's permission to fence |
 | an operator runs `stonith_admin --confirm` | all; refused while the node shows signs of life, unless forced     |
-| an operator runs `quorate takeover now`    | the failover delay; refused in the same way                        |
+| an operator runs `quorate takeover now`    | the failover delay; it is refused and forced like `--confirm`      |
 | all nodes are back, or known to be stopped | quorum regained, but it lasts at least twice the pace              |
 | the node's machine stops responding        | the engine restart                                                 |
 | the node has DLM lockspaces                | the engine restart, which does not begin                           |

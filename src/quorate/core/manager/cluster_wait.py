@@ -6,7 +6,6 @@ from collections.abc import Sequence
 
 import msgspec
 
-from quorate.model.messages.newer_messages import NEWER_MESSAGES, PLAIN_TEXT_CODE
 from quorate.model.messages.protocol import FencingHold, WaitReason
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import in_words
@@ -27,15 +26,12 @@ class ClusterWait(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def for_client(self) -> WaitReason:
         """This wait in the form that is sent to clients."""
-        message, text = self.localized_message, in_words(self.localized_message)
-        if message.code in NEWER_MESSAGES:  # The commands of 0.4.0 also need to know which node the wait concerns.
-            message = Sentence(PLAIN_TEXT_CODE, {"text": text, "node": self.node})
         return WaitReason(
             code=self.code,
-            text=text,
+            text=in_words(self.localized_message),
             command=self.command,
             blocks_all_starts=self.blocks_all_starts,
-            localized_text=message,
+            localized_text=self.localized_message,
             node=self.node,
             holds=self.holds,
         )

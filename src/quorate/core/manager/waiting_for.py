@@ -154,20 +154,32 @@ class WaitReporter(ManagerPart):
 
         These are no `ClusterWait`s, because they belong to every normal start and reload, and need no operator.
         """
-        state, situation, options = self._cluster.state, self._cluster.situation, self._cluster.options
+        state, situation = self._cluster.state, self._cluster.situation
         if not situation.synced or not situation.rights.may_fence or fencing_needs(state.cib).are_all_exempt:
             return
         for name in (*situation.nodes_in_grace_period, *situation.absent):
             if state.presence(name) is Presence.LOST or name in state.nodes_being_fenced:
                 continue
-            is_left_alone = options.stonith_enabled and not options.startup_fencing
-            if state.presence(name) is Presence.UNSEEN and (is_left_alone or self._fencer.last_failure(name, state)):
+            if state.presence(name) is not Presence.IN_GRACE_PERIOD and not self._will_act_against(name):
                 continue
             outlook = self._outlook(name, now)
             for hold in outlook.holds:
                 if hold.reason in _EXPECTED_NODE_REASONS and outlook.act_at < NEVER:
                     last_hold = msgspec.structs.replace(hold, ends_at=outlook.act_at)
                     yield hold_wait(last_hold, state, None, now).localized_message
+
+    def _will_act_against(self, name: str) -> bool:
+        """Return whether this node's own clock decides when an unseen node, or one that has left, is acted against."""
+        cluster, options = self._cluster, self._cluster.options
+        is_unseen = cluster.state.presence(name) is Presence.UNSEEN
+        is_left_alone = options.maintenance_mode or (
+            is_unseen and options.stonith_enabled and not options.startup_fencing
+        )
+        return (
+            cluster.situation.dc == cluster.node
+            and not is_left_alone
+            and not self._fencer.last_failure(name, cluster.state)
+        )
 
     def lost_remote_waits(self, now: int) -> Iterator[ClusterWait]:
         """Yield a wait for each lost remote node that no device fences.
@@ -512,6 +524,9 @@ class WaitReporter(ManagerPart):
         cluster, command = self._cluster, f"{CONFIRM_COMMAND} {name}"
         if outlook.free_at is not None and outlook.awaits_promise(now):
             seconds = seconds_until(outlook.free_at, now)
+            if (sign is None or sign.kind == "holds") and (arbiter := self._awaited_grantor()):
+                message = say("manager.lapse-after-grant", node=name, least_s=seconds, arbiter=arbiter)
+                return ClusterWait(code="lapse", localized_message=message)
             if sign is not None:
                 message = say(
                     "manager.alive-lapse", node=name, sign=sign.description, seconds=seconds, remedy=sign.remedy
@@ -528,6 +543,15 @@ class WaitReporter(ManagerPart):
             message = say("promise.unproven", node=name, promise=describe_promise(record.promise), command=command)
             return ClusterWait(code="unproven", localized_message=message, command=command)
         return lost_node_wait(cluster.state, cluster.situation.online, self._fencer, name, sign, now)
+
+    def _awaited_grantor(self) -> str:
+        """Return an arbiter whose grant is still held elsewhere, or "". Its handover restarts the wait for a promise."""
+        for arbiter_state in self._arbitration.states:
+            answer = arbiter_state.last_answer
+            if arbiter_state.arbiter.always_holds_grant and not self._arbitration.granted_at:
+                if answer is None or answer.verdict is not Verdict.SILENT:
+                    return arbiter_state.arbiter.name
+        return ""
 
     def _outlook(self, name: str, now: int) -> Outlook:
         return outlook_of(name, self._cluster, self._arbitration_inputs, self._controller, now)
@@ -546,7 +570,8 @@ class WaitReporter(ManagerPart):
             return wait
         state, outlook = self._cluster.state, self._outlook(wait.node, now)
         asks_operator = wait.code == "fencing" and wait.command
-        is_planning = self._cluster.situation.dc == self._cluster.node and not self._controller.is_idle
+        is_dc = self._cluster.situation.dc == self._cluster.node
+        is_planning = is_dc and not self._controller.is_idle and not self._cluster.options.maintenance_mode
         if asks_operator and (outlook.last_hold or is_planning) and self._can_prove_stop(wait.node, outlook):
             wait = hold_wait(outlook.last_hold, state, None, now) if outlook.last_hold else planning_wait(wait.node)
             wait = except_harmless(wait, fencing_needs(state.cib))

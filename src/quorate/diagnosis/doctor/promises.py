@@ -106,6 +106,8 @@ def _failover_s(facts: DoctorFacts, promises: Sequence[NodePromise]) -> int:
 def _forecast_s(facts: DoctorFacts, off_ms: int, *, is_assumed: bool = False) -> int:
     """Return the failover time for a promise, in whole seconds. An operator who must decide does so at once."""
     loss = loss_with_promise(facts.settings, off_ms, is_assumed=is_assumed)
+    if facts.options.stonith_enabled:  # The watchdog then counts as a fence device, with its configured timeout.
+        loss = replace(loss, promise_wait_ms=max(loss.promise_wait_ms, facts.options.watchdog_wait_ms))
     arbiters = tuple(arbiter for arbiter in loss.arbiters if arbiter.kind != "manual")
     total_ms = forecast_loss(replace(loss, arbiters=arbiters)).total_ms
     assert total_ms is not None  # The promise is the proof, and nothing waits for an operator.

@@ -19,6 +19,7 @@ NEWER_MESSAGES = frozenset(
         "manager.device-says-off",
         "manager.device-unreachable",
         "manager.disk-stale",
+        "manager.lapse-after-grant",
         "manager.manager-grace",
         "manager.never-seen",
         "manager.planning",
@@ -57,7 +58,9 @@ _ORIGINAL_FIELD = "original"
 def wrap(message: Sentence) -> Sentence:
     """Return the message with each newer one in it wrapped, at any depth. A wrapped message stays as it is."""
     if message.code in NEWER_MESSAGES:
-        return Sentence(PLAIN_TEXT_CODE, {"text": in_words(message), _ORIGINAL_FIELD: message})
+        # The commands of 0.4.0 take the node that a wait concerns from its message.
+        node = {"node": message.fields["node"]} if "node" in message.fields else {}
+        return Sentence(PLAIN_TEXT_CODE, {"text": in_words(message), _ORIGINAL_FIELD: message, **node})
     return message if message.code == PLAIN_TEXT_CODE else _map_nested(message, wrap)
 
 

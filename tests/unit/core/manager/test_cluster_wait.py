@@ -1,8 +1,10 @@
 """Tests of the form in which a wait reaches the commands of an earlier release."""
 
+import msgspec
 import pytest
 
 from quorate.core.manager.cluster_wait import ClusterWait
+from quorate.model.messages import protocol
 from quorate.model.sentences import say
 from quorate.model.words import in_words
 
@@ -12,13 +14,27 @@ NEWER = [
 ]
 
 
+def encode_status_with(message):
+    wait = ClusterWait(code="nodes", localized_message=message)
+    return protocol.encode(protocol.StatusReply(serial=1, wait_reasons=(wait.for_client,)))
+
+
 @pytest.mark.parametrize("message", NEWER, ids=lambda message: message.code)
 def test_a_message_that_0_4_0_lacks_is_sent_as_text_in_one_that_it_has(message):
-    reason = ClusterWait(code="nodes", localized_message=message).for_client
+    data = encode_status_with(message)
+    (reason,) = msgspec.msgpack.decode(data, type=protocol.StatusReply).wait_reasons
     assert reason.localized_text.code == "why.other"
+    assert reason.localized_text.fields.get("node") == message.fields.get("node")
     assert in_words(reason.localized_text) == reason.text == in_words(message)
+
+
+@pytest.mark.parametrize("message", NEWER, ids=lambda message: message.code)
+def test_this_release_gets_the_original_message_and_can_translate_it(message):
+    (reason,) = protocol.decode_answer(encode_status_with(message)).wait_reasons
+    assert reason.localized_text == message
 
 
 def test_any_other_message_keeps_its_code():
     message = say("manager.rest-of-token", node="n2", seconds=3)
-    assert ClusterWait(code="engine", localized_message=message).for_client.localized_text == message
+    (reason,) = msgspec.msgpack.decode(encode_status_with(message), type=protocol.StatusReply).wait_reasons
+    assert reason.localized_text == message

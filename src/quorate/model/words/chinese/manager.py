@@ -175,6 +175,9 @@ SENTENCES: Mapping[str, str] = {
     "takeover-refused": "{node} 失联，并且有人已拒绝接管它的服务。\n如果仍要接管：`{command}`",
     "takeover-soon": "{node} 失联；{seconds} 秒后开始故障转移。\n无需操作。如需提前决定：`{command}`，或 `quorate takeover no {node}`",
     "lapse": "{node} 失联；它的运行权将在 {seconds} 秒后结束，然后在别处启动它的服务。\n如果确定它已断电：`{command}`",
+    "lapse-after-grant": (
+        "{node} 失联；确定它已自我隔离后才在别处启动它的服务。这至少需要 {least_s} 秒，因为 {arbiter} 移交授权时等待会重新开始"
+    ),
     "unfenced": "{node} 失联且未被隔离，因此以下服务不会在别处启动：{services}。\n{look}仅当确定机器 {node} 本身已断电时：`{command}`",
     "unfenced-idle": (
         "{node} 失联且未被隔离：在解决之前，现在失败的服务可能不会重新启动。\n{look}仅当确定机器 {node} 本身已断电时：`{command}`"

@@ -275,6 +275,10 @@ SENTENCES: Mapping[str, str] = {
         "{node} was lost; it will have self-fenced in {seconds} s, and its services fail over then. \nIf it is "
         "definitely powered off: {command}"
     ),
+    "lapse-after-grant": (
+        "{node} was lost; its services fail over when it has certainly self-fenced. That takes at least {least_s} s, "
+        "because the wait begins again when {arbiter} hands over its grant"
+    ),
     "unfenced": (
         "{node} was lost and is not fenced, so these are not started elsewhere: {services}. \n{look}Only if the "
         "machine {node} itself is definitely off: {command}"
