@@ -11,6 +11,7 @@ from quorate.campaigns.random_faults.campaign import run_seed
 from quorate.campaigns.random_faults.pairs import run_script
 from quorate.campaigns.stated_waits import StatedWaitChecker
 from quorate.core.fencing.execution import FenceExecution
+from quorate.core.manager.waiting_for import WaitReporter
 from quorate.model.cib.handovers import RELOAD_ATTRIBUTE
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
@@ -295,6 +296,23 @@ def test_the_countdown_to_a_fencing_includes_a_turn_that_it_will_miss():
 
     mutant = mock.patch.object(FenceExecution, "next_command_at", lambda _, job, *__: job.delay_ends_at)
     assert_catches(mutant, scenario, "wait-overrun")
+
+
+@pytest.mark.parametrize("seed", [81280258, 81280625, 81281857])
+def test_no_end_is_announced_while_a_grant_can_restart_the_wait(seed):
+    def scenario():
+        assert not (violation := run_seed(seed, (2, 3, 4, 5), is_self_fencing=True).violation), violation
+
+    assert_catches(mock.patch.object(WaitReporter, "_awaited_grantor", lambda *_: ""), scenario, "wait-overrun")
+
+
+def test_without_fencing_each_lost_node_waits_for_the_last_promise():
+    assert not run_seed(81280902, (2, 3, 4, 5), is_self_fencing=True).violation
+
+
+@pytest.mark.parametrize("seed", [81280158, 81280335])
+def test_a_quick_restart_of_corosync_is_a_cause(seed):
+    assert not run_seed(seed).violation
 
 
 def test_the_checker_does_not_change_a_run():

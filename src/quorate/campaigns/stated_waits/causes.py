@@ -81,7 +81,9 @@ class WaitCauses:
 
     def _has_engine_exited(self, name: str, manager: Manager, since: int) -> bool:
         """Return whether a node has been without its engine since a time, or has announced a reload."""
-        down_at = max(self._engine_down_at.get(name, 0), self._cluster.nodes[name].engine_process.started_at)
+        processes = self._cluster.nodes[name].processes  # A restart can lie between two polls.
+        restarts = (processes[kind].started_at for kind in ("engine", "corosync") if kind in processes)
+        down_at = max(self._engine_down_at.get(name, 0), *restarts)
         return down_at > max(since, 0) or is_reloading(manager.state.cib, name)
 
     def _stale_requests_open(self, target: str, manager: Manager) -> Iterator[bool]:

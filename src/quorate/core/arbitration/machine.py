@@ -153,6 +153,12 @@ class Arbitration:
     def states(self) -> tuple[ArbiterState, ...]:
         return tuple(self._arbiter_set.states.values())
 
+    def wanted_arbiters(self, now: int) -> list[str]:
+        """Return the names of the arbiters whose grant this partition asks for."""
+        return [
+            state.arbiter.name for state in self._arbiter_set.states.values() if self.partition.wants_grant(state, now)
+        ]
+
     def lease_ms(self, arbiter: Arbiter) -> int:
         return self._arbiter_set.lease_ms(arbiter)
 

@@ -524,7 +524,7 @@ class WaitReporter(ManagerPart):
         cluster, command = self._cluster, f"{CONFIRM_COMMAND} {name}"
         if outlook.free_at is not None and outlook.awaits_promise(now):
             seconds = seconds_until(outlook.free_at, now)
-            if (sign is None or sign.kind == "holds") and (arbiter := self._awaited_grantor()):
+            if (sign is None or sign.kind == "holds") and (arbiter := self._awaited_grantor(name, now)):
                 message = say("manager.lapse-after-grant", node=name, least_s=seconds, arbiter=arbiter)
                 return ClusterWait(code="lapse", localized_message=message)
             if sign is not None:
@@ -544,11 +544,20 @@ class WaitReporter(ManagerPart):
             return ClusterWait(code="unproven", localized_message=message, command=command)
         return lost_node_wait(cluster.state, cluster.situation.online, self._fencer, name, sign, now)
 
-    def _awaited_grantor(self) -> str:
-        """Return an arbiter whose grant is still held elsewhere, or "". Its handover restarts the wait for a promise."""
+    def _awaited_grantor(self, name: str, now: int) -> str:
+        """Return an arbiter whose grant is yet to come, or "". The grant restarts the wait for a promise.
+
+        While the lost node's engine is in the view, the partition may not have missed its votes yet.
+        """
+        if self._arbitration.granted_at:
+            return ""
+        view, wanted_names = self._cluster.situation.view, self._arbitration.wanted_arbiters(now)
+        has_engine = view is not None and any(
+            node == name and node_id in view.nodes for node, node_id, _ in self._cluster.configuration.nodes
+        )
         for arbiter_state in self._arbitration.states:
             answer = arbiter_state.last_answer
-            if arbiter_state.arbiter.always_holds_grant and not self._arbitration.granted_at:
+            if arbiter_state.arbiter.name in wanted_names or (has_engine and arbiter_state.is_voter):
                 if answer is None or answer.verdict is not Verdict.SILENT:
                     return arbiter_state.arbiter.name
         return ""

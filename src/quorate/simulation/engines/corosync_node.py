@@ -183,6 +183,7 @@ class CorosyncSimulatedNode(SimulatedNode):
         ):
             process.run_id += 1
             process.is_alive = True
+            process.started_at = self.environment.world.now
             self._corosync.on_started(self.id)
 
     def _start_engine(self) -> None:
