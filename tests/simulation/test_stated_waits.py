@@ -7,6 +7,7 @@ from unittest import mock
 
 import pytest
 
+from quorate.campaigns.random_faults import self_fencing
 from quorate.campaigns.random_faults.campaign import run_seed
 from quorate.campaigns.random_faults.pairs import run_script
 from quorate.campaigns.stated_waits import StatedWaitChecker
@@ -301,13 +302,15 @@ def test_the_countdown_to_a_fencing_includes_a_turn_that_it_will_miss():
 @pytest.mark.parametrize("seed", [81280258, 81280625, 81281857])
 def test_no_end_is_announced_while_a_grant_can_restart_the_wait(seed):
     def scenario():
-        assert not (violation := run_seed(seed, (2, 3, 4, 5), is_self_fencing=True).violation), violation
+        assert not (violation := run_seed(seed, (2, 3, 4, 5), self_fencing.KINDS, is_self_fencing=True).violation), (
+            violation
+        )
 
     assert_catches(mock.patch.object(WaitReporter, "_awaited_grantor", lambda *_: ""), scenario, "wait-overrun")
 
 
 def test_without_fencing_each_lost_node_waits_for_the_last_promise():
-    assert not run_seed(81280902, (2, 3, 4, 5), is_self_fencing=True).violation
+    assert not run_seed(81280902, (2, 3, 4, 5), self_fencing.KINDS, is_self_fencing=True).violation
 
 
 @pytest.mark.parametrize("seed", [81280158, 81280335])

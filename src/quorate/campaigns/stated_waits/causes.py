@@ -22,6 +22,7 @@ class WaitCauses:
     def __init__(self, cluster: SimulatedCluster) -> None:
         self._cluster = cluster
         self._engine_down_at: dict[str, int] = {}  # when a running machine last had no engine, or was changing it
+        self._longest_token_ms = 0  # A token timeout that was shortened still counts for a while.
         self._stalled_at: dict[str, int] = {}  # when a manager was last stopped
         self._nodes_without_right: set[str] = set()  # the nodes that may not fence
         self._right_gained_at: dict[str, int] = {}  # in the node's own BOOTTIME
@@ -32,6 +33,7 @@ class WaitCauses:
         for name, node in self._cluster.nodes.items():
             if node.machine.is_on and (not node.engine_process.is_alive or node.machine.disk.switching_engines):
                 self._engine_down_at[name] = now
+            self._longest_token_ms = max(self._longest_token_ms, node.manager_configuration.token_ms)
             if node.manager_process.stopped_until > now:
                 self._stalled_at[name] = now
 
@@ -54,7 +56,7 @@ class WaitCauses:
         `node` runs the `manager` that states the reason. It has counted `target` as lost since `lost_at`.
         """
         configuration = self._cluster.nodes[node].manager_configuration
-        token_ns = configuration.token_ms * MILLISECOND
+        token_ns = max(configuration.token_ms, self._longest_token_ms) * MILLISECOND
         since = lost_at - ENGINE_EXIT_NS - 2 * token_ns
         match reason:
             case "engine-restart":
