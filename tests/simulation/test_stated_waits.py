@@ -12,7 +12,7 @@ from quorate.campaigns.random_faults.campaign import run_seed
 from quorate.campaigns.random_faults.pairs import run_script
 from quorate.campaigns.stated_waits import StatedWaitChecker
 from quorate.core.fencing.execution import FenceExecution
-from quorate.core.manager.waiting_for import WaitReporter
+from quorate.core.manager import promise_waits
 from quorate.model.cib.handovers import RELOAD_ATTRIBUTE
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
@@ -306,11 +306,15 @@ def test_no_end_is_announced_while_a_grant_can_restart_the_wait(seed):
             violation
         )
 
-    assert_catches(mock.patch.object(WaitReporter, "_awaited_grantor", lambda *_: ""), scenario, "wait-overrun")
+    assert_catches(mock.patch.object(promise_waits, "_awaited_grantors", lambda *_: iter(())), scenario, "wait-overrun")
 
 
 def test_without_fencing_each_lost_node_waits_for_the_last_promise():
-    assert not run_seed(81280902, (2, 3, 4, 5), self_fencing.KINDS, is_self_fencing=True).violation
+    def scenario():
+        return run_seed(81280902, (2, 3, 4, 5), self_fencing.KINDS, is_self_fencing=True).violation
+
+    mutant = mock.patch.object(promise_waits, "_nodes_with_running_promises", lambda *_: ())
+    assert_catches(mutant, scenario, "names planning")
 
 
 @pytest.mark.parametrize("seed", [81280158, 81280335])

@@ -165,7 +165,7 @@ class StatedWaitChecker(Observer):
         for statement in (current, loss.last or current):
             countdowns = dict(statement.holds)
             if is_presumed_off and statement.code == PROMISE_CODE:  # A promise delays no fence device.
-                countdowns[PROMISE_CODE] = statement.seconds
+                countdowns[PROMISE_CODE] = statement.seconds or statement.least_s or 0
             for name, left_s in countdowns.items():
                 is_running = left_s is None or now <= statement.at + left_s * SECOND - ROUNDING_NS
                 if is_running and (statement is current or name not in _UPPER_BOUNDS):

@@ -21,6 +21,7 @@ class Statement(msgspec.Struct, frozen=True, kw_only=True):
     at: int  # This is the node's BOOTTIME in ns.
     code: str = ""  # It is empty if no wait names the node.
     seconds: int | None = None  # This is the time in the message, if it has one.
+    least_s: int | None = None  # This is the time in a message that names only a lower bound.
     holds: dict[str, int | None] = {}  # The seconds that are left, by reason. None never times out.
     offers_only_confirmation: bool = False
 
@@ -36,11 +37,12 @@ def find_statement(waits: Iterable[ClusterWait], node: str, now: int) -> Stateme
     for wait in waits:
         fields = wait.localized_message.fields
         if node == (wait.node or fields.get("node")) and wait.code != "nodes":
-            seconds = fields.get("seconds")
+            seconds, least_s = fields.get("seconds"), fields.get("least_s")
             return Statement(
                 at=now,
                 code=wait.code,
                 seconds=None if seconds is None else int(str(seconds)),
+                least_s=None if least_s is None else int(str(least_s)),
                 holds={hold.reason: hold.left_s for hold in wait.holds},
                 # The field `look` says what is wrong with the fencing.
                 offers_only_confirmation=wait.code in ("fencing", "unproven")

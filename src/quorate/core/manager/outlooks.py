@@ -34,9 +34,7 @@ def _find_proofs(node: str, cluster: ClusterView, fencer: FencerView) -> Iterato
         return
     if is_fencing_enabled and {*fencer.device_ids(cluster.state, node)} - {SELF_FENCING_DEVICE}:
         yield Proof(kind=ProofKind.DEVICE, ready_at=None)
-    deadlines = dict(situation.self_fence_deadlines)
-    if node in deadlines:
-        # Without fencing, the DC starts nothing until the promises of all lost nodes have expired.
-        yield Proof(kind=ProofKind.PROMISE, ready_at=deadlines[node] if is_fencing_enabled else max(deadlines.values()))
+    if (expires_at := dict(situation.self_fence_deadlines).get(node)) is not None:
+        yield Proof(kind=ProofKind.PROMISE, ready_at=expires_at)
     elif not is_fencing_enabled and node not in situation.unproven_off_nodes:
         yield Proof(kind=ProofKind.ASSUMPTION, ready_at=0)

@@ -57,8 +57,9 @@ from .fencing_waits import (
     resources_active_on,
 )
 from .harmless_waits import format_absence, format_consequences, is_anonymous_instance
-from .hold_waits import hold_wait, holds_for_client, seconds_until
+from .hold_waits import hold_wait, holds_for_client
 from .outlooks import outlook_of
+from .promise_waits import promise_wait
 from .provisional_changes import may_write_provisionally
 from .signs_of_life import SignOfLife, SignsOfLife
 from .votequorum_wait import VotequorumWaitView
@@ -522,18 +523,8 @@ class WaitReporter(ManagerPart):
     def _proof_wait(self, name: str, outlook: Outlook, sign: SignOfLife | None, now: int) -> ClusterWait:
         """Describe the wait for a lost node's promise to expire, for its fencing, or for an operator's confirmation."""
         cluster, command = self._cluster, f"{CONFIRM_COMMAND} {name}"
-        if outlook.free_at is not None and outlook.awaits_promise(now):
-            seconds = seconds_until(outlook.free_at, now)
-            if (sign is None or sign.kind == "holds") and (arbiter := self._awaited_grantor(name, now)):
-                message = say("manager.lapse-after-grant", node=name, least_s=seconds, arbiter=arbiter)
-                return ClusterWait(code="lapse", localized_message=message)
-            if sign is not None:
-                message = say(
-                    "manager.alive-lapse", node=name, sign=sign.description, seconds=seconds, remedy=sign.remedy
-                )
-                return ClusterWait(code="lapse", localized_message=message)
-            message = say("manager.lapse", node=name, seconds=seconds, command=command)
-            return ClusterWait(code="lapse", localized_message=message, command=command)
+        if (wait := promise_wait(cluster, self._arbitration, name, outlook, sign, now)) is not None:
+            return wait
         if (
             # fencing is disabled, but no wait proves that the node has stopped
             name in cluster.situation.unproven_off_nodes
@@ -543,24 +534,6 @@ class WaitReporter(ManagerPart):
             message = say("promise.unproven", node=name, promise=describe_promise(record.promise), command=command)
             return ClusterWait(code="unproven", localized_message=message, command=command)
         return lost_node_wait(cluster.state, cluster.situation.online, self._fencer, name, sign, now)
-
-    def _awaited_grantor(self, name: str, now: int) -> str:
-        """Return an arbiter whose grant is yet to come, or "". The grant restarts the wait for a promise.
-
-        While the lost node's engine is in the view, the partition may not have missed its votes yet.
-        """
-        if self._arbitration.granted_at:
-            return ""
-        view, wanted_names = self._cluster.situation.view, self._arbitration.wanted_arbiters(now)
-        has_engine = view is not None and any(
-            node == name and node_id in view.nodes for node, node_id, _ in self._cluster.configuration.nodes
-        )
-        for arbiter_state in self._arbitration.states:
-            answer = arbiter_state.last_answer
-            if arbiter_state.arbiter.name in wanted_names or (has_engine and arbiter_state.is_voter):
-                if answer is None or answer.verdict is not Verdict.SILENT:
-                    return arbiter_state.arbiter.name
-        return ""
 
     def _outlook(self, name: str, now: int) -> Outlook:
         return outlook_of(name, self._cluster, self._arbitration_inputs, self._controller, now)

@@ -13,6 +13,7 @@ from quorate.model.words import LANGUAGES, can_localize, in_words
 # The codes that the core or the model may produce, and that 0.4.0 has no text for. A test finds any that is missing.
 NEWER_MESSAGES = frozenset(
     {
+        "manager.alive-lapse-after-grant",
         "manager.arbiter-refuses-node",
         "manager.arbiter-silent-to-node",
         "manager.corosync-waits",
@@ -20,6 +21,8 @@ NEWER_MESSAGES = frozenset(
         "manager.device-unreachable",
         "manager.disk-stale",
         "manager.lapse-after-grant",
+        "manager.lapse-before-others",
+        "manager.lapse-of-others",
         "manager.manager-grace",
         "manager.never-seen",
         "manager.planning",

@@ -176,8 +176,13 @@ SENTENCES: Mapping[str, str] = {
     "takeover-soon": "{node} 失联；{seconds} 秒后开始故障转移。\n无需操作。如需提前决定：`{command}`，或 `quorate takeover no {node}`",
     "lapse": "{node} 失联；它的运行权将在 {seconds} 秒后结束，然后在别处启动它的服务。\n如果确定它已断电：`{command}`",
     "lapse-after-grant": (
-        "{node} 失联；确定它已自我隔离后才在别处启动它的服务。这至少需要 {least_s} 秒，因为 {arbiter} 移交授权时等待会重新开始"
+        "{node} 失联；确定它已自我隔离后才在别处启动它的服务。这至少需要 {least_s} 秒：如果 {arbiter} 给出投票，等待会重新开始。"
+        "\n如果确定它已断电：`{command}`"
     ),
+    "lapse-before-others": (
+        "{node} 失联；它的运行权将在 {seconds} 秒后结束，但它的服务还要等待 {others:listed}。\n如果确定它已断电：`{command}`"
+    ),
+    "lapse-of-others": "{node} 已自我隔离，但它的服务还要等待 {others:listed}",
     "unfenced": "{node} 失联且未被隔离，因此以下服务不会在别处启动：{services}。\n{look}仅当确定机器 {node} 本身已断电时：`{command}`",
     "unfenced-idle": (
         "{node} 失联且未被隔离：在解决之前，现在失败的服务可能不会重新启动。\n{look}仅当确定机器 {node} 本身已断电时：`{command}`"
@@ -227,6 +232,10 @@ SENTENCES: Mapping[str, str] = {
     "alive-serving": "（{services}）",
     "alive-postponed": "{node} 仍在运行，但不在集群中：{sign}。接管正在等待时限或人工决定。\n{remedy}",
     "alive-lapse": "{node} 仍在运行，但不在集群中：{sign}。它的运行权将在 {seconds} 秒后结束，然后在别处启动它的服务。\n{remedy}",
+    "alive-lapse-after-grant": (
+        "{node} 仍在运行，但不在集群中：{sign}。它停止服务后才在别处启动这些服务。这至少需要 {least_s} 秒："
+        "如果 {arbiter} 给出投票，等待会重新开始。\n{remedy}"
+    ),
     "alive-outside": "{node} 上的 quorate 正在运行，但无法加入集群：{sign}。\n{remedy}",
     "alive-holding": (
         "{node} 离开集群时 {services} 仍在那里运行：没有人监控它们，也不会在别处启动。\n"

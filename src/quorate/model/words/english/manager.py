@@ -276,9 +276,14 @@ SENTENCES: Mapping[str, str] = {
         "definitely powered off: {command}"
     ),
     "lapse-after-grant": (
-        "{node} was lost; its services fail over when it has certainly self-fenced. That takes at least {least_s} s, "
-        "because the wait begins again when {arbiter} hands over its grant"
+        "{node} was lost; its services fail over when it has certainly self-fenced. That takes at least {least_s} s: "
+        "the wait begins again if {arbiter} grants its vote. \nIf it is definitely powered off: {command}"
     ),
+    "lapse-before-others": (
+        "{node} was lost; it will have self-fenced in {seconds} s, but its services also wait for {others:listed}. "
+        "\nIf it is definitely powered off: {command}"
+    ),
+    "lapse-of-others": "{node} has self-fenced, but its services also wait for {others:listed}",
     "unfenced": (
         "{node} was lost and is not fenced, so these are not started elsewhere: {services}. \n{look}Only if the "
         "machine {node} itself is definitely off: {command}"
@@ -368,6 +373,10 @@ SENTENCES: Mapping[str, str] = {
     ),
     "alive-lapse": (  # the cluster waits for the node to self-fence
         "{node} is alive, but not in the cluster: {sign}. Its services fail over in {seconds} s, when it has stopped them. \n{remedy}"
+    ),
+    "alive-lapse-after-grant": (
+        "{node} is alive, but not in the cluster: {sign}. Its services fail over when it has stopped them. That takes at "
+        "least {least_s} s: the wait begins again if {arbiter} grants its vote. \n{remedy}"
     ),
     "alive-outside": "The cluster software runs on {node}, but it cannot join: {sign}. \n{remedy}",
     "alive-holding": (
