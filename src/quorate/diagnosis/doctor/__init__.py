@@ -71,10 +71,13 @@ from .service_list import ListedService, list_services
 from .services import unmonitored_ids
 from .summary import summarize_health
 from .unmeasured import Unmeasured, find_unmeasured, format_unmeasured
+from .verdict_summary import VerdictSummary, summarize_verdict
 from .waits import holds_harmless_services
 from .wrong_addresses import NODE_ADDRESS_CODE, foreign_addresses, malformed_addresses, node_address_findings
 
 __all__ = [
+    "VerdictSummary",
+    "summarize_verdict",
     "Unmeasured",
     "find_unmeasured",
     "format_unmeasured",

@@ -63,6 +63,7 @@ def predict_with_transitions(state: LiveState, event: Event) -> tuple[Prediction
         pending=tuple(impact for impact in impacts if _outcome(impact) in pending_outcomes),
         primaries=primaries,
         fenced_nodes=tuple(rehearsal.fenced_nodes),
+        failed_starts=tuple(rehearsal.failed_starts),
         loses_quorum=cluster.has_quorum and not rehearsal.has_quorum and has_members,
         needed_arbiters=rehearsal.needed_arbiters,
         unknowns=tuple(dict.fromkeys(_assumptions(rehearsal, primaries))),

@@ -1,8 +1,8 @@
 """Lets the scheduler work on a copy of the CIB until it has nothing left to do, and records what was interrupted.
 
 One transition is not enough. A failed stop leads to fencing, a node that is gone may take quorum or a leader key with
-it, and each of these changes the next transition. Every action succeeds, except the stop that the event names and the
-fencing of a node that nothing can fence.
+it, and each of these changes the next transition. Every action succeeds, except the stop that the event names, the
+starts that are known to fail, and the fencing of a node that nothing can fence.
 """
 
 from __future__ import annotations
@@ -46,6 +46,7 @@ class Rehearsal:
         self.transitions: list[Schedule] = []
         self.failing_primitive = ""  # the primitive whose next stop fails
         self.has_stop_failed = False
+        self.failed_starts: dict[tuple[str, str], None] = {}  # (primitive, node), in the order of the attempts
         self.leaving_nodes: set[str] = set()  # nodes that are asked to shut down
         self.lost_nodes: set[str] = set()  # nodes that are lost, whether or not they are fenced since
         self.down_nodes: set[str] = set()  # nodes that have left or are known to be off
@@ -71,8 +72,8 @@ class Rehearsal:
             executor = _Executor(self.cib, self.final_cluster, self._may_succeed)
             walk_graph(self.transitions[-1].graph, executor.attempt)
             has_changed = any([self._record(action) for action in executor.completed_actions])
-            has_changed |= self._complete_shutdowns() if not has_changed and not executor.has_failed_stop else False
-            self.is_settled = not has_changed and not executor.has_failed_stop
+            has_changed |= self._complete_shutdowns() if not has_changed and not executor.has_failure else False
+            self.is_settled = not has_changed and not executor.has_failure
             self._apply_departures()
 
     def mark_off(self, name: str) -> None:
@@ -110,6 +111,9 @@ class Rehearsal:
         if _is_fencing(action) and not self.can_fence(action.node):
             if action.node not in self.unfenceable_nodes:
                 self.unfenceable_nodes.append(action.node)
+            return False
+        if action.operation == "start" and (_primitive_of(action), action.node) in self.state.failing_starts:
+            self.failed_starts[_primitive_of(action), action.node] = None
             return False
         is_failing_stop = action.operation == "stop" and _primitive_of(action) == self.failing_primitive
         if is_failing_stop and not self.has_stop_failed:
@@ -189,10 +193,10 @@ class _Executor:
     def __init__(self, cib: Cib, cluster: Cluster, may_succeed: Callable[[Action], bool]) -> None:
         self._cib, self._cluster, self._may_succeed = cib, cluster, may_succeed
         self.completed_actions: list[Action] = []
-        self.has_failed_stop = False
+        self.has_failure = False
 
     def attempt(self, action: Action) -> bool:
-        if self.has_failed_stop:  # a failure aborts the transition
+        if self.has_failure:  # a failure aborts the transition
             return False
         if self._may_succeed(action):
             if action.operation in _CLEANUPS:
@@ -205,9 +209,9 @@ class _Executor:
                 lock_time = action.attributes.get(f"CRM_meta_{SHUTDOWN_LOCK_META}", "")
                 update_lock(self._cib, action.node, action.resource, {SHUTDOWN_LOCK_META: lock_time})
             return True
-        if action.operation == "stop" and action.node is not None:
+        if action.operation in ("start", "stop") and action.node is not None:
             write_outcome(self._cib, self._cluster, Outcome(action, OCF_ERROR))
-            self.has_failed_stop = True
+            self.has_failure = True
         return False
 
 

@@ -60,6 +60,7 @@ class Prediction(msgspec.Struct, frozen=True, kw_only=True):
     pending: tuple[ServiceImpact, ...] = ()  # what happens in the same way without the event, and is not in `services`
     primaries: tuple[PrimaryImpact, ...] = ()
     fenced_nodes: tuple[str, ...] = ()
+    failed_starts: tuple[tuple[str, str], ...] = ()  # those of `LiveState.failing_starts` that the event leads to
     loses_quorum: bool = False
     # Quorum is kept only with the votes of these arbiters, which the remaining nodes will request.
     needed_arbiters: tuple[str, ...] = ()

@@ -18,3 +18,5 @@ class LiveState(msgspec.Struct, frozen=True, kw_only=True):
     status: StatusReply | None = None
     settings: Settings | None = None  # None if the user may not read them
     silent_arbiters: tuple[str, ...] = ()  # arbiters that the caller has found to be unavailable
+    # The (primitive, node) pairs for which the caller has found that a start would fail.
+    failing_starts: frozenset[tuple[str, str]] = frozenset()

@@ -18,6 +18,7 @@ from quorate.model.encoding.untrusted import decode_bounded
 from quorate.model.incidents import Incident
 from quorate.model.self_fencing.promises import Promise
 from quorate.model.sentences import LocalizedText, Sentence
+from quorate.model.state.failover_verdict import StoredVerdict
 from quorate.model.state.usage import NodeUsage
 from quorate.model.store.won import WonKeysReport
 from quorate.model.update import Updates
@@ -531,6 +532,8 @@ class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply")
     unplugged_nics: tuple[str, ...] = ()
     # Summaries of the open incidents and of the latest closed one, oldest first. None if the record is unavailable.
     incidents: tuple[Incident, ...] | None = None
+    # The doctor's newest verdict. None if there is none, or if ACLs restrict this user.
+    failover_verdict: StoredVerdict | None = None
 
 
 class NetworkProblem(msgspec.Struct, frozen=True, kw_only=True):

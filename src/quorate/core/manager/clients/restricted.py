@@ -116,7 +116,7 @@ def status_reply(
         return page.build_reply(request, now)
     full_status = page.build_reply(msgspec.structs.replace(request, cib=False), now)
     if is_restricted(cluster, event):
-        full_status = msgspec.structs.replace(full_status, updates=None)  # it names programs, services and nodes
+        full_status = msgspec.structs.replace(full_status, updates=None, failover_verdict=None)  # They name services.
     resources = resource_ids_in(cluster.state.cib)
     item_count = None
     if full_status.incidents and not event.remote:

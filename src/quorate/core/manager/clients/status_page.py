@@ -33,7 +33,7 @@ from quorate.model.entries import DRILLS, HANDOVERS, RULES
 from quorate.model.messages import protocol
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.settings import Link, SerialLink
-from quorate.model.state import full_file_systems, left_running, link_faults, optional_parts, usage
+from quorate.model.state import failover_verdict, full_file_systems, left_running, link_faults, optional_parts, usage
 from quorate.model.state.history import LOST_FORKS_ATTRIBUTE
 from quorate.model.state.run_directory import RUN_DIRECTORY_FULL
 from quorate.model.words import in_words
@@ -167,7 +167,17 @@ class StatusReplyBuilder:
             renewal_gap_ms=cluster.feeder_report.longest_gap_ms if cluster.feeder_report is not None else 0,
             fence_race=self._fence_race(),
             unplugged_nics=self._carrier.unplugged_nics,
+            failover_verdict=self._failover_verdict(),
         )
+
+    def _failover_verdict(self) -> failover_verdict.StoredVerdict | None:
+        """Return the newest verdict that a doctor has published on an online node."""
+        cluster = self._cluster
+        values = (
+            get_any_attribute(cluster.state.cib, name, failover_verdict.ATTRIBUTE) for name in cluster.situation.online
+        )
+        verdicts = filter(None, (failover_verdict.parse_verdict(value) for value in values if value))
+        return max(verdicts, key=lambda verdict: verdict.stored_at, default=None)
 
     def _fence_race(self) -> protocol.FenceRacePrediction | None:
         cluster, fencer = self._cluster, self._controller.fencer

@@ -1,0 +1,102 @@
+"""Sums the doctor's stored verdict up in one line, for the status, the console and the metrics.
+
+A verdict holds only for the state in which it was made. After a change, the answer is unknown.
+"""
+
+from __future__ import annotations
+
+import math
+import zlib
+from collections.abc import Sequence
+
+import msgspec
+
+from quorate.model.cib import Cib
+from quorate.model.messages.protocol import StatusReply
+from quorate.model.sentences import Sentence, say
+from quorate.model.state.failover_verdict import FailoverAnswer, StoredServiceVerdict
+
+from .findings import HealthStatement, VerdictRank
+from .service_list import list_services
+
+_AGE_UNITS = (("days", 86_400), ("hours", 3600), ("minutes", 60))
+
+
+class VerdictSummary(msgspec.Struct, frozen=True, kw_only=True):
+    """What is known now about the next failover."""
+
+    answer: FailoverAnswer  # This is the worst answer of any service.
+    message: Sentence
+    checked_at: int | None = None  # None if the doctor has stored no verdict.
+    is_current: bool = False
+    services: tuple[StoredServiceVerdict, ...] = ()  # Empty unless the verdict is current.
+
+    @property
+    def may_run_twice(self) -> bool:
+        return any(service.may_run_twice for service in self.services)
+
+
+def digest_state(cib: Cib, now: int, reply: StatusReply, points: Sequence[HealthStatement]) -> int:
+    """Return a checksum of what a verdict depends on and the cluster knows. `points` is the health summary."""
+    state = (
+        (cib.version.admin_epoch, cib.version.epoch),
+        sorted((node.name, node.boot_id) for node in reply.nodes if node.has_manager),
+        sorted(arbiter.name for arbiter in reply.arbiters if arbiter.is_silent),
+        sorted((entry.node, entry.promise.off_ms) for entry in reply.promises),
+        sorted(
+            (service.name, service.nodes, service.promoted_nodes) for service in list_services(cib, now, points) or ()
+        ),
+        sorted(
+            (point.code, point.services) for point in points if point.rank is VerdictRank.RISK or point.is_service_down
+        ),
+    )
+    return zlib.crc32(repr(state).encode())
+
+
+def summarize_verdict(cib: Cib, now: int, reply: StatusReply, points: Sequence[HealthStatement]) -> VerdictSummary:
+    """Return the summary of the verdict in a status reply. `points` is the health summary."""
+    verdict = reply.failover_verdict
+    if verdict is None:
+        return VerdictSummary(answer=FailoverAnswer.UNKNOWN, message=say("verdict.unchecked"))
+    age = _describe_age(now - verdict.checked_at)
+    if verdict.state_digest != digest_state(cib, now, reply, points):
+        message = say("verdict.outdated", age=age)
+        return VerdictSummary(answer=FailoverAnswer.UNKNOWN, message=message, checked_at=verdict.checked_at)
+    answer = min(
+        (service.answer for service in verdict.services), key=lambda answer: answer.rank, default=FailoverAnswer.UNKNOWN
+    )
+    twice_names = tuple(service.service for service in verdict.services if service.may_run_twice)
+    message = say(
+        "verdict.line" if answer is FailoverAnswer.READY and not twice_names else "verdict.line-with-gaps",
+        answer=_describe_answer(answer, verdict.services),
+        twice=say("verdict.line-twice", names=twice_names) if twice_names else "",
+        age=age,
+    )
+    return VerdictSummary(
+        answer=answer, message=message, checked_at=verdict.checked_at, is_current=True, services=verdict.services
+    )
+
+
+def round_up_to_seconds(milliseconds: int) -> int:
+    return max(1, math.ceil(milliseconds / 1000))
+
+
+def _describe_answer(answer: FailoverAnswer, services: Sequence[StoredServiceVerdict]) -> Sentence:
+    if not services:
+        return say("verdict.line-no-services")
+    if answer is not FailoverAnswer.READY:
+        names = tuple(service.service for service in services if service.answer is answer)
+        return say(
+            "verdict.line-not-ready" if answer is FailoverAnswer.NOT_READY else "verdict.line-unknown", names=names
+        )
+    outages_ms = [service.outage_ms for service in services if service.outage_ms is not None]
+    if len(outages_ms) < len(services) or not any(outages_ms):
+        return say("verdict.line-ready")
+    return say("verdict.line-ready-in", seconds=round_up_to_seconds(max(outages_ms)))
+
+
+def _describe_age(seconds: int) -> Sentence:
+    for unit, unit_s in _AGE_UNITS:
+        if seconds >= 2 * unit_s:
+            return say(f"verdict.{unit}-ago", count=seconds // unit_s)
+    return say("verdict.seconds-ago", count=max(0, seconds))
