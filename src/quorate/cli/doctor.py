@@ -14,6 +14,7 @@ import msgspec
 from quorate.analysis.drill.for_doctor import with_node_comparison
 from quorate.base.locations import config_path
 from quorate.diagnosis.doctor import FINDING_CODES, examine_cluster, explanation_of
+from quorate.diagnosis.doctor.failover_verdict import judge_failover
 from quorate.model.cib import Cib, CibError
 from quorate.model.masking.masks import mask_commands
 from quorate.model.settings import SettingsError
@@ -23,6 +24,9 @@ from quorate.tools.command_line.terminal import colourize
 from quorate.tools.doctor import text
 from quorate.tools.doctor.console_report import build_report
 from quorate.tools.doctor.gathering import gather_facts
+from quorate.tools.doctor.publishing import publish_verdict
+from quorate.tools.doctor.verdict_text import format_brief_failover
+from quorate.tools.failure import CommandFailed
 from quorate.tools.invocation import invocation_from_process
 
 
@@ -43,7 +47,7 @@ from quorate.tools.invocation import invocation_from_process
 @click.option("--codes", is_flag=True, help="List all possible findings.")
 @click.option("--for-console", is_flag=True, hidden=True, help="Print the report for the web console.")
 def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, codes: bool, for_console: bool) -> int:
-    """Show what this cluster needs to be safe, and what to do.
+    """Show whether a failover will work, what this cluster needs to be safe, and what to do.
 
     You can run it before the first start, too. If you decide to live with a finding, write its code and your reason under
     [doctor.accepted] in quorate.toml."""
@@ -71,15 +75,24 @@ def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, cod
         return text.EXIT_UNKNOWN
     collected_data = with_node_comparison(collected_data, os.environ, is_polled=brief or for_console)
     diagnosis = examine_cluster(collected_data.facts)
+    accepted_findings = [finding for finding, _ in diagnosis.accepted_findings]
+    failover = judge_failover(collected_data.facts, diagnosis.findings, accepted_findings, collected_data.uninspected)
+    try:
+        publish_verdict(collected_data.facts, failover)
+    except CommandFailed as failure:
+        click.echo(f"warning: the status will not show this verdict on a failover: {failure.message}", err=True)
     if for_console:
-        click.echo(msgspec.json.encode(build_report(diagnosis, collected_data)))
+        click.echo(msgspec.json.encode(build_report(diagnosis, collected_data, failover)))
         return 0
     if as_json:
-        click.echo(text.format_json(diagnosis, collected_data))
+        click.echo(text.format_json(diagnosis, collected_data, failover))
     elif brief:
         codes_found = " ".join(dict.fromkeys(finding.code for finding in diagnosis.findings))
         verdict = ". ".join(
-            [text.format_verdict(diagnosis, collected_data), *text.format_outages(diagnosis, collected_data)[:1]]
+            [
+                text.format_verdict(diagnosis, collected_data),
+                *(text.format_outages(diagnosis, collected_data)[:1] or format_brief_failover(failover)),
+            ]
         )
         click.echo(mask_commands(verdict) + (f" ({codes_found})" if codes_found else ""))
     else:
@@ -89,7 +102,7 @@ def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, cod
             if invocation.out_is_tty
             else text.REPORT_WIDTH
         )
-        report = text.format_report(diagnosis, collected_data, width)
+        report = text.format_report(diagnosis, collected_data, width, failover)
         report = mask_commands(report)
         click.echo(colourize(report, text.COLOURS) if invocation.uses_colour else report)
     return text.exit_code(diagnosis, collected_data)

@@ -1,30 +1,34 @@
 """Adds the comparison of the nodes (`quorate drill --check`) to the doctor's facts.
 
-The comparison takes seconds of CPU time on each node, and runs the services' own tests. So a caller that polls compares
-only the services in which the last `quorate drill --check` found an error. Nobody expects the doctor to get
-in the way of an unmount, so it runs no test in a cluster that manages storage.
+The comparison takes seconds of CPU time on each node, and runs the services' own tests. A caller that polls runs
+no test. While the cluster's state is unchanged, it compares the services without a known problem once an hour. Nobody
+expects the doctor to get in the way of an unmount, so it runs no test in a cluster that manages storage.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
 
 from quorate.core.scheduler import unpack
+from quorate.diagnosis.doctor import summarize_health, summarize_verdict
+from quorate.diagnosis.doctor.facts import NodeComparison, SkippedCheck
 from quorate.model.agents.kinds import STORAGE_AGENTS
 from quorate.model.cib import Cib
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import say
 from quorate.model.state.drills import ReadinessProblem
+from quorate.model.state.failover_verdict import StoredVerdict
 from quorate.model.words import in_words
 from quorate.tools.doctor.gathering import GatheredFacts
 from quorate.tools.failure import CommandFailed
 
-from .check import ReadinessCheckResult, compare_nodes
+from .check import ReadinessCheckResult, compare_nodes, store_result
 from .services import find_services
 
-CHECK_AGE_S_MAX = 30 * 86_400  # For this long, pollers repeat a check that has failed.
+CHECK_AGE_S_MAX = 30 * 86_400  # For this long, a check that has failed is remembered.
+COMPARISON_AGE_S_MAX = 3600
 _TIMEOUT_S, _POLLED_TIMEOUT_S = 60.0, 15.0
 _NOT_COMPARED = "whether every node could start the services"
 _NOT_TESTED = "the services' own tests, which `quorate drill --check` runs"
@@ -37,50 +41,90 @@ def with_node_comparison(gathered: GatheredFacts, environ: Mapping[str, str], *,
     facts = gathered.facts
     if facts.cib is None or facts.running_cluster is None or not facts.running_cluster.peers:
         return gathered  # The other nodes are listed as not checked already.
-    status, names = facts.running_cluster.status, _services_to_compare(gathered, facts.cib, is_polled)
-    if not names:
-        return gathered
+    status = facts.running_cluster.status
+    responders = (status.node, *facts.running_cluster.peers)
+    recent_verdict = _recent_verdict(facts.cib, status, facts.now) if is_polled else None
+    compared_at = facts.now if recent_verdict is None else recent_verdict.checked_at
+    if not (names := _services_to_compare(gathered, facts.cib, recent_verdict)):
+        return replace(gathered, facts=replace(facts, comparison=NodeComparison(at=compared_at, nodes=responders)))
     # The sandbox of a test keeps the file systems busy, and could delay a stop.
     if _is_busy(facts.cib, status, facts.now):
-        return replace(gathered, unchecked=(*gathered.unchecked, f"{_NOT_COMPARED}: actions are in progress"))
+        return _without_comparison(gathered, "actions are in progress")
     if any(node.relative_release == "older" for node in status.nodes):  # Its check would not give way to a stop.
-        return replace(gathered, unchecked=(*gathered.unchecked, f"{_NOT_COMPARED}: a node runs an earlier release"))
-    if storage_id := _find_managed_storage(facts.cib, facts.now):
+        return _without_comparison(gathered, "a node runs an earlier release")
+    storage_id = "" if is_polled else _find_managed_storage(facts.cib, facts.now)
+    if storage_id:
         reason = in_words(say("commit.storage-in-use", resource=storage_id))
         gathered = replace(gathered, unchecked=(*gathered.unchecked, f"{_NOT_TESTED}: {reason}"))
-    responders = {status.node, *facts.running_cluster.peers}
+    with_tests, environ = not is_polled and not storage_id, {**environ, "QUORATE_RUN": facts.settings.run_dir}
     try:
         result = compare_nodes(
-            {**environ, "QUORATE_RUN": facts.settings.run_dir},
+            environ,
             replace(status, nodes=tuple(node for node in status.nodes if node.name in responders)),
             facts.cib,
             names,
             timeout_s=_POLLED_TIMEOUT_S if is_polled else _TIMEOUT_S,
-            with_tests=not storage_id,
+            with_tests=with_tests,
         )
     except CommandFailed as failure:
         return replace(gathered, uninspected=(*gathered.uninspected, f"{_NOT_COMPARED}: {failure.message}"))
-    stored_failures = _stored_test_failures(gathered, result) if storage_id else ()
-    silent_nodes = sorted(responders - {*result.nodes})
+    stored_failures = _stored_test_failures(gathered, result)
+    silent_nodes = sorted({*responders} - {*result.nodes})
+    has_failed_test = any(problem.localized_message.code in _TEST_CODES for problem in result.problems)
+    if with_tests and not silent_nodes and (has_failed_test or stored_failures):
+        # Later runs without tests must know that a test fails, or that it passes again.
+        unstored_nodes = store_result(environ, result)
+        notes = (f"{node}: it could not store the results of the services' tests" for node in unstored_nodes)
+        gathered = replace(gathered, unchecked=(*gathered.unchecked, *notes))
+    comparison = NodeComparison(at=compared_at, nodes=result.nodes, skipped_checks=tuple(_skipped_checks(result)))
+    problems = (*result.problems, *(() if with_tests else stored_failures))
     return replace(
         gathered,
-        facts=replace(facts, readiness_problems=(*result.problems, *stored_failures)),
+        facts=replace(facts, readiness_problems=problems, comparison=comparison),
         uninspected=(*gathered.uninspected, *(f"{node}: whether it could start the services" for node in silent_nodes)),
         unchecked=(*gathered.unchecked, *result.unchecked),
     )
 
 
-def _services_to_compare(gathered: GatheredFacts, cib: Cib, is_polled: bool) -> tuple[str, ...]:
+def _without_comparison(gathered: GatheredFacts, obstacle: str) -> GatheredFacts:
+    return replace(
+        gathered,
+        facts=replace(gathered.facts, comparison=NodeComparison(obstacle=obstacle)),
+        unchecked=(*gathered.unchecked, f"{_NOT_COMPARED}: {obstacle}"),
+    )
+
+
+def _recent_verdict(cib: Cib, status: StatusReply, now: int) -> StoredVerdict | None:
+    """Return the published verdict if it is about the present state, and not too old to rely on."""
+    verdict = status.failover_verdict
+    if verdict is None or not 0 <= now - verdict.checked_at < COMPARISON_AGE_S_MAX:
+        return None
+    return verdict if summarize_verdict(cib, now, status, summarize_health(cib, now, status)).is_current else None
+
+
+def _services_to_compare(gathered: GatheredFacts, cib: Cib, recent_verdict: StoredVerdict | None) -> tuple[str, ...]:
     facts = gathered.facts
+    services = find_services(cib, facts.now)
+    if recent_verdict is None:
+        return tuple(service.id for service in services)
     failed_ids = {
         check.service
         for check in (facts.drills.checks if facts.drills is not None else ())
         if check.problems and facts.now - check.checked_at <= CHECK_AGE_S_MAX
     }
-    if is_polled and not failed_ids:
-        return ()
-    services = find_services(cib, facts.now)
-    return tuple(service.id for service in services if not is_polled or failed_ids & {*service.primitive_ids})
+    differing_ids = {service.service for service in recent_verdict.services if not service.is_compared}
+    return tuple(
+        service.id for service in services if service.id in differing_ids or failed_ids & {*service.primitive_ids}
+    )
+
+
+def _skipped_checks(result: ReadinessCheckResult) -> Iterator[SkippedCheck]:
+    """Yield what was left unchecked. Each line begins with its node, and with its primitives if it is about some."""
+    all_ids = tuple(name for service in result.services for name in service.primitive_ids)
+    for line in result.unchecked:
+        node, *names = line.partition(": ")[0].split(", ")
+        if node in result.nodes:
+            yield SkippedCheck(node=node, services=tuple(names) or all_ids, text=line)
 
 
 def _find_managed_storage(cib: Cib, now: int) -> str:

@@ -6,8 +6,15 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from quorate.model.messages.doctor_report import DoctorReport, ReportedFinding, SeverityName, Translations
+from quorate.model.messages.doctor_report import (
+    DoctorReport,
+    ReportedFailover,
+    ReportedFinding,
+    SeverityName,
+    Translations,
+)
 from quorate.model.sentences import Sentence, say
+from quorate.model.state.failover_verdict import FailoverAnswer
 
 from ..reading.texts import message_text
 from ..values import Level, Text
@@ -27,6 +34,11 @@ _SEVERITIES: Mapping[SeverityName, tuple[Level, str]] = {
     "unsafe": ("error", "forms.severity-unsafe"),
     "warning": ("warning", "forms.severity-warning"),
     "advice": ("notice", "forms.severity-advice"),
+}
+_ANSWER_LEVELS: Mapping[FailoverAnswer, Level] = {
+    FailoverAnswer.NOT_READY: "error",
+    FailoverAnswer.UNKNOWN: "warning",
+    FailoverAnswer.READY: "ok",
 }
 _FoldedFinding = tuple[ReportedFinding, list[ReportedFinding]]  # A root cause and its consequences.
 
@@ -83,6 +95,7 @@ def doctor_page(view: PageView, report: DoctorReport) -> Element:
         i18n("forms.doctor"),
         element("h1", i18n("forms.doctor")),
         element("p", with_commands(about), class_="soft"),
+        _failover_section(i18n, report),
         element("ol", cards, class_="history findings") if cards else element("p", _format_no_findings(i18n, report)),
         [
             section(title, [element("p", i18n.english(line), class_="note") for line in lines], name=name)
@@ -92,6 +105,38 @@ def doctor_page(view: PageView, report: DoctorReport) -> Element:
         element("p", button(i18n("forms.doctor-run"), paths.DOCTOR), class_="choices"),
         auto_update=False,
     )
+
+
+def _failover_section(i18n: Localizer, report: DoctorReport) -> Element | None:
+    if not report.failover and not report.is_unprotected:
+        return None
+    warning = element("p", element("strong", i18n("verdict.unprotected"))) if report.is_unprotected else None
+    cards = [_failover_card(i18n, verdict) for verdict in report.failover]
+    return section(i18n("verdict.question"), warning, element("ol", cards, class_="history findings"), name="failover")
+
+
+def _failover_card(i18n: Localizer, verdict: ReportedFailover) -> Element:
+    level = "error" if verdict.may_run_twice else _ANSWER_LEVELS[verdict.answer]
+    heading: Child = [icon(level), i18n(f"verdict.answer-{verdict.answer.value}"), " "]
+    return element(
+        "li",
+        element("h3", heading, [[element("code", name), " "] for name in verdict.services]),
+        [element("p", _localize(i18n, sentence)) for sentence in verdict.sentences],
+        [
+            [
+                element("p", element("code", gap.code), " ", _localize(i18n, gap.problem)),
+                element("p", element("strong", i18n("pages.remedy")), " ", _localize(i18n, gap.remedy)),
+                _command_block(gap),
+            ]
+            for gap in verdict.gaps
+        ],
+        class_="card",
+    )
+
+
+def _command_block(finding: ReportedFinding) -> Element | None:
+    lines = [element("span", f"{line}\n") for line in finding.lines]
+    return element("pre", lines, class_="by-line", lang="en") if lines else None
 
 
 def _format_no_findings(i18n: Localizer, report: DoctorReport | None) -> str:
@@ -112,14 +157,13 @@ def _fold(findings: Sequence[ReportedFinding]) -> list[_FoldedFinding]:
 
 def _finding_card(i18n: Localizer, finding: ReportedFinding, consequences: Sequence[ReportedFinding]) -> Element:
     """Return a root cause with its remedy. The remedies of its consequences would lead the wrong way."""
-    lines = [element("span", f"{line}\n") for line in finding.lines]
     return element(
         "li",
         element("h2", icon(_SEVERITIES[finding.severity][0]), _heading(i18n, finding)),
         element("p", _localize(i18n, finding.location), class_="soft"),
         element("p", _localize(i18n, finding.problem)),
         element("p", element("strong", i18n("pages.remedy")), " ", _localize(i18n, finding.remedy)),
-        element("pre", lines, class_="by-line", lang="en") if lines else None,
+        _command_block(finding),
         [
             element("p", i18n("forms.as-result", name=other.code), " ", _localize(i18n, other.problem), class_="soft")
             for other in consequences

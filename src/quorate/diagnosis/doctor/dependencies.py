@@ -6,7 +6,7 @@ databases whose data does not move with them in a failover.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import pairwise
 from posixpath import normpath
 
@@ -236,7 +236,7 @@ def databases_with_local_data(cib: Cib, primitives: Iterable[Element]) -> tuple[
         for primitive in all_primitives(cib)
         if agent_spec_of(cib, primitive)[2] in STORAGE_AGENTS
     }
-    return tuple(name for name in databases if disks.isdisjoint(_prerequisites(cib, name)))
+    return tuple(name for name in databases if disks.isdisjoint(prerequisite_finder(cib)(name)))
 
 
 def _is_non_replicating_database(cib: Cib, primitive: Element) -> bool:
@@ -246,25 +246,18 @@ def _is_non_replicating_database(cib: Cib, primitive: Element) -> bool:
     return standard in ("systemd", "service", "lsb") and unit_base_name(kind) in DATABASE_UNITS
 
 
-def _prerequisites(cib: Cib, name: str) -> set[str]:
-    """Return the group members of the resource `name`, and all that they must run with or after, even indirectly."""
-    prerequisites = {name, *primitives_in(cib, top_level_id_of(cib, name))}
-    pending = list(prerequisites)
-    dependencies = [
-        (
-            {primitive for top in dependents for primitive in primitives_in(cib, top)},
-            {primitive for top in required_resources for primitive in primitives_in(cib, top)},
-        )
-        for _, dependents, required_resources in _dependencies(cib)
-    ]
-    while pending:
-        current = pending.pop()
-        new_prerequisites = {
-            primitive
-            for dependents, required_resources in dependencies
-            if current in dependents
-            for primitive in required_resources
-        } - prerequisites
-        prerequisites |= new_prerequisites
-        pending += new_prerequisites
-    return prerequisites
+def prerequisite_finder(cib: Cib) -> Callable[[str], set[str]]:
+    """Return a function that finds the group members of a primitive, and all that they must run with or after, even
+    indirectly.
+    """
+    required_by_primitive: dict[str, set[str]] = {}
+    for _, dependents, required_resources in _dependencies(cib):
+        required = {primitive for top in required_resources for primitive in primitives_in(cib, top)}
+        for dependent in (primitive for top in dependents for primitive in primitives_in(cib, top)):
+            required_by_primitive.setdefault(dependent, set()).update(required)
+
+    def find_prerequisites(name: str) -> set[str]:
+        members = {name, *primitives_in(cib, top_level_id_of(cib, name))}
+        return members.union(*(all_successors(required_by_primitive, member) for member in members))
+
+    return find_prerequisites

@@ -15,6 +15,7 @@ from .facts import DoctorFacts
 from .findings import Finding, Severity
 
 CODES = ("cannot-take-over", "failover-may-fail", "drill-old")
+OVERLAP_PROBLEM_CODES = ("drill.at-boot", "readiness.socket-listens")  # They become `enabled-at-boot`.
 DRILL_AGE_DAYS_MAX = 400  # once a year, plus some weeks to schedule it
 _DAY_S = 86_400
 
@@ -30,19 +31,22 @@ def _readiness_findings(facts: DoctorFacts) -> Iterator[Finding]:
     """Yield the first error and the first warning of each service on each node. The remedy lists them all."""
     first_problems: dict[tuple[str, tuple[str, ...], str], ReadinessProblem] = {}
     for problem in facts.readiness_problems:
-        if problem.localized_message.code not in ("drill.at-boot", "readiness.socket-listens"):
+        if problem.localized_message.code not in OVERLAP_PROBLEM_CODES:
             first_problems.setdefault((problem.node, problem.services, problem.severity), problem)
-    for (node, names, severity), problem in first_problems.items():
-        is_error = severity == "error"
-        code = "readiness.cannot-start" if is_error else "readiness.may-fail"
-        yield Finding(
-            code="cannot-take-over" if is_error else "failover-may-fail",
-            severity=Severity.WARNING if is_error else Severity.ADVICE,
-            problem=say(code, names=names, node=node, lack=problem.localized_message),
-            location=say("doctor.services", names=names),
-            remedy=say("doctor.check-again"),
-            remedy_lines=(f"quorate drill --check {names[0]}",),
-        )
+    yield from map(readiness_finding, first_problems.values())
+
+
+def readiness_finding(problem: ReadinessProblem) -> Finding:
+    names, is_error = problem.services, problem.severity == "error"
+    code = "readiness.cannot-start" if is_error else "readiness.may-fail"
+    return Finding(
+        code="cannot-take-over" if is_error else "failover-may-fail",
+        severity=Severity.WARNING if is_error else Severity.ADVICE,
+        problem=say(code, names=names, node=problem.node, lack=problem.localized_message),
+        location=say("doctor.services", names=names),
+        remedy=say("doctor.check-again"),
+        remedy_lines=(f"quorate drill --check {names[0]}",),
+    )
 
 
 def _same_program_findings(facts: DoctorFacts) -> Iterator[Finding]:

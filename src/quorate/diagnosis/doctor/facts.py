@@ -80,6 +80,23 @@ class RunningClusterFacts(msgspec.Struct, frozen=True, kw_only=True):
     peers: Mapping[str, PeerFacts] = msgspec.field(default_factory=dict)
 
 
+class SkippedCheck(msgspec.Struct, frozen=True, kw_only=True):
+    """Something that a comparison of the nodes could not inspect."""
+
+    node: str
+    services: tuple[str, ...]
+    text: str
+
+
+class NodeComparison(msgspec.Struct, frozen=True, kw_only=True):
+    """How far the nodes were compared."""
+
+    at: int = 0  # the time of its oldest part, in wall-clock seconds
+    nodes: tuple[str, ...] = ()  # the nodes that took part
+    skipped_checks: tuple[SkippedCheck, ...] = ()
+    obstacle: str = ""  # why there was no comparison
+
+
 class DoctorFacts(msgspec.Struct, frozen=True, kw_only=True):
     """Everything that the doctor examines."""
 
@@ -95,6 +112,7 @@ class DoctorFacts(msgspec.Struct, frozen=True, kw_only=True):
     drills: DrillRecord | None = None
     durations: DurationsByAction = {}  # how long agent operations have taken
     readiness_problems: tuple[ReadinessProblem, ...] = ()  # what a comparison of the nodes has just found
+    comparison: NodeComparison = NodeComparison()
     boot_by_node: Mapping[str, BootFacts] = {}  # what the nodes that answered start at boot
     advised_stop_ms: Mapping[str, int] = {}  # the stop timeout that each agent advises, by its full name
     fence_agents: Mapping[str, AgentCapabilities] = {}  # by name; read only if the cluster has a store

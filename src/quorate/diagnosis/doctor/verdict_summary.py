@@ -59,13 +59,13 @@ def summarize_verdict(cib: Cib, now: int, reply: StatusReply, points: Sequence[H
     if verdict is None:
         return VerdictSummary(answer=FailoverAnswer.UNKNOWN, message=say("verdict.unchecked"))
     age = _describe_age(now - verdict.checked_at)
+    twice_names = tuple(service.service for service in verdict.services if service.may_run_twice)
     if verdict.state_digest != digest_state(cib, now, reply, points):
-        message = say("verdict.outdated", age=age)
+        message = say("verdict.outdated-twice" if twice_names else "verdict.outdated", age=age, names=twice_names)
         return VerdictSummary(answer=FailoverAnswer.UNKNOWN, message=message, checked_at=verdict.checked_at)
     answer = min(
         (service.answer for service in verdict.services), key=lambda answer: answer.rank, default=FailoverAnswer.UNKNOWN
     )
-    twice_names = tuple(service.service for service in verdict.services if service.may_run_twice)
     message = say(
         "verdict.line" if answer is FailoverAnswer.READY and not twice_names else "verdict.line-with-gaps",
         answer=_describe_answer(answer, verdict.services),

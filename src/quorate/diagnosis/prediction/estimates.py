@@ -13,7 +13,7 @@ from .events import PlannedEvent
 from .predictor import predict_with_transitions
 from .results import Fate, Prediction, ServiceImpact
 from .state import LiveState
-from .timetable import Timetable, recorded_durations
+from .timetable import FENCING_MS, Timetable, recorded_durations
 
 if TYPE_CHECKING:
     from quorate.core.scheduler.pipeline import Schedule
@@ -39,7 +39,11 @@ def predict_with_estimates(state: LiveState, event: PlannedEvent) -> Prediction:
 
 
 def estimate_outages(
-    state: LiveState, prediction: Prediction, transitions: Sequence[Schedule], lost_node: str = ""
+    state: LiveState,
+    prediction: Prediction,
+    transitions: Sequence[Schedule],
+    lost_node: str = "",
+    fencing_ms: int = FENCING_MS,
 ) -> Prediction:
     """Time each untimed service from its first demotion or stop to its last promotion or start.
 
@@ -58,7 +62,10 @@ def estimate_outages(
             cores=recorded_cores(state.cib),
             waves=assign_waves(transition.graph, 0, {}, state.cib, is_planned=not lost_node),
         )
-        timetable, offset_ms = Timetable(transition.graph, durations, slots), max(end_ms.values(), default=0)
+        timetable, offset_ms = (
+            Timetable(transition.graph, durations, slots, fencing_ms),
+            max(end_ms.values(), default=0),
+        )
         bundle_by_container = {
             replica.container.id: resource.id
             for resource in transition.cluster.resources

@@ -31,7 +31,9 @@ class Timetable:
     All instances of an anonymous clone share one resource name.
     """
 
-    def __init__(self, graph: Graph, durations: RecordedDurations, slots: ActionSlots | None = None) -> None:
+    def __init__(
+        self, graph: Graph, durations: RecordedDurations, slots: ActionSlots | None = None, fencing_ms: int = FENCING_MS
+    ) -> None:
         # The console loads this module, and needs the controller only for an estimate.
         from quorate.core.controller.transition import InFlightAction, Transition
 
@@ -43,7 +45,7 @@ class Timetable:
                 if action.kind is ActionKind.PSEUDO and action.operation != "stonith":
                     transition.confirm(action)
                     continue
-                end_ms = now_ms + _duration_ms(action, durations)
+                end_ms = now_ms + _duration_ms(action, durations, fencing_ms)
                 transition.begin(InFlightAction(action=action, key=transition.key(action)))
                 heapq.heappush(running, (end_ms, action.id, action))
                 if action.resource is not None and action.kind is ActionKind.RESOURCE:
@@ -82,7 +84,7 @@ def recorded_durations(root: Element) -> RecordedDurations:
     return durations
 
 
-def _duration_ms(action: Action, durations: RecordedDurations) -> int:
+def _duration_ms(action: Action, durations: RecordedDurations, fencing_ms: int) -> int:
     if action.kind is ActionKind.RESOURCE:
         resource = (action.resource or "").partition(":")[0]
         if (
@@ -91,4 +93,4 @@ def _duration_ms(action: Action, durations: RecordedDurations) -> int:
             return min(durations.get((resource, "monitor"), DEFAULT_ACTION_MS), DEFAULT_ACTION_MS)
         counterpart_ms = durations.get((resource, COUNTERPARTS.get(action.operation, "")), DEFAULT_ACTION_MS)
         return durations.get((resource, action.operation), min(counterpart_ms, DEFAULT_ACTION_MS))
-    return FENCING_MS if action.operation == "stonith" else 0
+    return fencing_ms if action.operation == "stonith" else 0

@@ -6,6 +6,8 @@ from typing import Literal
 
 import msgspec
 
+from quorate.model.state.failover_verdict import FailoverAnswer
+
 SeverityName = Literal["down", "broken", "unsafe", "warning", "advice"]
 Translations = dict[str, str]  # A text by language. English is always present.
 
@@ -22,6 +24,16 @@ class ReportedFinding(msgspec.Struct, frozen=True, kw_only=True):
     is_consequence: bool = False  # It follows from the last finding before it that is no consequence.
 
 
+class ReportedFailover(msgspec.Struct, frozen=True, kw_only=True):
+    """The verdict on the failover of one service, or of several for which it is the same."""
+
+    services: tuple[str, ...]
+    answer: FailoverAnswer
+    may_run_twice: bool = False
+    sentences: tuple[Translations, ...] = ()
+    gaps: tuple[ReportedFinding, ...] = ()
+
+
 class DoctorReport(msgspec.Struct, frozen=True, kw_only=True):
     """The findings of one run of the doctor, in its order."""
 
@@ -30,3 +42,5 @@ class DoctorReport(msgspec.Struct, frozen=True, kw_only=True):
     accepted: tuple[tuple[str, str], ...] = ()  # The code of each accepted finding, and the operator's reason.
     uninspected: tuple[str, ...] = ()
     unmeasured: tuple[str, ...] = ()
+    failover: tuple[ReportedFailover, ...] = ()
+    is_unprotected: bool = False  # Nothing protects the cluster against split brain.

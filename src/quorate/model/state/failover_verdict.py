@@ -35,6 +35,7 @@ class StoredServiceVerdict(msgspec.Struct, frozen=True, kw_only=True, omit_defau
     answer: FailoverAnswer
     outage_ms: int | None = None  # An estimate for a node that falls silent. None if there is none.
     may_run_twice: bool = False  # False too for a service that is declared harmless.
+    is_compared: bool = False  # The nodes were compared completely, and do not differ in what the service needs.
 
 
 class StoredVerdict(msgspec.Struct, frozen=True, kw_only=True):

@@ -6,21 +6,44 @@ The console gets finished texts, so that it need not keep all of the doctor's me
 from __future__ import annotations
 
 from quorate.diagnosis.doctor import DoctorDiagnosis, Finding, Severity, format_unmeasured
+from quorate.diagnosis.doctor.failover_verdict import NO_VERDICT, FailoverVerdict
+from quorate.diagnosis.doctor.verdict_sentences import VerdictParagraph, arrange_verdict
 from quorate.model.masking.masks import mask_message, mask_secrets
-from quorate.model.messages.doctor_report import DoctorReport, ReportedFinding, SeverityName, Translations
+from quorate.model.messages.doctor_report import (
+    DoctorReport,
+    ReportedFailover,
+    ReportedFinding,
+    SeverityName,
+    Translations,
+)
 from quorate.model.sentences import LocalizedText, Sentence
 from quorate.model.words import LANGUAGES, can_localize, in_words
 
 from .gathering import GatheredFacts
+from .verdict_text import SHOWN_GAPS_MAX
 
 
-def build_report(diagnosis: DoctorDiagnosis, gathered: GatheredFacts) -> DoctorReport:
+def build_report(
+    diagnosis: DoctorDiagnosis, gathered: GatheredFacts, failover: FailoverVerdict = NO_VERDICT
+) -> DoctorReport:
     return DoctorReport(
         at=gathered.facts.now,
         findings=tuple(map(_reported_finding, diagnosis.findings)),
         accepted=tuple((finding.code, mask_secrets(reason)) for finding, reason in diagnosis.accepted_findings),
         uninspected=tuple(map(mask_secrets, gathered.uninspected)),
         unmeasured=(*map(mask_secrets, gathered.unchecked), *format_unmeasured(gathered.unmeasured)),
+        failover=tuple(map(_reported_failover, arrange_verdict(failover))),
+        is_unprotected=failover.is_unprotected,
+    )
+
+
+def _reported_failover(paragraph: VerdictParagraph) -> ReportedFailover:
+    return ReportedFailover(
+        services=paragraph.services,
+        answer=paragraph.answer,
+        may_run_twice=paragraph.may_run_twice,
+        sentences=tuple(map(_translate, paragraph.sentences)),
+        gaps=tuple(_reported_finding(gap.finding) for gap in paragraph.gaps[:SHOWN_GAPS_MAX]),
     )
 
 

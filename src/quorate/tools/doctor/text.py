@@ -16,6 +16,7 @@ from quorate.diagnosis.doctor import (
     format_point,
     format_unmeasured,
 )
+from quorate.diagnosis.doctor.failover_verdict import NO_VERDICT, FailoverVerdict
 from quorate.model.masking.masks import mask_commands
 from quorate.model.text.escaping import escape_one_line
 from quorate.model.words import in_words
@@ -23,6 +24,7 @@ from quorate.model.words.english import format_short_list
 
 from ..command_line.terminal import BOLD, BOLD_RED, GREEN, YELLOW, make_colour_rule, wrap_paragraph
 from .gathering import GatheredFacts
+from .verdict_text import failover_as_dict, format_failover
 
 REPORT_WIDTH = 100
 EXIT_SOUND, EXIT_WARNING, EXIT_UNSAFE, EXIT_UNKNOWN = 0, 1, 2, 3  # exit codes, by the convention of monitoring plugins
@@ -42,7 +44,10 @@ COLOURS = (
     make_colour_rule(r"^(?:NOT SAFE:|UNKNOWN:|!! ).*", BOLD_RED),
     make_colour_rule(r"^USABLE:.*", YELLOW),
     make_colour_rule(r"^SOUND:.*", GREEN),
-    make_colour_rule(r"^ {4}(\S.*)", BOLD),  # a command to copy
+    make_colour_rule(r"^  (?:NOT READY|\w+, COULD RUN TWICE).*", BOLD_RED),
+    make_colour_rule(r"^  UNKNOWN: .*", YELLOW),
+    make_colour_rule(r"^  READY: .*", GREEN),
+    make_colour_rule(r"^(?: {4}| {7})(\S.*)", BOLD),  # a command to copy
 )
 
 
@@ -127,9 +132,15 @@ def _format_count(count: int, singular: str, plural: str) -> str:
     return f"{count} {singular if count == 1 else plural}"
 
 
-def format_report(diagnosis: DoctorDiagnosis, gathered: GatheredFacts, width: int = REPORT_WIDTH) -> str:
+def format_report(
+    diagnosis: DoctorDiagnosis,
+    gathered: GatheredFacts,
+    width: int = REPORT_WIDTH,
+    failover: FailoverVerdict = NO_VERDICT,
+) -> str:
     settings = gathered.facts.settings
     lines = [f"!! {line}" for line in format_outages(diagnosis, gathered)]
+    lines += format_failover(failover, diagnosis.findings, width)
     lines.append(f"{settings.node} of cluster {settings.cluster}. Looked at: {gathered.sources}.")
     for finding in diagnosis.findings:
         lines += _format_consequence(finding, width) if finding.caused_by else ["", *_format_finding(finding, width)]
@@ -176,7 +187,7 @@ def _punctuate(sentence: str, end: str = ".") -> str:
     return sentence if sentence.endswith((".", ":")) else sentence + end
 
 
-def format_json(diagnosis: DoctorDiagnosis, gathered: GatheredFacts) -> str:
+def format_json(diagnosis: DoctorDiagnosis, gathered: GatheredFacts, failover: FailoverVerdict = NO_VERDICT) -> str:
     settings = gathered.facts.settings
     report = {
         "verdict": format_verdict(diagnosis, gathered),
@@ -184,6 +195,7 @@ def format_json(diagnosis: DoctorDiagnosis, gathered: GatheredFacts) -> str:
         "cluster": settings.cluster,
         "node": settings.node,
         "running": gathered.facts.running_cluster is not None,
+        "failover": failover_as_dict(failover),
         "findings": [_finding_as_dict(finding) for finding in diagnosis.findings],
         "accepted": [
             {**_finding_as_dict(finding), "reason": mask_commands(reason)}

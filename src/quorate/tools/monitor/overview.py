@@ -20,7 +20,7 @@ from ..client import Connection, run_dir
 from ..invocation import invocation_from_process
 
 if TYPE_CHECKING:
-    from quorate.diagnosis.doctor import ListedService
+    from quorate.diagnosis.doctor import ListedService, VerdictSummary
 
 # What a partition may do, by the name of the right.
 PARTITION_RIGHTS = {
@@ -40,6 +40,7 @@ class Health(NamedTuple):
     headlines: tuple[str, ...] = ()  # those of them that do not come from the manager
     services: list[ListedService] | None = None  # None if their state is unknown
     is_service_down: bool = False
+    failover: VerdictSummary | None = None  # None if there is no service, or their state is unknown
 
 
 def query_status(environ: dict[str, str], *, cib: bool = False) -> protocol.StatusReply:
@@ -56,17 +57,19 @@ def assess_health(reply: protocol.StatusReply) -> Health:
         return Health(top_lines=reply.banners)
     from lxml import etree
 
-    from quorate.diagnosis.doctor import list_services, summarize_health
+    from quorate.diagnosis.doctor import list_services, summarize_health, summarize_verdict
     from quorate.model.cib import Cib
 
     from .headlines import format_points, format_top_lines, is_service_down
 
     cib, now = Cib(etree.fromstring(reply.cib)), invocation_from_process("quorate", []).now()
     points = summarize_health(cib, now, reply)
+    services = list_services(cib, now, points)
     return Health(
         top_lines=format_top_lines(points, now, reply),
         headlines=format_points(points, now),
-        services=list_services(cib, now, points),
+        services=services,
+        failover=summarize_verdict(cib, now, reply, points) if services else None,
         is_service_down=any(point.is_service_down for point in points) and is_service_down(cib.root, now, reply),
     )
 
@@ -92,6 +95,8 @@ def format_status(reply: protocol.StatusReply, health: Health | None = None) -> 
     ]
     if denied_actions := [action for right, action in PARTITION_RIGHTS.items() if right not in reply.rights]:
         lines.append(f"May not:  {', '.join(denied_actions)}")
+    if health.failover is not None:
+        lines.append(f"Failover: {_format_failover(health.failover)}")
     if health.services is not None:
         lines += ["", "Services:" if health.services else "Services: none", *_format_services(health.services)]
     lines += ["", "Nodes:"]
@@ -124,6 +129,21 @@ def format_status(reply: protocol.StatusReply, health: Health | None = None) -> 
             "monitor notices when they exit",
         ]
     return "\n".join(map(escape_one_line, lines)) + "\n"
+
+
+def _format_failover(verdict: VerdictSummary) -> str:
+    from quorate.model.words import in_words
+
+    return in_words(verdict.message)
+
+
+def _failover_as_dict(verdict: VerdictSummary) -> dict[str, object]:
+    return {
+        "answer": verdict.answer.value,
+        "text": _format_failover(verdict),
+        "checked_at": verdict.checked_at,
+        "may_run_twice": verdict.may_run_twice,
+    }
 
 
 def _format_services(services: list[ListedService]) -> list[str]:
@@ -171,9 +191,10 @@ def format_json(reply: protocol.StatusReply, health: Health | None = None) -> st
 
     health = health or assess_health(reply)
     value = msgspec.to_builtins(reply)
-    for key in ("type", "serial", "rc", "message", "cib", "fences", "incidents"):
+    for key in ("type", "serial", "rc", "message", "cib", "fences", "incidents", "failover_verdict"):
         value.pop(key, None)
     value["headlines"] = health.headlines
     value["services"] = msgspec.to_builtins(health.services)
+    value["failover"] = None if health.failover is None else _failover_as_dict(health.failover)
     value["self_fencing"] = format_promises(reply)
     return json.dumps(value, indent=2) + "\n"

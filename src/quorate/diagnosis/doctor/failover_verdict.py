@@ -1,0 +1,263 @@
+"""Answers "will my failover work?" for each service (docs/decisions/0991).
+
+`takeovers` says what the cluster would do, and `verdict_gaps` which findings bear on that. A service is ready only if
+both agree and nothing that it needs was left unchecked.
+"""
+
+from __future__ import annotations
+
+import enum
+import functools
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+
+import msgspec
+
+from quorate.core.lost_nodes.forecast import StepKind
+from quorate.core.scheduler import unpack
+from quorate.core.scheduler.cluster import Node, Requires, Resource, Role
+from quorate.model.sentences import LocalizedText, say
+from quorate.model.state.failover_verdict import FailoverAnswer
+
+from .cluster_states import is_service, primitives_of
+from .dependencies import prerequisite_finder
+from .drills import OVERLAP_PROBLEM_CODES, readiness_finding
+from .facts import DoctorFacts, split_brain_protection
+from .findings import CONFIGURATION_LOCATION, Finding, Severity
+from .primitives import top_level_id_of
+from .resource_state import is_disabled
+from .takeovers import NodeLoss, Obstacle, Takeover
+from .verdict_gaps import Effect, Gap, GapFinder
+
+UNCHECKED_CODE = "not-checked"  # The code of a gap that is no finding, but something that the doctor could not check.
+_FUTURE_PROBLEM_CODES = ("drill.certificate-ends",)  # They do not affect a failover now.
+
+
+class Overlap(enum.Enum):
+    """Whether a service could run twice."""
+
+    POSSIBLE = "possible"
+    UNKNOWN = "unknown"
+    HARMLESS = "harmless"  # It could, and the operator has declared that harmless.
+    PREVENTED = "prevented"
+    INTENDED = "intended"  # It is a clone, which is meant to run on several nodes.
+
+
+class ServiceVerdict(msgspec.Struct, frozen=True, kw_only=True):
+    """The answer for one top-level resource."""
+
+    service: str
+    answer: FailoverAnswer
+    overlap: Overlap
+    takeover: Takeover | None = None  # The worst loss of one of its nodes. None if it does not run, or that is unknown.
+    gaps: tuple[Gap, ...] = ()
+    is_compared: bool = False  # The nodes were compared completely for it, and have no difference.
+
+    @property
+    def outage_ms(self) -> int | None:
+        return None if self.takeover is None or self.answer is FailoverAnswer.NOT_READY else self.takeover.outage_ms
+
+
+class FailoverVerdict(msgspec.Struct, frozen=True, kw_only=True):
+    """The answers for all services that should run, the worst first."""
+
+    services: tuple[ServiceVerdict, ...] = ()
+    is_unprotected: bool = False  # The cluster has several nodes, and nothing that stops one of them after a split.
+
+
+NO_VERDICT = FailoverVerdict()
+
+
+def judge_failover(
+    facts: DoctorFacts, findings: Sequence[Finding], accepted_findings: Sequence[Finding], uninspected: Sequence[str]
+) -> FailoverVerdict:
+    """Return the verdict. `uninspected` is what the doctor could not look at."""
+    if facts.cib is not None:
+        facts = msgspec.structs.replace(facts, cib=facts.cib.at(facts.now))
+    protection = split_brain_protection(facts)
+    is_unprotected = (
+        facts.is_cib_readable
+        and len(facts.settings.nodes) > 1
+        and not (protection.can_fence or protection.has_promises)
+    )
+    if facts.cib is None:
+        return FailoverVerdict(is_unprotected=is_unprotected)
+    judge = _Judge(facts, GapFinder(facts, protection, findings, accepted_findings), uninspected)
+    resources = unpack(facts.cib.root, facts.now).resources
+    verdicts = (judge.judge(rsc) for rsc in resources if is_service(rsc) and not rsc.removed and _should_run(rsc))
+    return FailoverVerdict(
+        services=tuple(
+            sorted(verdicts, key=lambda verdict: (verdict.answer.rank, verdict.overlap is not Overlap.POSSIBLE))
+        ),
+        is_unprotected=is_unprotected,
+    )
+
+
+class _Judge:
+    """Judges the services of one cluster. It predicts the loss of each node only once."""
+
+    def __init__(self, facts: DoctorFacts, finder: GapFinder, uninspected: Sequence[str]) -> None:
+        assert facts.cib is not None and facts.live_state is not None
+        self._facts, self._finder, self._uninspected = facts, finder, uninspected
+        self._cib, self._prerequisites_of = facts.cib, prerequisite_finder(facts.cib)
+        failing_starts = frozenset(
+            (name.partition(":")[0], problem.node)
+            for problem in facts.readiness_problems
+            if problem.severity == "error"
+            for name in problem.services
+        )
+        state = msgspec.structs.replace(facts.live_state, failing_starts=failing_starts)
+        self._loss_of: Callable[[str], NodeLoss] = functools.cache(lambda node: NodeLoss(facts, state, node))
+
+    def judge(self, rsc: Resource) -> ServiceVerdict:
+        facts, parts = self._facts, list(primitives_of(rsc))
+        own_ids = {name for part in parts for name in _ids_of(part)}
+        prerequisites = self._prerequisites_of(parts[0].id.partition(":")[0])
+        needed_ids = own_ids | prerequisites | {top_level_id_of(self._cib, name) for name in prerequisites}
+        takeover, gaps = None, list(self._unchecked_gaps())
+        if facts.present_status is not None:
+            waits_for_proof = any(
+                part.requires >= Requires.FENCING or not (part.skips_fencing or facts.options.stonith_enabled)
+                for part in parts
+            )
+            takeovers: list[Takeover | None] = [
+                self._loss_of(node).takeover_of(rsc.id, needed_ids, waits_for_proof=waits_for_proof)
+                for node in _serving_nodes(parts)
+            ]
+            cases = [(case, list(self._gaps_of(rsc.id, needed_ids, case))) for case in takeovers or [None]]
+            takeover, found_gaps = min(cases, key=_rank_case)
+            gaps += found_gaps
+        is_harmless = all(part.is_harmless for part in parts)
+        gaps += () if is_harmless else self._finder.find_overlaps(own_ids)
+        return ServiceVerdict(
+            service=rsc.id,
+            answer=_answer_of(gaps),
+            overlap=Overlap.HARMLESS if is_harmless else self._overlap_of(rsc, takeover, gaps),
+            takeover=takeover,
+            gaps=_unique(gaps),
+            is_compared=self._is_compared(own_ids),
+        )
+
+    def _gaps_of(self, service: str, needed_ids: Collection[str], takeover: Takeover | None) -> Iterator[Gap]:
+        gaps = list(self._finder.find_gaps(needed_ids, takeover))
+        if takeover is not None:
+            gaps += self._readiness_gaps(needed_ids, takeover)
+            gaps += self._uncompared_gaps(needed_ids, takeover)
+            if not takeover.is_settled:
+                gaps.append(_own_gap(Effect.DOUBT, say("verdict.unsettled"), "quorate prove"))
+        yield from gaps
+        if (takeover is None or takeover.obstacle) and all(gap.effect is not Effect.BLOCKS for gap in gaps):
+            problem = say("verdict.not-running" if takeover is None else "verdict.no-cause", name=service)
+            yield _own_gap(Effect.BLOCKS, problem, f"quorate explain {service}", code="no-other-node")
+
+    def _readiness_gaps(self, needed_ids: Collection[str], takeover: Takeover) -> Iterator[Gap]:
+        """Yield the differences of the nodes on which the cluster would try to start the service."""
+        nodes = {*takeover.target_nodes, *(node for _, node in takeover.failed_starts)}
+        accepted_codes = self._facts.settings.accepted_findings
+        for problem in self._facts.readiness_problems:
+            is_needed = any(name.partition(":")[0] in needed_ids for name in problem.services)
+            is_relevant = problem.localized_message.code not in (*OVERLAP_PROBLEM_CODES, *_FUTURE_PROBLEM_CODES)
+            if problem.node not in nodes or not is_needed or not is_relevant:
+                continue
+            finding = readiness_finding(problem)
+            if problem.severity == "error" and takeover.obstacle is Obstacle.FAILED_START:
+                yield Gap(Effect.BLOCKS, finding)
+            elif problem.severity == "error" or (takeover.obstacle is None and finding.code not in accepted_codes):
+                yield Gap(Effect.DOUBT, finding)
+
+    def _uncompared_gaps(self, needed_ids: Collection[str], takeover: Takeover) -> Iterator[Gap]:
+        comparison = self._facts.comparison
+        if missing_nodes := tuple(node for node in takeover.target_nodes if node not in comparison.nodes):
+            code = "verdict.not-compared-why" if comparison.obstacle else "verdict.not-compared"
+            yield _own_gap(
+                Effect.DOUBT, say(code, nodes=missing_nodes, why=comparison.obstacle), "quorate drill --check"
+            )
+        for skipped in comparison.skipped_checks if takeover.target_nodes else ():
+            if skipped.node in (takeover.lost_node, *takeover.target_nodes) and {*skipped.services} & {*needed_ids}:
+                yield _own_gap(Effect.DOUBT, say("verdict.unchecked-part", what=skipped.text), "quorate drill --check")
+
+    def _unchecked_gaps(self) -> Iterator[Gap]:
+        if self._facts.present_status is None:
+            yield _own_gap(Effect.DOUBT, say("verdict.no-cluster"), "quorate doctor", remedy="verdict.ask-later")
+        elif self._uninspected:
+            yield _own_gap(Effect.DOUBT, say("verdict.unchecked-part", what=self._uninspected[0]), "quorate doctor")
+
+    def _overlap_of(self, rsc: Resource, takeover: Takeover | None, gaps: Sequence[Gap]) -> Overlap:
+        is_presumed_off = takeover is not None and takeover.last_step is StepKind.ASSUMPTION
+        if rsc.clone is not None and not rsc.promotable and not is_presumed_off:
+            return Overlap.INTENDED
+        if is_presumed_off or any(gap.effect is Effect.TWICE for gap in gaps):
+            return Overlap.POSSIBLE
+        facts = self._facts
+        is_complete = facts.present_status is not None and not facts.unasked_nodes and not self._uninspected
+        return Overlap.PREVENTED if is_complete else Overlap.UNKNOWN
+
+    def _is_compared(self, own_ids: Collection[str]) -> bool:
+        facts = self._facts
+        names = [name for problem in facts.readiness_problems for name in problem.services]
+        names += [name for skipped in facts.comparison.skipped_checks for name in skipped.services]
+        is_complete = facts.running_cluster is not None and {*facts.running_cluster.peers} < {*facts.comparison.nodes}
+        return is_complete and not any(name.partition(":")[0] in own_ids for name in names)
+
+
+def _should_run(rsc: Resource) -> bool:
+    return any(part.running_on or not is_disabled(part) for part in primitives_of(rsc))
+
+
+def _ids_of(part: Resource) -> Iterator[str]:
+    """Yield the IDs by which a finding can name a primitive: its own, and those of what contains it."""
+    yield part.id.partition(":")[0]
+    if part.parent is not None:
+        yield from _ids_of(part.parent)
+
+
+def _serving_nodes(parts: Sequence[Resource]) -> list[str]:
+    """Return the machines whose loss interrupts a service."""
+    promoted_parts = [part for part in parts if part.role is Role.PROMOTED]
+    return sorted({_machine_of(node) for part in promoted_parts or parts for node in part.running_on})
+
+
+def _machine_of(node: Node) -> str:
+    container = node.remote_resource.container if node.remote_resource is not None else None
+    return container.running_on[0].name if container is not None and container.running_on else node.name
+
+
+def _answer_of(gaps: Iterable[Gap]) -> FailoverAnswer:
+    effects = {gap.effect for gap in gaps}
+    if Effect.BLOCKS in effects:
+        return FailoverAnswer.NOT_READY
+    return FailoverAnswer.UNKNOWN if Effect.DOUBT in effects else FailoverAnswer.READY
+
+
+def _rank_case(case: tuple[Takeover | None, list[Gap]]) -> tuple[int, bool, int]:
+    """Return a key by which the worst loss comes first."""
+    takeover, gaps = case
+    outage_ms = takeover.outage_ms if takeover is not None else None
+    return _answer_of(gaps).rank, outage_ms is not None, -(outage_ms or 0)
+
+
+def _own_gap(
+    effect: Effect,
+    problem: LocalizedText,
+    command: str,
+    *,
+    code: str = UNCHECKED_CODE,
+    remedy: str = "verdict.see-more",
+) -> Gap:
+    finding = Finding(
+        code=code,
+        severity=Severity.WARNING,
+        problem=problem,
+        location=CONFIGURATION_LOCATION,
+        remedy=say(remedy),
+        remedy_lines=(command,),
+    )
+    return Gap(effect, finding)
+
+
+def _unique(gaps: Iterable[Gap]) -> tuple[Gap, ...]:
+    """Return the gaps by their effect, and each finding only with its worst."""
+    kept: list[Gap] = []
+    for gap in sorted(gaps, key=lambda gap: gap.effect):
+        if all(other.finding != gap.finding for other in kept):
+            kept.append(gap)
+    return tuple(kept)
