@@ -111,6 +111,9 @@ class StandIn:
     async def raw_status(self) -> StatusReply:
         raise AssertionError("this is for the metrics; no page asks for it")
 
+    def keep_verdict_current(self) -> None:
+        raise AssertionError("this is for the metrics; no page asks for it")
+
     def _do(self, act: ConsoleAction | str, etag: str, request: str) -> Done:
         if self.refuses is not None:
             raise self.refuses

@@ -19,10 +19,12 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from quorate.console.metrics.page import format_durations, format_metrics
 from quorate.model.messages.protocol import PendingDecision, StatusReply
+from quorate.model.state.failover_verdict import FailoverAnswer
 from quorate.model.storage.drbd import DrbdState, parse_resources
 from tests.build import monitored
 from tests.unit.console import clusters
 from tests.unit.console.clusters import CHANGED_AT, DRBD, HEALTHY, NODE_LOST, STOPPED, facts
+from tests.unit.console.verdicts import with_verdict
 from tests.unit.diagnosis.doctor.verdict_helpers import MATRIX
 from tests.waiting import until
 
@@ -68,6 +70,8 @@ def troubles() -> Iterator[bytes]:
     twice, more, _ = MATRIX["a service runs on two nodes"]
     yield format_metrics(facts(msgspec.structs.replace(twice.reply(**more), cluster="twice")))
     yield format_metrics(facts(msgspec.structs.replace(HEALTHY, cluster="storage", cib=with_a_set_away())))
+    unprotected = msgspec.structs.replace(HEALTHY, cluster="unprotected")
+    yield format_metrics(facts(with_verdict(unprotected, FailoverAnswer.NOT_READY, may_run_twice=True)))
 
 
 def with_a_set_away() -> bytes:
@@ -286,6 +290,11 @@ def check_firing(place: Path, page: bytes, minutes: int, expected: str, *, silen
         for sample in samples
     ]
     series.append(_series("up", labels, f"1x{repeats} 0x{minutes}"))
+    check_series(place, series, minutes, step, expected)
+
+
+def check_series(place: Path, series: list[dict[str, str]], minutes: int, step: int, expected: str) -> None:
+    """Assert which alerts fire after `minutes`, if the series have a value every `step` minutes."""
     firing = [{"labels": f'{{alertname="Quorate{name}"}}', "value": 1} for name in expected.split()]
     expression_test = {
         "expr": 'group by (alertname) (ALERTS{alertstate="firing"})',
@@ -309,7 +318,17 @@ def _series(name: str, labels: dict[str, str], values: str) -> dict[str, str]:
 @pytest.mark.parametrize(
     ("reply", "minutes", "expected"),
     [
-        (HEALTHY, 3 * 24 * 60, ""),
+        (with_verdict(HEALTHY), 3 * 24 * 60, ""),
+        (with_verdict(HEALTHY, FailoverAnswer.NOT_READY, may_run_twice=True), 10, ""),
+        (with_verdict(HEALTHY, FailoverAnswer.NOT_READY), 20, "FailoverNotReady"),
+        (with_verdict(HEALTHY, may_run_twice=True), 20, "MayRunTwice"),
+        (HEALTHY, 170, ""),
+        (HEALTHY, 190, "FailoverUnknown"),
+        (with_verdict(HEALTHY, FailoverAnswer.UNKNOWN), 190, "FailoverUnknown"),
+        (with_verdict(HEALTHY, checked_at=0), 170, ""),
+        (with_verdict(HEALTHY, checked_at=0), 190, "FailoverUnknown"),
+        (with_verdict(HEALTHY, FailoverAnswer.NOT_READY, checked_at=0), 230, "FailoverNotReady"),
+        (with_verdict(HEALTHY, FailoverAnswer.NOT_READY, checked_at=0), 250, "FailoverNotReady FailoverUnknown"),
         (NODE_LOST, 1, "ResourceFailed"),
         (NODE_LOST, 4, "NodeUnclean ResourceFailed ServiceDown"),
         (NODE_LOST, 20, "NodeOffline NodeUnclean ResourceFailed ServiceDown Warnings"),
@@ -336,6 +355,30 @@ def test_an_alert_fires_when_the_cluster_cannot_recover_by_itself(
 ) -> None:
     state, more, _ = MATRIX[name]
     check_firing(tmp_path, format_metrics(facts(state.reply(**more))), minutes, expected)
+
+
+@pytest.mark.parametrize(
+    ("answers", "is_current", "expected"),
+    [
+        ("1x20 stale", "1x20 0x20", "FailoverNotReady MayRunTwice"),  # The cluster keeps changing.
+        ("1x28 stale _ 1x10", "1x28 0 0 1x10", "FailoverNotReady MayRunTwice"),  # The change made no difference.
+        ("0x20 1x7 stale _ 1x10", "1x28 0 0 1x10", "FailoverNotReady MayRunTwice"),  # It does not restart the wait.
+        ("1x20 stale 0x20", "1x20 0 1x20", ""),  # The change was the repair.
+        ("1x15 stale 0x2 stale", "1x15 0 1x2 0x20", ""),  # Another change follows the repair.
+        ("0x10 stale", "1x10 0x30", ""),  # The service was ready before the change.
+        ("1x20 stale", "1x40", ""),  # The service was removed.
+    ],
+)
+def test_a_failover_alert_lasts_until_the_next_verdict(
+    answers: str, is_current: str, expected: str, tmp_path: Path
+) -> None:
+    labels = {"cluster": "shop", "resource": "web"}
+    series = [
+        _series("quorate_resource_failover_answer", labels | {"answer": "not-ready"}, answers),
+        _series("quorate_resource_may_run_twice", labels, answers),
+        _series("quorate_failover_current", {"cluster": "shop"}, is_current),
+    ]
+    check_series(tmp_path, series, 38, 1, expected)
 
 
 def test_a_node_that_stops_answering_fires_an_alert(tmp_path: Path) -> None:

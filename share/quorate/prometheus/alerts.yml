@@ -98,6 +98,42 @@ groups:
           summary: Cluster {{ $labels.cluster }} waits for a decision about {{ $labels.node }}
           description: "`crm_mon -1` shows what waits. `quorate takeover now {{ $labels.node }}` allows the takeover, `quorate takeover no {{ $labels.node }}` forbids it. If you are certain that the node is off, run `stonith_admin --confirm {{ $labels.node }}`."
 
+      # After a change of the cluster, these two keep the last answer until the doctor has checked again.
+      - alert: QuorateFailoverNotReady
+        expr: |
+          max by (cluster, resource) (quorate_resource_failover_answer{answer="not-ready"}) == 1
+          or (max by (cluster, resource) (ALERTS{alertname="QuorateFailoverNotReady"})
+            and on (cluster) max by (cluster) (quorate_failover_current) == 0)
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: Service {{ $labels.resource }} of cluster {{ $labels.cluster }} cannot fail over
+          description: If its node fails now, it stays down. `quorate doctor` says why, and which command helps.
+
+      - alert: QuorateMayRunTwice
+        expr: |
+          max by (cluster, resource) (quorate_resource_may_run_twice) == 1
+          or (max by (cluster, resource) (ALERTS{alertname="QuorateMayRunTwice"})
+            and on (cluster) max by (cluster) (quorate_failover_current) == 0)
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: A failover could run service {{ $labels.resource }} of cluster {{ $labels.cluster }} on two nodes
+          description: That can destroy its data. `quorate doctor` says which protection is missing.
+
+      - alert: QuorateFailoverUnknown
+        expr: |
+          min by (cluster) (quorate_failover_answer{answer="unknown"}) == 1
+          or max by (cluster) (quorate_failover_check_time_seconds) < time() - 3600
+        for: 3h
+        labels:
+          severity: warning
+        annotations:
+          summary: Nobody has known for hours whether the services of cluster {{ $labels.cluster }} can fail over
+          description: "`quorate doctor`, run as root, checks now and says what it cannot check."
+
       - alert: QuorateLinkDown
         expr: |
           quorate_link_up == 0

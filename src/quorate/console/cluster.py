@@ -146,6 +146,9 @@ class Cluster(Protocol):
         """
         ...
 
+    def keep_verdict_current(self) -> None:
+        """Have the doctor renew its failover verdict in the background, if that is due. Each scrape calls this."""
+
 
 class CommandRefused(CommandFailed):
     """A command failure that keeps its localized message, so that it can be shown in the user's language."""

@@ -254,11 +254,14 @@ def test_other_output_of_drbdsetup_is_a_failure(output: bytes) -> None:
 
 
 class FakeCluster:
-    """A cluster with only the method that the metrics use."""
+    """A cluster with only the methods that the metrics use."""
 
     def __init__(self, is_down: bool = False) -> None:
         self.is_down = is_down
-        self.asked = 0
+        self.asked = self.refreshes = 0
+
+    def keep_verdict_current(self) -> None:
+        self.refreshes += 1
 
     async def raw_status(self) -> StatusReply:
         self.asked += 1
@@ -305,7 +308,7 @@ def own_settings(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
 def test_the_page_is_made_once_for_all_who_ask_at_the_same_time() -> None:
     cluster = FakeCluster()
     status, body = get(cluster, times=5)
-    assert status == 200 and cluster.asked == 1
+    assert status == 200 and cluster.asked == cluster.refreshes == 1
     assert read(body)["quorate_arbiter_granted"] == {("shop", "disk", "disk"): 1}
 
 

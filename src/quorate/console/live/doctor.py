@@ -1,7 +1,8 @@
-"""Keeps the latest report of the doctor for the web console.
+"""Decides when the web console has the doctor run, and keeps the latest report.
 
-The doctor asks all nodes and takes seconds. So it runs only while somebody has a page open, all users share one run,
-and the overview never waits for it. A report is not shown after the cluster's state has changed.
+The doctor asks all nodes and takes seconds. So it runs only while somebody has a page open or scrapes the metrics. All
+users share one run, and neither the overview nor a scrape waits for it. A report is not shown after the cluster's state
+has changed.
 """
 
 from __future__ import annotations
@@ -11,10 +12,16 @@ from collections.abc import Awaitable, Callable, Hashable
 
 import msgspec
 
+from quorate.diagnosis.doctor import summarize_health
+from quorate.diagnosis.doctor.verdict_summary import digest_state
+from quorate.model.cib import Cib
 from quorate.model.messages.doctor_report import DoctorReport
 from quorate.model.sentences import say
 
 from ..cluster import Principal, RequestRefused
+from ..metrics.own import applicable_verdict
+from ..reading.snapshot import ClusterSnapshot
+from ..reading.status import build_console_status
 from ..values import Status
 from .visible_status import monotonic_seconds, require_scope
 
@@ -22,6 +29,11 @@ FRESH_SECONDS = 10  # The doctor's own page reuses a report, or a failure, for t
 PAUSE_SECONDS = 30  # The overview starts no run this soon after the last one.
 REFRESH_SECONDS = 300
 AGE_SECONDS_MAX = REFRESH_SECONDS + 60  # A report is still shown while the next one is made.
+
+VERDICT_AGE_SECONDS_MAX = 3600  # A scrape has an older failover verdict renewed.
+SETTLE_SECONDS = 60  # How long the state must stay the same before that.
+TURN_SECONDS = 90  # How long each node waits for the one before it. The doctor is killed after 60 seconds.
+POLL_SECONDS = 10  # Scrapes check at most this often whether a run is due.
 
 
 class _DoctorRun(msgspec.Struct, frozen=True):
@@ -91,6 +103,75 @@ class DoctorCache:
             result = refusal
         self._last_run = _DoctorRun(state, self._now(), result)
         return self._last_run
+
+
+class DueCheck(msgspec.Struct, frozen=True, kw_only=True):
+    """A state of an idle cluster that lacks a recent failover verdict."""
+
+    state_digest: int
+    turn: int  # This node's position among the members, from 0.
+    member_count: int
+
+
+def find_due_check(snapshot: ClusterSnapshot) -> DueCheck | None:
+    """Return the state that the doctor should check, or None if there is no need or the cluster is busy."""
+    reply, cib = snapshot.reply, Cib(snapshot.status.cib)
+    members = sorted(node.name for node in reply.nodes if node.has_manager)
+    if reply.node not in members or reply.controller_state not in ("S_IDLE", "S_NOT_DC"):
+        return None
+    points = summarize_health(cib, snapshot.now, reply)
+    verdict = applicable_verdict(snapshot.status, reply, points)
+    if verdict is None:
+        return None
+    # The time of the check is in the future if a clock was set back.
+    is_recent = verdict.checked_at is not None and abs(snapshot.now - verdict.checked_at) <= VERDICT_AGE_SECONDS_MAX
+    if (verdict.is_current and is_recent) or not build_console_status(snapshot, {}).is_idle:
+        return None
+    return DueCheck(
+        state_digest=digest_state(cib, snapshot.now, reply, points),
+        turn=members.index(reply.node),
+        member_count=len(members),
+    )
+
+
+class VerdictRefresher:
+    """Requests a run of the doctor when scrapes have found the same check due for a while.
+
+    The members take turns. The first one that is scraped publishes a verdict for all, so the others do nothing.
+    """
+
+    def __init__(
+        self,
+        find_due: Callable[[], Awaitable[DueCheck | None]],
+        request_run: Callable[[], Awaitable[None]],
+        now: Callable[[], float] = monotonic_seconds,
+    ) -> None:
+        self._find_due, self._request_run, self._now = find_due, request_run, now
+        self._due_check: DueCheck | None = None
+        self._next_poll_at = self._next_request_at = 0.0
+        self._task: asyncio.Task[None] | None = None
+
+    def close(self) -> None:
+        if self._task is not None:
+            self._task.cancel()
+
+    def on_scrape(self) -> None:
+        if self._now() >= self._next_poll_at and (self._task is None or self._task.done()):
+            self._next_poll_at = self._now() + POLL_SECONDS
+            self._task = asyncio.create_task(self._poll())
+
+    async def _poll(self) -> None:
+        try:
+            previous_check, self._due_check = self._due_check, await self._find_due()
+            if (check := self._due_check) is None:
+                return
+            if check != previous_check:
+                self._next_request_at = self._now() + SETTLE_SECONDS + check.turn * TURN_SECONDS
+            elif self._now() >= self._next_request_at:
+                self._next_request_at = self._now() + check.member_count * TURN_SECONDS
+                await self._request_run()
+        except RequestRefused:  # The wait starts again. The metrics show that the verdict is unknown or old.
+            self._due_check = None
 
 
 def _require_permission(principal: Principal) -> None:

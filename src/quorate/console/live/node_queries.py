@@ -4,23 +4,33 @@ doctor's findings and recorded durations.
 
 from __future__ import annotations
 
+import asyncio
+from contextlib import closing
+from pathlib import Path
 from typing import cast
 
 import msgspec
 
+from quorate.base import frames
 from quorate.model.agents import AgentError, AgentMetadata, parse_metadata
 from quorate.model.boot import BootAnswers
 from quorate.model.encoding.untrusted import decode_json
-from quorate.model.messages import protocol
+from quorate.model.messages import console_logins, protocol
 from quorate.model.messages.console_logins import HistoryChange, LogExcerpt, NodeQuery
 from quorate.model.messages.doctor_report import DoctorReport
 from quorate.model.readiness import AgentVerdict, ParameterProposal
 from quorate.model.reports import ExitCode
-from quorate.model.sentences import LocalizedText
+from quorate.model.sentences import LocalizedText, say
 
 from ..cluster import Principal, RequestRefused
 from ..values import Incident
-from .connection import ManagerConnection, ManagerUnavailable, refusal_for_answer, refusal_for_code
+from .connection import (
+    CONNECT_TIMEOUT_SECONDS,
+    ManagerConnection,
+    ManagerUnavailable,
+    refusal_for_answer,
+    refusal_for_code,
+)
 from .visible_status import manager_unavailable_error
 
 QUERY_TIMEOUT_SECONDS = 70.0
@@ -30,6 +40,21 @@ LOG_PERIOD_SECONDS_MAX = 3600
 
 class _RefusalDetails(msgspec.Struct):
     said: LocalizedText = ""
+
+
+async def request_verdict_refresh(socket: Path) -> None:
+    """Ask the peer RPC service to run the doctor, without waiting for the run. Raises RequestRefused.
+
+    The request has a connection of its own, because release 0.4.0 closes a connection on which it receives one.
+    """
+    try:
+        async with asyncio.timeout(CONNECT_TIMEOUT_SECONDS):
+            reader, writer = await asyncio.open_unix_connection(str(socket))
+            with closing(writer):
+                writer.write(frames.frame(console_logins.encode(console_logins.RefreshVerdictRequest())))
+                await frames.read(reader, protocol.FRAME_BYTES_MAX)
+    except (OSError, TimeoutError, asyncio.IncompleteReadError):
+        raise manager_unavailable_error(ManagerUnavailable(say("reasons.manager-lost"))) from None
 
 
 class NodeReader:

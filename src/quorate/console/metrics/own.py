@@ -9,24 +9,31 @@ such as Patroni use for leader election.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from msgspec.structs import replace
 
 from quorate.core.scheduler import Cluster
 from quorate.core.scheduler.outcome import primitives
 from quorate.diagnosis.doctor import (
     TRANSITIONAL_STATES,
+    HealthStatement,
+    VerdictSummary,
     failed_resource_ids,
     is_off_by_date,
     is_serving,
     state_of,
     summarize_health,
+    summarize_verdict,
     unreachable_resources,
 )
+from quorate.diagnosis.doctor.cluster_states import is_service
 from quorate.model.cib import Cib
 from quorate.model.cib.off_hours import OffHours
 from quorate.model.ids import SECOND
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import Sentence
+from quorate.model.state.failover_verdict import FailoverAnswer
 from quorate.model.words import in_words
 from quorate.tools.monitor.overview import PARTITION_RIGHTS
 from quorate.tools.monitor.resources import is_disabled
@@ -120,6 +127,27 @@ RESOURCE_LAST_DOWNTIME = _family(
 )
 
 
+# Scrapes renew the verdict after an hour, and the last of 32 nodes has its turn within another hour.
+READY_AGE_SECONDS_MAX = 2 * 3600
+FAILOVER_READY = _family(
+    "failover_ready", "Whether the doctor's verdict is current and says that every service can fail over"
+)
+FAILOVER_ANSWER = _family(
+    "failover_answer", "Whether this is the worst answer of any service: ready, not-ready or unknown", "answer"
+)
+FAILOVER_CURRENT = _family("failover_current", "Whether the doctor has checked the present state of the cluster")
+FAILOVER_CHECKED_AT = _family("failover_check_time_seconds", "When the doctor last checked, in Unix time")
+RESOURCE_FAILOVER_ANSWER = _family(
+    "resource_failover_answer", "Whether this is the doctor's current answer for the service", "resource", "answer"
+)
+RESOURCE_FAILOVER_ESTIMATE = _family(
+    "resource_failover_estimate_seconds", "The estimated outage of the service if its node falls silent", "resource"
+)
+RESOURCE_MAY_RUN_TWICE = _family(
+    "resource_may_run_twice", "Whether a failover could leave the service running on two nodes", "resource"
+)
+
+
 NODE_MEMORY = _family("node_memory_bytes", "Memory of the node", "node")
 NODE_MEMORY_NEEDED = _family(
     "node_memory_needed_bytes", "Memory of the node that cannot be freed without swapping", "node"
@@ -157,6 +185,8 @@ def add_samples(samples: MetricSamples, reply: StatusReply, status: ClusterStatu
             level=statement.level,
             text=in_words(statement.message),
         )
+    if status is not None and (verdict := applicable_verdict(status, reply, summary_statements)) is not None:
+        _add_failover_samples(samples, cluster, _expire_ready_answers(verdict, status.now))
     warnings = reply.banners if status is None else status.top_lines
     samples.put(WARNINGS, len(warnings), cluster=cluster)
     for reason in reply.wait_reasons:
@@ -194,6 +224,46 @@ def add_samples(samples: MetricSamples, reply: StatusReply, status: ClusterStatu
         for state in FENCING_STATES:
             samples.put(FENCING, record.state == state, cluster=cluster, target=target, state=state)
         samples.put(FENCED_AT, record.began_at, cluster=cluster, target=target)
+
+
+def applicable_verdict(
+    status: ClusterStatus, reply: StatusReply, points: Sequence[HealthStatement]
+) -> VerdictSummary | None:
+    """Return the failover verdict, or None if the cluster has only one node or no service that should run."""
+    cluster = status.cluster
+    has_services = any(is_service(rsc) and not (rsc.removed or is_disabled(rsc)) for rsc in cluster.resources)
+    if not has_services or sum(not node.is_guest for node in cluster.nodes) < 2:
+        return None
+    verdict = summarize_verdict(Cib(status.cib), status.now, reply, points)
+    return None if verdict.is_current and not verdict.services else verdict
+
+
+def _expire_ready_answers(verdict: VerdictSummary, now: int) -> VerdictSummary:
+    """Return the verdict with "unknown" for each "ready" if it is too old. A gap that it has found stays."""
+    if verdict.checked_at is None or abs(now - verdict.checked_at) <= READY_AGE_SECONDS_MAX:
+        return verdict
+
+    def expire(answer: FailoverAnswer) -> FailoverAnswer:
+        return FailoverAnswer.UNKNOWN if answer is FailoverAnswer.READY else answer
+
+    services = tuple(replace(service, answer=expire(service.answer)) for service in verdict.services)
+    return replace(verdict, answer=expire(verdict.answer), services=services)
+
+
+def _add_failover_samples(samples: MetricSamples, cluster: str, verdict: VerdictSummary) -> None:
+    samples.put(FAILOVER_READY, verdict.answer is FailoverAnswer.READY, cluster=cluster)
+    samples.put(FAILOVER_CURRENT, verdict.is_current, cluster=cluster)
+    for answer in FailoverAnswer:
+        samples.put(FAILOVER_ANSWER, verdict.answer is answer, cluster=cluster, answer=answer.value)
+    if verdict.checked_at is not None:
+        samples.put(FAILOVER_CHECKED_AT, verdict.checked_at, cluster=cluster)
+    for service in verdict.services:
+        labels = {"cluster": cluster, "resource": service.service}
+        for answer in FailoverAnswer:
+            samples.put(RESOURCE_FAILOVER_ANSWER, service.answer is answer, **labels, answer=answer.value)
+        samples.put(RESOURCE_MAY_RUN_TWICE, service.may_run_twice, **labels)
+        if service.outage_ms is not None and service.answer is not FailoverAnswer.NOT_READY:
+            samples.put(RESOURCE_FAILOVER_ESTIMATE, service.outage_ms / 1000, **labels)
 
 
 def _add_incident_samples(samples: MetricSamples, reply: StatusReply) -> None:

@@ -112,6 +112,15 @@ class NodeQuery(msgspec.Struct, frozen=True, kw_only=True, tag="node-query"):
     proposals: tuple[ParameterProposal, ...] = ()  # For "verdicts", whose data is a list of `AgentVerdict`.
 
 
+class RefreshVerdictRequest(msgspec.Struct, frozen=True, kw_only=True, tag="refresh-verdict"):
+    """Run the doctor so that it publishes its failover verdict, unless it has run for this reason a short while ago.
+
+    Anonymous scrapes of the metrics cause this request, so it has no parameters. The reply comes at once, without data.
+    """
+
+    serial: int = 0
+
+
 class HistoryChange(msgspec.Struct, frozen=True, kw_only=True):
     """A change of the configuration, with its secrets masked. `number` is the one that `quorate history` shows."""
 
@@ -145,6 +154,7 @@ Request = Union[
     LogOutRequest,
     ForwardedRequest,
     NodeQuery,
+    RefreshVerdictRequest,
 ]
 
 

@@ -27,6 +27,7 @@ from .judge import ConsoleRequestRefused
 AGENT_CHARACTERS_MAX = 256
 AGENT_CACHE_NS = 10 * SECOND  # A newly installed agent appears after this time.
 DURATIONS_CACHE_NS = 30 * SECOND
+REFRESH_PAUSE_NS = 300 * SECOND  # The pause after each run of the doctor that no user has asked for.
 _EXCERPTS_MODULE = "quorate.tools.report.excerpts"
 CACHED_ANSWERS_MAX = 16
 LOG_PERIOD_SECONDS_MAX = 3600
@@ -73,6 +74,14 @@ class NodeQueries:
         self._agent_lock, self._file_lock = asyncio.Lock(), asyncio.Lock()
         self._config, self._doctor_lock = config, asyncio.Lock()
         self._answers: dict[Hashable, object] = {}
+        self._refresh_task: asyncio.Task[None] | None = None
+        self._next_refresh_at = 0
+
+    def refresh_verdict(self, report_error: Callable[[str], None]) -> None:
+        """Start the doctor in the background, unless it is running or the pause after the last refresh is not over."""
+        is_running = self._doctor_lock.locked() or (self._refresh_task is not None and not self._refresh_task.done())
+        if not is_running and clock.now() >= self._next_refresh_at:
+            self._refresh_task = asyncio.create_task(self._refresh_verdict(report_error))
 
     async def answer(self, query: NodeQuery) -> object:
         """Return the data of the reply. Raises ConsoleRequestRefused."""
@@ -83,9 +92,7 @@ class NodeQueries:
         if query.subject == "configuration":
             return await self._past_configuration(query.number)
         if query.subject == "doctor":
-            argv = python.command_argv("doctor", "--for-console", "--config", str(self._config))
-            async with self._doctor_lock:
-                return await asyncio.to_thread(_run_program, *argv, environ=os.environ)
+            return await self._run_doctor()
         if query.subject == "durations":
             key = "durations", clock.now() // DURATIONS_CACHE_NS
             argv = python.command_argv("prove", "--print-durations", str(self._state_dir), self._node)
@@ -108,6 +115,19 @@ class NodeQueries:
         if query.subject == "agents":
             return await self._compute_once(self._agent_lock, period, _list_agents)
         return await self._compute_once(self._agent_lock, (period, query.agent), _load_metadata, query.agent)
+
+    async def _refresh_verdict(self, report_error: Callable[[str], None]) -> None:
+        try:
+            await self._run_doctor()
+        except (ConsoleRequestRefused, OSError) as error:
+            report_error(f"the doctor could not renew the failover verdict: {error}")
+        finally:
+            self._next_refresh_at = clock.now() + REFRESH_PAUSE_NS
+
+    async def _run_doctor(self) -> bytes:
+        argv = python.command_argv("doctor", "--for-console", "--config", str(self._config))
+        async with self._doctor_lock:
+            return await asyncio.to_thread(_run_program, *argv, environ=os.environ)
 
     async def _past_configuration(self, number: str) -> bytes:
         if _ENTRY_NUMBER.fullmatch(number):
