@@ -24,7 +24,7 @@ from quorate.peer_requests.visitors.judge import ConsoleRequestRefused
 
 from . import clusters
 from .clusters import HEALTHY, NOW
-from .test_metrics_page import Rows, rows
+from .metric_rows import Rows, rows
 from .verdicts import with_verdict
 from .visiting import Courier
 

@@ -18,7 +18,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from starlette.applications import Starlette
 
 from quorate.console.cluster import RequestRefused
-from quorate.console.metrics import drbd, own, pacemaker, page, quorum
+from quorate.console.metrics import own, page
 from quorate.console.metrics.routes import routes
 from quorate.console.metrics.samples import MetricFamily, MetricSamples
 from quorate.host import clock
@@ -36,36 +36,12 @@ from tests.unit.tools.printed import parse_command
 
 from . import clusters
 from .clusters import HEALTHY, NODE_LOST, STOPPED, demo_cib, facts, history, state
+from .metric_rows import FAMILIES, Rows, read, rows
 
 ALERTS, DASHBOARD = (
     REPO_ROOT / "share/quorate/prometheus/alerts.yml",
     REPO_ROOT / "share/quorate/grafana/dashboard.json",
 )
-FAMILIES = {
-    family.name: family
-    for module in (quorum, drbd, own, page, pacemaker, quorum, own)
-    for held in vars(module).values()
-    for family in (held.values() if isinstance(held, dict) else (held,))
-    if isinstance(family, MetricFamily)
-}
-
-Rows = dict[tuple[str, ...], float]
-
-
-def read(text: bytes) -> dict[str, Rows]:
-    """Parse the text into values by metric name and label values. A duplicate sample fails the test."""
-    metrics: dict[str, Rows] = {}
-    for family in text_string_to_metric_families(text.decode()):
-        for sample in family.samples:
-            rows = metrics.setdefault(sample.name, {})
-            key = tuple(sample.labels[name] for name in FAMILIES[sample.name].labels)
-            assert key not in rows
-            rows[key] = sample.value
-    return metrics
-
-
-def rows(reply: StatusReply | None = HEALTHY, **more: object) -> dict[str, Rows]:
-    return read(page.format_metrics(facts(reply, **more)))
 
 
 def resources(found: dict[str, Rows], status: str = "active") -> set[tuple[str, ...]]:
