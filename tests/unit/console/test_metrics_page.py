@@ -18,7 +18,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from starlette.applications import Starlette
 
 from quorate.console.cluster import RequestRefused
-from quorate.console.metrics import drbd, own, pacemaker, page, quorum
+from quorate.console.metrics import own, page
 from quorate.console.metrics.routes import routes
 from quorate.console.metrics.samples import MetricFamily, MetricSamples
 from quorate.host import clock
@@ -36,36 +36,12 @@ from tests.unit.tools.printed import parse_command
 
 from . import clusters
 from .clusters import HEALTHY, NODE_LOST, STOPPED, demo_cib, facts, history, state
+from .metric_rows import FAMILIES, Rows, read, rows
 
 ALERTS, DASHBOARD = (
     REPO_ROOT / "share/quorate/prometheus/alerts.yml",
     REPO_ROOT / "share/quorate/grafana/dashboard.json",
 )
-FAMILIES = {
-    family.name: family
-    for module in (quorum, drbd, own, page, pacemaker, quorum, own)
-    for held in vars(module).values()
-    for family in (held.values() if isinstance(held, dict) else (held,))
-    if isinstance(family, MetricFamily)
-}
-
-Rows = dict[tuple[str, ...], float]
-
-
-def read(text: bytes) -> dict[str, Rows]:
-    """Parse the text into values by metric name and label values. A duplicate sample fails the test."""
-    metrics: dict[str, Rows] = {}
-    for family in text_string_to_metric_families(text.decode()):
-        for sample in family.samples:
-            rows = metrics.setdefault(sample.name, {})
-            key = tuple(sample.labels[name] for name in FAMILIES[sample.name].labels)
-            assert key not in rows
-            rows[key] = sample.value
-    return metrics
-
-
-def rows(reply: StatusReply | None = HEALTHY, **more: object) -> dict[str, Rows]:
-    return read(page.format_metrics(facts(reply, **more)))
 
 
 def resources(found: dict[str, Rows], status: str = "active") -> set[tuple[str, ...]]:
@@ -254,11 +230,14 @@ def test_other_output_of_drbdsetup_is_a_failure(output: bytes) -> None:
 
 
 class FakeCluster:
-    """A cluster with only the method that the metrics use."""
+    """A cluster with only the methods that the metrics use."""
 
     def __init__(self, is_down: bool = False) -> None:
         self.is_down = is_down
-        self.asked = 0
+        self.asked = self.refreshes = 0
+
+    def keep_verdict_current(self) -> None:
+        self.refreshes += 1
 
     async def raw_status(self) -> StatusReply:
         self.asked += 1
@@ -305,7 +284,7 @@ def own_settings(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
 def test_the_page_is_made_once_for_all_who_ask_at_the_same_time() -> None:
     cluster = FakeCluster()
     status, body = get(cluster, times=5)
-    assert status == 200 and cluster.asked == 1
+    assert status == 200 and cluster.asked == cluster.refreshes == 1
     assert read(body)["quorate_arbiter_granted"] == {("shop", "disk", "disk"): 1}
 
 
