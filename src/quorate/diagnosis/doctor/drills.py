@@ -14,7 +14,8 @@ from .boot import ENABLED_CODE
 from .facts import DoctorFacts
 from .findings import Finding, Severity
 
-CODES = ("cannot-take-over", "failover-may-fail", "drill-old")
+READINESS_CODES = ("cannot-take-over", "failover-may-fail")
+CODES = (*READINESS_CODES, "drill-old")
 OVERLAP_PROBLEM_CODES = ("drill.at-boot", "readiness.socket-listens")  # They become `enabled-at-boot`.
 DRILL_AGE_DAYS_MAX = 400  # once a year, plus some weeks to schedule it
 _DAY_S = 86_400

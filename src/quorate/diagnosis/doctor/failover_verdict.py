@@ -15,13 +15,14 @@ import msgspec
 from quorate.core.lost_nodes.forecast import StepKind
 from quorate.core.scheduler import unpack
 from quorate.core.scheduler.cluster import Node, Requires, Resource, Role
+from quorate.model.fencing.agents import can_stop_node
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.state.failover_verdict import FailoverAnswer
 
 from .cluster_states import is_service, primitives_of
 from .dependencies import prerequisite_finder
 from .drills import OVERLAP_PROBLEM_CODES, readiness_finding
-from .facts import DoctorFacts, split_brain_protection
+from .facts import DoctorFacts, SplitBrainProtection, split_brain_protection
 from .findings import CONFIGURATION_LOCATION, Finding, Severity
 from .primitives import top_level_id_of
 from .resource_state import is_disabled
@@ -74,11 +75,7 @@ def judge_failover(
     if facts.cib is not None:
         facts = msgspec.structs.replace(facts, cib=facts.cib.at(facts.now))
     protection = split_brain_protection(facts)
-    is_unprotected = (
-        facts.is_cib_readable
-        and len(facts.settings.nodes) > 1
-        and not (protection.can_fence or protection.has_promises)
-    )
+    is_unprotected = facts.is_cib_readable and len(facts.settings.nodes) > 1 and not _is_protected(facts, protection)
     if facts.cib is None:
         return FailoverVerdict(is_unprotected=is_unprotected)
     judge = _Judge(facts, GapFinder(facts, protection, findings, accepted_findings), uninspected)
@@ -133,7 +130,7 @@ class _Judge:
             answer=_answer_of(gaps),
             overlap=Overlap.HARMLESS if is_harmless else self._overlap_of(rsc, takeover, gaps),
             takeover=takeover,
-            gaps=_unique(gaps),
+            gaps=_arrange_gaps(gaps),
             is_compared=self._is_compared(own_ids),
         )
 
@@ -199,6 +196,15 @@ class _Judge:
         return is_complete and not any(name.partition(":")[0] in own_ids for name in names)
 
 
+def _is_protected(facts: DoctorFacts, protection: SplitBrainProtection) -> bool:
+    """Return whether anything would stop some node after a split."""
+    cib, nodes = facts.cib, facts.settings.nodes
+    has_device = cib is not None and any(can_stop_node(protection.devices, cib, node.name) for node in nodes)
+    return protection.has_promises or (
+        protection.is_fencing_enabled and bool(has_device or protection.watchdog_wait_ms)
+    )
+
+
 def _should_run(rsc: Resource) -> bool:
     return any(part.running_on or not is_disabled(part) for part in primitives_of(rsc))
 
@@ -211,9 +217,11 @@ def _ids_of(part: Resource) -> Iterator[str]:
 
 
 def _serving_nodes(parts: Sequence[Resource]) -> list[str]:
-    """Return the machines whose loss interrupts a service."""
+    """Return the machines whose loss interrupts a service. Those that are lost already are left out."""
     promoted_parts = [part for part in parts if part.role is Role.PROMOTED]
-    return sorted({_machine_of(node) for part in promoted_parts or parts for node in part.running_on})
+    return sorted(
+        {_machine_of(node) for part in promoted_parts or parts for node in part.running_on if not node.unclean}
+    )
 
 
 def _machine_of(node: Node) -> str:
@@ -254,10 +262,12 @@ def _own_gap(
     return Gap(effect, finding)
 
 
-def _unique(gaps: Iterable[Gap]) -> tuple[Gap, ...]:
-    """Return the gaps by their effect, and each finding only with its worst."""
+def _arrange_gaps(gaps: Iterable[Gap]) -> tuple[Gap, ...]:
+    """Return the gaps by their effect, each only once. Lesser ones would distract from what blocks the failover."""
     kept: list[Gap] = []
     for gap in sorted(gaps, key=lambda gap: gap.effect):
-        if all(other.finding != gap.finding for other in kept):
+        if kept and kept[0].effect is Effect.BLOCKS and gap.effect > Effect.TWICE:
+            break
+        if all(other.finding.problem != gap.finding.problem for other in kept):
             kept.append(gap)
     return tuple(kept)

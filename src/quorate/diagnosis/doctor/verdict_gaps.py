@@ -41,7 +41,8 @@ def _effects(effect: Effect, codes: str) -> dict[str, Effect]:
 
 # These concern the resources that they name, and the services that depend on those.
 _BY_RESOURCE: Mapping[str, Effect] = {
-    **_effects(Effect.BLOCKS, "service-down service-blocked data-stays drbd-split-brain mirror-split"),
+    **_effects(Effect.BLOCKS, "service-down service-blocked address-unreachable data-stays"),
+    **_effects(Effect.BLOCKS, "drbd-split-brain mirror-split"),
     **_effects(Effect.DOUBT, "not-settled starts-before-disk needs-dlm drbd-unknown mirror-unknown memory-short"),
     **_effects(Effect.DOUBT, "storage-nfs-clients storage-no-notify address-conflict address-unfit"),
     **_effects(Effect.CAVEAT, "drbd-asynchronous drbd-protocol-unknown drbd-no-fencing storage-not-whole"),
@@ -51,9 +52,11 @@ _BY_RESOURCE: Mapping[str, Effect] = {
 _BY_STANDBY = frozenset("address-no-standby drbd-disconnected drbd-not-in-sync drbd-peer-banned drbd-ban-left".split())
 # These concern the node that would take over.
 _BY_TARGET = frozenset("cannot-run disk-full node-degraded settings-differ".split())
+_DOUBT_IF_UNSAFE = frozenset(("versions-differ", "not-joined", "lease-long"))
 # These concern the fence devices of the lost node. If they are unsafe, they block the failover.
 _BY_DEVICE: Mapping[str, Effect] = {
-    **_effects(Effect.DOUBT, "device-stopped fencing-failed fencing-untested failover-lacks name-server-on-node"),
+    **_effects(Effect.DOUBT, "device-stopped device-doubted fencing-failed fencing-untested failover-lacks"),
+    **_effects(Effect.DOUBT, "name-server-on-node"),
     **_effects(Effect.CAVEAT, "shared-power head-start-short name-needs-dns fencing-test-old"),
 }
 # With these, the resources that they name could run twice, or all if they name none.
@@ -76,9 +79,10 @@ _CAUSES: Mapping[Obstacle, Collection[str]] = {
     Obstacle.NO_NODE: "no-other-node not-managed node-absent node-unhealthy one-node store-no-power".split(),
     Obstacle.FAILED_START: (),
 }
-CODES = frozenset((*_BY_RESOURCE, *_BY_STANDBY, *_BY_TARGET, *_BY_DEVICE, *_TWICE_BY_RESOURCE, *_TWICE_FOR_ALL)).union(
-    *_CAUSES.values()
-)
+_CAUSES_OF_OUTAGE = ("waiting", "not-managed", "no-fencing", "ticket-elsewhere")
+CODES = frozenset(
+    (*_BY_RESOURCE, *_BY_STANDBY, *_BY_TARGET, *_BY_DEVICE, *_DOUBT_IF_UNSAFE, *_TWICE_BY_RESOURCE, *_TWICE_FOR_ALL)
+).union(_CAUSES_OF_OUTAGE, *_CAUSES.values())
 
 
 class _Scope(msgspec.Struct, frozen=True, kw_only=True):
@@ -130,11 +134,11 @@ class GapFinder:
     def _effect_of(
         self, finding: Finding, scope: _Scope, needed_ids: Collection[str], takeover: Takeover | None
     ) -> Effect | None:
-        code, is_unsafe = finding.code, finding.severity >= Severity.UNSAFE
+        code = finding.code
         if code in _BY_RESOURCE:
             return _BY_RESOURCE[code] if scope.concerns(needed_ids) else None
         if takeover is None:
-            return Effect.BLOCKS if code in ("not-managed", "no-fencing") and scope.concerns(needed_ids) else None
+            return Effect.BLOCKS if code in _CAUSES_OF_OUTAGE and scope.concerns(needed_ids) else None
         if takeover.obstacle is not None and code in _CAUSES[takeover.obstacle]:
             is_about_services = code in ("no-other-node", "not-managed")
             return Effect.BLOCKS if not is_about_services or scope.concerns(needed_ids) else None
@@ -151,8 +155,7 @@ class GapFinder:
         if code == "arbiter-faulty" and takeover.needs_arbiter:
             is_survivor = (scope.nodes or {self._facts.settings.node}) != {takeover.lost_node}
             return None if not is_survivor else Effect.BLOCKS if self._online_count <= 2 else Effect.DOUBT
-        # An unsafe finding that no table knows must not leave a service "ready".
-        return Effect.DOUBT if is_unsafe and code not in CODES and scope.concerns(needed_ids) else None
+        return Effect.DOUBT if code in _DOUBT_IF_UNSAFE and finding.severity >= Severity.UNSAFE else None
 
     def _effect_on_fencing(self, finding: Finding, scope: _Scope, takeover: Takeover) -> Effect | None:
         facts, node = self._facts, takeover.lost_node

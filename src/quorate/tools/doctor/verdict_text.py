@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from quorate.diagnosis.doctor import Finding
+from quorate.diagnosis.doctor import Finding, explanation_of
+from quorate.diagnosis.doctor.drills import READINESS_CODES
 from quorate.diagnosis.doctor.failover_verdict import FailoverVerdict, Overlap
 from quorate.diagnosis.doctor.verdict_gaps import Effect, Gap
 from quorate.diagnosis.doctor.verdict_sentences import arrange_verdict, describe_service
@@ -55,17 +56,20 @@ def format_brief_failover(verdict: FailoverVerdict) -> list[str]:
 
 
 def _format_gap(gap: Gap, width: int, *, is_listed: bool) -> list[str]:
-    finding = gap.finding
-    problem = f"{_LABELS[gap.effect]} ({finding.code}): {_sentence(finding.problem)}"
-    if is_listed and (len(finding.remedy_lines) > _REPEATED_LINES_MAX or gap.effect is Effect.CAVEAT):
-        return wrap_paragraph(f"{problem} Its finding below says what to do.", width, "     ")
-    remedy = in_words(finding.remedy)
-    commands = [line for line in finding.remedy_lines if line not in remedy]
-    remedy = _sentence(remedy, ":" if commands else ".")
-    return [
-        *wrap_paragraph(f"{problem} {remedy}", width, "     ", finding.remedy_lines),
-        *(f"       {command}" for command in commands),
-    ]
+    finding, label = gap.finding, f"{_LABELS[gap.effect]} ({gap.finding.code})"
+    remedy, commands = in_words(finding.remedy), finding.remedy_lines
+    if is_listed and gap.effect is not Effect.BLOCKS and finding.code not in READINESS_CODES:
+        text = f"{label}: {in_words(explanation_of(finding.code))}."  # The finding has the details.
+    else:
+        text = f"{label}: {_sentence(finding.problem)}"
+    if not is_listed or finding.code in READINESS_CODES:
+        commands = tuple(line for line in commands if line not in remedy)
+        text += f" {_sentence(remedy, ':' if commands else '.')}"
+    elif 0 < len(commands) <= _REPEATED_LINES_MAX and gap.effect is not Effect.CAVEAT:
+        text += " Read its finding below, and then:"
+    else:
+        text, commands = f"{text} Its finding below says what to do.", ()
+    return [*wrap_paragraph(text, width, "     ", finding.remedy_lines), *(f"       {line}" for line in commands)]
 
 
 def _sentence(message: LocalizedText, end: str = ".") -> str:
