@@ -95,6 +95,7 @@ def run_crm(
         err=output,
         user="root",
         wall_clock=lambda: wall_seconds,
+        pause=lambda seconds: cluster.world.run_until(cluster.world.now + int(seconds * SECOND)),
         manager_transport=SimulatedConnection(cluster, node),
         may_run_agents=False,
         stops_before_removal=stops_before_removal,

@@ -77,6 +77,7 @@ class Invocation(msgspec.Struct, kw_only=True):
     stdin_is_tty: bool = False
     interactive: bool = False  # runs in the caller's own process, so it may refresh the screen and prompt
     wall_clock: Callable[[], float] = msgspec.field(default=time.time, name="wall")
+    pause: Callable[[float], None] = time.sleep  # lets this many seconds pass
     # The connection to the manager (the node's cluster daemon). None means that its Unix socket is used.
     manager_transport: ManagerTransport | None = msgspec.field(default=None, name="wire")
     # Whether agents may be run to get their metadata. False for an untrusted configuration, which could name any
@@ -162,6 +163,7 @@ class Invocation(msgspec.Struct, kw_only=True):
             stdin_is_tty=self.stdin_is_tty,
             interactive=self.interactive,
             wall_clock=self.wall_clock,
+            pause=self.pause,
             manager_transport=self.manager_transport,
             may_run_agents=self.may_run_agents,
             stops_before_removal=self.stops_before_removal,

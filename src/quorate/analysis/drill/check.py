@@ -1,78 +1,29 @@
 """Implements `quorate drill --check`, which tests whether each node could start the services, without starting or
 stopping anything.
 
-A service is a top-level resource. Each node reports what the services need and what it has. Comparing the reports
-reveals the problems that could keep a node from starting a service.
+A service is a top-level resource. The nodes are compared in `tools/commands/node_comparison`.
 """
 
 from __future__ import annotations
 
-import os
-import time
 from collections.abc import Iterator, Mapping
 
 import msgspec
 
-from quorate.core.readiness import find_problems, follow_up_requests
 from quorate.diagnosis.doctor import format_point, summarize_health
 from quorate.diagnosis.doctor.boot import find_boot_conflicts, managed_units
-from quorate.model.boot import UNIT_CLASSES
 from quorate.model.cib import Cib
-from quorate.model.cib.resolved import resolved
 from quorate.model.messages.peer_requests import PIECE_BYTES
 from quorate.model.messages.protocol import StatusReply
-from quorate.model.readiness import CouldStart, Readiness, decode_readiness
-from quorate.model.sentences import Sentence, say
+from quorate.model.sentences import say
 from quorate.model.state.drills import DrillRecord, ReadinessProblem, ServiceReadinessCheck
 from quorate.model.words import in_words
 from quorate.tools.cluster import drills
-from quorate.tools.cluster.peer_requests import ask_peers
 from quorate.tools.commands.boot_check import ask_boot_facts
+from quorate.tools.commands.node_comparison import ReadinessCheckResult as ReadinessCheckResult
+from quorate.tools.commands.node_comparison import compare_nodes as compare_nodes
 
-from .activated_devices import is_activated_by_cluster
-from .services import DrilledService, find_services
-
-INSPECT_TIMEOUT_S = 300.0
-FOLLOW_UP_TIMEOUT_S = 60.0
 STORED_PROBLEMS_MAX = 50  # problems that are stored per service
-ON_OTHER_NODE_CODE = "drill.on-other-node"  # the message code for something that is on another node's disk
-
-
-def _now() -> float:
-    return time.clock_gettime(time.CLOCK_BOOTTIME)
-
-
-class ReadinessCheckResult(msgspec.Struct, frozen=True, kw_only=True):
-    """The result of a readiness check."""
-
-    services: tuple[DrilledService, ...]
-    nodes: tuple[str, ...]
-    # what each node lacks to start the services
-    problems: tuple[ReadinessProblem, ...] = msgspec.field(name="lacks")
-    unchecked: tuple[str, ...] = msgspec.field(name="unseen")  # what could not be inspected, with the node
-    at: int  # when the check started, in seconds since the epoch
-    took_s: float
-    notes: tuple[str, ...] = ()  # things that cannot be compared, because their disk is in use on another node
-    ports: tuple[int, ...] = ()  # the TCP ports on which the services listen
-    outages: tuple[str, ...] = ()  # a description of each current outage of these services
-
-    @property
-    def nodes_differ(self) -> bool:
-        """Whether a problem is due to a difference between the nodes, and is not a defect that all of them have."""
-        return any(
-            {other.node for other in self.problems if other.localized_message == problem.localized_message}
-            != set(self.nodes)
-            for problem in self.problems
-        )
-
-    def problems_of(self, service: DrilledService, node: str | None = None) -> tuple[ReadinessProblem, ...]:
-        """Return the problems that affect a service, optionally only on one node."""
-        primitive_ids = {*service.primitive_ids}
-        return tuple(
-            problem
-            for problem in self.problems
-            if primitive_ids & {*problem.services} and (node is None or problem.node == node)
-        )
 
 
 def check_readiness(
@@ -107,142 +58,6 @@ def check_readiness(
             if point.is_service_down and ids.intersection(point.services or ids)
         ),
     )
-
-
-def compare_nodes(
-    environ: Mapping[str, str],
-    status: StatusReply,
-    cib: Cib,
-    service_names: tuple[str, ...],
-    timeout_s: float = INSPECT_TIMEOUT_S,
-    with_tests: bool = True,
-) -> ReadinessCheckResult:
-    """Ask the nodes whether they could start the services. Raises CommandFailed.
-
-    `with_tests` includes the services' own tests, which need a sandbox.
-    """
-    started_at, now = _now(), int(time.time())
-    services = find_services(cib, now, service_names)
-    # the nodes whose cluster daemon runs (`has_manager`) and has the cluster's replicated state (`synced`)
-    online_nodes = [node for node in status.nodes if node.has_manager and node.synced]
-    unchecked = [
-        f"{node.name}: its release is too old to answer; upgrade it"
-        for node in online_nodes
-        if not node.supports_drills
-    ]
-    unchecked += [f"{node.name}: it is not in the cluster" for node in status.nodes if node not in online_nodes]
-    nodes = tuple(node.name for node in online_nodes if node.supports_drills)
-    primitive_ids = tuple(dict.fromkeys(primitive_id for service in services for primitive_id in service.primitive_ids))
-    salt = os.urandom(32)  # random; the nodes use it for the digests in their replies
-    answers = (
-        _ask_nodes(
-            environ,
-            {node: CouldStart(services=primitive_ids, salt=salt, with_agents=with_tests) for node in nodes},
-            timeout_s,
-            unchecked,
-        )
-        if primitive_ids
-        else {}
-    )
-    answers = {node: _without_banned_services(answer, services) for node, answer in answers.items()}
-    # One node may report a path that the others did not mention. Ask the others about that path too.
-    follow_ups = {
-        node: CouldStart(services=(), salt=salt, also=paths) for node, paths in follow_up_requests(answers).items()
-    }
-    follow_up_answers = _ask_nodes(environ, follow_ups, min(timeout_s, FOLLOW_UP_TIMEOUT_S), unchecked)
-    notes: list[str] = []
-    for node, answer in answers.items():
-        for message in dict.fromkeys(
-            message for report in answer.services.values() for message in report.not_inspected
-        ):
-            names = ", ".join(name for name, report in answer.services.items() if message in report.not_inspected)
-            is_elsewhere = isinstance(message, Sentence) and message.code == ON_OTHER_NODE_CODE
-            (notes if is_elsewhere else unchecked).append(f"{node}, {names}: {in_words(message)}")
-    problems = []
-    for problem in _without_guessed_units(find_problems(answers, follow_up_answers, now), cib):
-        if device := _inactive_device(problem, cib):
-            note = in_words(say("readiness.inactive-device", device=device))
-            notes.append(f"{problem.node}, {', '.join(problem.services)}: {note}")
-        else:
-            problems.append(problem)
-    return ReadinessCheckResult(
-        services=services,
-        nodes=tuple(answers),
-        problems=tuple(problems),
-        unchecked=tuple(unchecked),
-        at=now,
-        took_s=_now() - started_at,
-        ports=tuple(dict.fromkeys(_listening_ports(answers))),
-        notes=tuple(notes),
-    )
-
-
-def _without_guessed_units(problems: tuple[ReadinessProblem, ...], cib: Cib) -> Iterator[ReadinessProblem]:
-    """Yield the problems, without units that merely share a program with a resource that names its own unit."""
-    unit_ids = {resource.id for resource in resolved(cib).primitives() if resource.agent_class in UNIT_CLASSES}
-    for problem in problems:
-        if problem.localized_message.code != "drill.at-boot":
-            yield problem
-        elif services := tuple(name for name in problem.services if name.partition(":")[0] not in unit_ids):
-            yield msgspec.structs.replace(problem, services=services)
-
-
-def _inactive_device(problem: ReadinessProblem, cib: Cib) -> str:
-    """Return the missing disk of a problem if the cluster would first activate it, or else ""."""
-    message = problem.localized_message
-    device = str(message.fields["name"]) if message.code == "drill.no-disk" else ""
-    return device if device and all(is_activated_by_cluster(cib, name, device) for name in problem.services) else ""
-
-
-def _listening_ports(answers: Mapping[str, Readiness]) -> Iterator[int]:
-    """Yield the TCP ports on which the active services listen, except those on loopback addresses."""
-    for answer in answers.values():
-        for report in answer.services.values():
-            for fact in report.facts if report.is_active else ():
-                protocol, _, port = fact.name.partition(" ")
-                # a fact of the kind "serves" is a socket on which the service listens
-                if fact.kind == "serves" and protocol == "tcp" and not port.startswith(("127.", "::1 ")):
-                    yield int(port.rpartition(" ")[2])
-
-
-def _without_banned_services(answer: Readiness, services: tuple[DrilledService, ...]) -> Readiness:
-    """Return a node's reply without the services that may not run on that node."""
-    allowed_primitive_ids = {
-        primitive_id
-        for service in services
-        if answer.node in service.allowed_nodes
-        for primitive_id in service.primitive_ids
-    }
-    return msgspec.structs.replace(
-        answer, services={name: report for name, report in answer.services.items() if name in allowed_primitive_ids}
-    )
-
-
-def _ask_nodes(
-    environ: Mapping[str, str], requests: Mapping[str, CouldStart], timeout_s: float, unchecked: list[str]
-) -> dict[str, Readiness]:
-    """Send each node its request and return the replies. Identical requests are sent only once. Failures are appended
-    to `unchecked`.
-    """
-    replies: dict[str, Readiness] = {}
-    groups: list[tuple[CouldStart, list[str]]] = []
-    for node, request in requests.items():
-        group_nodes = next((names for group_request, names in groups if group_request == request), None)
-        if group_nodes is None:
-            groups.append((request, [node]))
-        else:
-            group_nodes.append(node)
-    for request, names in groups:
-        outcome = ask_peers(environ, request, tuple(names), timeout_seconds=timeout_s)
-        for node, answer in outcome.answers.items():
-            if answer.problem:
-                unchecked.append(f"{node}: {answer.problem}")
-                continue
-            try:
-                replies[node] = decode_readiness(answer.data)
-            except msgspec.MsgspecError:
-                unchecked.append(f"{node}: its reply comes from a different release")
-    return replies
 
 
 def store_result(environ: Mapping[str, str], result: ReadinessCheckResult) -> tuple[str, ...]:

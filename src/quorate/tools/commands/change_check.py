@@ -24,12 +24,14 @@ from quorate.model.graph import Action, ActionKind, Graph
 from quorate.model.readiness import VALIDATION_SECONDS, AgentVerdict, CouldStart, ParameterProposal, decode_readiness
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.settings import Settings, SettingsError
+from quorate.model.words import in_words
 
 from ..backends import is_offline
 from ..cluster.peer_requests import ask_peers
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..node.node_files import read_settings
+from . import questions
 from .boot_check import boot_warnings
 
 _ANSWER_SECONDS = VALIDATION_SECONDS + 5
@@ -51,17 +53,24 @@ class Objection(msgspec.Struct, frozen=True):
 def check_change(call: Invocation, current: Cib, target: Cib, *, is_forced: bool) -> list[Objection]:
     """Return the objections to a command's change. A forced change waits for no agent.
 
-    A file or a shadow CIB stops no service, so its mistakes are only warnings. A script is only warned of an agent's
-    rejection, which may be due to the sandbox.
+    A file or a shadow CIB stops no service, so its mistakes are only warnings. An agent's rejection may be due to the
+    sandbox, so a person is asked, and a script is only warned.
     """
     now, is_real = call.now(), call.manager_transport is None and not call.environ.get("CIB_file")
     is_live = is_real and not is_offline(call)
     proposals = find_proposals(current, target, now) if is_live and call.may_run_agents and not is_forced else ()
     verdicts = ask_agents(call.environ, proposals)
     settings = _readable_settings(call) if is_real else None
-    # An interactive shell gives each command a process group of its own. The commands of a script stay in the script's.
-    is_at_terminal = call.stdin_is_tty and call.out_is_tty and os.getpgrp() == os.getpid()
-    objections = find_objections(current, target, now, settings, verdicts, is_at_terminal=is_at_terminal)
+    # Earlier releases refused whenever the command led its process group at a terminal, as with `ssh -t`.
+    has_terminal_input = call.stdin_is_tty and call.out_is_tty and os.getpgrp() == os.getpid()
+    is_typed = questions.is_typed(call)
+    objections = find_objections(
+        current, target, now, settings, verdicts, is_at_terminal=is_typed or has_terminal_input
+    )
+    refusals = [objection.message for objection in objections if objection.is_refusal]
+    if is_typed and {refusal.code for refusal in refusals} == {"commit.rejected"}:
+        if questions.ask_to_go_on("\n".join(map(in_words, refusals)), may_be_script=not has_terminal_input):
+            objections = [objection for objection in objections if not objection.is_refusal]
     if is_live:
         objections += (Objection(warning, False) for warning in boot_warnings(call.environ, current, target, now))
     return [Objection(objection.message, objection.is_refusal and is_live) for objection in objections]

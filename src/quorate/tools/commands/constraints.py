@@ -351,13 +351,14 @@ def _is_move_or_ban(location: etree._Element, resource: str | None) -> bool:
 
     The id `cli-ban-web-on-x-on-n1` fits both `web` and `web-on-x`, so the `rsc` attribute decides between them. That
     attribute alone is not enough, because cluster shells change it when they put the resource into a group.
+    Older tools gave a ban the id `cli-standby-RESOURCE`.
     """
     id, target = location.get("id", ""), location.get("rsc", "")
     if resource is None:
-        return id.startswith(("cli-prefer-", "cli-ban-"))
+        return id.startswith(("cli-prefer-", "cli-ban-", "cli-standby-"))
     if target != resource and id.startswith(f"cli-ban-{target}-on-"):
         return False
-    return id == f"cli-prefer-{resource}" or id.startswith(f"cli-ban-{resource}-on-")
+    return id in (f"cli-prefer-{resource}", f"cli-standby-{resource}") or id.startswith(f"cli-ban-{resource}-on-")
 
 
 def _delete_existing(backend: Backend, *ids: str) -> None:

@@ -1,12 +1,9 @@
 """Node operations that the command-line tools share.
 
-They look up cluster, remote and guest nodes by name or id, list them, remove them, and warn before a standby that would
-stop services.
+They look up cluster, remote and guest nodes by name or id, list them, and remove them.
 """
 
 from __future__ import annotations
-
-from collections.abc import Callable, Sequence
 
 import msgspec
 
@@ -14,7 +11,6 @@ from quorate.model.cib import parse_fragment
 from quorate.model.cib.bundles import nodes_of
 from quorate.model.cib.resolved import Resolver, guest_node_name
 from quorate.model.values import parse_digits
-from quorate.model.words import in_words
 
 from ..backends import Backend
 from ..failure import CommandFailed, Exit, NoSuchNode
@@ -111,54 +107,3 @@ def node_name_for_id(backend: Backend, node_id: str) -> str:
 
 def remove_node(backend: Backend, name: str, *, forced: bool = False) -> None:
     backend.request("node-remove", node=name, forced=forced)
-
-
-# The check before a standby: which services could run nowhere if these nodes went into standby? At a terminal the user
-# is asked to confirm. A script gets a warning on standard error and continues. Pacemaker's crm_standby never asks
-# either, and a standby is easy to undo.
-
-
-def confirm_standby(
-    backend: Backend,
-    names: Sequence[str],
-    now: int,
-    warn: Callable[[str], None],
-    ask_confirmation: Callable[[str], bool] | None,
-) -> bool:
-    """Return whether to go on with putting the nodes `names` into standby.
-
-    If that leaves a service without a node, or a primary on a node in standby, call `ask_confirmation`. If there is no
-    terminal, `ask_confirmation` is None, and `warn` is called instead. `warn` also gets a note for each service that
-    is interrupted. A configuration in a file is not checked, because no service depends on it.
-    """
-    if not backend.live:
-        return True
-    # imported late: a shell that only changes an option does not need them
-    from quorate.diagnosis.doctor import lost_services_of
-    from quorate.diagnosis.prediction import LiveState, NodesStandBy, predict_with_estimates
-    from quorate.diagnosis.prediction.text import format_failure, format_primaries, format_services
-
-    cib = backend.cib()
-    state = LiveState(cib=cib, now=now, status=backend.status(cib=False))
-    try:
-        prediction = predict_with_estimates(state, NodesStandBy(nodes=tuple(names)))
-    except Exception as error:  # A bug in the predictor is reported, and must not prevent the standby.
-        return _confirm([in_words(format_failure(error))], warn, ask_confirmation)
-    lost_services = lost_services_of(prediction, cib, now)
-    for message in format_services(prediction) if prediction.services else ():
-        warn(f"note: {in_words(message)}")
-    consequences = [in_words(message) for message in format_primaries(prediction)]
-    if lost_services:
-        consequences.insert(0, f"with {' and '.join(names)} in standby no node can run {', '.join(lost_services)}")
-    return _confirm(consequences, warn, ask_confirmation)
-
-
-def _confirm(
-    consequences: list[str], warn: Callable[[str], None], ask_confirmation: Callable[[str], bool] | None
-) -> bool:
-    if not consequences:
-        return True
-    if ask_confirmation is not None:
-        return ask_confirmation(f"{'; '.join(consequences)}; go on")
-    warn(f"warning: {'; '.join(consequences)}")
-    return True

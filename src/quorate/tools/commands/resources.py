@@ -18,7 +18,9 @@ from lxml import etree
 
 from quorate.core.scheduler import Cluster, unpack
 from quorate.core.scheduler.cluster import Node, Resource, ResourceVariant, Role
-from quorate.model.cib import parse_fragment
+from quorate.core.scheduler.outcome import primitives
+from quorate.model.cib import Cib, parse_fragment
+from quorate.model.cib.crash_loops import find_crashes
 from quorate.model.ids import MILLISECOND
 from quorate.model.sentences import say
 from quorate.model.values import parse_integer
@@ -339,6 +341,22 @@ def is_running_again(current: Cluster, before: Cluster, name: str, *, is_idle: b
     running_count, promoted_count = count_active(current, name)
     old_running_count, old_promoted_count = count_active(before, name)
     return running_count >= old_running_count and (promoted_count >= old_promoted_count or is_idle)
+
+
+def has_failed_part(cluster: Cluster, name: str) -> bool:
+    """Return whether a part of a resource counts as active only because it has not been stopped since its failure."""
+    return any(part.failed for rsc in _instances(cluster, name) for part in _running_primitives(rsc))
+
+
+def has_crashed_since(current: Cluster, before: Cluster, name: str) -> bool:
+    """Return whether a part of a resource has started and then died since `before`."""
+    ids = {part.history_id for rsc in _instances(current, name) for part in primitives(rsc)}
+    old_cib, new_cib = Cib(before.cib), Cib(current.cib)
+    return any(
+        find_crashes(new_cib, node.name, id) not in (None, find_crashes(old_cib, node.name, id))
+        for node in current.nodes
+        for id in ids
+    )
 
 
 def count_active(cluster: Cluster, name: str) -> tuple[int, int]:

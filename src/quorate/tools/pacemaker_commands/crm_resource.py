@@ -11,14 +11,17 @@ from collections.abc import Callable
 
 from quorate.core.scheduler import Cluster
 from quorate.core.scheduler.cluster import Resource, ResourceVariant
+from quorate.model.cib import Cib
 from quorate.model.dates.time import parse_interval_ms
 from quorate.model.masking.agent_output import collect_secrets, mask_agent_output
 from quorate.model.masking.masks import mask_commands
+from quorate.model.words import in_words
 
 from ..backends import open_backend
 from ..command_line.options import ParsedArgs, with_options
-from ..commands import constraints, parameters, resources, waiting
+from ..commands import constraints, parameters, resources
 from ..commands.agent_actions import AGENT_ACTION_BY_OPTION
+from ..commands.awaited_change import AwaitedChange
 from ..commands.resources import META
 from ..failure import CommandFailed, Exit, NotFound, exit_description
 from ..invocation import Invocation
@@ -243,7 +246,12 @@ def _timeout_ms(context: OperationContext) -> int:
 
 
 def _wait(context: OperationContext) -> int:
-    waiting.wait_and_report_loops(context.call, context.backend, _timeout_ms(context))
+    """Wait for the cluster, and name the services that are down. As in Pacemaker, these do not change the exit code."""
+    from ..commands import outcomes, waiting  # They load the doctor.
+
+    waiting.wait_for_change(context.call, context.backend, AwaitedChange(), _timeout_ms(context))
+    for message in outcomes.read_outcome(context.backend, AwaitedChange(), context.call.now()).problems:
+        context.call.print_error(f"warning: {in_words(message)}")
     return 0
 
 
@@ -278,12 +286,7 @@ def _restart(context: OperationContext) -> int:
         _wait_until(context, lambda current_cluster, _: not resources.running_nodes(current_cluster, name), "stopped")
     finally:
         parameters.revert_changes(context.backend, changes, META)
-    _wait_until(
-        context,
-        lambda current_cluster, is_idle: resources.is_running_again(current_cluster, cluster, name, is_idle=is_idle),
-        "started again",
-    )
-    return 0
+    return _wait_for_start(context, cluster, name)
 
 
 def _restart_on_node(context: OperationContext, cluster: Cluster, clone: Resource, node: str) -> int:
@@ -298,14 +301,47 @@ def _restart_on_node(context: OperationContext, cluster: Cluster, clone: Resourc
         )
     finally:
         constraints.clear_move_constraints(context.backend, cluster, ban.resource, node=node)
-    _wait_until(
-        context,
-        lambda current_cluster, is_idle: resources.is_running_again(
-            current_cluster, cluster, clone.id, is_idle=is_idle
-        ),
-        "started again",
-    )
-    return 0
+    return _wait_for_start(context, cluster, clone.id)
+
+
+def _wait_for_start(context: OperationContext, before: Cluster, name: str) -> int:
+    """Wait until a resource that was stopped runs again, and say where. Raises CommandFailed(124) if it does not.
+
+    If it has started and then crashed, the shell only warns, because crmsh exits with 0 there.
+    """
+    from ..commands import outcomes, waiting  # They load the doctor.
+
+    call, backend = context.call, context.backend
+    change = AwaitedChange(before=Cib(before.cib), names=(name,))
+    try:
+        waiting.wait_for_change(
+            call,
+            backend,
+            change,
+            _timeout_ms(context),
+            lambda current: (
+                resources.is_running_again(current, before, name, is_idle=False)
+                and not resources.has_failed_part(current, name)
+            ),
+        )
+    except CommandFailed as failure:
+        if failure.code != Exit.TIMEOUT:
+            raise
+        raise CommandFailed(Exit.TIMEOUT, _format_miss(context, "started again")) from None
+    current, outcome = context.load_cluster(), outcomes.read_outcome(backend, change, call.now())
+    for message in outcome.places if "quiet" not in context.parsed and not context.output.is_xml else ():
+        context.output.print_line(in_words(message))
+    for message in outcome.problems:
+        call.print_error(f"warning: {in_words(message)}")
+    has_crashed = resources.has_crashed_since(current, before, name)
+    is_running = resources.is_running_again(current, before, name, is_idle=True)
+    if (is_running and not (has_crashed and outcome.problems)) or (has_crashed and call.shell_words):
+        return 0
+    raise CommandFailed(Exit.TIMEOUT, _format_miss(context, "started again"))
+
+
+def _format_miss(context: OperationContext, goal: str) -> str:
+    return f"{context.resource_id} has not {goal}; see `quorate explain {context.resource_id}` and `crm status`"
 
 
 def _wait_until(context: OperationContext, is_reached: Callable[[Cluster, bool], bool], goal: str) -> None:
@@ -313,8 +349,7 @@ def _wait_until(context: OperationContext, is_reached: Callable[[Cluster, bool],
     `goal`.
     """
     if not resources.wait_for_condition(context.backend, is_reached, _timeout_ms(context), context.call.now):
-        message = f"{context.resource_id} has not {goal}; see `quorate explain {context.resource_id}` and `crm status`"
-        raise CommandFailed(Exit.TIMEOUT, message)
+        raise CommandFailed(Exit.TIMEOUT, _format_miss(context, goal))
 
 
 def _agent_handler(operation: str) -> Callable[[OperationContext], int]:

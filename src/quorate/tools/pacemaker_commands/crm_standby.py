@@ -23,7 +23,6 @@ from ..command_line.options import (
     with_options,
 )
 from ..commands.attributes import AttributeSelection, find_attributes
-from ..commands.nodes import confirm_standby
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from . import crm_attribute
@@ -111,8 +110,10 @@ def _confirm_standby(call: Invocation, backend: Backend, node: str, value: str, 
     """
     if not is_true(value):
         return True
-    ask = _ask_yes_no if call.interactive and call.stdin_is_tty and not force else None
-    return confirm_standby(backend, [node], int(call.wall_clock()), call.print_error, ask)
+    from ..commands.switchover_check import confirm_standby  # It loads the scheduler.
+
+    ask = _ask_yes_no if call.interactive and call.stdin_is_tty else None
+    return confirm_standby(call, backend, [node], ask, is_forced=force)
 
 
 def _ask_yes_no(question: str) -> bool:

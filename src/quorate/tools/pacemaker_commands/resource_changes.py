@@ -174,47 +174,35 @@ def _warn_about_ban(context: OperationContext, ban: constraints.CreatedBan | Non
 
 
 def move_resource(context: OperationContext) -> int:
-    cluster = context.load_cluster()
-    rsc = resources.require_whole_resource(cluster, context.resource_id)
-    promoted_only = "promoted" in context.parsed
-    if context.node is None:
-        _warn_about_ban(
-            context,
-            constraints.ban_from_current_node(
-                context.backend, cluster, rsc, promoted=promoted_only, until=_announce_expiry(context)
-            ),
-        )
-        return 0
-    constraints.require_node(cluster, context.node)
-    _warn_about_ban(
-        context,
-        constraints.move_resource(
-            context.backend,
-            cluster,
-            rsc,
-            context.node,
-            promoted=promoted_only,
-            until=_announce_expiry(context),
-            force="force" in context.parsed,
-        ),
-    )
-    return 0
+    return _add_constraints(context, is_move=True)
 
 
 def ban_resource(context: OperationContext) -> int:
-    cluster = context.load_cluster()
+    return _add_constraints(context, is_move=False)
+
+
+def _add_constraints(context: OperationContext, *, is_move: bool) -> int:
+    """Check what a move or ban would do to the services, and make it. Without a node, both ban the present one."""
+    cluster, node = context.load_cluster(), context.node
     rsc = resources.require_whole_resource(cluster, context.resource_id)
-    promoted_only = "promoted" in context.parsed
-    if context.node is None:
-        new_ban = constraints.ban_from_current_node(
-            context.backend, cluster, rsc, promoted=promoted_only, until=_announce_expiry(context)
-        )
-    else:
-        constraints.require_node(cluster, context.node)
-        new_ban = constraints.ban_resource(
-            context.backend, cluster, rsc, context.node, promoted=promoted_only, until=_announce_expiry(context)
-        )
-    _warn_about_ban(context, new_ban)
+    promoted, force = "promoted" in context.parsed, "force" in context.parsed
+    if node is not None:
+        constraints.require_node(cluster, node)
+    until = _announce_expiry(context)
+
+    def write_constraints(backend: Backend) -> constraints.CreatedBan | None:
+        if node is None:
+            return constraints.ban_from_current_node(backend, cluster, rsc, promoted=promoted, until=until)
+        if is_move:
+            return constraints.move_resource(backend, cluster, rsc, node, promoted=promoted, until=until, force=force)
+        return constraints.ban_resource(backend, cluster, rsc, node, promoted=promoted, until=until)
+
+    if context.backend.live:
+        from ..commands.switchover_check import confirm_constraints  # It loads the doctor.
+
+        if not confirm_constraints(context.call, context.backend, write_constraints, is_forced=force):
+            raise CommandFailed(Exit.UNSAFE, "nothing was changed")
+    _warn_about_ban(context, write_constraints(context.backend))
     return 0
 
 

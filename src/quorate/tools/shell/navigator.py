@@ -10,8 +10,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from quorate.model.values import parse_digits
+from quorate.model.words import in_words
 
 from ..command_line.terminal import wrap_paragraph
+from ..commands.awaited_change import AwaitedChange
 from ..failure import CommandFailed
 from . import levels
 from .language.lexer import LanguageError, normalize_typography, split_line
@@ -115,6 +117,7 @@ def replacement_hint(qualified_name: str) -> str | None:
 
 
 BUILTIN_COMMANDS = ("help", "?", "ls", "up", "back", "..", "cd", "quit", "bye", "exit", "end")
+_WAITING = "waiting for the cluster to finish ..."
 WAIT_TIMEOUT_MS = 3_600_000  # The longest time that `-w` waits for the cluster to become idle.
 
 
@@ -241,6 +244,8 @@ class Navigator:
         if word in command.deprecated_names and word.replace("_", "-") != command.name.replace("_", "-"):
             self.session.note(f"{word} is an old name for {command.name}")
         self.session.command_words = (*self.path, command.name, *map(str, args))
+        if self.session.options.wait and self.path:
+            _prepare_wait(self.session, self.path[-1], args)
         return command.run(self.session, args)
 
     def _return_to(self, path: list[str]) -> int:
@@ -345,21 +350,42 @@ def _format_columns(names: list[str], width: int = 78) -> list[str]:
     return ["".join(name.ljust(column_width) for name in names[row::row_count]).rstrip() for row in range(row_count)]
 
 
+def _prepare_wait(session: Session, level: str, args: list[str]) -> None:
+    """Remember the CIB before a command, so that `-w` can tell which services the command has touched."""
+    is_direct = level in ("resource", "node")
+    if not is_direct and (level != "configure" or session.awaited_change.before is not None):
+        return
+    try:
+        before = session.cib() if session.is_live else None
+    except CommandFailed:  # The command reports this, if it needs the cluster.
+        before = None
+    session.awaited_change = AwaitedChange(before=before, names=tuple(map(str, args)) if level == "resource" else ())
+
+
 def wait_if_requested(session: Session) -> int:
-    """If `-w` was given and a change was made, wait until the cluster is idle."""
+    """If `-w` was given and a change was made, wait for the cluster, and say how the change has ended.
+
+    As in crmsh, a service that is down does not change the exit code.
+    """
     if not (session.options.wait and session.has_pending_change):
         return 0
-    session.has_pending_change = False
+    change, session.awaited_change, session.has_pending_change = session.awaited_change, AwaitedChange(), False
     if not session.is_live:
         return 0
-    from ..commands.waiting import wait_and_report_loops
+    from ..commands.outcomes import read_outcome
+    from ..commands.waiting import wait_for_change
 
     if session.call.out_is_tty:
-        session.call.err.write("waiting for the cluster to finish ...\r")
+        session.call.err.write(f"{_WAITING}\r")
     try:
-        wait_and_report_loops(session.call, session.backend, WAIT_TIMEOUT_MS)
+        wait_for_change(session.call, session.backend, change, WAIT_TIMEOUT_MS)
     except CommandFailed as failure:
         return session.error(f"waiting: {failure.message}")
     if session.call.out_is_tty:
-        session.call.err.write("the cluster is idle                  \n")
+        session.call.err.write(f"{' ' * len(_WAITING)}\r")
+    outcome = read_outcome(session.backend, change, session.call.now())
+    for message in outcome.places:
+        session.info(in_words(message))
+    for message in outcome.problems:
+        session.warn_stderr(in_words(message))
     return 0

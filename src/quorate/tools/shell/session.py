@@ -22,6 +22,7 @@ from quorate.model.files import saved_text
 from quorate.model.words import in_words
 
 from ..backends import Backend, open_backend
+from ..commands.awaited_change import AwaitedChange
 from ..failure import CommandFailed, Exit
 from ..invocation import CommandExecutor, Invocation
 
@@ -63,6 +64,7 @@ class Session:
         self.options = options or Options()
         self.line_number = 0  # for messages; 0 if there is no current input line
         self.has_pending_change = False  # A command made a change that the cluster still has to apply.
+        self.awaited_change = AwaitedChange()  # What `-w` knows about that change.
         self.should_quit = False
         # Asks the user a question. It is set only if there is a terminal.
         self.ask: Callable[[str], str] | None = None

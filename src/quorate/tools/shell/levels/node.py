@@ -11,7 +11,6 @@ from quorate.model.node_names import is_same_name
 from quorate.model.words import in_words, problem_and_remedy
 
 from ...commands.fencing import query_older_data_warning
-from ...commands.nodes import confirm_standby
 from ...failure import CommandFailed, Exit
 from .. import completions
 from ..language.kinds import Element, objects
@@ -75,10 +74,13 @@ def _local_node_name(session: Session) -> str:
 def _standby(session: Session, args: list[str]) -> int:
     force = session.options.force or "--force" in args
     names, lifetime = _nodes_and_lifetime(session, [word for word in args if word != "--force"])
-    confirm = session.confirm if session.ask is not None and not force else None
-    if not confirm_standby(session.backend, names, int(session.call.wall_clock()), session.call.print_error, confirm):
+    from ...commands.switchover_check import confirm_standby  # It loads the scheduler.
+
+    ask = session.confirm if session.ask is not None else None
+    if not confirm_standby(session.call, session.backend, names, ask, is_forced=force):
         return session.error("nothing was changed")
     _warn_of_absent_nodes(session, names)
+    session.awaited_change.emptied_nodes = tuple(names)
     section = "nodes" if lifetime == "forever" else "status"
     return _set_attribute_on_nodes(session, names, section, "standby", "on")
 
@@ -109,6 +111,7 @@ def _online(session: Session, args: list[str]) -> int:
         element = require_node(session, name)
         if session.is_live and session.backend.attributes("standby", node=name):
             session.backend.set_attribute("standby", None, node=name)
+            session.record_direct_change()
         if element.find("instance_attributes/nvpair[@name='standby']") is not None and _set_attribute_on_nodes(
             session, [name], "nodes", "standby", "off"
         ):

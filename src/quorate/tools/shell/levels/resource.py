@@ -283,11 +283,11 @@ def _move(session: Session, args: list[str]) -> int:
     written_ids = [id for id, xml in _location_constraints(session).items() if constraints_before.get(id) != xml]
     constraint_ids = written_ids or [f"cli-prefer-{name}"]  # The same move was made before.
     absence = format_absence(session, node) if node is not None else ""
-    destination = (
-        f"goes to {node} only when that node is online ({absence})" if absence else f"goes to {node or 'another node'}"
-    )
+    condition = f", but can happen only when that node is online ({absence})" if absence else ""
+    session.awaited_change.target_node = node or ""
     session.info(
-        f"{name} {destination}; the move leaves a constraint ({', '.join(constraint_ids)})"
+        f"the move of {name} to {node or 'another node'} is requested{condition}; "
+        f"it leaves a constraint ({', '.join(constraint_ids)})"
         + (f" until its lifetime {lifetime} is over" if lifetime else f" until `crm resource clear {name}`")
     )
     session.record_direct_change()
@@ -300,6 +300,7 @@ def _ban(session: Session, args: list[str]) -> int:
     name, node, lifetime, force = _parse_move_args(session, args)
     if session.run("crm_resource", "--ban", *_move_options(name, node, lifetime, force)):
         return 1
+    session.awaited_change.emptied_nodes = (node,) if node else ()
     session.info(
         f"{name} is banned from {node or 'the present node'}; `crm resource clear {name}` removes the constraint"
     )
@@ -311,9 +312,13 @@ def _clear(session: Session, args: list[str]) -> int:
     if len(args) != 1:
         raise session.usage_error("clear RESOURCE")
     require_resource(session, args[0])
+    old_ids = _location_constraints(session)
     if session.run_command("crm_resource", "--quiet", "--clear", "--resource", args[0]) != 0:
         return 1
-    session.info(f"constraints of moves and bans of {args[0]} are removed")
+    if removed_ids := sorted(old_ids.keys() - _location_constraints(session).keys()):
+        session.info(f"constraints of moves and bans of {args[0]} are removed: {', '.join(removed_ids)}")
+    else:
+        session.info(f"{args[0]} has no constraint of a move or ban, so nothing was removed")
     session.record_direct_change()
     return 0
 

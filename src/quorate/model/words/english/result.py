@@ -1,0 +1,24 @@
+"""What a command says before a standby, move or ban, and after it has waited. The messages have no final full stop."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+SENTENCES: Mapping[str, str] = {
+    "with-standby": "with {nodes:and} in standby",
+    "with-constraint": "with this constraint",
+    "no-node": "{change} no node can run {names:row}",
+    "cannot-start": "{node} cannot start {names:several}: {why}",
+    "not-checked": "it was not checked whether {nodes:several} can start the services: {why}",
+    "no-answer": "there is no answer",
+    "question": "{problem}\nGo on? No answer within {seconds} s means no (y/N)",
+    "question-in-sudo": "{problem}\nGo on? Under sudo this may be a script, so it goes on after {seconds} s without an answer (y/N)",
+    "runs": "{names:several} {names:runs|run} on {nodes:several}",
+    "promoted": "{names:several} {names:runs|run} on {nodes:several}, promoted on {promoted:several}",
+    "stopped": "{names:several} {names:is|are} stopped",
+    "unmanaged": "{place} (unmanaged or in maintenance: the cluster starts and stops nothing)",
+    "not-there": "{name} does not run on {node}; `quorate explain {name}` says why",
+    "still-there": "{name} stays on {nodes:several}; `quorate explain {name}` says why",
+    "hidden": "the result is not known, because you may not read the status",
+    "unknown": "the result is not known: {why}",
+}

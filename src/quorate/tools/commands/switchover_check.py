@@ -1,0 +1,164 @@
+"""The check before a standby, move or ban: would it leave a running service down?
+
+The predictor says where the services would go, the nodes say whether they could start them, and the predictor then
+plays the starts that would fail. A person is asked, and a script is warned. People drain a node because it is failing,
+so the check has a short time limit and never refuses. It runs none of a service's own tests, which could keep its disk
+in use.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from msgspec.structs import replace
+
+from quorate.diagnosis.doctor import lost_services_of
+from quorate.diagnosis.prediction import (
+    CibChanges,
+    LiveState,
+    NodesStandBy,
+    PlannedEvent,
+    Prediction,
+    predict_with_estimates,
+)
+from quorate.diagnosis.prediction.text import format_failure, format_primaries, format_services
+from quorate.model.sentences import LocalizedText, say
+from quorate.model.state.drills import ReadinessProblem
+from quorate.model.words import in_words
+
+from ..backends import Backend
+from ..backends.trial import TrialBackend
+from ..failure import CommandFailed
+from ..invocation import Invocation
+from . import questions
+from .node_comparison import compare_nodes
+from .service_list import find_services
+
+TYPED_LIMIT_S, SCRIPT_LIMIT_S = 5.0, 1.5  # for each of the two rounds in which the nodes are asked
+_REASONS_MAX = 3
+# These need a repair, but a service starts in spite of them.
+_HARMLESS_CODES = ("drill.in-fstab", "drill.certificate-ended", "drill.certificate-early")
+
+
+def confirm_standby(
+    call: Invocation, backend: Backend, names: Sequence[str], ask: Callable[[str], bool] | None, *, is_forced: bool
+) -> bool:
+    """Return whether to go on with putting the nodes `names` into standby, and note what that interrupts.
+
+    `ask` reads an answer from standard input, if that is a terminal. A configuration in a file is not checked.
+    """
+    if not backend.live:
+        return True
+    state = LiveState(cib=backend.cib(), now=call.now(), status=backend.status(cib=False))
+    change = say("result.with-standby", nodes=tuple(names))
+    return _confirm(call, state, NodesStandBy(nodes=tuple(names)), change, ask, is_forced=is_forced, has_notes=True)
+
+
+def confirm_constraints(
+    call: Invocation, backend: Backend, write_constraints: Callable[[Backend], object], *, is_forced: bool
+) -> bool:
+    """Return whether to go on with a move or ban, which `write_constraints` first makes on a copy of the CIB.
+
+    An agent's own move or ban is not checked, because the check would use up its timeout.
+    """
+    if "OCF_RESOURCE_INSTANCE" in call.environ:
+        return True
+    state = LiveState(cib=backend.cib(), now=call.now(), status=backend.status(cib=False))
+    trial = TrialBackend(call, state.cib)
+    try:
+        write_constraints(trial)
+    except CommandFailed:  # The real change reports this.
+        return True
+    event, change = CibChanges(cib=trial.cib()), say("result.with-constraint")
+    return _confirm(call, state, event, change, None, is_forced=is_forced, has_notes=call.out_is_tty)
+
+
+def _confirm(
+    call: Invocation,
+    state: LiveState,
+    event: PlannedEvent,
+    change: LocalizedText,
+    ask: Callable[[str], bool] | None,
+    *,
+    is_forced: bool,
+    has_notes: bool,
+) -> bool:
+    is_typed = not is_forced and questions.is_typed(call)
+    consequences: list[LocalizedText]
+    try:
+        prediction, reasons = _predict(call, state, event, TYPED_LIMIT_S if is_typed else SCRIPT_LIMIT_S)
+    except Exception as error:  # A bug in the predictor is reported, and must not prevent the change.
+        consequences, reasons = [format_failure(error)], []
+    else:
+        for message in format_services(prediction) if prediction.services and has_notes else ():
+            call.print_error(f"note: {in_words(message)}")
+        lost_names = lost_services_of(prediction, state.cib, state.now)
+        consequences = [say("result.no-node", change=change, names=lost_names)] if lost_names else []
+        consequences += [*reasons, *format_primaries(prediction)]
+    if not consequences:
+        return True
+    problem = "; ".join(in_words(message).removesuffix(".") for message in consequences)
+    asks_scripts = ask is not None and not is_forced and not reasons  # Earlier releases asked in these cases.
+    if is_typed:
+        return questions.ask_to_go_on(problem, may_be_script=not asks_scripts)
+    if ask is not None and asks_scripts:
+        return ask(f"{problem}; go on")
+    call.print_error(f"warning: {problem}")
+    return True
+
+
+def _predict(
+    call: Invocation, state: LiveState, event: PlannedEvent, limit_s: float
+) -> tuple[Prediction, list[LocalizedText]]:
+    """Return the prediction with the starts that would fail, and the reasons for those failures."""
+    prediction = predict_with_estimates(state, event)
+    if not _new_nodes(prediction) or call.manager_transport is not None:  # A simulated node has no files to compare.
+        return prediction, []
+    problems, checked_nodes, why = _ask_nodes(call, state, prediction, limit_s)
+    if failing_starts := frozenset((name, problem.node) for problem in problems for name in problem.services):
+        prediction = predict_with_estimates(replace(state, failing_starts=failing_starts), event)
+    reasons: list[LocalizedText] = [
+        say("result.cannot-start", node=problem.node, names=names, why=problem.localized_message)
+        for problem in problems
+        if (names := tuple(name for name in problem.services if (name, problem.node) in prediction.failed_starts))
+    ]
+    unchecked_nodes = tuple(sorted(_new_nodes(prediction) - set(checked_nodes)))
+    if unchecked_nodes or reasons:  # How long a start takes to fail is not known either.
+        prediction = replace(
+            prediction, services=tuple(replace(service, outage_ms=None) for service in prediction.services)
+        )
+    if unchecked_nodes:
+        note = say("result.not-checked", nodes=unchecked_nodes, why=why or say("result.no-answer"))
+        prediction = replace(prediction, unknowns=(*prediction.unknowns, note))
+    return prediction, reasons[:_REASONS_MAX]
+
+
+def _new_nodes(prediction: Prediction) -> set[str]:
+    """Return the nodes that would take a service over."""
+    return {
+        node
+        for service in prediction.services
+        for node in service.target_nodes
+        if service.origin_nodes and node not in service.origin_nodes
+    }
+
+
+def _ask_nodes(
+    call: Invocation, state: LiveState, prediction: Prediction, limit_s: float
+) -> tuple[list[ReadinessProblem], tuple[str, ...], str]:
+    """Return what would make a start of the affected services fail, the nodes that answered, and why others did not."""
+    assert state.status is not None
+    affected_ids = {service.resource for service in prediction.services}
+    names = tuple(service.id for service in find_services(state.cib, state.now) if service.id in affected_ids)
+    if not names:
+        return [], (), ""
+    try:
+        result = compare_nodes(call.environ, state.status, state.cib, names, limit_s, with_tests=False)
+    except CommandFailed as failure:
+        return [], (), failure.message
+    problems = [
+        problem
+        for problem in result.problems
+        if problem.severity == "error" and problem.localized_message.code not in _HARMLESS_CODES
+    ]
+    return problems, result.nodes, "; ".join(result.unchecked[:_REASONS_MAX])
