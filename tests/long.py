@@ -106,6 +106,7 @@ QUICK = {
 EXTENDED = {
     "cluster/test_booth.py": r"\[fence\]|site_that_lost_power",
     "cluster/test_console_upgraded.py": "tokens_survive",
+    "cluster/test_daily_commands.py": "whole_grid",
     "cluster/test_doctor.py": "wrong_key_is_reported",
     "cluster/test_units_at_boot.py": ALL,
     "cluster/test_drill.py": r"interrupted_drill.*\[9\]|doctor_reports_a_defect",

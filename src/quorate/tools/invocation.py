@@ -12,6 +12,7 @@ import os
 import sys
 import time
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from typing import TYPE_CHECKING, BinaryIO, Protocol
 
 import msgspec
@@ -85,6 +86,7 @@ class Invocation(msgspec.Struct, kw_only=True):
     may_run_agents: bool = msgspec.field(default=True, name="asks_agents")
     # Whether the shell stops a service before it deletes it. The simulator leaves that to the core, as cibadmin does.
     stops_before_removal: bool = True
+    is_standby_checked: bool = False  # A calling command has already checked what its standby does to the services.
     shell_words: tuple[str, ...] = ()  # The command of the crm shell on whose behalf this command runs, if any.
 
     def now(self) -> LocalTime:
@@ -143,6 +145,12 @@ class Invocation(msgspec.Struct, kw_only=True):
     def print_error(self, text: str) -> None:
         self.err.write(escape_lines(with_installed_pages(text)) + "\n")
 
+    def flush_output(self) -> None:
+        """Write out what a pipe or file has not got yet, so that a log of both streams has it before a warning."""
+        if self.interactive:
+            with suppress(OSError):  # The flush at the exit reports this.
+                sys.stdout.flush()
+
     def for_command(
         self, name: str, args: list[str], *, out: TextSink | None = None, err: TextSink | None = None
     ) -> Invocation:
@@ -167,6 +175,7 @@ class Invocation(msgspec.Struct, kw_only=True):
             manager_transport=self.manager_transport,
             may_run_agents=self.may_run_agents,
             stops_before_removal=self.stops_before_removal,
+            is_standby_checked=self.is_standby_checked,
             shell_words=self.shell_words,
         )
 

@@ -21,6 +21,7 @@ from quorate.model.readiness import CouldStart, Look, ParameterProposal, Readine
 from quorate.peer_requests import readiness
 from quorate.peer_requests.work import PeerRequestExecutor
 from quorate.tools.failure import CommandFailed
+from quorate.tools.commands import node_comparison
 from tests.unit.diagnosis.doctor.clusters import NOW, POWER, pair_cib, started
 from tests.unit.peer_requests.work_helpers import FILE
 
@@ -122,7 +123,7 @@ def test_the_command_compares_the_nodes_that_can_answer(
     def ask_peers(environ: object, work: peer_requests.PeerTask, nodes: tuple[str, ...], **_: Any) -> PeerAnswers:
         return PeerAnswers(node="n1", answers={name: worker.execute_request(work) for name in nodes})
 
-    monkeypatch.setattr(checking, "ask_peers", ask_peers)
+    monkeypatch.setattr(node_comparison, "ask_peers", ask_peers)
     status = told()
     checked = checking.check_readiness({}, status, pair_cib(POWER, DUMMY, status=started("power")))
     assert [service.id for service in checked.services] == ["shop"]
@@ -141,7 +142,7 @@ def test_what_an_older_release_does_not_check_is_named(
         answers = {"n1": answer, "n2": msgspec.structs.replace(answer, data=msgspec.msgpack.encode(fields))}
         return PeerAnswers(node="n1", answers={name: answers[name] for name in nodes})
 
-    monkeypatch.setattr(checking, "ask_peers", ask_peers)
+    monkeypatch.setattr(node_comparison, "ask_peers", ask_peers)
     checked = checking.check_readiness({}, told(), pair_cib(POWER, DUMMY, status=started("power")))
     assert [line.partition(":")[0] for line in checked.unchecked if "listening addresses" in line] == [
         "n2, goods, gone"

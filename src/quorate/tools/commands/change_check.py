@@ -69,7 +69,8 @@ def check_change(call: Invocation, current: Cib, target: Cib, *, is_forced: bool
     )
     refusals = [objection.message for objection in objections if objection.is_refusal]
     if is_typed and {refusal.code for refusal in refusals} == {"commit.rejected"}:
-        if questions.ask_to_go_on("\n".join(map(in_words, refusals)), may_be_script=not has_terminal_input):
+        problem = "\n".join(map(in_words, refusals))
+        if questions.ask_to_go_on(problem, goes_on_in_silence=questions.may_be_script() and not has_terminal_input):
             objections = [objection for objection in objections if not objection.is_refusal]
     if is_live:
         objections += (Objection(warning, False) for warning in boot_warnings(call.environ, current, target, now))

@@ -64,7 +64,8 @@ def read_outcome(backend: Backend, change: AwaitedChange, now: int) -> Outcome:
     services, places = service_by_name(cluster), _places(cluster)
     old_places = {} if change.before is None else _places(unpack(change.before.root, now))
     named_ids = {services[name] for name in change.names if name in services}
-    touched_ids = changed_services(change, cib, now) | {
+    changed_ids = changed_services(change, cib, now)
+    touched_ids = changed_ids | {
         id
         for id in places
         if places[id] != old_places.get(id) or (not named_ids and _runs_on(places[id], change.emptied_nodes))
@@ -73,7 +74,9 @@ def read_outcome(backend: Backend, change: AwaitedChange, now: int) -> Outcome:
     problems: list[Sentence] = []
     for point in summarize_health(cib, now, status):
         ids = {services.get(name.partition(":")[0], name) for name in point.services} or touched_ids
-        if (point.is_service_down or point.is_crash_loop) and ids & (touched_ids | looping_ids):
+        # A change of a node or of a cluster option concerns every service.
+        is_concerned = not changed_ids or bool(ids & (touched_ids | looping_ids))
+        if (point.is_service_down or point.is_crash_loop) and is_concerned:
             problems.append(format_point_with_command(point, now))
             for id in ids:  # What the CIB records of a service that is down may be out of date.
                 places.pop(id, None)

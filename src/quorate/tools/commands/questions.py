@@ -25,45 +25,51 @@ _EARLY_LINES_MAX = 10_000
 
 
 def is_typed(call: Invocation) -> bool:
-    """Return whether an interactive shell has started this process in the foreground, with its output on the terminal.
+    """Return whether this process, or its sudo, leads the terminal's foreground group, and its output goes there.
 
-    Such a shell gives each command a process group of its own. The commands of a script stay in the script's group, and
-    the command of `ssh -t` leads its session.
+    An interactive shell gives each command a process group of its own. The commands of a script stay in the script's.
     """
-    if not (call.interactive and call.out_is_tty) or os.getsid(0) == os.getpid():
+    if not (call.interactive and call.out_is_tty):
         return False
     try:
         with open(_TERMINAL, "rb", buffering=0) as terminal:
-            return os.tcgetpgrp(terminal.fileno()) == os.getpid()
+            leader = os.tcgetpgrp(terminal.fileno())
     except OSError:  # The process has no controlling terminal.
         return False
+    return leader == os.getpid() or (leader == os.getppid() and _is_run_by_sudo())
 
 
-def ask_to_go_on(problem: str, *, may_be_script: bool = True) -> bool:
-    """Show a problem at the terminal, and return whether the user wants to go on. The default is no.
+def may_be_script() -> bool:
+    """Return whether a command may only look typed, because `ssh -t` or sudo has made a terminal for it."""
+    return os.getsid(0) == os.getpid() or _is_run_by_sudo()
 
-    sudo makes the command of a script look typed. There, silence means to go on, unless `may_be_script` is false.
+
+def ask_to_go_on(problem: str, *, goes_on_in_silence: bool) -> bool:
+    """Show a problem at the terminal, and return whether to go on. An empty answer means no.
+
+    What was typed or pasted before the question never means yes. The end of the input counts as silence.
     """
-    goes_on_in_silence = may_be_script and _is_run_by_sudo()
-    code = "result.question-in-sudo" if goes_on_in_silence else "result.question"
+    code = "result.question-or-script" if goes_on_in_silence else "result.question"
     with pause_progress(), open(_TERMINAL, "r+b", buffering=0) as terminal:
-        is_declined = _drop_early_lines(terminal.fileno())
-        terminal.write(f"{escape_lines(in_words(say(code, problem=problem, seconds=ANSWER_SECONDS)))} ".encode())
-        if is_declined or not select.select([terminal], [], [], ANSWER_SECONDS)[0]:
+        answer = _drop_early_lines(terminal.fileno())
+        terminal.write(f"{escape_lines(problem)}\n{in_words(say(code, seconds=ANSWER_SECONDS))} ".encode())
+        if answer is None and select.select([terminal], [], [], ANSWER_SECONDS)[0]:
+            answer = os.read(terminal.fileno(), _LINE_BYTES_MAX)
+        else:
             terminal.write(b"\n")
-            return goes_on_in_silence and not is_declined
-        return os.read(terminal.fileno(), _LINE_BYTES_MAX).strip().lower() in (b"y", b"yes")
+    return answer.strip().lower() in (b"y", b"yes") if answer else goes_on_in_silence
 
 
-def _drop_early_lines(terminal: int) -> bool:
-    """Drop what was typed or pasted before the question, up to a line that says no. Return whether there was one."""
+def _drop_early_lines(terminal: int) -> bytes | None:
+    """Drop the waiting input, up to a line that says no or the end of the input. Return that line, b"" or None."""
     for _ in range(_EARLY_LINES_MAX):
         if not select.select([terminal], [], [], 0)[0]:
             break
-        if os.read(terminal, _LINE_BYTES_MAX).strip().lower() in (b"n", b"no"):
-            return True
+        line = os.read(terminal, _LINE_BYTES_MAX)
+        if not line or line.strip().lower() in (b"n", b"no"):
+            return line
     termios.tcflush(terminal, termios.TCIFLUSH)
-    return False
+    return None
 
 
 def _is_run_by_sudo() -> bool:

@@ -12,6 +12,7 @@ from collections.abc import Callable, Sequence
 
 from msgspec.structs import replace
 
+from quorate.core.scheduler.outcome import primitives
 from quorate.diagnosis.doctor import lost_services_of
 from quorate.diagnosis.prediction import (
     CibChanges,
@@ -20,6 +21,7 @@ from quorate.diagnosis.prediction import (
     PlannedEvent,
     Prediction,
     predict_with_estimates,
+    predict_with_transitions,
 )
 from quorate.diagnosis.prediction.text import format_failure, format_primaries, format_services
 from quorate.model.sentences import LocalizedText, say
@@ -28,13 +30,15 @@ from quorate.model.words import in_words
 
 from ..backends import Backend
 from ..backends.trial import TrialBackend
-from ..failure import CommandFailed
+from ..explain.causes import explain_placement, find_resource_or_clone, main_cause
+from ..explain.text import cause_message
+from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from . import questions
 from .node_comparison import compare_nodes
 from .service_list import find_services
 
-TYPED_LIMIT_S, SCRIPT_LIMIT_S = 5.0, 1.5  # for each of the two rounds in which the nodes are asked
+TYPED_LIMIT_S, SCRIPT_LIMIT_S = 5.0, 2.0  # for each of the two rounds in which the nodes are asked
 _REASONS_MAX = 3
 # These need a repair, but a service starts in spite of them.
 _HARMLESS_CODES = ("drill.in-fstab", "drill.certificate-ended", "drill.certificate-early")
@@ -47,11 +51,12 @@ def confirm_standby(
 
     `ask` reads an answer from standard input, if that is a terminal. A configuration in a file is not checked.
     """
-    if not backend.live:
+    state = _read_state(call, backend)
+    if state is None:
         return True
-    state = LiveState(cib=backend.cib(), now=call.now(), status=backend.status(cib=False))
-    change = say("result.with-standby", nodes=tuple(names))
-    return _confirm(call, state, NodesStandBy(nodes=tuple(names)), change, ask, is_forced=is_forced, has_notes=True)
+    event, change = NodesStandBy(nodes=tuple(names)), say("result.with-standby", nodes=tuple(names))
+    has_notes = call.out_is_tty or call.name != "crm_attribute"
+    return _confirm(call, state, event, change, ask, is_forced=is_forced, has_notes=has_notes)
 
 
 def confirm_constraints(
@@ -59,11 +64,11 @@ def confirm_constraints(
 ) -> bool:
     """Return whether to go on with a move or ban, which `write_constraints` first makes on a copy of the CIB.
 
-    An agent's own move or ban is not checked, because the check would use up its timeout.
+    The console runs these commands on its own transport, and has its own preview.
     """
-    if "OCF_RESOURCE_INSTANCE" in call.environ:
+    state = _read_state(call, backend) if call.manager_transport is None else None
+    if state is None:
         return True
-    state = LiveState(cib=backend.cib(), now=call.now(), status=backend.status(cib=False))
     trial = TrialBackend(call, state.cib)
     try:
         write_constraints(trial)
@@ -71,6 +76,19 @@ def confirm_constraints(
         return True
     event, change = CibChanges(cib=trial.cib()), say("result.with-constraint")
     return _confirm(call, state, event, change, None, is_forced=is_forced, has_notes=call.out_is_tty)
+
+
+def _read_state(call: Invocation, backend: Backend) -> LiveState | None:
+    """Return None if there is nothing to check. An agent's change is not checked, which would use up its timeout."""
+    if not backend.live or "OCF_RESOURCE_INSTANCE" in call.environ:
+        return None
+    try:
+        return LiveState(cib=backend.cib(), now=call.now(), status=backend.status(cib=False))
+    except CommandFailed as failure:
+        if failure.code != Exit.INSUFFICIENT_PRIV:
+            raise
+        call.print_error(f"note: {in_words(say('result.not-predicted', why=failure.message))}")
+        return None
 
 
 def _confirm(
@@ -86,43 +104,69 @@ def _confirm(
     is_typed = not is_forced and questions.is_typed(call)
     consequences: list[LocalizedText]
     try:
-        prediction, reasons = _predict(call, state, event, TYPED_LIMIT_S if is_typed else SCRIPT_LIMIT_S)
+        prediction = predict_with_estimates(state, event)
+        is_known_to_cluster = bool(lost_services_of(prediction, state.cib, state.now) or prediction.primaries)
+        limit_s = TYPED_LIMIT_S if is_typed else SCRIPT_LIMIT_S
+        prediction, reasons = _with_failing_starts(call, state, event, prediction, limit_s)
+        lost_names = lost_services_of(prediction, state.cib, state.now)
+        consequences = [say("result.no-node", change=change, names=lost_names)] if lost_names else []
+        consequences += reasons or (_exclusions(state, event) if lost_names else ())
+        consequences += format_primaries(prediction)
     except Exception as error:  # A bug in the predictor is reported, and must not prevent the change.
-        consequences, reasons = [format_failure(error)], []
+        consequences, is_known_to_cluster = [format_failure(error)], True
     else:
         for message in format_services(prediction) if prediction.services and has_notes else ():
             call.print_error(f"note: {in_words(message)}")
-        lost_names = lost_services_of(prediction, state.cib, state.now)
-        consequences = [say("result.no-node", change=change, names=lost_names)] if lost_names else []
-        consequences += [*reasons, *format_primaries(prediction)]
     if not consequences:
         return True
     problem = "; ".join(in_words(message).removesuffix(".") for message in consequences)
-    asks_scripts = ask is not None and not is_forced and not reasons  # Earlier releases asked in these cases.
-    if is_typed:
-        return questions.ask_to_go_on(problem, may_be_script=not asks_scripts)
-    if ask is not None and asks_scripts:
+    # Earlier releases asked about what the cluster knows whenever standard input was a terminal, also in a script.
+    asks_scripts = ask is not None and not is_forced and is_known_to_cluster
+    if ask is not None and asks_scripts and (not is_typed or questions.may_be_script()):
         return ask(f"{problem}; go on")
+    if is_typed:
+        return questions.ask_to_go_on(problem, goes_on_in_silence=questions.may_be_script())
     call.print_error(f"warning: {problem}")
     return True
 
 
-def _predict(
-    call: Invocation, state: LiveState, event: PlannedEvent, limit_s: float
+def _exclusions(state: LiveState, event: PlannedEvent) -> list[LocalizedText]:
+    """Return why the other nodes would not take the lost services, as `quorate explain` would say afterwards."""
+    prediction, transitions = predict_with_transitions(state, event)
+    reasons: dict[str, LocalizedText] = {}
+    for service in prediction.services:
+        rsc = find_resource_or_clone(transitions[-1].cluster, service.primitive)
+        if rsc is None or service.running_nodes or (part := next(iter(primitives(rsc)), None)) is None:
+            continue
+        placement = explain_placement(transitions[-1], part)
+        for rating in placement.nodes:
+            cause = main_cause(replace(placement, nodes=[rating], not_running=[], blocked=[]))
+            if cause is not None and rating.node not in service.origin_nodes:
+                message = cause_message(cause)
+                is_about_node = rating.verdict == "unavailable" and cause.resource is None
+                reasons.setdefault(
+                    rating.node, message if is_about_node else say("result.excluded", node=rating.node, why=message)
+                )
+    return list(reasons.values())[:_REASONS_MAX]
+
+
+def _with_failing_starts(
+    call: Invocation, state: LiveState, event: PlannedEvent, prediction: Prediction, limit_s: float
 ) -> tuple[Prediction, list[LocalizedText]]:
     """Return the prediction with the starts that would fail, and the reasons for those failures."""
-    prediction = predict_with_estimates(state, event)
     if not _new_nodes(prediction) or call.manager_transport is not None:  # A simulated node has no files to compare.
         return prediction, []
     problems, checked_nodes, why = _ask_nodes(call, state, prediction, limit_s)
     if failing_starts := frozenset((name, problem.node) for problem in problems for name in problem.services):
         prediction = predict_with_estimates(replace(state, failing_starts=failing_starts), event)
-    reasons: list[LocalizedText] = [
-        say("result.cannot-start", node=problem.node, names=names, why=problem.localized_message)
-        for problem in problems
-        if (names := tuple(name for name in problem.services if (name, problem.node) in prediction.failed_starts))
-    ]
-    unchecked_nodes = tuple(sorted(_new_nodes(prediction) - set(checked_nodes)))
+    reasons: dict[tuple[str, tuple[str, ...]], LocalizedText] = {}
+    for problem in problems:
+        if names := tuple(name for name in problem.services if (name, problem.node) in prediction.failed_starts):
+            reason = say("result.cannot-start", node=problem.node, names=names, why=problem.localized_message)
+            reasons.setdefault((problem.node, names), reason)
+    # Without the answer of a service's present node, there is nothing to compare with.
+    has_reference = all(node in checked_nodes for service in prediction.services for node in service.origin_nodes)
+    unchecked_nodes = tuple(sorted(_new_nodes(prediction) - set(checked_nodes if has_reference else ())))
     if unchecked_nodes or reasons:  # How long a start takes to fail is not known either.
         prediction = replace(
             prediction, services=tuple(replace(service, outage_ms=None) for service in prediction.services)
@@ -130,7 +174,7 @@ def _predict(
     if unchecked_nodes:
         note = say("result.not-checked", nodes=unchecked_nodes, why=why or say("result.no-answer"))
         prediction = replace(prediction, unknowns=(*prediction.unknowns, note))
-    return prediction, reasons[:_REASONS_MAX]
+    return prediction, list(reasons.values())[:_REASONS_MAX]
 
 
 def _new_nodes(prediction: Prediction) -> set[str]:

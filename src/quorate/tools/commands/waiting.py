@@ -13,10 +13,12 @@ from quorate.core.scheduler import Cluster, schedule, unpack
 from quorate.diagnosis.doctor.dependencies import all_successors
 from quorate.model.cib import Cib
 from quorate.model.cib.crash_loops import CrashLoop, find_crash_loops
+from quorate.model.cib.document import Element
 from quorate.model.cib.start_order import start_successors
 from quorate.model.graph import ActionKind
 from quorate.model.ids import MILLISECOND
 from quorate.model.sentences import say
+from quorate.model.values import parse_integer
 from quorate.model.words import in_words
 
 from ..backends import Backend
@@ -29,6 +31,7 @@ from .resources import POLL_INTERVAL_MS, wait_until_idle
 CHECK_INTERVAL_MS = 1_000
 # A unit's start can turn into a failure for 2 s (`core/executor/watched_starts`), which must then reach this node.
 WATCH_MS = 2_500
+_RECENT_S = 3  # The history has whole seconds.
 _LATE_REPLY_MS = 2_000  # A manager that answers later than this may hang, so it is not also asked for the CIB.
 
 
@@ -58,6 +61,8 @@ def wait_for_change(
                 return
             continue
         now = call.now()
+        if watched_starts is None:
+            watched_starts = _unit_starts(cib, ended_before=now - _RECENT_S)
         loops = find_crash_loops(cib.root, now)
         earlier_loops = loops if earlier_loops is None else earlier_loops
         hopeless_loops = _hopeless_loops(cib, now, change, loops, earlier_loops)
@@ -67,14 +72,11 @@ def wait_for_change(
             or (hopeless_loops and _is_only_looping(cib, now, hopeless_loops))
         ):
             starts = _unit_starts(cib)
-            new_starts = set() if watched_starts is None else starts - watched_starts
-            new_names = {name for name, *_ in new_starts} - {_name_of(loop.resource) for loop in hopeless_loops}
+            new_names = {name for name, *_ in starts - watched_starts} - {_name_of(loop.resource) for loop in hopeless_loops}
             if not new_names or timeout_ms <= WATCH_MS + interval_ms:
                 return
             call.pause(WATCH_MS / 1000)
             watched_starts, timeout_ms = starts, timeout_ms - WATCH_MS
-        elif watched_starts is None:
-            watched_starts = _unit_starts(cib)
     raise CommandFailed(Exit.TIMEOUT, in_words(say("refusals.not-idle")))
 
 
@@ -104,7 +106,7 @@ def _name_of(resource_id: str) -> str:
     return resource_id.partition(":")[0]
 
 
-def _unit_starts(cib: Cib) -> set[tuple[str, str, str]]:
+def _unit_starts(cib: Cib, ended_before: int | None = None) -> set[tuple[str, str, str]]:
     """Return the primitive, the node and the transition key of each successful start of a unit."""
     return {
         (_name_of(history.get("id", "")), state.get("uname", ""), record.get("transition-key", ""))
@@ -112,7 +114,13 @@ def _unit_starts(cib: Cib) -> set[tuple[str, str, str]]:
         for history in state.iterfind("lrm/lrm_resources/lrm_resource")
         if history.get("class") in ("systemd", "service")
         for record in history.iterfind("lrm_rsc_op[@operation='start'][@rc-code='0']")
+        if ended_before is None or _end_of(record) < ended_before
     }
+
+
+def _end_of(record: Element) -> int:
+    began_at, took_ms = (parse_integer(record.get(name, "")) or 0 for name in ("last-rc-change", "exec-time"))
+    return began_at + took_ms // 1000
 
 
 def _hopeless_loops(

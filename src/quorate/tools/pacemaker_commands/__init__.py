@@ -97,13 +97,10 @@ def needs_caller_process(name: str, args: list[str], stdout_tty: bool) -> bool:
         return True
     if name == "dlm_stonith":  # it must stop asking when the DLM kills it
         return True
+    if stdout_tty and _may_ask(name, args):
+        return True
     if name == "crm":
-        # at a terminal, standby asks for confirmation if it would stop a service
-        may_prompt = stdout_tty and "standby" in args
-        return may_prompt or bool(command_module(name).needs_caller(args))
-    if name == "crm_standby":
-        # at a terminal, it may ask for confirmation
-        return stdout_tty and _has_any_option(args, ("update", "attr-value"), "v")
+        return bool(command_module(name).needs_caller(args))
     # crm_simulate uses the caller's files, unless it only simulates the live cluster (which `is_cpu_heavy` detects)
     if name == "crm_simulate":
         return not is_cpu_heavy(name, args)
@@ -115,6 +112,16 @@ def needs_caller_process(name: str, args: list[str], stdout_tty: bool) -> bool:
         # a long-running operation must stop when its caller does, and --xml-file may name the caller's /dev/stdin
         return _has_any_option(args, (*LONG_RUNNING_OPTIONS, "xml-file"), "x")
     return False
+
+
+def _may_ask(name: str, args: list[str]) -> bool:
+    """Return whether a call may ask at the terminal, because its change could leave a service down."""
+    if name == "crm":
+        return bool(command_module(name).may_ask(args))
+    if name == "crm_resource":
+        return _has_any_option(args, ("move", "ban", "set-parameter", "delete-parameter"), "MBpd")
+    is_standby = name == "crm_standby" or (name == "crm_attribute" and any(arg.endswith("standby") for arg in args))
+    return is_standby and _has_any_option(args, ("update", "attr-value"), "v")
 
 
 def writes_file(name: str, args: list[str]) -> bool:

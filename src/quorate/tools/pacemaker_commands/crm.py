@@ -10,12 +10,31 @@ from . import execute
 # These commands prompt or start an editor, so they need the terminal, which only the caller's own process has.
 _INTERACTIVE_COMMANDS = ("edit", "erase", "fence", "clearstate", "restart", "ticket")
 _INTERACTIVE_LEVELS = ("cluster", "corosync", "report", "history")
+# These ask if the change could leave a service down. Any prefix may stand for a command.
+_ASKING_COMMANDS = {
+    "node": ("standby",),
+    "resource": ("move", "migrate", "ban", "param"),
+    "configure": ("load", "set", "filter"),
+}
 # If forced, these may stop services and wait. Only the caller's process can undo that when it is interrupted.
 _REMOVING_WORDS = frozenset({"delete", "rm", "rename", "filter", "replace", "push"})
 
 
 def main(call: Invocation) -> int:
     return shell.main(call, execute)
+
+
+def may_ask(args: list[str]) -> bool:
+    """Return whether a call may ask at a terminal before a change that could leave a service down."""
+    try:
+        words = shell.parse_command_line(args).command_args
+    except shell.UsageError:
+        return False
+    if len(words) < 2:
+        return False
+    level = expand_level_name(words[0], top_levels()) or words[0]
+    is_asking = any(command.startswith(words[1]) for command in _ASKING_COMMANDS.get(level, ()))
+    return is_asking or "standby" in words
 
 
 def needs_caller(args: list[str]) -> bool:

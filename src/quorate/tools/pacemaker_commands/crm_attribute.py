@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from contextlib import closing
 
+from quorate.model.values import is_true
+
 from ..backends import Backend, open_backend
 from ..command_line.options import (
     APPLICATION_OPTIONS,
@@ -134,6 +136,8 @@ def main(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
         if command is None or command[0] == "query":
             return _query(parsed, output, backend, selection)
         if command[0] == "update":
+            if not _confirm_standby(call, backend, selection, command[1]):
+                raise CommandFailed(Exit.UNSAFE, "nothing was changed")
             return _update(call, backend, selection, command[1])
         kind = "option" if selection.section in attributes.OPTION_SECTIONS else "attribute"
         for attribute in attributes.delete_attributes(backend, selection):
@@ -180,6 +184,16 @@ def _warn_about_default(call: Invocation, name: str, value: str) -> None:
         None, (misspelling_hint(name, known_options), truncation_warning(known_options, name, value))
     ):
         call.print_error(f"warning: {in_words(warning)}")
+
+
+def _confirm_standby(call: Invocation, backend: Backend, selection: AttributeSelection, value: str) -> bool:
+    """Return whether to go on with an update, which may put a node into standby."""
+    is_standby = selection.name == "standby" and selection.section in ("nodes", "status") and is_true(value)
+    if not is_standby or selection.utilization or not backend.live or call.is_standby_checked:
+        return True
+    from ..commands.switchover_check import confirm_standby  # It loads the scheduler.
+
+    return confirm_standby(call, backend, [selection.node or backend.local_node()], None, is_forced=False)
 
 
 def _update(call: Invocation, backend: Backend, selection: AttributeSelection, value: str) -> int:

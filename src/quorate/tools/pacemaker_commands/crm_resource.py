@@ -331,6 +331,7 @@ def _wait_for_start(context: OperationContext, before: Cluster, name: str) -> in
     current, outcome = context.load_cluster(), outcomes.read_outcome(backend, change, call.now())
     for message in outcome.places if "quiet" not in context.parsed and not context.output.is_xml else ():
         context.output.print_line(in_words(message))
+    call.flush_output()
     for message in outcome.problems:
         call.print_error(f"warning: {in_words(message)}")
     has_crashed = resources.has_crashed_since(current, before, name)

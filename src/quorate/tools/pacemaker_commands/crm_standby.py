@@ -91,6 +91,7 @@ def main(call: Invocation, parsed: ParsedArgs) -> int:
         args.append("--quiet")
     if action == "query" and lifetime is None:
         args += ["--default", "off"]
+    call.is_standby_checked = True
     return max(crm_attribute.main(call.for_command("crm_attribute", [*args, "--lifetime", name])) for name in lifetimes)
 
 

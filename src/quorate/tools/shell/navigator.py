@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from quorate.model.sentences import say
 from quorate.model.values import parse_digits
 from quorate.model.words import in_words
 
@@ -384,8 +385,11 @@ def wait_if_requested(session: Session) -> int:
     if session.call.out_is_tty:
         session.call.err.write(f"{' ' * len(_WAITING)}\r")
     outcome = read_outcome(session.backend, change, session.call.now())
+    if session.call.out_is_tty and not (outcome.places or outcome.problems):
+        session.info(in_words(say("result.unchanged")))
     for message in outcome.places:
         session.info(in_words(message))
+    session.call.flush_output()
     for message in outcome.problems:
         session.warn_stderr(in_words(message))
     return 0

@@ -14,6 +14,7 @@ from quorate.diagnosis.doctor import RunningClusterFacts
 from quorate.model.readiness import PrimitiveReport, Readiness, ReadinessFact
 from quorate.model.sentences import say
 from quorate.model.state.drills import DrillRecord, ReadinessProblem, ServiceReadinessCheck
+from quorate.tools.commands import node_comparison
 from quorate.tools.doctor.gathering import GatheredFacts
 from tests.unit.diagnosis.doctor import clusters
 from tests.unit.diagnosis.doctor.states import NOW
@@ -59,7 +60,7 @@ def test_only_the_doctor_leaves_out_tests_beside_managed_storage(monkeypatch, ag
         tested.extend({request.with_agents for request in requests.values()})
         return {node: Readiness(node=node) for node in requests}
 
-    monkeypatch.setattr(check, "_ask_nodes", ask_nodes)
+    monkeypatch.setattr(node_comparison, "_ask_nodes", ask_nodes)
     status = clusters.status()
     status = replace(status, nodes=tuple(replace(node, supports_drills=True) for node in status.nodes))
     given = clusters.facts(
@@ -114,7 +115,7 @@ def test_a_volume_may_be_missing_until_the_cluster_activates_it(
         return Readiness(node=node, services={"Filesystem": report})
 
     answers = {"n1": answer("n1", "present"), "n2": answer("n2", "")}
-    monkeypatch.setattr(check, "_ask_nodes", lambda _, requests, *__: answers if requests else {})
+    monkeypatch.setattr(node_comparison, "_ask_nodes", lambda _, requests, *__: answers if requests else {})
     monkeypatch.setattr(check, "_without_banned_services", lambda answer, _: answer)
     parameters = {
         "LVM-activate": '<instance_attributes id="a"><nvpair id="b" name="vgname" value="shared"/></instance_attributes>'

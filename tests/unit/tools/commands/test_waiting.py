@@ -3,6 +3,7 @@
 import pytest
 
 from quorate.tools.commands import waiting
+from quorate.tools.commands.awaited_change import AwaitedChange
 from quorate.tools.failure import CommandFailed, Exit
 
 
@@ -24,5 +25,5 @@ def test_a_hung_manager_does_not_stretch_the_timeout(monkeypatch, timeout_ms):
     backend = HungBackend()
     monkeypatch.setattr(waiting, "_boottime_ms", lambda: backend.now_ms)
     with pytest.raises(CommandFailed) as failure:
-        waiting.wait_and_report_loops(None, backend, timeout_ms)
+        waiting.wait_for_change(None, backend, AwaitedChange(), timeout_ms)
     assert failure.value.code == Exit.TIMEOUT and timeout_ms <= backend.now_ms <= timeout_ms + 10_000

@@ -82,7 +82,11 @@ def _standby(session: Session, args: list[str]) -> int:
     _warn_of_absent_nodes(session, names)
     session.awaited_change.emptied_nodes = tuple(names)
     section = "nodes" if lifetime == "forever" else "status"
-    return _set_attribute_on_nodes(session, names, section, "standby", "on")
+    session.call.is_standby_checked = True
+    try:
+        return _set_attribute_on_nodes(session, names, section, "standby", "on")
+    finally:
+        session.call.is_standby_checked = False
 
 
 def _warn_of_absent_nodes(session: Session, names: list[str]) -> None:

@@ -112,9 +112,9 @@ def _make_attribute_handler(option: str | None, command_name: str) -> Callable[[
                     session.error(text)
                 return session.error("nothing was changed")
             argv += ["--set-parameter", attribute, "--parameter-value", args[3]]
-            session.has_pending_change = True
         else:
             argv += ["--get-parameter" if action == "show" else "--delete-parameter", attribute]
+        session.has_pending_change |= action != "show"
         known_dangers = _dangers(session, args) if option else []  # crm_resource itself warns about parameters.
         code = session.run("crm_resource", *argv)
         session.drop_staged()
