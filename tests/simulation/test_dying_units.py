@@ -233,14 +233,57 @@ def test_the_advice_for_a_looping_instance_moves_what_depends_on_it():
     assert format_simple_status(site.read_snapshot().status).startswith("CLUSTER OK")
 
 
-def test_a_wait_names_the_loop_that_keeps_the_cluster_busy_and_ends_after_the_repair():
+def run_timed(site, command):
+    """Return the exit code, the output and the simulated seconds of a command of the shell."""
+    began = site.world.now
+    return *run_crm(site, "n2", command), (site.world.now - began) / SECOND
+
+
+def test_a_wait_ends_with_the_loop_that_keeps_the_cluster_busy():
     site = Site(0, NODES, on_fail="restart")
     site.life_ns = 0
     site.wait(20)
-    site.world.after(50 * SECOND, site.broken_nodes.clear)
-    exit_code, output = run_crm(site, "n2", "--wait resource meta data set priority 1")
-    assert exit_code == 0 and site.owners("front")
-    assert output.count("warning: app keeps crashing on n") == 1
+    exit_code, output, seconds = run_timed(site, "--wait resource meta data set priority 1")
+    assert exit_code == 0 and seconds < 30 and output.count("app keeps crashing on n") == 1 and "INFO" not in output
+
+
+def test_a_wait_after_a_repair_does_not_report_the_old_loop():
+    site = Site(0, NODES, life_ms=500, on_fail="restart")
+    site.wait(20)
+    site.broken_nodes.clear()
+    exit_code, output, _ = run_timed(site, "--wait resource cleanup site")
+    assert exit_code == 0 and f"site runs on {site.owners('front')[0]}" in output and "WARNING" not in output
+
+
+def test_a_wait_outlasts_a_unit_that_dies_after_its_start():
+    site = Site(0, ["n2"], life_ms=1500, on_fail="restart")
+    site.wait(10)
+    exit_code, output, _ = run_timed(site, "--wait resource move site n2")
+    site.wait(10)
+    assert exit_code == 0 and f"site runs on {site.owners('front')[0]}" in output and "does not run on n2" in output
+
+
+def test_a_standby_in_a_loop_waits_until_the_node_is_empty():
+    site = Site(0, NODES, life_ms=500, on_fail="restart")
+    site.wait(20)
+    (node,) = site.owners("data")
+    assert run_timed(site, f"--wait node standby {node}")[0] == 0
+    assert not any(node in site.owners(name) for name in site.single_names)
+
+
+@pytest.mark.parametrize(("threshold", "report"), [("INFINITY", "Start failed on n1"), ("15", "site runs on n")])
+def test_a_wait_gives_up_only_on_a_start_that_is_retried_for_ever(monkeypatch, threshold, report):
+    def fail_on_n1(runner, action, rc, timed_out):
+        is_failing = (action.resource, action.operation, runner._node_name) == ("app", "start", "n1")
+        return SimulatedAgentRunner._exit_event(runner, action, 1 if is_failing else rc, timed_out)
+
+    site = Site(0, [], on_fail="restart")
+    run_crm(site, "n2", "configure property start-failure-is-fatal=false")
+    run_crm(site, "n2", f"resource meta app set migration-threshold {threshold}")
+    run_crm(site, "n2", "--wait resource stop site")
+    monkeypatch.setattr(UnitRunner, "_exit_event", fail_on_n1)
+    exit_code, output, seconds = run_timed(site, "--wait resource start site")
+    assert exit_code == 0 and seconds < 120 and report in output
 
 
 def test_the_explanation_says_that_the_ban_of_a_dead_unit_yields():

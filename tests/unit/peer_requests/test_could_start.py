@@ -20,8 +20,8 @@ from quorate.model.messages.protocol import NodeInfo, StatusReply
 from quorate.model.readiness import CouldStart, Look, ParameterProposal, Readiness, decode_readiness
 from quorate.peer_requests import readiness
 from quorate.peer_requests.work import PeerRequestExecutor
-from quorate.tools.failure import CommandFailed
 from quorate.tools.commands import node_comparison
+from quorate.tools.failure import CommandFailed
 from tests.unit.diagnosis.doctor.clusters import NOW, POWER, pair_cib, started
 from tests.unit.peer_requests.work_helpers import FILE
 

@@ -16,6 +16,7 @@ from quorate.diagnosis.prediction import LiveState, NodesStop, Prediction
 from quorate.model.messages import protocol
 from quorate.model.store.won import WonKeysReport
 from quorate.tools import pacemaker_commands
+from quorate.tools.commands.node_comparison import ReadinessCheckResult
 from quorate.tools.invocation import capturing_invocation
 from tests.messages import has_message
 from tests.unit.diagnosis.doctor.clusters import SETTINGS
@@ -217,8 +218,38 @@ def stop_at_terminal(monkeypatch: pytest.MonkeyPatch, node: str, answer: str) ->
     return int(stop.callback(config=None, node=node, timeout_s=9, force=False))
 
 
+def let_nodes_answer(monkeypatch: pytest.MonkeyPatch, *nodes: str) -> None:
+    def compare_nodes(*_: object, with_tests: bool) -> ReadinessCheckResult:
+        assert not with_tests
+        return ReadinessCheckResult(services=(), nodes=nodes, problems=(), unchecked=(), at=0, took_s=0)
+
+    monkeypatch.setattr("quorate.tools.commands.switchover_check.compare_nodes", compare_nodes)
+
+
+@pytest.mark.parametrize("answering_node", ["node1", "node2"])
+def test_a_standby_goes_on_and_promises_no_time_if_a_node_is_silent(
+    manager: Manager, monkeypatch: pytest.MonkeyPatch, answering_node: str
+) -> None:
+    let_nodes_answer(monkeypatch, answering_node)
+    next(manager.cib.root.iter("lrm_rsc_op")).set("exec-time", "2500")
+    code, _, err = run(manager, "crm", "node", "standby", "node1")
+    assert code == 0 and MOVE_NOTE in err and has_message(err, "result.not-checked") and "warning" not in err
+
+
+@pytest.mark.parametrize(
+    "command", ["crm node standby node1", "crm_standby -N node1 -v on", "crm_attribute -N node1 -n standby -v on"]
+)
+def test_each_spelling_of_a_standby_warns_once_with_the_reason(manager: Manager, command: str) -> None:
+    assert run(manager, "crm_standby", "-N", "node2", "-v", "on")[0] == 0
+    code, _, err = run(manager, *command.split())
+    assert code == 0 and err.count("no node can run web; node node2 is in standby") == 1
+
+
 @pytest.mark.parametrize("command", [("cluster", "stop"), ("node", "standby")])
-def test_the_outage_is_estimated_from_the_measured_start(manager: Manager, command: tuple[str, str]) -> None:
+def test_the_outage_is_estimated_from_the_measured_start(
+    manager: Manager, monkeypatch: pytest.MonkeyPatch, command: tuple[str, str]
+) -> None:
+    let_nodes_answer(monkeypatch, "node1", "node2")
     next(manager.cib.root.iter("lrm_rsc_op")).set("exec-time", "2500")
     _, _, err = run(manager, "crm", *command, "node1")
     assert "web moves from node1 to node2 (outage of about 3.5 s)" in err  # the stop is assumed to take a second

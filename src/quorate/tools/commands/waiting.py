@@ -1,24 +1,27 @@
 """The wait of `crm --wait`, `crm_resource --wait` and a restart.
 
 It ends when the cluster is idle and the units that it has started have survived their first seconds, or when only crash
-loops keep it busy. It never ends during a fencing, a stop, or the start of a service that is not in a loop.
+loops or endlessly failing starts keep it busy.
+
+It never ends during a fencing, a stop, or the start of a service that is not in a loop.
 """
 
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 from quorate.core.scheduler import Cluster, schedule, unpack
+from quorate.core.scheduler.cluster.queries import fail_count_name
 from quorate.diagnosis.doctor.dependencies import all_successors
-from quorate.model.cib import Cib
-from quorate.model.cib.crash_loops import CrashLoop, find_crash_loops
+from quorate.model.cib import Cib, options_at
+from quorate.model.cib.crash_loops import CRASH_GAP_S_MAX, CrashLoop, find_crash_loops
 from quorate.model.cib.document import Element
 from quorate.model.cib.start_order import start_successors
 from quorate.model.graph import ActionKind
 from quorate.model.ids import MILLISECOND
 from quorate.model.sentences import say
-from quorate.model.values import parse_integer
+from quorate.model.values import INFINITY, parse_integer
 from quorate.model.words import in_words
 
 from ..backends import Backend
@@ -31,6 +34,7 @@ from .resources import POLL_INTERVAL_MS, wait_until_idle
 CHECK_INTERVAL_MS = 1_000
 # A unit's start can turn into a failure for 2 s (`core/executor/watched_starts`), which must then reach this node.
 WATCH_MS = 2_500
+_FAILED_STARTS_MIN = 10  # Fewer may be a service that retries until something else is ready.
 _RECENT_S = 3  # The history has whole seconds.
 _LATE_REPLY_MS = 2_000  # A manager that answers later than this may hang, so it is not also asked for the CIB.
 
@@ -63,7 +67,7 @@ def wait_for_change(
         now = call.now()
         if watched_starts is None:
             watched_starts = _unit_starts(cib, ended_before=now - _RECENT_S)
-        loops = find_crash_loops(cib.root, now)
+        loops = [*find_crash_loops(cib.root, now), *(() if is_idle else _endless_starts(cib, now))]
         earlier_loops = loops if earlier_loops is None else earlier_loops
         hopeless_loops = _hopeless_loops(cib, now, change, loops, earlier_loops)
         if (
@@ -72,7 +76,9 @@ def wait_for_change(
             or (hopeless_loops and _is_only_looping(cib, now, hopeless_loops))
         ):
             starts = _unit_starts(cib)
-            new_names = {name for name, *_ in starts - watched_starts} - {_name_of(loop.resource) for loop in hopeless_loops}
+            new_names = {name for name, *_ in starts - watched_starts} - {
+                _name_of(loop.resource) for loop in hopeless_loops
+            }
             if not new_names or timeout_ms <= WATCH_MS + interval_ms:
                 return
             call.pause(WATCH_MS / 1000)
@@ -121,6 +127,23 @@ def _unit_starts(cib: Cib, ended_before: int | None = None) -> set[tuple[str, st
 def _end_of(record: Element) -> int:
     began_at, took_ms = (parse_integer(record.get(name, "")) or 0 for name in ("last-rc-change", "exec-time"))
     return began_at + took_ms // 1000
+
+
+def _endless_starts(cib: Cib, now: int) -> Iterator[CrashLoop]:
+    """Yield the starts that fail again and again on one node, because `start-failure-is-fatal` is off."""
+    if options_at(cib, now).start_failure_is_fatal:
+        return
+    cluster = unpack(cib.root, now)
+    for rsc in cluster.all_resources:
+        name = fail_count_name(rsc)
+        for node in cluster.nodes if not 0 < rsc.migration_threshold < INFINITY else ():
+            count, at = (
+                parse_integer(node.attributes.get(f"{prefix}-{name}#start_0", "")) or 0
+                for prefix in ("fail-count", "last-failure")
+            )
+            is_repaired = node in rsc.running_on and not rsc.failed and not rsc.start_pending
+            if _FAILED_STARTS_MIN <= count < INFINITY and now - at <= CRASH_GAP_S_MAX and not is_repaired:
+                yield CrashLoop(name, node.name, count, at, at, at)
 
 
 def _hopeless_loops(

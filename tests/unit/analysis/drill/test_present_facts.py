@@ -116,7 +116,7 @@ def test_a_volume_may_be_missing_until_the_cluster_activates_it(
 
     answers = {"n1": answer("n1", "present"), "n2": answer("n2", "")}
     monkeypatch.setattr(node_comparison, "_ask_nodes", lambda _, requests, *__: answers if requests else {})
-    monkeypatch.setattr(check, "_without_banned_services", lambda answer, _: answer)
+    monkeypatch.setattr(node_comparison, "_without_banned_services", lambda answer, _: answer)
     parameters = {
         "LVM-activate": '<instance_attributes id="a"><nvpair id="b" name="vgname" value="shared"/></instance_attributes>'
     }

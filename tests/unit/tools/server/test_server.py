@@ -376,6 +376,13 @@ def test_every_command_has_its_link() -> None:
         ("crm", ["conf"], True),
         ("crm", ["configure", "edit", "vip"], True),
         ("crm", ["res", "status"], False),
+        ("crm", ["res", "mov", "web", "n2"], True),
+        ("crm", ["configure", "load", "update", "-"], True),
+        ("crm", ["configure", "show"], False),
+        ("crm_resource", ["-B", "-r", "web"], True),
+        ("crm_resource", ["--locate", "-r", "web"], False),
+        ("crm_attribute", ["-N", "n1", "--name=standby", "-v", "on"], True),
+        ("crm_attribute", ["-N", "n1", "-n", "standby", "-G"], False),
     ],
 )
 def test_full_screen_commands_run_in_the_caller(name: str, args: list[str], local: bool) -> None:
