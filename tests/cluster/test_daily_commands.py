@@ -114,9 +114,9 @@ OTHER_SPELLINGS = (
 )
 # pcs reads the output of the commands that it runs, so these cannot ask.
 PCS_SPELLINGS = (("restart", "pcs resource restart shop"), ("ban", "pcs resource ban shop n1"))
-# Pacemaker prints this with every ban.
-BAN_NOTICE = re.compile(r"(Warning: )?WARNING: Creating rsc_location constraint.*")
-CLAIM = re.compile(r"shop (?:runs on (n\d)|is stopped)")
+# Pacemaker and pcs print this with every ban.
+BAN_NOTICE = re.compile(r"(WARNING: Creating rsc_|Warning: Creating )location constraint.*")
+CLAIM = re.compile(r"shop (?:runs? on (n\d)|(?:is|are) stopped)")
 QUESTION = re.compile(r"\(y/[nN]\)")
 
 

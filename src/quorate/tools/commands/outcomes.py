@@ -45,8 +45,9 @@ def changed_services(change: AwaitedChange, cib: Cib, now: int) -> set[str]:
     """Return the services that the command has named, or whose definitions or constraints it has changed."""
     names = set(change.names)
     if change.before is not None:
-        for xml in _definitions(change.before) ^ _definitions(cib):
-            elements = etree.fromstring(xml).iter()
+        old, new = _definitions(change.before), _definitions(cib)
+        for xml in old.keys() ^ new.keys():
+            elements = (old[xml] if xml in old else new[xml]).iter()
             names |= {element.get(key, "") for element in elements for key in ("id", "rsc", "first", "then")}
     services = service_by_name(unpack(cib.root, now))
     return {services[name] for name in names if name in services}
@@ -91,9 +92,9 @@ def _name_of(rsc: Resource) -> str:
     return rsc.id.partition(":")[0]
 
 
-def _definitions(cib: Cib) -> set[bytes]:
+def _definitions(cib: Cib) -> dict[bytes, etree._Element]:
     sections = (cib.configuration.iterfind(f"{name}/*") for name in ("resources", "constraints"))
-    return {etree.tostring(element, with_tail=False) for section in sections for element in section}
+    return {etree.tostring(element, with_tail=False): element for section in sections for element in section}
 
 
 def _places(cluster: Cluster) -> dict[str, dict[str, _Place]]:

@@ -11,9 +11,10 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterator
 
-from quorate.core.scheduler import Cluster, schedule, unpack
+from quorate.core.scheduler import Cluster, unpack
 from quorate.core.scheduler.cluster.queries import fail_count_name
 from quorate.diagnosis.doctor.dependencies import all_successors
+from quorate.diagnosis.prediction import CibChanges, LiveState, predict_with_transitions
 from quorate.model.cib import Cib, options_at
 from quorate.model.cib.crash_loops import CRASH_GAP_S_MAX, CrashLoop, find_crash_loops
 from quorate.model.cib.document import Element
@@ -160,7 +161,7 @@ def _hopeless_loops(
 
 def _is_only_looping(cib: Cib, now: int, loops: list[CrashLoop]) -> bool:
     """Return whether all that the cluster has left to do is to try again where these loops have failed."""
-    plan = schedule(cib.copy().root, now)
+    plan = predict_with_transitions(LiveState(cib=cib, now=now), CibChanges(cib=cib))[1][0]
     cluster, services = plan.cluster, service_by_name(plan.cluster)
     places = {(_name_of(loop.resource), loop.node) for loop in loops}
     looping_names = {name for name, _ in places}

@@ -63,3 +63,12 @@ def test_a_move_of_the_promoted_role_draws_no_other_replica_along(tmp_path: Path
     assert roles == {"Promoted"}
     shell.ok("crm_resource", "-r", "cl", "--clear", "--node", "node2")
     assert "cli-prefer" not in shell.text
+
+
+def test_clear_removes_a_ban_of_older_tools_and_claims_only_what_it_has_removed(tmp_path: Path) -> None:
+    shell = Shell(tmp_path / "cib.xml")
+    ban = '<rsc_location id="cli-standby-cl" rsc="cl" node="node1" score="-INFINITY"/>'
+    shell.ok("cibadmin", "--create", "--scope", "constraints", "--xml-text", ban)
+    assert "removed: cli-standby-cl" in shell.ok("crm", "resource", "clear", "cl")
+    assert "cli-standby-cl" not in shell.text
+    assert "nothing was removed" in shell.ok("crm", "resource", "clear", "cl")
