@@ -180,9 +180,14 @@ class Shop:
             self.kind = kind
         self.shell(
             "for s in resources constraints; do cibadmin -R -o $s -x /run/$s.xml; done\n"
-            "crm_standby -N n1 -D; crm_standby -N n2 -D; crm_resource --cleanup"
+            "crm_standby -N n1 -D; crm_standby -N n2 -D"
         )
-        until(lambda: self.settle() == "n1", "shop serves on n1")
+        until(self.recover, "shop serves on n1")
+
+    def recover(self) -> bool:
+        """Clear the failures. A start from before the repair can still fail afterwards, so this may be needed twice."""
+        self.shell("crm_resource --cleanup")
+        return self.settle() == "n1"
 
     def settle(self) -> str:
         """Return where the service runs once the cluster has done what it can."""
