@@ -44,18 +44,19 @@ start|validate-all)
     [ "$OCF_RESKEY_colour" != typo ] || refuse "typo is no colour"
     [ $1 = start ] || exit 0
     [ ! -e /run/broken ] || refuse "the stock is gone"
-    touch /run/serving;;
+    echo 1 >/run/serving;;
 *) exit 3;;
 esac
 """
 UNIT = """[Unit]
 DefaultDependencies=no
 [Service]
-ExecStart=/bin/sh -c 'if [ -e /run/broken ]; then sleep 0.5; exit 3; fi; touch /run/serving; exec sleep 9999'
+ExecStart=/bin/sh -c 'if [ -e /run/broken ]; then sleep 0.5; exit 3; fi; echo $$$$ >/run/serving; exec sleep 9999'
 ExecStopPost=/bin/rm -f /run/serving
 """
 UNIT_FILES = "/etc/systemd/system/shop.service /run/systemd/system/shop.service"
 REPAIR = f"""rm -f /run/broken
+kill -0 $(cat /run/serving) || rm -f /run/serving
 [ -e /run/systemd/system/shop.service ] || {{ tee {UNIT_FILES} </etc/shop.unit; systemctl daemon-reload; }}"""
 PRIMITIVES = {
     "agent": "primitive shop ocf:test:Shop params colour=red op monitor interval=10s",
@@ -167,7 +168,8 @@ class Shop:
         return self.lab.run(node, ["sh", "-ec", script]).stdout
 
     def serving_nodes(self) -> str:
-        return " ".join(node for node in NODES if self.shell("test ! -e /run/serving || echo yes", node))
+        """Return the nodes whose marker names a live process. A unit whose file is gone leaves its marker behind."""
+        return " ".join(node for node in NODES if self.shell("! kill -0 $(cat /run/serving) || echo yes", node))
 
     def reset(self, kind: str) -> None:
         for node in NODES:
