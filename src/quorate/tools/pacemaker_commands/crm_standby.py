@@ -23,7 +23,6 @@ from ..command_line.options import (
     with_options,
 )
 from ..commands.attributes import AttributeSelection, find_attributes
-from ..commands.nodes import confirm_standby
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from . import crm_attribute
@@ -92,6 +91,7 @@ def main(call: Invocation, parsed: ParsedArgs) -> int:
         args.append("--quiet")
     if action == "query" and lifetime is None:
         args += ["--default", "off"]
+    call.is_standby_checked = True
     return max(crm_attribute.main(call.for_command("crm_attribute", [*args, "--lifetime", name])) for name in lifetimes)
 
 
@@ -111,8 +111,10 @@ def _confirm_standby(call: Invocation, backend: Backend, node: str, value: str, 
     """
     if not is_true(value):
         return True
-    ask = _ask_yes_no if call.interactive and call.stdin_is_tty and not force else None
-    return confirm_standby(backend, [node], int(call.wall_clock()), call.print_error, ask)
+    from ..commands.switchover_check import confirm_standby  # It loads the scheduler.
+
+    ask = _ask_yes_no if call.interactive and call.stdin_is_tty else None
+    return confirm_standby(call, backend, [node], ask, is_forced=force)
 
 
 def _ask_yes_no(question: str) -> bool:
