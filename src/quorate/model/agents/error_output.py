@@ -15,12 +15,13 @@ from quorate.model.sentences import LocalizedText, say
 from quorate.model.text.patterns import lazy_pattern
 from quorate.model.words import in_words
 
+from .excerpts import ELLIPSIS, damages_name, select_words
+
 REASON_CHARACTERS_MAX = 200  # The length of an exit reason. It must fit an error with a file name and line.
 EXCERPT_CHARACTERS_MIN = 80  # The space for the last output lines, however long the agent's own reason is.
 LOG_LINES_MAX = 100  # Per run of an agent.
 LOG_CHARACTERS_MAX = 1_000  # Per line.
 _EXIT_REASON_PREFIX = "ocf-exit-reason:"
-_ELLIPSIS = " ... "
 _TIMESTAMP = lazy_pattern(r"^\d{4}[-/]\d\d[-/]\d\d[ T][\d:,.]+Z? ")
 _LEVEL = lazy_pattern(r"^(CRIT|CRITICAL|ERROR|WARN|WARNING|NOTICE|INFO|DEBUG):(?:root:)? ?(?:Failed: )?")
 _ERROR_LEVELS = ("CRIT", "CRITICAL", "ERROR")
@@ -117,7 +118,7 @@ def full_reason(reason: LocalizedText, code: int | None, error_output: str) -> L
     if code is not None:
         parts.append(say("reasons.exit-code", code=code))
     reason_text = " ".join(in_words(reason).split())  # The lines have their spaces collapsed too.
-    width = max(REASON_CHARACTERS_MAX - len("; ".join(map(in_words, parts))), EXCERPT_CHARACTERS_MIN)
+    width = max(REASON_CHARACTERS_MAX - sum(len(f"{in_words(part)}; ") for part in parts), EXCERPT_CHARACTERS_MIN)
     excerpt = ""
     for group in candidate_lines(error_output):
         width -= len(f"{excerpt}; ") if excerpt else 0
@@ -175,8 +176,8 @@ def without_middle(text: str, width: int) -> str:
     """
     if len(text) <= width:
         return text
-    kept_length = width - len(_ELLIPSIS)
-    return text[: kept_length - kept_length // 2] + _ELLIPSIS + text[-(kept_length // 2) :]
+    kept_length = width - len(ELLIPSIS)
+    return text[: kept_length - kept_length // 2] + ELLIPSIS + text[-(kept_length // 2) :]
 
 
 def shorten(text: str, width: int) -> str:
@@ -184,13 +185,21 @@ def shorten(text: str, width: int) -> str:
 
     Usually the middle is removed, because a message starts with what failed and ends with why. But `ocf_run` joins all
     output of a program into one line, so the error may be in the middle. The text around that error is then kept. The
-    beginning and the end are kept only if they report an error too.
+    beginning and the end are kept only if they report an error too. A path or a quoted name near an error
+    stays whole if it fits.
     """
     if len(text) <= width:
         return text
-    kept_length = width - len(_ELLIPSIS)
-    head, tail = kept_length - kept_length // 2, kept_length // 2
     error_offsets = [match.start() for match in _ERROR_WORDS.finditer(text)]
+    excerpt = _cut_around_error(text, width, error_offsets)
+    if damages_name(text, excerpt, error_offsets):
+        return select_words(text, width, error_offsets) or excerpt
+    return excerpt
+
+
+def _cut_around_error(text: str, width: int, error_offsets: Sequence[int]) -> str:
+    kept_length = width - len(ELLIPSIS)
+    head, tail = kept_length - kept_length // 2, kept_length // 2
     middle_offsets = [
         start for start in error_offsets if head - min(_CONTEXT_CHARACTERS, head // 2) < start < len(text) - tail
     ]
@@ -211,16 +220,16 @@ def _excerpt(text: str, width: int, error_at: int, *, has_head: bool, has_tail: 
     """
     quarter = width // 4
     head, tail = text[:quarter] if has_head else "", text[-quarter:] if has_tail else ""
-    length = width - len(head) - len(tail) - 2 * len(_ELLIPSIS)
+    length = width - len(head) - len(tail) - 2 * len(ELLIPSIS)
     start = max(0, error_at - min(_CONTEXT_CHARACTERS, length // 3))
     if text[error_at].isupper() and text[error_at + 1].islower():  # A sentence begins here.
         start = error_at
     elif start:
         start = text.find(" ", start, error_at) + 1 or start
     if has_head and error_at + _CONTEXT_CHARACTERS <= len(head) + length:
-        start = min(start, len(head) + len(_ELLIPSIS))
+        start = min(start, len(head) + len(ELLIPSIS))
     start = min(start, len(text) - len(tail) - length)
     end = start + length
-    before = text[:start] if start <= len(head) + len(_ELLIPSIS) else (head + _ELLIPSIS).lstrip()
-    after = text[end:] if len(text) - end <= len(tail) + len(_ELLIPSIS) else (_ELLIPSIS + tail).rstrip()
+    before = text[:start] if start <= len(head) + len(ELLIPSIS) else (head + ELLIPSIS).lstrip()
+    after = text[end:] if len(text) - end <= len(tail) + len(ELLIPSIS) else (ELLIPSIS + tail).rstrip()
     return before + text[start:end] + after

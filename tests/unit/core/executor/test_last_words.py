@@ -288,3 +288,44 @@ def test_a_reason_with_double_spaces_is_not_repeated() -> None:
     reason = "command 'ip route replace  10.77.0.0/24 dev eth0 proto kernel  src 10.77.0.100 ' failed"
     output = f"Error: Invalid prefsrc address.\nocf-exit-reason:{reason}\nERROR: {reason}\n"
     assert full_reason(reason, None, output) == f"{reason}; Error: Invalid prefsrc address."
+
+
+CERTIFICATE = "/etc/letsencrypt/live/shop.example.org/fullchain.pem"
+FILLER = "Please read the manual, and ask your administrator about it. " * 3
+
+
+@pytest.mark.parametrize("width", [EXCERPT_CHARACTERS_MIN, 120, REASON_CHARACTERS_MAX])
+@pytest.mark.parametrize(
+    ("text", "name"),
+    [
+        (
+            f'[emerg] 112#112: cannot load certificate "{CERTIFICATE}": BIO_new_file() failed (SSL: error:80000002:'
+            f"system library::No such file or directory:calling fopen({CERTIFICATE}, r) error:10000080:BIO routines::"
+            "no such file); nginx: configuration file /etc/nginx/nginx.conf test failed",
+            CERTIFICATE,
+        ),
+        (
+            "AH00526: Syntax error on line 33 of /etc/apache2/sites-enabled/shop-le-ssl.conf: SSLCertificateFile: file "
+            f"'{CERTIFICATE}' does not exist or is empty. Action 'start' failed. {FILLER}",
+            "/etc/apache2/sites-enabled/shop-le-ssl.conf",
+        ),
+        (
+            f'{FILLER}FATAL: could not open "/srv/my data/base one/PG_VERSION" {FILLER}',
+            "/srv/my data/base one/PG_VERSION",
+        ),
+        (f"{FILLER}{CERTIFICATE}: Permission denied. {FILLER}", CERTIFICATE),
+        (f"{FILLER}It wants {CERTIFICATE} first. {FILLER}", CERTIFICATE),
+    ],
+    ids=["nginx", "apache", "spaces", "before the error", "no error"],
+)
+def test_a_cut_keeps_the_path_that_the_error_names(text: str, name: str, width: int) -> None:
+    excerpt = shorten(text, width)
+    assert name in excerpt and len(excerpt) <= width
+    assert name in shorten(excerpt, EXCERPT_CHARACTERS_MIN)
+    if width == REASON_CHARACTERS_MAX:
+        assert all(cause in excerpt for cause in ("No such file", "Permission denied", CERTIFICATE) if cause in text)
+
+
+def test_a_path_that_cannot_fit_is_cut() -> None:
+    excerpt = shorten(f"cannot open {'/directory' * 30}/file", 80)
+    assert len(excerpt) == 80 and excerpt.startswith("cannot open /directory") and excerpt.endswith("/file")
