@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from quorate.model.agents import error_output
 from quorate.model.ids import MILLISECOND, SECOND, SELF_FENCING_DEVICE
 from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, Interruption, is_failure, primitive_name
 from quorate.model.incidents.incident_reasons import (
@@ -21,7 +22,6 @@ from quorate.tools.explain.steps import (
     format_reason,
     format_seconds,
     format_step,
-    shorten,
 )
 
 NAMES_MAX = 4  # Further services in one line are only counted.
@@ -219,7 +219,9 @@ def _format_output(fact: Fact) -> Iterator[str]:
     reason = format_reason(fact)
     lines = (line.strip().removeprefix("ocf-exit-reason:") for line in fact.agent_output.splitlines())
     if new_lines := [line for line in dict.fromkeys(lines) if line not in reason]:
-        yield "  output: " + " | ".join(shorten(line, OUTPUT_LINE_LENGTH_MAX) for line in new_lines[-OUTPUT_LINES_MAX:])
+        yield "  output: " + " | ".join(
+            error_output.shorten(line, OUTPUT_LINE_LENGTH_MAX) for line in new_lines[-OUTPUT_LINES_MAX:]
+        )
 
 
 def format_names(names: Sequence[str]) -> str:
@@ -279,6 +281,10 @@ def _format_range_note(incident: Incident) -> str:
     """Say why a downtime is a range, or is not certain."""
     if nodes := sorted({outage.unconfirmed_node for outage in incident.open_interruptions} - {""}):
         return f" (unless still running on {format_names(nodes)})"
+    start_times = {outage.since for outage in incident.interruptions}
+    for fact in incident.facts:
+        if fact.is_estimated and fact.last_healthy_at in start_times:
+            return f" (estimated: it is unknown when {fact.node} was last heard)"
     uncertain_resources = {
         outage.resource
         for outage in incident.interruptions

@@ -72,8 +72,7 @@ def timeline_steps(incident: Incident) -> Iterator[tuple[int, str, list[str]]]:
     timeline = incident.timeline
     losses = (fact for fact in timeline if fact.kind is FactKind.NODE_LOST and fact.last_healthy_at == started_at)
     if started_at < timeline[0].at and (loss := next(losses, None)) is not None and not loss.actor:
-        event = "went down at this time or later" if loss.has_rebooted else "was heard for the last time"
-        yield started_at, f"{loss.node} {event}", []
+        yield started_at, _format_last_contact(loss), []
     fence_targets: set[str] = set()  # nodes that are to be fenced
     previous_step_text = ""
     for fact, count in _without_repeats(timeline):
@@ -88,6 +87,14 @@ def timeline_steps(incident: Incident) -> Iterator[tuple[int, str, list[str]]]:
         if step_text and step_text != previous_step_text:  # one command may change several things
             yield fact.at, f"{step_text} ({count} times until now)" if count else step_text, _agent_output(fact)
             previous_step_text = step_text
+
+
+def _format_last_contact(loss: Fact) -> str:
+    if loss.has_rebooted:
+        return f"{loss.node} went down at this time or later"
+    if loss.is_estimated:
+        return f"{loss.node} may have gone silent at about this time (estimated: one token timeout before its loss)"
+    return f"{loss.node} was heard for the last time"
 
 
 def _format_line(at: int, started_at: int, text: str) -> str:

@@ -65,6 +65,7 @@ class LossReader:
             kind=FactKind.NODE_LOST,
             node=name,
             last_healthy_at=last_healthy_at,
+            is_estimated=not (is_alive or heard_at),
             is_alive=is_alive,
             reason_text=self.mtu_history.on_node_lost(at, name, self.local_node),
         )

@@ -116,6 +116,8 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     interval_ns: int = msgspec.field(default=0, name="interval")  # The interval of a recurring monitor.
     # When the service or node was last known to be healthy; 0 if unknown.
     last_healthy_at: int = msgspec.field(default=0, name="well_at")
+    # For a lost node: the engine gave no time of the last contact, so `last_healthy_at` is derived from the token.
+    is_estimated: bool = False
     # For a lost node: only its cluster daemons have exited. The machine is up, and its services still run.
     is_alive: bool = False
     # The returning node has rebooted, so nothing runs on it.
