@@ -46,6 +46,9 @@ def filter_status(
         nodes=tuple(node for node in status.nodes if node.name in visible_nodes),
         links=tuple(link for link in status.links if link.peer in visible_nodes),
         fences=tuple(_redact_fence(fence, hidden) for fence in status.fences if fence.target in visible_nodes),
+        cancelled_fences=tuple(
+            _redact_fence(fence, hidden) for fence in status.cancelled_fences if fence.target in visible_nodes
+        ),
         # The nodes that are not known to use the new cluster key yet.
         nodes_with_old_key=tuple(name for name in status.nodes_with_old_key if name in visible_nodes),
         banners=tuple(text for text, _ in banners),

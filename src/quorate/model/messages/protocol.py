@@ -326,8 +326,8 @@ class FenceRecord(msgspec.Struct, frozen=True, kw_only=True):
     client: str
     executor: str
     device: str
-    state: str  # "pending", "success" or "failed".
-    reason: str  # Why the action failed.
+    state: str  # "pending", "success" or "failed"; "cancelled" in `StatusReply.cancelled_fences`.
+    reason: str  # Why the action failed or was cancelled.
     cause: str  # Why the node was to be fenced.
     began_at: int
     ended_at: int
@@ -496,6 +496,8 @@ class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply")
     nodes: tuple[NodeInfo, ...] = ()
     links: tuple[LinkState, ...] = ()
     fences: tuple[FenceRecord, ...] = ()
+    # The fencings that the cluster has called off. A manager of 0.4.0 or older lists them in `fences`, as failed.
+    cancelled_fences: tuple[FenceRecord, ...] = ()
     # The warnings for the top of any status display (fencing disabled, no arbiter, forked configuration, ...),
     # including the texts of `wait_reasons`.
     banners: tuple[str, ...] = ()

@@ -345,11 +345,11 @@ def _fence(parsed: ParsedArgs, backend: Backend, operation: str, target: str) ->
 
 
 def _format_event(record: protocol.FenceRecord, *, full: bool) -> str:
-    labels = {"success": "successful", "failed": "failed"}
+    labels = {"success": "successful", "failed": "failed", "cancelled": "cancelled"}
     state = labels.get(record.state, "pending")
     parts = [f"delegate={record.executor}"] * bool(record.executor)
     parts += [f"client={record.client}", f"origin={record.origin}"]
-    if record.state == "failed" and record.reason:
+    if record.state in ("failed", "cancelled") and record.reason:
         parts.append(f"exit-reason='{record.reason}'")
     if full and record.cause:
         parts.append(f"cause='{record.cause}'")
@@ -382,6 +382,9 @@ def _run_history_command(parsed: ParsedArgs, output: CommandOutput, backend: Bac
         for record in records:
             add_fence_element(parent, record)
         return 0
+    if is_verbose and "quiet" not in parsed:  # Pacemaker's XML has no state for a cancelled fencing.
+        cancelled_records = [r for r in backend.status(cib=False).cancelled_fences if target in (None, r.target)]
+        records = sorted((*records, *cancelled_records), key=lambda record: -(record.ended_at or record.began_at))
     for record in records:
         output.print_line(
             str(record.ended_at)

@@ -1,10 +1,12 @@
 """Tests that a result that does not count is not shown as an outcome."""
 
 import msgspec
+import pytest
 
 from quorate.core import effects as fx
-from quorate.core.manager.clients.status_page import fence_records
+from quorate.core.manager.clients.status_page import cancelled_fence_records, fence_records
 from quorate.model.sentences import say
+from quorate.model.words import in_words
 
 from .fencer_helpers import lost, results, rig_with, want
 
@@ -31,3 +33,21 @@ def test_a_request_that_is_planned_again_is_no_failed_fencing() -> None:
         fence.result, confirmed=False, is_obsolete=True, localized_reason=say("reasons.replanned")
     )
     assert fence_records(rig.state) == []
+
+
+@pytest.mark.parametrize(
+    ("code", "is_obsolete", "state"),
+    [
+        *((code, True, "cancelled") for code in ("member-again", "withdrawn", "booted-since", "postponed")),
+        ("ran-on", True, "failed"),
+        ("stays-fenced", False, "failed"),
+    ],
+)
+def test_a_fencing_that_is_called_off_has_not_failed(code: str, is_obsolete: bool, state: str) -> None:
+    rig = fence_lost_node()
+    (fence,) = rig.state.fences.values()
+    reason = in_words(say(f"reasons.{code}", node="n2"))  # Beside 0.4.0, a reason may have no code.
+    fence.result = msgspec.structs.replace(fence.result, confirmed=False, is_obsolete=is_obsolete, reason=reason)
+    listed, cancelled = fence_records(rig.state), cancelled_fence_records(rig.state)
+    assert [record.state for record in (*listed, *cancelled)] == [state]
+    assert bool(cancelled) == (state == "cancelled")

@@ -22,8 +22,9 @@ from quorate.core.manager.signs_of_life import SignsOfLife
 from quorate.core.quorum.conditions import Presence
 from quorate.core.remotes.hosts import RemoteConnectionsView
 from quorate.core.replication.guard import hide_internal_sets
-from quorate.core.replication.refuted import is_refuted, proven_outcome, result_reason
+from quorate.core.replication.refuted import STILL_RUNNING_REASON, proven_outcome, result_reason
 from quorate.core.replication.state import ReplicatedState
+from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.fencing_needs import fencing_needs
 from quorate.model.cib.private import get_any_attribute
@@ -141,6 +142,7 @@ class StatusReplyBuilder:
             nodes=self._nodes(now),
             links=self._links(),
             fences=tuple(fence_records(cluster.state)),
+            cancelled_fences=tuple(cancelled_fence_records(cluster.state)),
             banners=tuple(in_words(message) for message in banners),
             controller_state=self._controller.state_name,
             configuration_synced=situation.synced,
@@ -406,16 +408,29 @@ def _public_cib(state: ReplicatedState) -> bytes:
 
 
 def fence_records(state: ReplicatedState) -> list[protocol.FenceRecord]:
-    """Return all fencing actions that are still in the history, oldest first."""
+    """Return the pending, successful and failed fencings that are still in the history, oldest first."""
+    return [record for record in _all_fence_records(state) if record.state != "cancelled"]
+
+
+def cancelled_fence_records(state: ReplicatedState) -> list[protocol.FenceRecord]:
+    """Return the fencings that were called off, oldest first. They say nothing about a node or a device."""
+    return [record for record in _all_fence_records(state) if record.state == "cancelled"]
+
+
+def _fence_state(result: entries.FenceResult | None) -> str:
+    if result is None:
+        return "pending"
+    if result.reason == STILL_RUNNING_REASON:  # The device reported a success, but the target kept running.
+        return "failed"
+    return "success" if result.confirmed else "cancelled" if result.is_obsolete else "failed"
+
+
+def _all_fence_records(state: ReplicatedState) -> list[protocol.FenceRecord]:
     records = []
     for fence in state.fences.values():
         request, result = fence.request, fence.result
         if result is not None and result.is_obsolete and result.why == say("reasons.replanned"):
             continue  # Nothing was tried, and another request takes its place.
-        outcome = (
-            # a success is refuted if the target was seen to keep running
-            "pending" if result is None else "success" if result.confirmed and not is_refuted(result) else "failed"
-        )
         records.append(
             protocol.FenceRecord(
                 id=request.id,
@@ -425,7 +440,7 @@ def fence_records(state: ReplicatedState) -> list[protocol.FenceRecord]:
                 client=request.client,
                 executor=request.executor,
                 device=result.device if result else "",
-                state=outcome,
+                state=_fence_state(result),
                 reason=result.reason if result else "",
                 cause=request.cause,
                 began_at=request.at,
