@@ -30,6 +30,7 @@ from quorate.model.cib import CibVersion, Operation, crash_loops, status
 from quorate.model.cib.clearing import clear_history
 from quorate.model.cib.confirmed_nodes import read_confirmed_nodes, write_confirmed_nodes
 from quorate.model.cib.document import VERSION_MAX
+from quorate.model.cib.failed_migrations import update_failed_migration
 from quorate.model.cib.fencing_needs import fencing_needs
 from quorate.model.cib.holdings import (
     forget_first_probes,
@@ -447,6 +448,8 @@ def _apply_action_result(state: ReplicatedState, entry: entries.ActionResult, ru
     if rules.version >= entries.FAILED_MIGRATIONS and entry.operation == "migrate_to" and entry.rc:
         # The request has ended the monitors, and no stop follows if the failure blocks the guest and then expires.
         _increment_if_changed(state, status.drop_monitors(state.cib, entry.node, entry.resource))
+    if changed and rules.version >= entries.KEPT_MIGRATION_FAILURES:
+        update_failed_migration(state.cib, entry)
     update_migration_marks(state.cib, entry)
     has_locks = rules.version >= entries.SHUTDOWN_LOCKS
     if has_locks:

@@ -29,6 +29,7 @@ from quorate.model.text.patterns import lazy_pattern
 
 from . import paths
 from .document import Cib, CibError, Element, attributes_of, parse_fragment
+from .failed_migrations import has_failed_migration, is_copied_attribute
 from .options import options_at
 
 CODE = "acl-denied"  # The diagnostic code of a change that the ACLs refuse.
@@ -358,7 +359,18 @@ class _HidingPlan:
                 self.steps.append((child, None))
         if not is_shown:
             del self.steps[first_step:]  # The caller removes the whole element.
+        elif len(self.steps) > first_step and has_failed_migration(element):
+            self._hide_failed_migration(element, first_step)
         return is_shown
+
+    def _hide_failed_migration(self, history: Element, first_step: int) -> None:
+        """Hide the copy of a record in a history of which some part is hidden. No rule can have named the copy."""
+        target, names = self.steps[first_step]
+        if target is history and names is not None:
+            del self.steps[first_step]
+        else:
+            names = [name for name, _ in attributes_of(history)]
+        self.steps.insert(first_step, (history, [name for name in names if not is_copied_attribute(name)]))
 
 
 def _ancestor_tree(elements: Iterable[Element]) -> dict[Element, list[Element]]:

@@ -15,6 +15,7 @@ from quorate.model.return_codes import OP_STATUS_PENDING
 from quorate.model.text.patterns import lazy_pattern
 
 from .document import Cib, Element, detach
+from .failed_migrations import clear_failed_migrations
 from .holdings import forget_history, is_probe_that_found_active, numeric_attribute
 from .remotes import is_connection_element
 from .status import is_failed_result
@@ -35,7 +36,7 @@ def clear_history(cib: Cib, cleanup: HistoryCleared, rules_version: int = entrie
 
     A resource whose state is then unknown gets probed, even if it is no longer configured.
     """
-    changed = False
+    changed = rules_version >= entries.KEPT_MIGRATION_FAILURES and clear_failed_migrations(cib, cleanup)
     for state in _node_states(cib, cleanup):
         if cleanup.history:
             changed |= _clear_operations(state, cleanup, rules_version)
