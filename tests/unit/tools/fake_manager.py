@@ -44,6 +44,7 @@ class FakeManager:
         self.forget_next = False
         self.refuse: dict[str, protocol.Reply] = {}  # request tag -> error reply
         self.fences: tuple[protocol.FenceRecord, ...] = ()
+        self.cancelled_fences: tuple[protocol.FenceRecord, ...] = ()
         self.incidents: tuple[Incident, ...] | None = None
         self.banners: tuple[str, ...] = ()
         self.promises: tuple[protocol.NodePromise, ...] = ()
@@ -143,6 +144,7 @@ class FakeManager:
             controller_state="S_IDLE",
             configuration_synced=self.is_joined,
             fences=self.fences,
+            cancelled_fences=self.cancelled_fences,
             incidents=self.incidents,
             banners=self.banners,
             promises=self.promises,

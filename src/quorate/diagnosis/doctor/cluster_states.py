@@ -26,6 +26,7 @@ from quorate.core.scheduler.cluster.queries import operation_settings
 from quorate.core.scheduler.outcome import final_node
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.core.scheduler.prospects import Prospects, assess, promotion_score_on
+from quorate.core.scheduler.sightings import list_confirmed_nodes
 from quorate.core.scheduler.stop_causes import StopKind, rank_stop_causes
 from quorate.core.scheduler.waits import find_awaited_service
 from quorate.model.cib import Cib
@@ -271,6 +272,9 @@ def placement_obstacle(states: ClusterStates, rsc: Resource) -> LocalizedText:
         return say("cluster.all-standby") if all_standby else say("cluster.no-node")
     if lacks_promoted_instance(rsc) and any(primitive.running_on for primitive in primitives_of(rsc)):
         return _unpromoted_reason(states, rsc)
+    if cause is None and states.cluster.lacks_split_brain_protection:
+        if any(part in states.prospects.constraints.refused for part in primitives_of(rsc)):
+            return say("cluster.unprotected")
     if cause is None:
         return format_planned_start(states, rsc)
     if cause.kind is StopKind.SHUTDOWN_LOCK and cause.node is not None:
@@ -396,10 +400,15 @@ def _duplicates(states: ClusterStates) -> Iterator[tuple[Resource, Resource, tup
                 yield rsc, primitive, nodes
 
 
+def _confirmed_nodes(primitive: Resource) -> tuple[str, ...]:
+    return tuple(node.name for node in list_confirmed_nodes(primitive) if node.online)
+
+
 def multiple_active_points(states: ClusterStates) -> Iterator[HealthStatement]:
-    """Yield a point for each primitive that runs on several nodes and is not harmless."""
-    for rsc, primitive, nodes in _duplicates(states):
-        if not primitive.is_harmless:
+    """Yield a point for each primitive that was seen to run on several nodes, and is not harmless."""
+    for rsc, primitive, _ in _duplicates(states):
+        nodes = _confirmed_nodes(primitive)
+        if len(nodes) > 1 and not primitive.is_harmless:
             yield replace(
                 make_point("error", "found-twice", name=primitive.id, nodes=nodes),
                 services=(rsc.id,),
@@ -410,8 +419,9 @@ def multiple_active_points(states: ClusterStates) -> Iterator[HealthStatement]:
 
 def overlap_points(states: ClusterStates) -> Iterator[HealthStatement]:
     """Yield a notice for each harmless primitive that runs on several nodes."""
-    for rsc, primitive, nodes in _duplicates(states):
-        if primitive.is_harmless:
+    for rsc, primitive, _ in _duplicates(states):
+        nodes = _confirmed_nodes(primitive)
+        if len(nodes) > 1 and primitive.is_harmless:
             step = say("cluster.keeps-one") if primitive.managed else say("cluster.keeps-all", name=primitive.id)
             point = make_point("notice", "overlap", name=primitive.id, nodes=nodes)
             yield replace(point, services=(rsc.id,), next_step=step)
@@ -433,7 +443,19 @@ def _multiple_active_step(rsc: Resource, primitive: Resource) -> Sentence:
 
 
 def possibly_active_points(states: ClusterStates) -> Iterator[HealthStatement]:
-    """Yield a point for services that run on one node and may also be running on a second.
+    """Yield the points for services that run on one node and may also be running on a second."""
+    for _, primitive, nodes in _duplicates(states):
+        active_nodes = _confirmed_nodes(primitive)
+        failures = [failure for failure in failures_of(primitive) if failure.node.name not in active_nodes]
+        if len(active_nodes) == 1 and failures and not primitive.is_harmless:
+            doubtful_nodes = tuple(name for name in nodes if name not in active_nodes)
+            reason = say("cluster.as-answered", reason=failure_reason(failures[-1]))
+            yield _possibly_active_point((primitive.id,), doubtful_nodes, active_nodes, reason)
+    yield from _unseen_points(states)
+
+
+def _unseen_points(states: ClusterStates) -> Iterator[HealthStatement]:
+    """Yield a point for running services that the scheduler does not count as active on a second node.
 
     On the second node, the agent has returned nothing but errors since the boot, so no probe has shown the service's
     state. The cluster has not started the service there, but something else may have, for example at boot.
@@ -455,10 +477,16 @@ def possibly_active_points(states: ClusterStates) -> Iterator[HealthStatement]:
     active_nodes = tuple(
         dict.fromkeys(node.name for suspect in suspects for node in suspect.rsc.running_on if node.name not in nodes)
     )
+    yield _possibly_active_point(names, nodes, active_nodes, _last_agent_reason(suspects[0]))
+
+
+def _possibly_active_point(
+    names: tuple[str, ...], nodes: tuple[str, ...], active_nodes: tuple[str, ...], reason: LocalizedText
+) -> HealthStatement:
     active_nodes_note: LocalizedText = say("cluster.but-not-on", nodes=active_nodes) if active_nodes else ""
     step = say("cluster.look-for-second", names=names, nodes=nodes, here=active_nodes_note, name=names[0])
-    point = make_point("warning", "perhaps-twice", names=names, nodes=nodes, why=_last_agent_reason(suspects[0]))
-    yield replace(point, services=names, next_step=step, commands=(f"quorate explain {names[0]}",))
+    point = make_point("warning", "perhaps-twice", names=names, nodes=nodes, why=reason)
+    return replace(point, services=names, next_step=step, commands=(f"quorate explain {names[0]}",))
 
 
 def _last_agent_reason(suspect: UnseenResource) -> LocalizedText:

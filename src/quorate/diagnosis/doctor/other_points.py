@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from quorate.core.scheduler.cluster import ResourceVariant
+from quorate.core.scheduler.past_migrations import list_failed_migrations
 from quorate.model.arbiters import POWER_BY_KIND, Nature
 from quorate.model.cib import options_at
 from quorate.model.fencing.configuration import read_devices
@@ -31,6 +32,7 @@ from .resource_state import (
     is_serving,
 )
 from .risk_points import absent_nodes_risking_quorum, bring_back_step
+from .shutdown_points import shutdown_points
 
 _DELIBERATE_WARNINGS = (  # warnings about settings that the operator chose
     "manager.fencing-off",
@@ -49,6 +51,7 @@ def other_points(states: ClusterStates, earlier_points: Sequence[HealthStatement
         "" if earlier_points or points or incomplete_unique_clones(states) else say("cluster.all-run")
     )
     online_nodes = states.nodes_in_states("online")
+    points += shutdown_points(states)
     points += (*address_states.conflict_points(states.addresses), *overlap_points(states))
     partly_running_services = []
     for rsc in (rsc for rsc, state in states.services if state == "partly" and is_serving(rsc)):
@@ -191,10 +194,14 @@ def _past_failure_points(
 ) -> Iterator[HealthStatement]:
     """Yield a point for the running services whose failures have not been cleaned up."""
     mentioned_services = {name for point in earlier_points for name in point.services}
+    migrations = list_failed_migrations(states.cluster)
     failed_nodes = {
         rsc.id: tuple(
             dict.fromkeys(
-                failure.node.name for part in primitives_of(rsc) for failure in part.failures if failure.node.online
+                failure.node.name
+                for part in primitives_of(rsc)
+                for failure in (*part.failures, *(step for step in migrations if step.history_id == part.history_id))
+                if failure.node.online
             )
         )
         for rsc, state in states.services

@@ -35,6 +35,7 @@ _FINDING_CODE_BY_POINT: Mapping[str, str] = {
     "down-here": "service-down",  # not running in this partition, which has no quorum
     "unpromoted": "service-down",
     "stuck": "service-blocked",  # blocked, so the cluster takes no further action
+    "shutdown-blocked": "shutdown-blocked",
     "found-twice": "service-twice",
     "perhaps-twice": "service-twice",
     "partly": "instance-failed",  # a clone does not run everywhere
@@ -69,6 +70,7 @@ _FINDING_CODE_BY_POINT: Mapping[str, str] = {
 _REMEDIES_BY_FINDING: Mapping[str, str] = {  # The message code of the remedy, by finding code.
     "service-down": "doctor.mend-service",
     "service-blocked": "doctor.mend-blocked",
+    "shutdown-blocked": "doctor.see-reasons",
     "instance-failed": "doctor.mend-service",
     "quorum-thin": "doctor.power-nodes",
     "memory-short": "doctor.make-room",
@@ -225,6 +227,8 @@ def _remedy(code: str, point: HealthStatement) -> LocalizedText:
     if _heals_by_itself(point):
         return point.next_step
     if code in ("service-down", "instance-failed") and point.advice and point.advice.kind not in _REWORDED_KINDS:
+        return point.advice.text
+    if code == "shutdown-blocked" and point.advice is not None:
         return point.advice.text
     if point.code == "next-failed":
         return say("doctor.mend-there", command=point.command_line)

@@ -87,7 +87,9 @@ def explain_placement(plan: Schedule, rsc: Resource, visited_indexes: frozenset[
         for cause in (*placement.blocked, *(cause for rating in placement.nodes for cause in rating.causes))
     }
     placement.failures = [
-        cause for cause in explanation.failures_of(rsc) if (cause.subject, cause.node) not in reported_failures
+        cause
+        for cause in explanation.failures_of(plan.cluster, rsc)
+        if (cause.subject, cause.node) not in reported_failures
     ]
     return placement
 

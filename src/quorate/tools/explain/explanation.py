@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from quorate.core.scheduler.cluster import Cause, Cluster, Node, Operation, Resource
 from quorate.core.scheduler.cluster.queries import fail_count_name, strip_instance_number
 from quorate.core.scheduler.outcome import primitives, will_run
+from quorate.core.scheduler.past_migrations import list_failed_migrations
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.core.scheduler.prospects import promotion_score_on
 from quorate.core.scheduler.waits import find_shortages
@@ -147,11 +148,12 @@ def _for_all_nodes(cause: ExplainedCause) -> ExplainedCause:
     return replace(with_detail(cause, detail), former_detail=former_detail)
 
 
-def failures_of(rsc: Resource) -> list[ExplainedCause]:
+def failures_of(cluster: Cluster, rsc: Resource) -> list[ExplainedCause]:
     """Return a resource's failures, newest first, one for each operation and node."""
+    failures = [*(step for step in list_failed_migrations(cluster) if step.history_id == rsc.history_id), *rsc.failures]
     return list(
         {
-            (operation.key, operation.node.index): failure_cause(rsc, operation) for operation in reversed(rsc.failures)
+            (operation.key, operation.node.index): failure_cause(rsc, operation) for operation in reversed(failures)
         }.values()
     )
 

@@ -19,6 +19,7 @@ from quorate.core.scheduler.outcome import (
     format_departed_node_advice,
 )
 from quorate.core.scheduler.pipeline import Schedule
+from quorate.core.scheduler.sightings import list_confirmed_nodes
 from quorate.core.scheduler.stop_causes import StopCause, StopKind, find_disabled_owner, rank_stop_causes
 from quorate.model.addresses.reports import AddressTrouble
 from quorate.model.cib.resolved import META
@@ -266,12 +267,12 @@ def why_blocked(plan: Schedule, rsc: Resource) -> Iterator[ExplainedCause]:
             yield explanation.with_result(cause, last_failure)
     elif not assignment.managed and (unmanaged_cause := why_unmanaged(plan.cluster, rsc)) is not None:
         yield unmanaged_cause
-    if len(rsc.running_on) > 1:
+    if len(confirmed_nodes := list_confirmed_nodes(rsc)) > 1:
         yield ExplainedCause(
             kind=cause_kind(Cause.MULTIPLE_ACTIVE),
             subject=f"multiple-active={rsc.multiple_active.value}",
             resource=rsc.id,
-            detail=", ".join(node.name for node in rsc.running_on),
+            detail=", ".join(node.name for node in confirmed_nodes),
         )
 
 

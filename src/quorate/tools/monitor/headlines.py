@@ -50,6 +50,8 @@ _FAILOVER_RISKS = (
     "manager.arbiter-stale",
     "manager.disk-stale",
 )
+# With these banners, the cluster refuses to start services that nothing protects against a split brain.
+_UNPROTECTED = ("manager.two-undefended", "manager.nodes-undefended")
 # These notices say why a service is shown as stopped, or why "Started" may be out of date.
 _SHOWN_NOTICES = ("served-there", "in-part", "unmanaged", "unwatched")
 
@@ -92,6 +94,24 @@ def top_lines(cib: etree._Element, now: int, reply: StatusReply, extra_lines: It
     from quorate.diagnosis.doctor import summarize_health
 
     return (*format_top_lines(summarize_health(Cib(cib), now, reply), now, reply), *extra_lines)
+
+
+def format_fixed_line(reply: StatusReply) -> str:
+    """Return the line that a pipe, and so `pcs status`, gets in place of the top lines.
+
+    It says why the cluster holds back services that Pacemaker might run. Scripts search the status for names and for
+    states such as "Started" or "OFFLINE", so the line has neither.
+    """
+    line = "See `crm_mon -1V` for what needs attention"
+    if any(message.code in _UNPROTECTED for message in reply.banner_messages):
+        return f"{line}: fencing is off and there is no arbiter, so services that could run twice may be held back"
+    if reply.pending_decisions:
+        return f"{line}: the cluster is waiting for an administrator's answer"
+    if any(wait.code == "nodes" and wait.blocks_all_starts for wait in reply.wait_reasons):
+        return f"{line}: services are held back until the absent nodes have joined or are known to be off"
+    if any(wait.blocks_all_starts for wait in reply.wait_reasons):
+        return f"{line}: the cluster is waiting, and holds services back"
+    return line
 
 
 def format_top_lines(points: Sequence[HealthStatement], now: int, reply: StatusReply) -> tuple[str, ...]:

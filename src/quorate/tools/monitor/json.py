@@ -10,7 +10,8 @@ from typing import Any
 import msgspec
 from lxml import etree
 
-from .status import ClusterStatus
+from .formatting import format_iso_time
+from .status import ClusterStatus, cancelled_fence_records
 from .xml import add_status_sections
 
 _BOOLEANS = {"true": True, "false": False}
@@ -41,6 +42,18 @@ def render(status: ClusterStatus) -> str:
         ]
         # each node's last known commitment to self-fence
         value["promises"] = msgspec.to_builtins(reply.promises)
+        if status.options.fence_level and (cancelled_records := cancelled_fence_records(status)):
+            value["cancelled_fencings"] = [
+                {
+                    "action": record.action,
+                    "target": record.target,
+                    "client": record.client,
+                    "origin": record.origin,
+                    "reason": record.reason,
+                    "completed": format_iso_time(record.ended_at),
+                }
+                for record in cancelled_records
+            ]
     value["banners"] = list(status.top_lines)
     return json.dumps(value, indent=2, ensure_ascii=False) + "\n"
 

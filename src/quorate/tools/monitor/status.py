@@ -18,6 +18,7 @@ from lxml import etree
 
 from quorate.core.scheduler import Cluster, unpack
 from quorate.core.scheduler.cluster import Node, Resource, ResourceVariant, Ticket
+from quorate.core.scheduler.past_migrations import list_failed_migrations
 from quorate.model.cib.status_marks import exit_reason
 from quorate.model.messages import protocol
 from quorate.model.options import invalid_value_messages
@@ -28,7 +29,7 @@ from quorate.model.values import parse_digits, parse_integer, parse_score
 from quorate.model.words import in_words
 
 from .formatting import newest_first
-from .headlines import failover_risk_lines, headlines, is_service_down, top_lines
+from .headlines import failover_risk_lines, format_fixed_line, headlines, is_service_down, top_lines
 from .options import DisplayOptions
 from .resources import bundle_parts, display_id, masked_probe_exit_code
 from .selection import Selection
@@ -110,7 +111,7 @@ class ClusterStatus(msgspec.Struct, kw_only=True):
     def printed_top_lines(self) -> tuple[str, ...]:
         """The top lines for text and XML. A script gets one fixed line in their place, without a name or a state."""
         lines = self.top_lines
-        return ("See `crm_mon -1V` for what needs attention",) if lines and self.options.is_for_script else lines
+        return (format_fixed_line(self.reply),) if self.reply and lines and self.options.is_for_script else lines
 
     @property
     def _invalid_value_banners(self) -> tuple[str, ...]:
@@ -431,7 +432,7 @@ def failed_actions(status: ClusterStatus) -> list[ShownFailure]:
     """Return the failed actions on online nodes that pass the filters, one per operation and node."""
     shown_failures = []
     seen: set[tuple[str, str]] = set()
-    for operation in status.cluster.failures:
+    for operation in (*status.cluster.failures, *list_failed_migrations(status.cluster)):
         xml, node = operation.xml, operation.node
         if masked_probe_exit_code(xml) is not None or not node.online:
             continue
@@ -572,6 +573,13 @@ def shown_fence_records(status: ClusterStatus) -> list[protocol.FenceRecord]:
     for record in records:
         latest.setdefault((record.state, record.target, record.action, record.reason), record)
     return list(latest.values())
+
+
+def cancelled_fence_records(status: ClusterStatus) -> list[protocol.FenceRecord]:
+    """Return the fencings that were called off, newest first. Pacemaker's XML has no state for them."""
+    return newest_first(
+        r for r in (status.reply.cancelled_fences if status.reply else ()) if status.shows_node(r.target)
+    )
 
 
 def fence_records_by_state(

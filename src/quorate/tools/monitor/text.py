@@ -1,7 +1,8 @@
 """Render the cluster status as text, in the layout of Pacemaker 3's crm_mon.
 
 Banners are quorate's addition: warning lines that begin with "!!" and come before all sections. `fence_level` is the
-level of --fence-history: 0 shows none, 1 failed and pending fencing, 2 also successful fencing, and 3 everything.
+level of --fence-history: 0 shows none, 1 failed and pending fencing, 2 also successful and cancelled fencing, and 3
+everything.
 """
 
 from __future__ import annotations
@@ -37,6 +38,7 @@ from .status import (
     ShownFailure,
     all_tickets,
     attributes_of,
+    cancelled_fence_records,
     display_name,
     expected_ping_value,
     failed_actions,
@@ -118,6 +120,9 @@ def render(status: ClusterStatus) -> str:
         and successful_fencings
     ):
         _write_fencing(status, writer, "Fencing History", successful_fencings)
+    if options.fence_level > 1 and options.has_section("fencing-succeeded"):
+        if cancelled_fencings := cancelled_fence_records(status):
+            _write_fencing(status, writer, "Cancelled Fencing Actions", cancelled_fencings)
     return writer.text
 
 
@@ -410,17 +415,17 @@ def _format_fencing_outcome(record: protocol.FenceRecord) -> str:
     text += f" for {record.client}@{record.origin}"
     if record.state == "pending":
         return f"{text} pending"
-    text += " successful" if record.state == "success" else " failed"
-    if record.state == "failed" and record.reason:
+    text += " successful" if record.state == "success" else f" {record.state}"
+    if record.state != "success" and record.reason:
         text += f" ({record.reason})"
     return f"{text} at {format_iso_time(record.ended_at)}" if record.ended_at else text
 
 
 def format_fencing_detail(record: protocol.FenceRecord, *, with_cause: bool = True) -> str:
-    state_labels = {"success": "successful", "failed": "failed"}
+    state_labels = {"success": "successful", "failed": "failed", "cancelled": "cancelled"}
     parts = [f"delegate={record.executor}"] * bool(record.executor)
     parts += [f"client={record.client}", f"origin={record.origin}"]
-    if record.state == "failed" and record.reason:
+    if record.state in ("failed", "cancelled") and record.reason:
         parts.append(f"exit-reason='{record.reason}'")
     if record.state != "pending":
         parts.append(f"completed='{format_iso_time(record.ended_at)}'")

@@ -158,3 +158,13 @@ def test_a_failing_fence_device_comes_before_the_question() -> None:
     reply = state.reply(**ASKS, wait_reasons=(WaitReason(code="fencing", text="", localized_text=message),))
     assert reply.pending_decisions
     assert "fencing is failing" in in_words(summarize_health(state.cib, NOW, reply)[0].message)
+
+
+@pytest.mark.parametrize(
+    ("first_rc", "second_rc", "code"), [(0, 0, "found-twice"), (0, 1, "perhaps-twice"), (1, 1, "")]
+)
+def test_a_failed_probe_is_no_proof_of_a_second_copy(first_rc: int, second_rc: int, code: str) -> None:
+    probes = (history("app", ran("app", "monitor", rc)) for rc in (first_rc, second_rc))
+    state = cluster(*probes, up("power"), resources=APP + POWER)
+    codes = [point.code for point in summarize_health(state.cib, NOW, state.reply())]
+    assert [name for name in codes if name.endswith("-twice")] == [code] * bool(code)

@@ -487,3 +487,18 @@ def test_a_search_in_a_pipe_finds_no_word_of_a_banner(tmp_path: Path, option: st
         assert "webshop" not in out and "node9" not in out and out.count("`crm_mon -1V`") == 1
         for arguments in ((option, "--verbose"), ("--output-as=html",), ("--output-as=json",)):
             assert "webshop FAILED on node9" in run(tmp_path, "-1", *arguments)
+
+
+def test_a_cancelled_fencing_is_only_in_the_history(tmp_path: Path) -> None:
+    with FakeManager(str(tmp_path)) as manager:
+        manager.cancelled_fences = (msgspec.structs.replace(fence(1, "cancelled"), reason="it is back"),)
+        assert "Fencing" not in run(tmp_path, "-1V") and "fence_event" not in run(tmp_path, "--output-as=xml")
+        assert "for controller@node1 cancelled (it is back) at" in run(tmp_path, "-1", "-m")
+        assert "reboot of node2 cancelled: " in run(tmp_path, "-1R", "-m")
+        assert "Cancelled" not in run(tmp_path, "-1", "-m", "--node", "node1")
+        (event,) = json.loads(run(tmp_path, "--output-as=json"))["cancelled_fencings"]
+        assert (event["target"], event["reason"]) == ("node2", "it is back")
+        call, out, _ = capturing_invocation(
+            "stonith_admin", "--history", "node2", "--verbose", environ={"QUORATE_RUN": str(tmp_path)}
+        )
+        assert pacemaker_commands.execute(call) == 0 and "reboot of node2 cancelled: " in out.getvalue()

@@ -64,9 +64,17 @@ def add_shutdowns(cluster: Cluster, placement: Placement, outlook: Outlook, step
 
 
 def warn_of_blocked_shutdowns(cluster: Cluster, placement: Placement, plan: Plan) -> list[Message]:
-    leaving = {node for node in cluster.nodes if is_leaving(placement, node)}
     return [
         Message("shutdown-blocked", say("warnings.shutdown-blocked", node=node.name, resource=rsc.id), rsc.id)
+        for node, rsc, _ in list_blocked_stops(cluster, placement, plan)
+    ]
+
+
+def list_blocked_stops(cluster: Cluster, placement: Placement, plan: Plan) -> list[tuple[Node, Resource, Step]]:
+    """Return the stops that a leaving node needs, and that are impossible."""
+    leaving = {node for node in cluster.nodes if is_leaving(placement, node)}
+    return [
+        (node, rsc, stop)
         for node, rsc, stop in _list_vacating_stops(placement, plan.steps, leaving)
         if stop in plan.needed and stop in plan.impossible
     ]

@@ -80,6 +80,10 @@ SENTENCES: Mapping[str, str] = {
     "forbidden": "约束、失败记录或节点状态使它无法在任何节点上运行",
     "question": "关于 {nodes:several} 的问题正在等待回答",
     "unwatched": "集群处于维护状态：不启动、不停止，也不监控任何服务",
+    "unprotected": "隔离已关闭且没有仲裁者，因此拒绝启动它：它可能同时运行两份",
+    "shutdown-blocked": "{node} 无法完成关闭，因为 {name} 不能停止{waiting}",
+    "shutdown-waiting": "（{names:several} 必须在它之后停止）",
+    "shutdown-unmanaged": "集群不管理 {name}",
     "perhaps-twice": "无法确定 {names:several} 是否也在 {nodes:several} 上运行：它的监控在那里失败{why}",
     "as-answered": "（{reason}）",
     "look-for-second": "请登录 {nodes:several}，查看 {names:several} 是否在那里运行。如果是，请在那里停止它{here}，并检查数据。"

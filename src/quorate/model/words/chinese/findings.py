@@ -24,6 +24,7 @@ SENTENCES: Mapping[str, str] = {
     "storage-nfs-clients": "只要有客户端通过 NFS 打开文件，存储集就无法移动，因此它的控制器会被隔离",
     "storage-hold-long": "前端保留写入的时间超过客户端的等待时间",
     "service-down": "服务没有运行，或者没有任何实例被提升",
+    "shutdown-blocked": "节点无法完成关闭，因为有资源不能停止",
     "service-blocked": "服务已失败，集群不再处理它",
     "service-twice": "只能运行一份的服务在多个节点上运行，或曾经如此",
     "instance-failed": "克隆的一个实例已失败",

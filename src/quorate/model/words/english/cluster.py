@@ -136,6 +136,10 @@ SENTENCES: Mapping[str, str] = {
     "question": "A question about {nodes:several} is waiting for an answer",
     # maintenance mode
     "unwatched": "The cluster is in maintenance: it does not start, stop or monitor anything",
+    "unprotected": "fencing is off and there is no arbiter, so its start is refused: it could run twice",
+    "shutdown-blocked": "{node} cannot finish shutting down, because {name} cannot be stopped{waiting}",
+    "shutdown-waiting": " ({names:several} must be stopped after it)",  # inserted into "shutdown-blocked" as {waiting}
+    "shutdown-unmanaged": "the cluster does not manage {name}",
     "perhaps-twice": (
         "It is unknown whether {names:several} also {names:runs|run} on {nodes:several}: {names:its monitor "
         "fails|their monitors fail} there{why}"

@@ -37,6 +37,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "storage-hold-long": "a front holds writes longer than clients wait",
     "service-down": "a service does not run, or no instance of it is promoted",
+    "shutdown-blocked": "a node cannot finish shutting down, because a resource cannot be stopped",
     "service-blocked": "a service has failed, and the cluster takes no further action on it",
     "service-twice": "a service that must run once runs on several nodes, or did so earlier",
     "instance-failed": "an instance of a clone has failed",
