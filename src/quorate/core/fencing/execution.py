@@ -31,6 +31,7 @@ from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.refuted import distrusted_devices_for
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
+from quorate.model.agents.error_output import shorten
 from quorate.model.cib import options_at
 from quorate.model.cib.machine_kinds import PHYSICAL, VIRTUAL, machine_kind_of
 from quorate.model.fencing.configuration import read_devices
@@ -906,7 +907,7 @@ class FenceExecution:
             executor=self.node,
             device=device,
             confirmed=confirmed,
-            reason=in_words(reason)[:REASON_CHARS_MAX],
+            reason=shorten(in_words(reason), REASON_CHARS_MAX),
             at=self._wall.seconds(now),
             is_obsolete=is_obsolete,
             took_ms=took_ms or msgspec.UNSET,

@@ -21,6 +21,7 @@ from quorate.core import events as ev
 from quorate.core.events import ClusterSituation
 from quorate.core.replication.refuted import distrusted_devices_for
 from quorate.core.replication.state import ReplicatedState
+from quorate.model.agents.error_output import shorten
 from quorate.model.cib import Cib
 from quorate.model.fencing.agents import device_limitation, format_device_problem, permits_failover
 from quorate.model.fencing.configuration import fencing_levels, node_attributes, nodes_running_device, read_devices
@@ -348,7 +349,7 @@ def join_reasons(reasons: Sequence[LocalizedText]) -> LocalizedText:
 
 
 def truncate_reason(reason: LocalizedText) -> LocalizedText:
-    return map_texts(reason, lambda text: text[:REASON_CHARS_MAX]) if isinstance(reason, Sentence) else reason
+    return map_texts(reason, lambda text: shorten(text, REASON_CHARS_MAX)) if isinstance(reason, Sentence) else reason
 
 
 def no_device_reason(state: ReplicatedState, target: str) -> LocalizedText:

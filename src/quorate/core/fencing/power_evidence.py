@@ -23,6 +23,7 @@ from quorate.core.membership.silence import CAUSE_LOST_ELSEWHERE, CAUSE_REPORTED
 from quorate.core.parts import ClusterEventContext
 from quorate.core.replication.refuted import refuted_devices
 from quorate.model import entries
+from quorate.model.agents.error_output import shorten
 from quorate.model.cib import options_at
 from quorate.model.engine import group
 from quorate.model.fencing.agents import allows_many_sessions
@@ -321,7 +322,8 @@ class PowerEvidence:
                 self._schedule_checks(now + (POLL_NS if is_off else CHECKS_INTERVAL_NS))
                 return
             answers.checked_at = now
-            answers.failure = "" if rc == 0 or is_off else in_words(agent_failure_message(event))[:REASON_CHARS_MAX]
+            failure = "" if rc == 0 or is_off else in_words(agent_failure_message(event))
+            answers.failure = shorten(failure, REASON_CHARS_MAX)
         if rc == 0:
             answers.was_on, answers.is_wrong = True, False
         elif is_off and inquiry.is_check:
