@@ -12,7 +12,7 @@ from quorate.model.cib import Cib, acl
 from quorate.model.ids import SECOND
 from quorate.tools.monitor.headlines import format_fixed_line
 
-from .test_advice import STORE, Site
+from .advice_helpers import STORE, Site
 
 GUEST = "configure primitive vm ocf:simulated:Guest meta allow-migrate=true op monitor interval=5s"
 

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from .cluster import Node, Resource, Role
 from .cluster.queries import lineage_of
 from .constraints import Order
+from .order.fencing import list_blocked_stops
 from .order.providers import find_kept_providers
 from .outcome import primitives, will_run
 from .pipeline import Schedule
@@ -69,6 +70,21 @@ def find_blocked_dependent(result: Schedule, rsc: Resource) -> Resource | None:
     """Return the blocked resource for whose sake the primitive may not stop."""
     kept = find_kept_providers(result.cluster, result.constraints)
     return next((dependent for (provider, _), dependent in kept.items() if provider is rsc), None)
+
+
+def list_shutdown_obstacles(result: Schedule, node_name: str) -> list[tuple[Resource, Resource]]:
+    """Return each primitive that a leaving node cannot stop, with the primitive that prevents it, which may be itself."""
+    pairs = []
+    for node, rsc, step in list_blocked_stops(result.cluster, result.placement, result.plan):
+        if node.name != node_name or rsc.children:
+            continue
+        obstacle = rsc
+        while (edge := result.plan.impossible.get(step)) is not None:
+            step = edge.first
+            if step.resource is not None and not step.resource.children:
+                obstacle = step.resource
+        pairs.append((rsc, find_blocked_dependent(result, obstacle) or obstacle))
+    return pairs
 
 
 def find_awaited_service(result: Schedule, rsc: Resource) -> Resource | None:

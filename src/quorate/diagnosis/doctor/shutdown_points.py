@@ -6,9 +6,8 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from quorate.core.scheduler.cluster import PRIMITIVE, Node, Resource
-from quorate.core.scheduler.order.fencing import list_blocked_stops
-from quorate.core.scheduler.waits import find_blocked_dependent
+from quorate.core.scheduler.cluster import Node, Resource
+from quorate.core.scheduler.waits import list_shutdown_obstacles
 from quorate.model.sentences import LocalizedText, say
 
 from .advice import advise_managing, advise_unblocking, with_advice
@@ -26,22 +25,12 @@ def shutdown_points(states: ClusterStates) -> Iterator[HealthStatement]:
 
 def _find_obstacles(states: ClusterStates, node: Node) -> dict[str, list[str]]:
     """Return the resources that cannot be stopped, each with the node's other resources whose stops wait for it."""
-    result = states.next_plan
     obstacles: dict[str, list[str]] = {
         suspect.rsc.id: []
         for suspect in states.cluster.unseen
         if suspect.node is node and suspect.was_managed and suspect.cannot_stop and not node.maintenance
     }
-    for host, rsc, stop in list_blocked_stops(result.cluster, result.placement, result.plan):
-        if host.name != node.name or rsc.kind is not PRIMITIVE:
-            continue
-        obstacle, step = rsc, stop
-        while (edge := result.plan.impossible.get(step)) is not None:
-            step = edge.first
-            if step.resource is not None and step.resource.kind is PRIMITIVE:
-                obstacle = step.resource
-        obstacle = find_blocked_dependent(result, obstacle) or obstacle
-        obstacle = obstacle if obstacle.id in states.cluster.resource_by_id else rsc
+    for rsc, obstacle in list_shutdown_obstacles(states.next_plan, node.name):
         obstacles.setdefault(obstacle.id, []).extend([rsc.history_id] if rsc is not obstacle else [])
     return {name: waiting for name, waiting in obstacles.items() if name in states.cluster.resource_by_id}
 

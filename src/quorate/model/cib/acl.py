@@ -29,8 +29,8 @@ from quorate.model.text.patterns import lazy_pattern
 
 from . import paths
 from .document import Cib, CibError, Element, attributes_of, parse_fragment
-from .failed_migrations import has_failed_migration, is_copied_attribute
 from .options import options_at
+from .status_marks import FAILED_MIGRATION_ATTRIBUTE, FAILED_MIGRATION_PREFIX
 
 CODE = "acl-denied"  # The diagnostic code of a change that the ACLs refuse.
 UNRESTRICTED_USERS = frozenset({"root", "hacluster"})
@@ -359,7 +359,7 @@ class _HidingPlan:
                 self.steps.append((child, None))
         if not is_shown:
             del self.steps[first_step:]  # The caller removes the whole element.
-        elif len(self.steps) > first_step and has_failed_migration(element):
+        elif len(self.steps) > first_step and FAILED_MIGRATION_ATTRIBUTE in element.attrib:
             self._hide_failed_migration(element, first_step)
         return is_shown
 
@@ -370,7 +370,9 @@ class _HidingPlan:
             del self.steps[first_step]
         else:
             names = [name for name, _ in attributes_of(history)]
-        self.steps.insert(first_step, (history, [name for name in names if not is_copied_attribute(name)]))
+        self.steps.insert(
+            first_step, (history, [name for name in names if not name.startswith(FAILED_MIGRATION_PREFIX)])
+        )
 
 
 def _ancestor_tree(elements: Iterable[Element]) -> dict[Element, list[Element]]:

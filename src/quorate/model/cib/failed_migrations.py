@@ -12,10 +12,13 @@ from quorate.model.entries import ActionResult, HistoryCleared
 from .document import Cib, Element, element_xpath
 from .status import find_history, is_failed_result
 from .status.records import MIGRATIONS, records_by_id, success_record_id
-from .status_marks import EXIT_REASON_ATTRIBUTE, LOCALIZED_REASON_ATTRIBUTE
+from .status_marks import (
+    EXIT_REASON_ATTRIBUTE,
+    FAILED_MIGRATION_ATTRIBUTE,
+    FAILED_MIGRATION_PREFIX,
+    LOCALIZED_REASON_ATTRIBUTE,
+)
 
-_PREFIX = "failed-migration-"
-_OPERATION_ATTRIBUTE = f"{_PREFIX}operation"
 _COPIED_ATTRIBUTES = (
     "operation",
     "call-id",
@@ -28,7 +31,7 @@ _COPIED_ATTRIBUTES = (
     LOCALIZED_REASON_ATTRIBUTE,
 )
 histories_with_failed_migration = element_xpath(  # It takes the root of a CIB.
-    f"status/node_state/lrm/lrm_resources/lrm_resource[@{_OPERATION_ATTRIBUTE}]"
+    f"status/node_state/lrm/lrm_resources/lrm_resource[@{FAILED_MIGRATION_ATTRIBUTE}]"
 )
 
 
@@ -41,11 +44,11 @@ def update_failed_migration(cib: Cib, result: ActionResult) -> None:
         if (record.get("transition-key"), record.get("rc-code")) != (result.key, str(result.rc)):
             continue  # The result was not recorded, because the step was refused or cancelled.
         has_failed = is_failed_result(result.rc, result.status, result.key)
-        if has_failed or history.get(_OPERATION_ATTRIBUTE) == result.operation:
+        if has_failed or history.get(FAILED_MIGRATION_ATTRIBUTE) == result.operation:
             _drop_copy(history)
         for name in _COPIED_ATTRIBUTES if has_failed else ():
             if (value := record.get(name)) is not None:
-                history.set(_PREFIX + name, value)
+                history.set(FAILED_MIGRATION_PREFIX + name, value)
 
 
 def clear_failed_migrations(cib: Cib, cleanup: HistoryCleared) -> bool:
@@ -55,7 +58,7 @@ def clear_failed_migrations(cib: Cib, cleanup: HistoryCleared) -> bool:
         for history in histories_with_failed_migration(cib.root)
         if cleanup.node in (None, node_name_of(history))
         and cleanup.applies_to(history.get("id", ""))
-        and cleanup.operation in (None, history.get(_OPERATION_ATTRIBUTE))
+        and cleanup.operation in (None, history.get(FAILED_MIGRATION_ATTRIBUTE))
         and not cleanup.interval_ms
     ]
     for history in histories:
@@ -65,15 +68,7 @@ def clear_failed_migrations(cib: Cib, cleanup: HistoryCleared) -> bool:
 
 def _drop_copy(history: Element) -> None:
     for name in _COPIED_ATTRIBUTES:
-        history.attrib.pop(_PREFIX + name, "")
-
-
-def has_failed_migration(element: Element) -> bool:
-    return _OPERATION_ATTRIBUTE in element.attrib
-
-
-def is_copied_attribute(name: str) -> bool:
-    return name.startswith(_PREFIX)
+        history.attrib.pop(FAILED_MIGRATION_PREFIX + name, "")
 
 
 def node_name_of(history: Element) -> str:
@@ -82,6 +77,8 @@ def node_name_of(history: Element) -> str:
 
 def restore_record(history: Element) -> Element:
     """Return the copy in a history as an `lrm_rsc_op` that is no part of the document."""
-    key = success_record_id(history.get("id", ""), history.get(_OPERATION_ATTRIBUTE, ""), 0)
-    values = {name: value for name in _COPIED_ATTRIBUTES if (value := history.get(_PREFIX + name)) is not None}
+    key = success_record_id(history.get("id", ""), history.get(FAILED_MIGRATION_ATTRIBUTE, ""), 0)
+    values = {
+        name: value for name in _COPIED_ATTRIBUTES if (value := history.get(FAILED_MIGRATION_PREFIX + name)) is not None
+    }
     return history.makeelement("lrm_rsc_op", {"id": key, "operation_key": key, "interval": "0", **values})

@@ -107,6 +107,12 @@ def clear_possibly_running(history: Element) -> None:
         del history.attrib[POSSIBLY_RUNNING_ATTRIBUTE]
 
 
+# Failed migration. An `lrm_resource` keeps a copy of such a record in attributes (see `failed_migrations`).
+
+FAILED_MIGRATION_PREFIX = "failed-migration-"  # The name of the record's attribute follows it.
+FAILED_MIGRATION_ATTRIBUTE = f"{FAILED_MIGRATION_PREFIX}operation"  # Every copy has this attribute.
+
+
 # Why an operation failed, as stored in its record. Pacemaker's `exit-reason` has the English text. A second attribute
 # has the same message with its code, so that it can be shown in other languages. Text that an agent wrote has no code,
 # nor has text from earlier releases or from Pacemaker.
