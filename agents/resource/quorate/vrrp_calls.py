@@ -13,10 +13,11 @@ import time
 
 from ocf_contract import Failure, Marker, clock
 from user_scripts import Shortage, replace_file, start_script, state_path
-from vrrp_node import LocalNode, has_address
-from vrrp_states import MASTER, NodeState
+from vrrp_node import LocalNode, has_address, has_address_on
+from vrrp_states import BACKUP, MASTER, NodeState
 
 RELEASE_SECONDS = 2  # The scripts run after this time even if the address has not been removed.
+RESTART_SECONDS = 20  # While its address stays, a master has this long to restart the later members of its group.
 LEAD_SECONDS = 0.1  # A script may run alone for so long, so that quick ones also finish in their order.
 _POLL_SECONDS, _RETRY_SECONDS = 0.01, 0.5
 
@@ -94,14 +95,34 @@ def dispatch(member, lock):
                 transition = state.transitions.pop(0)
         if transition is None:
             time.sleep(_POLL_SECONDS)
-        else:
+        elif not _stays_master(member, transition, state):
             scripts += _call_scripts(member, transition)
             election_ends_at = clock() + transition["patience"]
 
 
+def _stays_master(member, transition, state):
+    """Wait until a former master has removed its address. Return True if it has kept it, and is master again.
+
+    The group's last member restarts whenever an earlier one is added or restarted. That is no change of the state, so
+    neither BACKUP nor MASTER is called. `state` is the one from which the transition was taken.
+    """
+    ip, deadline = transition["released_ip"], clock() + RELEASE_SECONDS
+    if not ip:
+        return False
+    # If more has happened before the dispatcher came to look, the address may have been elsewhere meanwhile.
+    if transition["state"] == state.name == BACKUP and not state.transitions and state.settings:
+        nics = state.settings["nics"]
+        _wait_until(lambda: not has_address_on(ip, nics) or load_state(member).name != BACKUP, RESTART_SECONDS)
+        with locked_state(member) as current:
+            is_next = current.name == MASTER and all(entry["state"] == MASTER for entry in current.transitions)
+            if is_next and has_address_on(ip, nics):
+                current.transitions = []
+                return True
+    _wait_until(lambda: not has_address(ip) or load_state(member).transitions, deadline - clock())
+    return False
+
+
 def _call_scripts(member, transition):
-    if ip := transition["released_ip"]:
-        _wait_until(lambda: not has_address(ip) or load_state(member).transitions, RELEASE_SECONDS)
     for words, user in transition["calls"]:
         if script := _start_when_possible(words, user, transition["is_secure"]):
             _wait_until(lambda script=script: script.poll() is not None, LEAD_SECONDS)

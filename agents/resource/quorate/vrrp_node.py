@@ -15,7 +15,7 @@ from user_scripts import SHORTAGE_ERRNOS
 _NEW_ADDRESS, _GET_ADDRESS, _REQUEST, _ADDRESS_ATTRIBUTE = 20, 22, 0x1, 1
 _HEADER = struct.Struct("IHH8x")
 _SIOCGIFCONF = 0x8912
-_IFREQ = struct.Struct(f"20x4s{struct.calcsize('LLHBBB0L') - 8}x")  # struct ifreq, of which only the address is read
+_IFREQ = struct.Struct(f"16s4x4s{struct.calcsize('LLHBBB0L') - 8}x")  # struct ifreq: the label and the address
 
 
 class LocalNode:
@@ -75,26 +75,41 @@ def has_address(ip):
 
     A bind would always succeed with ip_nonlocal_bind, and a netlink dump skips addresses while others are deleted.
     """
-    family, packed = pack_address(ip)
     try:
-        with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as kernel:
-            return _has_ipv6_address(kernel, packed) if family == socket.AF_INET6 else _has_ipv4_address(kernel, packed)
+        return _find_address(ip, "")
     except OSError:
         return True
 
 
-def _has_ipv4_address(kernel, packed):
+def has_address_on(ip, nics):
+    """Return True only if the kernel says that one of these interfaces has this address."""
+    try:
+        return any(_find_address(ip, nic) for nic in nics or [""])
+    except OSError:
+        return False
+
+
+def _find_address(ip, nic):
+    """Return whether this interface, or any for "", has the address. Raises OSError."""
+    family, packed = pack_address(ip)
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as kernel:
+        return (_has_ipv6_address if family == socket.AF_INET6 else _has_ipv4_address)(kernel, packed, nic)
+
+
+def _has_ipv4_address(kernel, packed, nic):
     buffer = array.array("B", bytes(64 * _IFREQ.size))
     while True:
         request = struct.pack("iP", len(buffer), buffer.buffer_info()[0])
         length, _ = struct.unpack("iP", fcntl.ioctl(kernel, _SIOCGIFCONF, request))
         if length < len(buffer):
-            return (packed,) in _IFREQ.iter_unpack(buffer[:length])
+            labels = [label for label, address in _IFREQ.iter_unpack(buffer[:length]) if address == packed]
+            return any(nic in ("", os.fsdecode(label).rstrip("\0").partition(":")[0]) for label in labels)
         buffer *= 4
 
 
-def _has_ipv6_address(kernel, packed):
-    body = struct.pack("B7xHH16s", socket.AF_INET6, 4 + len(packed), _ADDRESS_ATTRIBUTE, packed)
+def _has_ipv6_address(kernel, packed, nic):
+    index = socket.if_nametoindex(nic) if nic else 0
+    body = struct.pack("B3xIHH16s", socket.AF_INET6, index, 4 + len(packed), _ADDRESS_ATTRIBUTE, packed)
     kernel.send(_HEADER.pack(_HEADER.size + len(body), _GET_ADDRESS, _REQUEST) + body)
     reply = kernel.recv(65536)
     is_found = _HEADER.unpack_from(reply)[1] == _NEW_ADDRESS

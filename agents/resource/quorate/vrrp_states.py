@@ -126,7 +126,9 @@ class NodeState:
         ]
 
     def _enter(self, name, released_ip=""):
-        if name != self.name and (calls := list(self._calls(name))):
+        calls = list(self._calls(name)) if name != self.name else []
+        # Even without a script, the dispatcher must see whether the address leaves, or it would repeat MASTER.
+        if calls or (released_ip and name == BACKUP):
             transition = {"state": name, "calls": calls, "released_ip": released_ip}
             transition |= {key: self.settings[key] for key in ("patience", "is_secure")}
             self.transitions = [*self.transitions, transition][-TRANSITIONS_MAX:]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
+import runpy
 import signal
 import subprocess
 import sys
@@ -39,6 +40,7 @@ class Node:
             "time": SimpleNamespace(sleep=self.sleep),
             "has_carrier": lambda nic: nic not in self.dead_nics,
             "has_address": lambda _: self.now < self.address_ends_at,
+            "has_address_on": lambda *_: self.now < self.address_ends_at,
             "node_attribute": self.attributes.get,
             "start_dispatcher": lambda _: None,
             "run": lambda *words: self.attributes.update({words[2]: words[-1]}),
@@ -129,6 +131,43 @@ def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Node]:
 def test_each_change_of_the_state_is_one_call(node: Node, steps: str, states: str) -> None:
     node.parameters |= {"checks": "alive:0", "interfaces": "eth1:0"}
     assert node.play(steps) == ", ".join(f"{state} 100" for state in states.split())
+
+
+@pytest.mark.parametrize("scripts", ["notify=any", "notify_master=up", "notify_backup=down"])
+@pytest.mark.parametrize(
+    ("restart_seconds", "address_seconds", "is_silent"),
+    [(0.2, 1e9, True), (15, 1e9, True), (3, 1, False), (30, 1e9, False)],
+)
+def test_a_restart_of_the_member_calls_nothing_while_the_address_stays(
+    node: Node,
+    monkeypatch: pytest.MonkeyPatch,
+    scripts: str,
+    restart_seconds: float,
+    address_seconds: float,
+    is_silent: bool,
+) -> None:
+    node.parameters["scripts"] = f"instance=web {scripts}"
+    node.play("start gain")
+    node.started.clear()
+    node.address_ends_at, restarts_at = node.now + address_seconds, node.now + restart_seconds
+
+    def sleep(seconds: float) -> None:
+        node.sleep(seconds)
+        if node.now - seconds < restarts_at <= node.now:
+            node.run("notify", "start")
+
+    monkeypatch.setattr(node.dispatcher, "time", SimpleNamespace(sleep=sleep))
+    assert node.run("notify", "stop") == 0
+    node.play("")
+    node.play("gain")
+    assert len(node.started) == (0 if is_silent else 2 if scripts == "notify=any" else 1)
+
+
+def test_an_address_counts_as_kept_only_on_its_own_interface(node: Node) -> None:
+    has_address_on = runpy.run_path(str(AGENTS / "vrrp_node.py"))["has_address_on"]
+    assert has_address_on("127.0.0.1", ["absent0", "lo"]) and has_address_on("127.0.0.1", [])
+    assert not has_address_on("127.0.0.1", ["absent0"]) and not has_address_on("::1", ["absent0"])
+    assert not has_address_on("192.0.2.77", ["lo"]) and not has_address_on("2001:db8::77", ["lo"])
 
 
 def test_the_weights_of_scripts_count_from_the_second_call_to_the_last(node: Node) -> None:
