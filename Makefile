@@ -32,6 +32,7 @@ help:
 	@echo "make soak         repeat the live tests many times (ONLY=nemesis: another long test); needs root"
 	@echo "make bench        compare failover times and resource use with Corosync and Pacemaker (ONLY=scale: another benchmark)"
 	@echo "make deb, rpm     build the packages, in dist/"
+	@echo "make repository   sign them with your KEY=..., as repositories for apt and dnf"
 	@echo "make help-all     list all targets: more demonstrations, soak tests, simulations and benchmarks (see docs/dev/testing.md)"
 
 ## this list
@@ -87,6 +88,10 @@ deb: .venv/.ready
 rpm: .venv/.ready
 	@sh tests/machines/packages.sh rpm
 	@$(PYTHON) -m packages.rpm.build
+
+## signed apt and dnf repositories of the packages in dist/, in dist/repository (KEY=your OpenPGP key, FROM=another directory)
+repository: .venv/.ready
+	@$(PYTHON) -m packages.repository --key="$$KEY" --from="$${FROM:-dist}"
 
 ## deb and rpm that use the distribution's Python libraries, in dist/system (FORMATS=deb)
 system-packages:

@@ -23,7 +23,7 @@ from quorate.tools.installation.layout import NEEDRESTART_DIR, OWN_COMMANDS
 
 HERE = Path(__file__).resolve().parent
 PACKAGES = ("quorate", "quorate-arbiter", "quorate-pacemaker")
-REINSTALL_COMMAND = "apt-get install --reinstall ./quorate_*.deb"  # the package is in no repository
+REINSTALL_COMMAND = "apt-get install --reinstall ./quorate_*.deb"  # the package may be in no repository
 BUNDLED_COMMENT = """
 Comment: The Python libraries in /usr/lib/quorate/lib/python3 have their copyright
  notices and licences in their own *.dist-info directories."""

@@ -41,6 +41,8 @@ need_managers() {
     need dnf dnf - - -
     need zypper zypper - - -
     need dpkg-scanpackages dpkg-dev - - -
+    need gpg gpg gnupg2 gpg2 gnupg
+    need gpg-agent gpg-agent gnupg2 gpg2 gnupg
     unpacked="$unpacked dnf-plugins"
 }
 need_peers() {
