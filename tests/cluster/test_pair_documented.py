@@ -35,7 +35,7 @@ class Pair:
 
     def commands(self, heading: str) -> list[str]:
         """Return the lines of the code block under the heading."""
-        section = PAGE.read_text().partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
+        section = PAGE.read_text().partition(f"## {heading}\n")[2].partition("\n##")[0]
         (block,) = re.findall(r"^```sh\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)
         return re.sub(r"10\.0\.0\.\d+", lambda address: self._addresses[address[0]], block).splitlines()
 
@@ -86,6 +86,32 @@ def test_nginx_runs_on_both_nodes(pair: Pair) -> None:
     until(lambda: pair.type("n1", "crm_resource --resource nginx-clone --locate").count("is running on") == 2)
     pair.type("n1", "crm_resource --wait")
     assert len(pair.lab.address_holders(VIRTUAL_IP)) == 1
+
+
+def test_the_address_leaves_a_hung_server_unless_both_hang(pair: Pair) -> None:
+    def signal_nginx(node: str, name: str) -> None:
+        pair.type(node, f"master=$(cat /run/nginx.pid); kill -{name} $master $(pgrep -P $master)")
+
+    def await_result(node: str, value: int) -> None:
+        query = ["attrd_updater", "--query", "--name", "web-answers"]
+        until(lambda: f'value="{value}"' in pair.lab.run(node, query, check=False).stdout, f"{node} reports {value}")
+        pair.type("n1", "crm_resource --wait")
+
+    pair.type("n1", "\n".join(pair.commands("Notice a server that hangs")))
+    for node in NODES:
+        await_result(node, 1)
+    (active,) = pair.lab.address_holders(VIRTUAL_IP)
+    (standby,) = set(NODES) - {active}
+    try:
+        for node in (active, standby):
+            signal_nginx(node, "STOP")
+            await_result(node, 0)
+            pair.await_holder(standby)
+    finally:
+        for node in NODES:
+            signal_nginx(node, "CONT")
+    for node in NODES:
+        await_result(node, 1)
 
 
 def test_the_address_returns_to_the_preferred_node(pair: Pair) -> None:

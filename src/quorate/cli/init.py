@@ -86,7 +86,7 @@ USAGE_EXAMPLE = "quorate init --cluster web --node n1=10.0.0.1 --node n2=10.0.0.
     "--service",
     metavar="UNIT",
     help="With --virtual-ip: a systemd service without data, such as nginx. It runs on all nodes, and the address goes "
-    "only where it runs.",
+    "only where it runs. To notice a hang too, add the check of docs/recipes/keepalived.md.",
 )
 @click.option("--start", is_flag=True, help="Also create the key, and start this node now and at boot.")
 @click.option("--force", is_flag=True, help="Replace an existing file.")
