@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.migration.core.keepalived.notifications import NOTIFY_AGENT
 from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
-from quorate.model.cib.imported import IMPORTED_META, IMPORTED_VALUE
+from quorate.model.cib.imported import IMPORTED_META, IMPORTED_VALUE, NOTIFY_AGENT
 from quorate.model.cib.resolved import ResolvedResource, resolve_resource
 from quorate.model.values import is_true
 from quorate.tools.failure import CommandFailed, Exit

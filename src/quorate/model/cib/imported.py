@@ -10,6 +10,8 @@ from .resolved import resolve_resource
 IMPORTED_META = "imported-from"  # The steps of the import find their groups and clones by this meta attribute.
 IMPORTED_VALUE = "keepalived"
 CHECK_AGENT = "ocf:quorate:check"
+NOTIFY_AGENT = "ocf:quorate:notify"
+NOTIFIER_AGENT = "ocf:quorate:notifier"
 PORT_AGENT = "ocf:quorate:NetworkPort"
 IS_FILE_ZERO = 'test ! -e "$0" || ! head -n 1 -- "$0" | grep -Eq "^[[:space:]]*[-+]?0*[1-9]"'  # It checks a track_file.
 LOSS_META_PREFIX = "lost-failover-"

@@ -30,6 +30,7 @@ from ..failure import CommandFailed, Exit
 from ..history import restore
 from ..invocation import Invocation
 from ..shell.configuration import StagedCib
+from ..shell.inheritance import CONSTRAINT_KEYWORDS
 from ..shell.language.kinds import (
     CONTAINER_TAGS,
     REFERENCE_TAGS,
@@ -277,7 +278,9 @@ def _remove_objects(staged: StagedCib, table: ResourcesTable, defined_keys: set[
     for item in obsolete_objects:
         if item.keyword in _ACL_SUBJECTS:  # delete by element, because a resource may have the same name
             detach(item.element)
-    delete(staged.configuration, [item.id for item in obsolete_objects if item.keyword not in _ACL_SUBJECTS])
+    obsolete_ids = [item.id for item in obsolete_objects if item.keyword not in _ACL_SUBJECTS]
+    restated_ids = [id for keyword, id in defined_keys if keyword in CONSTRAINT_KEYWORDS]
+    delete(staged.configuration, obsolete_ids, restated_ids=restated_ids)
     staged.cib.invalidate_caches()
 
 

@@ -20,6 +20,7 @@ from lxml import etree
 from quorate.model.cib import Cib
 from quorate.model.node_names import is_same_name
 
+from .inheritance import find_unmovable, refuse_contradiction
 from .language import kinds
 from .language.kinds import (
     CONSTRAINT_TAGS,
@@ -258,11 +259,18 @@ def _adopt_members(cib: Cib, element: Element, container_id: str, *, redirect_co
     resources = [
         _require_member(cib, element, placeholder.get("id") or "", container_id) for placeholder in placeholders
     ]
+    member_ids = [member.id for member in resources]
+    is_new_group = redirect_constraints and element.tag == "group"
+    candidates = [found for name in member_ids if is_new_group for found in _referring_constraints(cib, name)]
+    unmovable = find_unmovable(candidates, member_ids)
+    for constraint in dict.fromkeys(candidates):
+        refuse_contradiction(constraint, element, member_ids)
     notes: list[str] = []
     for placeholder, member in zip(placeholders, resources, strict=True):
         if redirect_constraints:
             for constraint in _referring_constraints(cib, member.id):
-                notes += rename_references([constraint], member.id, container_id)
+                if constraint not in unmovable:
+                    notes += rename_references([constraint], member.id, container_id)
         cib.unindex_subtree(member.element)
         element.replace(placeholder, detach(member.element))
     for constraint in _referring_constraints(cib, container_id) if redirect_constraints else ():

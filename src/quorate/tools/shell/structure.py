@@ -5,28 +5,41 @@ An object is a CIB element that one statement of the crm language defines. A con
 The functions change a `<configuration>` element in place. They return notes that tell the user about side effects
 ("modified location:l from a to g", "hanging order:o deleted").
 
-Two rules follow crmsh. When a container is deleted, its constraints pass to its first member. When another object is
-deleted, so are the constraints that refer to it and, for a template, the primitives that use it.
+When a container is deleted, its constraints pass to its members (`inheritance`). When another object is deleted, so
+are the constraints that refer to it and, for a template, the primitives that use it.
 
 Adding objects is done in `insertion`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 
 from lxml import etree
 
+from quorate.model.addresses.reports import ADDRESS_AGENT
+from quorate.model.cib.imported import NOTIFIER_AGENT, NOTIFY_AGENT
+from quorate.model.cib.resolved import resolve_resource
+
+from .inheritance import (
+    REFERENCE_ATTRIBUTES,
+    drop_leaver_copies,
+    format_constraint,
+    keep_pattern_locations,
+    pass_to_leaver,
+    pass_to_members,
+    replace_references,
+)
+from .inheritance import constraints as constraints
+from .inheritance import refers_to as refers_to
 from .language import kinds
 from .language.kinds import (
     CLONE_TAGS,
-    CONSTRAINT_TAGS,
     CONTAINER_TAGS,
     RESOURCE_TAGS,
     ConfigObject,
     Element,
     ObjectKind,
-    kind_of,
     members,
     object_of,
     objects,
@@ -34,7 +47,7 @@ from .language.kinds import (
 from .language.lexer import LanguageError
 from .language.lexer import did_you_mean as did_you_mean
 
-_REFERENCE_ATTRIBUTES = ("rsc", "with-rsc", "first", "then")
+_ADDRESS_AGENTS = (ADDRESS_AGENT, "ocf:heartbeat:IPaddr2")
 # Defining an object of these kinds again adds to the existing object instead of being an error.
 MERGED_KEYWORDS = ("node", "property", "rsc_defaults", "op_defaults")
 
@@ -119,60 +132,24 @@ def require_valid_member(
     return member
 
 
-def constraints(configuration: Element) -> Iterator[Element]:
-    constraints_section = configuration.find("constraints")
-    if constraints_section is not None:
-        yield from constraints_section.iterchildren(*CONSTRAINT_TAGS)
-
-
-def refers_to(constraint: Element, name: str) -> bool:
-    return any(constraint.get(attribute) == name for attribute in _REFERENCE_ATTRIBUTES) or any(
-        ref.get("id") == name for ref in constraint.iter("resource_ref")
-    )
-
-
-def rename_references(candidates: Iterable[Element], old_id: str, new_id: str, *, in_sets: bool = True) -> list[str]:
-    """Rename a resource in the given constraints, and return notes. With `in_sets`, also rename it in resource sets."""
+def rename_references(candidates: Iterable[Element], old_id: str, new_id: str) -> list[str]:
+    """Rename a resource in the given constraints, and return notes."""
     notes = []
     for constraint in candidates:
-        is_modified = False
-        for attribute in _REFERENCE_ATTRIBUTES:
-            if constraint.get(attribute) == old_id:
-                constraint.set(attribute, new_id)
-                is_modified = True
-        for reference in constraint.iter("resource_ref") if in_sets else ():
-            if reference.get("id") == old_id:
-                reference.set("id", new_id)
-                is_modified = True
-        if is_modified:
-            notes.append(f"modified {_constraint_label(constraint)} from {old_id} to {new_id}")
+        if refers_to(constraint, old_id):
+            replace_references(constraint, old_id, new_id)
+            notes.append(f"modified {format_constraint(constraint)} from {old_id} to {new_id}")
     return notes
 
 
-def _constraint_label(constraint: Element) -> str:
-    kind = kind_of(constraint)
-    return f"{kind.keyword if kind else constraint.tag}:{constraint.get('id')}"
-
-
 def deduplicate_references(constraint: Element, name: str) -> None:
-    """Keep only the last reference to `name` in a constraint, after a container has replaced several of its members.
-
-    A constraint that now relates the resource only to itself is removed.
-    """
-    references = [candidate for candidate in constraint.iter("resource_ref") if candidate.get("id") == name]
-    for reference in references[:-1]:
-        _drop_reference(reference)
-    direct_references = [
-        constraint.get(attribute) for attribute in _REFERENCE_ATTRIBUTES if constraint.get(attribute) is not None
-    ]
-    parent = constraint.getparent()
-    if parent is not None and (
-        (len(direct_references) == 2 and direct_references[0] == direct_references[1])
-        or _has_too_few_resources(constraint)
-    ):
-        parent.remove(constraint)
-    elif references[1:]:
-        _simplify_set_constraint(constraint)
+    """Keep one reference to `name` in each set of a constraint, after a group has replaced several of its members."""
+    for resource_set in constraint.findall("resource_set"):
+        references = [reference for reference in resource_set.iter("resource_ref") if reference.get("id") == name]
+        for reference in references[:-1]:
+            _drop_reference(reference)
+        if references[1:]:
+            _simplify_set_constraint(constraint)
 
 
 def _drop_reference(reference: Element) -> None:
@@ -182,20 +159,29 @@ def _drop_reference(reference: Element) -> None:
     resource_set = reference.getparent()
     assert resource_set is not None
     resource_set.remove(reference)
-    if len(resource_set) == 1 and "sequential" in resource_set.attrib:
-        del resource_set.attrib["sequential"]
-    if not len(resource_set):
+    remaining = resource_set.findall("resource_ref")
+    if len(remaining) == 1 and not _stands_for_several(remaining[0]):
+        resource_set.attrib.pop("sequential", None)
+    if not remaining:
         constraint = resource_set.getparent()
         if constraint is not None:
             constraint.remove(resource_set)
 
 
+def _stands_for_several(reference: Element) -> bool:
+    """Return whether a reference in a resource set names a tag or a template."""
+    path = "ancestor::configuration/*[self::tags or self::resources]/*[self::tag or self::template][@id=$id]"
+    return bool(reference.xpath(path, id=reference.get("id", "")))
+
+
 def _has_too_few_resources(constraint: Element) -> bool:
     """Return True if a set constraint has no resource left, or is a colocation or order with only one."""
-    if any(constraint.get(attribute) is not None for attribute in (*_REFERENCE_ATTRIBUTES, "rsc-pattern")):
+    if any(constraint.get(attribute) is not None for attribute in (*REFERENCE_ATTRIBUTES, "rsc-pattern")):
         return False
-    resource_count = len(list(constraint.iter("resource_ref")))
-    return resource_count == 0 or (resource_count == 1 and constraint.tag in ("rsc_colocation", "rsc_order"))
+    references = list(constraint.iter("resource_ref"))
+    if len(references) == 1 and constraint.tag in ("rsc_colocation", "rsc_order"):
+        return not _stands_for_several(references[0])
+    return not references
 
 
 def _simplify_set_constraint(constraint: Element) -> None:
@@ -212,7 +198,8 @@ def _simplify_set_constraint(constraint: Element) -> None:
     if (
         attribute_names is None
         or len(references) != 2
-        or any(resource_set.get(a) for resource_set in sets for a in ("sequential", "require-all"))
+        or any({*resource_set.attrib} - {"id", attribute_names[2]} for resource_set in sets)
+        or any(map(_stands_for_several, references))
     ):
         return
     if len(sets) == 1 and constraint.tag == "rsc_colocation":
@@ -223,6 +210,8 @@ def _simplify_set_constraint(constraint: Element) -> None:
         role = parent_set.get(attribute_names[2]) if parent_set is not None else None
         if role is not None:
             constraint.set(f"{attribute}-{attribute_names[2]}", role)
+    if constraint.get("first-action", "start") != "start" and "then-action" not in constraint.attrib:
+        constraint.set("then-action", "start")  # It would default to the first action, unlike that of a set.
     for resource_set in sets:
         constraint.remove(resource_set)
 
@@ -242,6 +231,13 @@ def rename(configuration: Element, old_id: str, new_id: str) -> list[str]:
     _rename_derived_ids(configuration, obj.element, old_id, new_id)
     notes = rename_references(constraints(configuration), old_id, new_id)
     _rename_move_constraints(configuration, old_id, new_id)
+    if obj.element.tag in RESOURCE_TAGS and obj.element.getparent() is configuration.find("resources"):
+        notes += keep_pattern_locations(configuration, old_id, new_id)
+    for pair in configuration.iterfind("resources//primitive/instance_attributes/nvpair[@name='member']"):
+        primitive = next(pair.iterancestors("primitive"))
+        if pair.get("value") == old_id and _agent_of(primitive) == NOTIFIER_AGENT:
+            pair.set("value", new_id)
+            notes.append(f"modified primitive:{primitive.get('id')} from {old_id} to {new_id}")
     for reference in configuration.iterfind("tags/tag/obj_ref"):
         if reference.get("id") == old_id:
             reference.set("id", new_id)
@@ -254,6 +250,10 @@ def rename(configuration: Element, old_id: str, new_id: str) -> list[str]:
             level.set("devices", ",".join(new_id if device == old_id else device for device in devices))
             notes.append(f"modified fencing_topology from {old_id} to {new_id}")
     return notes
+
+
+def _agent_of(primitive: Element) -> str:
+    return str(resolve_resource(primitive).agent)
 
 
 def _rename_derived_ids(configuration: Element, element: Element, old_id: str, new_id: str) -> None:
@@ -303,16 +303,18 @@ def _rename_move_constraints(configuration: Element, old_id: str, new_id: str) -
                 element.set("id", element_id)
 
 
-def delete(configuration: Element, names: Iterable[str]) -> list[str]:
+def delete(configuration: Element, names: Iterable[str], *, restated_ids: Collection[str] = ()) -> list[str]:
     """Delete the named objects and everything that depends on them, and return notes.
 
+    `restated_ids` are the constraints that the caller defines again, so that no member of a container needs a copy.
     Raises LanguageError for an unknown name, in which case nothing is changed.
     """
     selected_objects = [require_object(configuration, name) for name in dict.fromkeys(names)]
+    selected_ids = {*(obj.id for obj in selected_objects), *restated_ids}
     notes: list[str] = []
     for obj in selected_objects:
         if obj.element.getparent() is not None and _is_in_configuration(configuration, obj.element):
-            notes += _remove_object(configuration, obj, {selected_obj.id for selected_obj in selected_objects})
+            notes += _remove_object(configuration, obj, selected_ids)
     return notes
 
 
@@ -326,9 +328,9 @@ def _remove_object(configuration: Element, obj: ConfigObject, selected_ids: set[
     notes: list[str] = []
     parent = element.getparent()
     if parent is not None and parent.tag in CLONE_TAGS:  # A clone cannot exist without its resource.
-        notes += _dissolve_container(configuration, parent)
+        notes += _dissolve_container(configuration, parent, selected_ids)
     if element.tag in CONTAINER_TAGS:
-        notes += _dissolve_container(configuration, element, keep_container=True)
+        notes += _dissolve_container(configuration, element, selected_ids, keep_container=True)
     parent = element.getparent()
     assert parent is not None
     parent.remove(element)
@@ -351,17 +353,18 @@ def _remove_object(configuration: Element, obj: ConfigObject, selected_ids: set[
     return notes
 
 
-def _dissolve_container(configuration: Element, container: Element, *, keep_container: bool = False) -> list[str]:
+def _dissolve_container(
+    configuration: Element, container: Element, selected_ids: set[str], *, keep_container: bool = False
+) -> list[str]:
     """Turn the members of a container into top-level resources, remove the container, and return notes.
 
-    The first member inherits the container's constraints, while resource sets just lose the container. With
-    `keep_container`, the empty container is left for the caller to remove.
+    With `keep_container`, the empty container is left for the caller to remove.
     """
     member_elements = members(container)
     name = container.get("id") or ""
-    notes: list[str] = []
+    notes = pass_to_members(configuration, container, selected_ids)
     if member_elements:
-        notes += rename_references(constraints(configuration), name, member_elements[0].get("id") or "", in_sets=False)
+        _rename_move_constraints(configuration, name, member_elements[0].get("id") or "")
     resources_section = ensure_section(configuration, "resources")
     for member in member_elements:
         resources_section.append(detach(member))
@@ -384,15 +387,15 @@ def _remove_dangling_references(configuration: Element, name: str) -> list[str]:
         for reference in list(constraint.iter("resource_ref")):
             if reference.get("id") == name:
                 _drop_reference(reference)
-        if any(constraint.get(attribute) == name for attribute in _REFERENCE_ATTRIBUTES) or _has_too_few_resources(
+        if any(constraint.get(attribute) == name for attribute in REFERENCE_ATTRIBUTES) or _has_too_few_resources(
             constraint
         ):
             detach(constraint)
-            notes.append(f"hanging {_constraint_label(constraint)} deleted")
+            notes.append(f"hanging {format_constraint(constraint)} deleted")
             notes += _remove_from_tags(configuration, constraint.get("id") or "")
         else:
             _simplify_set_constraint(constraint)
-            notes.append(f"constraint {_constraint_label(constraint)} updated")
+            notes.append(f"constraint {format_constraint(constraint)} updated")
     return notes
 
 
@@ -403,11 +406,10 @@ def _remove_from_tags(configuration: Element, name: str) -> list[str]:
         for reference in tag.findall("obj_ref"):
             if reference.get("id") == name:
                 tag.remove(reference)
-        if not len(tag):
-            parent = tag.getparent()
-            if parent is not None:
-                parent.remove(tag)
+        if tag.find("obj_ref") is None and tag.getparent() is not None:
+            detach(tag)
             notes.append(f"hanging tag:{tag.get('id')} deleted")
+            notes += _remove_dangling_references(configuration, tag.get("id") or "")
     return notes
 
 
@@ -438,7 +440,8 @@ def require_group(configuration: Element, name: str) -> Element:
 
 def add_group_member(
     configuration: Element, group_id: str, member: str, *, before: str | None, after: str | None
-) -> None:
+) -> list[str]:
+    """Add a primitive to a group, by default at its end, and return notes."""
     group = require_group(configuration, group_id)
     members_by_id = {member_element.get("id") or "": member_element for member_element in members(group)}
     if member in members_by_id:
@@ -458,6 +461,18 @@ def add_group_member(
         None,
     )
     obj = require_valid_member(configuration, group, resource, member, group_id)
+    top = [group, *group.iterancestors(*CLONE_TAGS)][-1]
+    notes = drop_leaver_copies(configuration, member)
+    notes += keep_pattern_locations(configuration, member, top.get("id") or "", heir=member)
+    last_member = next(reversed(members_by_id.values()), None)
+    if (
+        neighbor is None
+        and last_member is not None
+        and _agent_of(last_member) == NOTIFY_AGENT
+        and _agent_of(obj.element) in _ADDRESS_AGENTS
+    ):
+        before = last_member.get("id")
+        notes.append(f"{member} goes before {before}, so that the notify scripts find all addresses")
     element = detach(obj.element)
     if before is not None:
         members_by_id[before].addprevious(element)
@@ -467,9 +482,11 @@ def add_group_member(
         list(members_by_id.values())[-1].addnext(element)
     else:
         group.append(element)
+    return notes
 
 
-def remove_group_member(configuration: Element, group_id: str, member: str) -> None:
+def remove_group_member(configuration: Element, group_id: str, member: str) -> list[str]:
+    """Make a member of a group a top-level resource, and return notes."""
     group = require_group(configuration, group_id)
     member_elements = members(group)
     element = next((candidate for candidate in member_elements if candidate.get("id") == member), None)
@@ -483,3 +500,4 @@ def remove_group_member(configuration: Element, group_id: str, member: str) -> N
             f"{member} is the only member of {group_id}", remedy=f"delete the group: `delete {group_id}`"
         )
     ensure_section(configuration, "resources").append(detach(element))
+    return pass_to_leaver(configuration, group, member)

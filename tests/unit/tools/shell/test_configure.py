@@ -432,7 +432,7 @@ def test_the_line_to_blame_is_named_at_the_commit(shell: Shell) -> None:
         ("order c Mandatory: [ a b ] g", "a", "order c Mandatory: [ b sequential=true ] g"),
         ("colocation c inf: ( a b )", "a", ""),
         ("location c { a b } inf: node1", "a", "location c { b } inf: node1"),
-        ("order c Mandatory: a b g", "g", "order c Mandatory: a b"),
+        ("order c Mandatory: a b g", "g", "order c Mandatory: a b m1"),
     ],
 )
 def test_resource_sets_are_updated_after_a_deletion(shell: Shell, line: str, gone: str, left: str) -> None:
@@ -447,7 +447,7 @@ def test_members_of_a_new_group_are_named_once(shell: Shell) -> None:
         "colocation c inf: ( a b ) g", "order o a b", "group h a m", "group h a b", "show c", "show o"
     )
     assert "colocation c inf: h g" in done.out
-    assert done.configuration.find("constraints/rsc_order[@id='o']") is None
+    assert done.find("constraints/rsc_order[@id='o']").get("then") == "b"
 
 
 def test_a_clone_goes_with_its_group(shell: Shell) -> None:

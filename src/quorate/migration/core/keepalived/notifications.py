@@ -11,6 +11,7 @@ import shlex
 from collections.abc import Iterator
 
 from quorate.model.cib.document import Element
+from quorate.model.cib.imported import NOTIFIER_AGENT, NOTIFY_AGENT
 from quorate.model.sentences import say
 
 from .differences import Difference
@@ -18,8 +19,6 @@ from .roles import OWNER_PRIORITY, Notification, Role
 from .services import Service
 from .writer import COMMON_META, ResourceWriter, command_parameters, without_empty
 
-NOTIFY_AGENT = "ocf:quorate:notify"
-NOTIFIER_AGENT = "ocf:quorate:notifier"
 SCRIPT_META = {"kill-leftovers": "false"}  # A script, and a daemon that it has started, outlive the resource.
 _RIVAL_KEYWORD = "notify_master_rx_lower_pri"
 

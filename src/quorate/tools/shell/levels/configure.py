@@ -12,6 +12,8 @@ from functools import partial
 from quorate.model.values import is_true
 
 from .. import advice, completions
+from ..inheritance import keep_pattern_locations
+from ..language.kinds import members
 from ..language.lexer import LanguageError, TokenCursor
 from ..language.parse import keyword_of
 from ..language.resources import parse_monitor
@@ -33,6 +35,10 @@ def create_object(session: Session, keyword: str, args: list[str]) -> int:
     for text in advice.deprecation_notes([keyword, *args]):
         session.note(text)
     obj, notes = staged.create(line)
+    for member in members(obj.element):
+        if pattern_notes := keep_pattern_locations(staged.configuration, member.get("id", ""), obj.id):
+            notes = [*notes, *pattern_notes]
+            staged.cib.invalidate_caches()
     for text in staged.agent_registry.deprecation_notes:
         session.note(text)
     staged.agent_registry.deprecation_notes.clear()
@@ -96,13 +102,14 @@ def _modify_group(session: Session, args: list[str]) -> int:
                 if rest[0] not in ("after", "before") or len(rest) != 2:
                     raise LanguageError(f"modgroup: expected after|before MEMBER (at {rest[0]!r})")
                 before, after = (rest[1], None) if rest[0] == "before" else (None, rest[1])
-            add_group_member(staged.configuration, group, member, before=before, after=after)
+            notes = add_group_member(staged.configuration, group, member, before=before, after=after)
         elif action == "remove":
             if rest:
                 raise LanguageError("modgroup: one member at a time is removed", near=rest[0])
-            remove_group_member(staged.configuration, group, member)
+            notes = remove_group_member(staged.configuration, group, member)
         else:
             raise LanguageError("modgroup: expected add or remove", near=action)
+    print_notes(session, notes)
     return 0
 
 

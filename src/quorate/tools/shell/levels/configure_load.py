@@ -24,6 +24,7 @@ from quorate.tools.shell.insertion import find_existing, insert, merge, objects_
 
 from ...failure import CommandFailed, Exit
 from .. import advice, completions, failover_time
+from ..inheritance import CONSTRAINT_KEYWORDS, list_memberships, pass_to_leavers
 from ..language.kinds import (
     CONTAINER_TAGS,
     KIND_BY_KEYWORD,
@@ -198,6 +199,19 @@ def stage_lines(session: Session, lines: list[LoadedLine], *, never_merge: bool)
             session.note(f"line {line.number}: {text}")
 
 
+def stage_definitions(session: Session, lines: list[LoadedLine], *, never_merge: bool) -> None:
+    """Stage the lines. A member that they take out of its group keeps the constraints that they do not define."""
+    staged = session.staged
+    old_memberships = list_memberships(staged.configuration)
+    stage_lines(session, lines, never_merge=never_merge)
+    if not old_memberships:
+        return
+    restated_ids = {id for keyword, id in defined_object_keys(lines) if keyword in CONSTRAINT_KEYWORDS}
+    for note in pass_to_leavers(staged.configuration, old_memberships, restated_ids):
+        session.info(note)
+        staged.cib.invalidate_caches()
+
+
 def _check_constraint_resources(session: Session, keyword: str, element: Element) -> None:
     """Check that the resources of a file's constraint exist."""
     if keyword not in ("location", "colocation", "order", "rsc_ticket"):
@@ -318,7 +332,7 @@ def _stage_text(session: Session, text: str, method: str) -> set[str]:
     elif method == "push":
         _remove_objects_except(staged.configuration, defined_object_keys(lines))
         staged.cib.invalidate_caches()
-    stage_lines(session, lines, never_merge=False)
+    stage_definitions(session, lines, never_merge=False)
     if method != "update":
         _replace_nodes(session, lines)
     property_sets = (parse(line.tokens, staged.parse_context()) for line in lines if line.keyword == "property")

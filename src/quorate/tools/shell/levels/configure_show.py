@@ -16,6 +16,7 @@ from lxml import etree
 
 from .. import completions
 from ..configuration import StagedCib
+from ..inheritance import CONSTRAINT_KEYWORDS
 from ..language.kinds import CONTAINER_TAGS, RESOURCE_TAGS, ConfigObject, members
 from ..language.lexer import LanguageError, split_line
 from ..language.render import agent_name, mask_secrets
@@ -268,10 +269,11 @@ def _apply_edited_text(session: Session, selection: Selection, text: str) -> Non
         defined_keys = configure_load.defined_object_keys(lines)
         removed_ids = [obj.id for obj in selection.objects if (obj.keyword, obj.id) not in defined_keys]
         if removed_ids:
-            for note in delete(staged.configuration, [name for name in removed_ids]):
+            restated_ids = [id for keyword, id in defined_keys if keyword in CONSTRAINT_KEYWORDS]
+            for note in delete(staged.configuration, removed_ids, restated_ids=restated_ids):
                 session.info(note)
             staged.cib.invalidate_caches()
-        configure_load.stage_lines(session, lines, never_merge=True)
+        configure_load.stage_definitions(session, lines, never_merge=True)
 
 
 def _filter(session: Session, args: list[str]) -> int:
