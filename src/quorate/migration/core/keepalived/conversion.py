@@ -7,9 +7,11 @@ from ipaddress import ip_address
 
 import msgspec
 
+from quorate.migration.core import MigrationError
 from quorate.model.cib import Cib
 from quorate.model.sentences import LocalizedText
 
+from .braces import blame_brace
 from .differences import Difference, Grade, loss_attributes
 from .director import add_director, director_differences
 from .notifications import notification_differences
@@ -43,7 +45,13 @@ def convert(
 
     `link` has each node's own address. `found_differences` are those that the caller has found outside the files.
     """
-    services = match_services(configurations)
+    mistakes = [item.brace_mistake for item in configurations if item.brace_mistake is not None]
+    try:
+        services = match_services(configurations)
+    except MigrationError as error:
+        if not mistakes:
+            raise
+        raise blame_brace(mistakes[0], error) from None
     token_ms = derive_token_ms(services)
     by_consequence: dict[LocalizedText, Difference] = {}  # The files of the nodes mostly have the same lines.
     for configuration in configurations:
@@ -51,7 +59,7 @@ def convert(
             by_consequence.setdefault(difference.consequence, difference)
     for difference in director_differences(configurations):
         by_consequence.setdefault(difference.consequence, difference)
-    differences = [*by_consequence.values()]
+    differences = [*mistakes, *by_consequence.values()]
     for service in services:
         differences += [
             *election_differences(service),

@@ -7,11 +7,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from quorate.migration.core import import_error
+import msgspec
+
+from quorate.migration.core import MigrationError, import_error
 from quorate.model.files.keepalived import INSTANCES_MAX, LINE_CHARACTERS_MAX, SourceLine, Statement, StatementTree
 from quorate.model.sentences import say
 
 from .addresses import SOURCE_KEYWORDS, node_addresses
+from .braces import blame_brace, find_brace_mistake
 from .checks import DEFINITIONS, Definitions
 from .defaults import Defaults
 from .grammar import nest_statements
@@ -27,6 +30,19 @@ def interpret_node(tree: StatementTree, file: str, node: str, *peers: str) -> No
     """Return what the file means on `node`. Raises MigrationError."""
     remarks = Remarks()
     _check_text(tree, remarks)
+    mistake = find_brace_mistake(tree.pieces)
+    try:
+        configuration = _interpret_pieces(tree, file, node, peers, remarks)
+    except MigrationError as error:
+        if mistake is None:
+            raise
+        raise blame_brace(mistake, error) from None
+    return msgspec.structs.replace(configuration, brace_mistake=mistake)
+
+
+def _interpret_pieces(
+    tree: StatementTree, file: str, node: str, peers: Sequence[str], remarks: Remarks
+) -> NodeConfiguration:
     for name, line in tree.conditions:
         if name not in (node, *peers):
             raise error_at(line, say("conversion.other-host", name=name, node=node, peer=", ".join(peers)))

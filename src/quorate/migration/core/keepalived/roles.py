@@ -134,3 +134,4 @@ class NodeConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     own_addresses: tuple[str, ...]  # The source addresses of its advertisements, where they are configured.
     peer_addresses: tuple[str, ...]
     differences: tuple[Difference, ...]
+    brace_mistake: Difference | None = None  # keepalived runs with such a file, but may skip parts of it.

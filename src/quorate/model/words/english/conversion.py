@@ -45,6 +45,12 @@ SENTENCES: Mapping[str, str] = {
         "the block {keyword} is not known here and would be lost; correct its name or the braces before it, or remove"
         " it"
     ),
+    "no-closing-brace": "the opening brace after {keyword} is not closed; add the closing brace",
+    "no-opening-brace": "{keyword} has no opening brace; add it",
+    "extra-opening-brace": "this opening brace follows no keyword; remove it",
+    "extra-closing-brace": "this closing brace has no opening brace; remove it, or add the opening one",
+    "early-closing-brace": "this closing brace ends {keyword} before {lost}; remove the extra one here or above",
+    "brace-first": "{mistake}. As the file stands, the import fails: {error}",
     "block-ends-section": (
         "keepalived does not know the block {keyword} here, and ends {section} at its closing brace; so does the import"
     ),
