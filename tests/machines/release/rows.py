@@ -69,5 +69,6 @@ LEFT_OUT = {
         "demo demo-ansible demo-drbd demo-libvirt demo-machines demo-migration demo-pair demo-rpm demo-storage"
     ),
     "A reader must judge its output.": "blind-test coverage matrix plans-previous scheduler-grid",
+    "It needs the user's key. The contract tests cover it.": "repository",
     "It needs the libraries of Debian 14.": "system-packages lint-packages",
 }

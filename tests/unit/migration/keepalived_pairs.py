@@ -9,11 +9,23 @@ from lxml import etree
 
 from quorate.cli.import_ import import_
 from quorate.cli.import_keepalived import ImportRequest, KeepalivedPlan, plan_import
+from quorate.migration.core.keepalived.conversion import Conversion, convert
+from quorate.migration.core.keepalived.node import interpret_node
 from quorate.model.cib import Cib
 from quorate.model.cib.status import ensure_node_state, set_attribute
+from quorate.model.files.keepalived import statement_tree
 
 IP = "192.0.2.100"
 NODES = ("n1", "n2")
+
+
+def conversion_of(*texts: str) -> Conversion:
+    link = {f"n{number}": f"192.0.2.{8 + number}" for number in range(1, len(texts) + 1)}
+    configurations = [
+        interpret_node(statement_tree(text, node, file=node, include=None), node, node)
+        for node, text in zip(link, texts, strict=True)
+    ]
+    return convert(configurations, link)
 
 
 def instance(priority: int, *lines: str, name: str = "web", address: str = f"{IP}/24", nic: str = "eth0") -> str:

@@ -6,7 +6,7 @@ import pytest
 
 from quorate.migration.core import MigrationError
 
-from .test_keepalived_spellings import conversion_of
+from .keepalived_pairs import conversion_of
 
 LINES = """\
 global_defs {

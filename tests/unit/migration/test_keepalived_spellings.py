@@ -8,15 +8,13 @@ from pathlib import Path
 import pytest
 
 from quorate.migration.core import MigrationError
-from quorate.migration.core.keepalived.conversion import Conversion, add_conversion, convert
+from quorate.migration.core.keepalived.conversion import Conversion, add_conversion
 from quorate.migration.core.keepalived.differences import Grade
-from quorate.migration.core.keepalived.node import interpret_node
 from quorate.model.cib import Cib
 from quorate.model.cib.imported import stored_losses
-from quorate.model.files.keepalived import statement_tree
 from tests.messages import has_message
 
-from .keepalived_pairs import IP, instance, parameters_of, script
+from .keepalived_pairs import IP, conversion_of, instance, parameters_of, script
 
 PLAIN, BACKUP = instance(100), instance(90)
 TRACK = "track_script { alive }"
@@ -73,15 +71,6 @@ SPELLINGS = [
         "weight-dropped",
     ),
 ]
-
-
-def conversion_of(*texts: str) -> Conversion:
-    link = {f"n{number}": f"192.0.2.{8 + number}" for number in range(1, len(texts) + 1)}
-    configurations = [
-        interpret_node(statement_tree(text, node, file=node, include=None), node, node)
-        for node, text in zip(link, texts, strict=True)
-    ]
-    return convert(configurations, link)
 
 
 def cib_of(conversion: Conversion) -> Cib:

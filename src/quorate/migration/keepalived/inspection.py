@@ -15,11 +15,10 @@ from quorate.base import kernel
 from quorate.base.checks import programs
 from quorate.migration.core import MigrationError
 from quorate.migration.core.keepalived.director import DIRECTOR_AGENT
-from quorate.migration.core.keepalived.notifications import NOTIFIER_AGENT
 from quorate.migration.core.keepalived.routes import ROUTES_AGENT
 from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.cib import Cib
-from quorate.model.cib.imported import CHECK_AGENT, PORT_AGENT
+from quorate.model.cib.imported import CHECK_AGENT, NOTIFIER_AGENT, PORT_AGENT
 from quorate.model.cib.resolved import ResolvedResource
 from quorate.model.files.daemon_uses import UseKind
 from quorate.model.messages.peer_requests import KeepalivedInspection

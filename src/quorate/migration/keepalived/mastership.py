@@ -10,8 +10,8 @@ from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 
 from quorate.base import directories
-from quorate.migration.core.keepalived.notifications import NOTIFIER_AGENT
 from quorate.model.cib import Cib
+from quorate.model.cib.imported import NOTIFIER_AGENT
 from quorate.model.cib.resolved import resolved
 from quorate.tools.doctor.imported_scripts import notifier_entries
 from quorate.tools.node.node_files import write_atomically

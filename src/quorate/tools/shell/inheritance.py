@@ -243,7 +243,7 @@ def _bare_copy(constraint: Element, name: str, heir: str) -> Element:
     replace_references(duplicate, name, heir)
     for element in duplicate.iter(etree.Element):
         if element.tag not in REFERENCE_TAGS:
-            element.attrib.pop("id", None)
+            element.attrib.pop("id", "")
     return duplicate
 
 
@@ -252,7 +252,7 @@ def _meaning(constraint: Element) -> list[tuple[str, dict[str, str]]]:
     return [
         (
             str(element.tag),
-            {key: value for key, value in element.items() if key != "id" or element.tag in REFERENCE_TAGS},
+            {str(key): str(value) for key, value in element.items() if key != "id" or element.tag in REFERENCE_TAGS},
         )
         for element in constraint.iter(etree.Element)
     ]

@@ -161,7 +161,7 @@ def _drop_reference(reference: Element) -> None:
     resource_set.remove(reference)
     remaining = resource_set.findall("resource_ref")
     if len(remaining) == 1 and not _stands_for_several(remaining[0]):
-        resource_set.attrib.pop("sequential", None)
+        resource_set.attrib.pop("sequential", "")
     if not remaining:
         constraint = resource_set.getparent()
         if constraint is not None:

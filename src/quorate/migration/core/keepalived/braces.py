@@ -50,7 +50,7 @@ def find_brace_mistake(pieces: Sequence[Statement]) -> Difference | None:
 def blame_brace(mistake: Difference, error: MigrationError) -> MigrationError:
     """Return an error that names the brace first, because the other error may only follow from it."""
     problem = say("conversion.brace-first", mistake=mistake.consequence, error=error.localized_message)
-    return import_error(mistake.place, problem)
+    return import_error(str(mistake.place), problem)
 
 
 def _unclosed(block: Statement) -> Difference:
