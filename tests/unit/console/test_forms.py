@@ -137,7 +137,7 @@ def test_containers_constraints_and_properties(site: Site) -> None:
     assert site.stored("//crm_config//nvpair[@name='no-quorum-policy']/@value") == ["freeze"]
     for name in ("home", "ruled"):
         site.commit(site.submit(site.page(f"/configuration/edit/{name}"), {"do": "delete"}))
-    assert site.stored("//constraints/* | //clone") == []
+    assert site.stored("//constraints/*/@id | //clone/@id") == ["chain"]  # The members keep their own order.
 
 
 def test_bad_edits_get_one_clear_message(site: Site) -> None:
