@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from quorate.console.cluster import Principal
+from quorate.console.configuration_values import Definitions
+from quorate.console.reading.definitions import definitions_of
+from quorate.console.reading.incidents import incident_records, timeline
 from quorate.console.reading.resources import explain_placement
-from quorate.console.reading.snapshot import build_snapshot
-from quorate.console.values import Why
+from quorate.console.reading.snapshot import build_snapshot, parse_cib
+from quorate.console.values import Change, TimeLine, Why
 from quorate.model.dates.zones import UTC, LocalTime
 from quorate.model.messages.protocol import PendingDecision, StatusReply
 from tests import build
@@ -26,7 +29,7 @@ _RUNNING = _VIP + history("server", _START)
 
 
 class ReplyCluster(StandIn):
-    """A fake cluster whose status and explanations come from a status reply."""
+    """A fake cluster whose status, explanations, incidents and configuration come from a status reply."""
 
     def __init__(self, status_reply: StatusReply) -> None:
         super().__init__(read(status_reply))
@@ -34,6 +37,16 @@ class ReplyCluster(StandIn):
 
     async def explain_placement(self, who: Principal, resource: str) -> Why:
         return explain_placement(self._snapshot, resource)
+
+    async def incident_timeline(self, who: Principal, name: str) -> TimeLine:
+        records = {record.incident.id: record for record in incident_records(self._snapshot)}
+        return timeline(self._snapshot, records[name])
+
+    async def definitions(self, who: Principal, resource: str = "", draft: str = "") -> Definitions:
+        return definitions_of(parse_cib(self._snapshot.reply), resource)
+
+    async def drafts(self, who: Principal) -> tuple[Change, ...]:
+        return ()
 
 
 def _pair(*states: str, **fields: object) -> StatusReply:

@@ -8,27 +8,28 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from quorate.console.values import Outage, Status
+from quorate.console.values import Outage
 
 from . import chromium, samples
 from .outages import OUTAGES, ReplyCluster
 from .standin import StandIn, application, served
+from .stories import CONFIGURED, CRASH_LOOP, INCIDENT_PATH
 
 TELEPHONE = (390, 780)
-PICTURES: dict[str, tuple[Status, str, tuple[int, int], str]] = {
-    "console": (replace(samples.LOST, outage=Outage(services=("web",))), "/", (1000, 640), "light"),
-    "console-outage": (ReplyCluster(OUTAGES["crash-loop"]).status_now, "/", TELEPHONE, "light"),
-    "console-move": (samples.HEALTHY, "/act/move?resource=database&node=db1", TELEPHONE, "light"),
-    "console-incident": (samples.HEALTHY, f"/incidents/{samples.LOSS.id}", TELEPHONE, "dark"),
+PICTURES: dict[str, tuple[StandIn, str, tuple[int, int], str]] = {
+    "console": (StandIn(replace(samples.LOST, outage=Outage(services=("web",)))), "/", (1000, 640), "light"),
+    "console-outage": (ReplyCluster(OUTAGES["crash-loop"]), "/", TELEPHONE, "light"),
+    "console-move": (StandIn(), "/act/move?resource=database&node=db1", TELEPHONE, "light"),
+    "console-incident": (ReplyCluster(CRASH_LOOP), INCIDENT_PATH, TELEPHONE, "dark"),
+    "console-configuration": (ReplyCluster(CONFIGURED), "/configuration", (1000, 1080), "light"),
 }
 
 
 def take(place: Path) -> None:
     place.mkdir(exist_ok=True)
     with chromium.started() as browser:
-        for name, (status, path, (width, height), scheme) in PICTURES.items():
+        for name, (cluster, path, (width, height), scheme) in PICTURES.items():
             size = {"width": width, "height": height}
-            cluster = StandIn(status)
             cluster.report = None
             with (
                 served(application(cluster)) as address,

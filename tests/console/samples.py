@@ -9,6 +9,7 @@ from quorate.console.values import (
     Bar,
     Change,
     Choice,
+    DownPeriod,
     Downtime,
     Effects,
     Failure,
@@ -332,6 +333,9 @@ TIME_LINE = TimeLine(
     ),
     marks=_marks(),
     downtimes=(Downtime(resource="web", min_s=8.2, max_s=8.2),),
+    cause=told("db1 stopped answering on all heartbeat links", "pages.cause-silent", node="db1"),
+    next_step=told("Check the power, the network and the kernel log of db1", "pages.step-node", node="db1"),
+    down_periods=(DownPeriod(resource="web", began_at=LOSS.began_at, ended_at=LOSS.began_at + 8),),
     bars=(
         Bar(resource="web", node="db1", role="Started", ended_at=LOSS.began_at),
         Bar(resource="web", node="db2", role="Started", began_at=LOSS.began_at + 8),

@@ -6,6 +6,8 @@ from typing import Annotated, Literal
 
 import msgspec
 
+from .values import Text
+
 EDITS_MAX = 100
 EditableKind = Literal["primitive", "group", "clone", "location", "colocation", "order", "property"]
 
@@ -54,6 +56,7 @@ class Definition(msgspec.Struct, frozen=True, kw_only=True):
     operations: tuple[Operation, ...] = ()
     attributes: dict[str, str] = {}  # The editable XML attributes of a constraint. Unset ones are empty.
     levels: tuple[FencingLevel, ...] = ()
+    sentence: Text | None = None  # What a constraint means. None unless one sentence says all of it.
 
 
 class Definitions(msgspec.Struct, frozen=True, kw_only=True):

@@ -227,6 +227,22 @@ class Bar(msgspec.Struct, frozen=True, kw_only=True):
     ended_at: int | None = None
 
 
+class DownPeriod(msgspec.Struct, frozen=True, kw_only=True):
+    """A period in which a resource was down. Interruptions in quick succession, as in a crash loop, are one period.
+
+    `count` is the number of those interruptions. `is_crash_loop` means that the resource itself kept crashing.
+    """
+
+    resource: str
+    began_at: int
+    ended_at: int | None = None  # None while it lasts.
+    count: int = 1
+    is_crash_loop: bool = False
+    is_promoted: bool = False  # Only the promoted instance was missing.
+    is_end_unknown: bool = False  # The record ends at `ended_at`, and the resource was still down.
+    unconfirmed_node: str = ""  # It may still run on this node.
+
+
 class TimeLine(msgspec.Struct, frozen=True, kw_only=True):
     """The timeline of an incident. `questions` are the questions about it that have not been answered yet."""
 
@@ -235,6 +251,11 @@ class TimeLine(msgspec.Struct, frozen=True, kw_only=True):
     bars: tuple[Bar, ...] = ()  # Where each resource ran, and when.
     downtimes: tuple[Downtime, ...] = ()  # Of the resources that run again.
     questions: tuple[Question, ...] = ()
+    cause: Text | None = None  # What began the incident.
+    later_failure: Text | None = None  # The latest failure, if it differs from the cause.
+    next_step: Text | None = None  # What the operator should do now.
+    down_periods: tuple[DownPeriod, ...] = ()
+    has_omissions: bool = False  # The record has kept only some of the events.
 
 
 class Outage(msgspec.Struct, frozen=True, kw_only=True):
@@ -245,6 +266,18 @@ class Outage(msgspec.Struct, frozen=True, kw_only=True):
     next_step: Text | None = None
     commands: tuple[str, ...] = ()  # The repair, under the condition that `next_step` states.
     details: tuple[Text, ...] = ()
+
+
+class Failover(msgspec.Struct, frozen=True, kw_only=True):
+    """The doctor's last answer to "will my failover work?", for the service that is worst off.
+
+    `answer` is `unknown` if the doctor has not checked, if the cluster has changed since, or if ACLs restrict the user.
+    """
+
+    answer: Literal["ready", "not-ready", "unknown"]
+    text: Text
+    checked_at: int | None = None
+    may_run_twice: bool = False
 
 
 class Status(msgspec.Struct, frozen=True, kw_only=True):
@@ -270,6 +303,7 @@ class Status(msgspec.Struct, frozen=True, kw_only=True):
     resources: tuple[Resource, ...] = ()
     incidents: tuple[Incident, ...] = ()  # The incidents of the last few days, newest first.
     outage: Outage | None = None
+    failover: Failover | None = None
 
 
 class Reason(msgspec.Struct, frozen=True, kw_only=True):

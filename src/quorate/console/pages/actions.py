@@ -231,13 +231,17 @@ def confirmation_page(
     """
     i18n = view.i18n
     label = action_label(i18n, action, view.status)
+    is_risky = _is_risky(action, effects)
+    submit = element("button", label, type="submit", class_="button danger" if is_risky else "button main")
+    cancel = button(i18n("pages.cancel"), target_page_url(action), "main" if is_risky else "")
+    choices = [cancel, submit] if is_risky else [submit, cancel]
     return page_document(
         view,
         i18n("pages.ask-title"),
         back_link(i18n, target_page_url(action), i18n("pages.back")),
         _refusal_note(view, refusal) if refusal else None,
         # "ask-behind" is the punctuation that turns the label into a question
-        element("h1", label, i18n("pages.ask-behind")),
+        element("h1", _heading(i18n, action, view.status), i18n("pages.ask-behind")),
         element("p", explanation, class_="soft") if (explanation := _explanation(i18n, action, view.status)) else None,
         effects_summary(view, effects),
         _lifetime_choices(view, action) if isinstance(action, Move) else None,
@@ -245,17 +249,7 @@ def confirmation_page(
             "form",
             hidden_fields(_form_fields(view, action, effects)),
             _confirmation_input(view, _confirmation_text(action, view.status)),
-            element(
-                "p",
-                element(
-                    "button",
-                    label,
-                    type="submit",
-                    class_=f"button main {'danger' if isinstance(action, Fence) else ''}".strip(),
-                ),
-                button(i18n("pages.cancel"), target_page_url(action)),
-                class_="choices",
-            ),
+            element("p", choices, class_="choices"),
             method="post",
             action=paths.action_preview(action).partition("?")[0],
         ),
@@ -263,6 +257,28 @@ def confirmation_page(
         _effects_details(view, effects),
         auto_update=False,
     )
+
+
+def _heading(i18n: Localizer, action: ConsoleAction, status: Status) -> Child:
+    """Return the title of a dialog. The answer "Yes, n1 is definitely off" would be a leading question."""
+    if isinstance(action, Answer) and (node := _confirmation_text(action, status)):
+        return i18n("pages.act-confirm", node=node)
+    return action_label(i18n, action, status)
+
+
+def _is_risky(action: ConsoleAction, effects: Effects) -> bool:
+    """Return whether an action can lose data or end a service. Its dialog then highlights "Cancel"."""
+    match action:
+        case Fence() | ConfirmOff() | Answer(word="off") | Run(on=False):
+            return True
+        case Answer(word="no"):  # This is the cautious answer, whatever else the cluster is about to do.
+            return False
+        case _:
+            return _predicts_harm(effects)
+
+
+def _predicts_harm(effects: Effects) -> bool:
+    return any(text.level == "error" for text in (effects.text, *effects.findings))
 
 
 def _refusal_note(view: PageView, refusal: RequestRefused) -> Element:
@@ -351,6 +367,7 @@ def _change_form(view: PageView, change: Change) -> Element:
     """
     i18n = view.i18n
     fields = {"etag": change.effects.etag, **view.hidden_fields}
+    is_risky = not change.is_stale and _predicts_harm(change.effects)
     next_step = (
         element("button", i18n("forms.rebase"), name="do", value=REBASE_BUTTON_VALUE, class_="button main")
         if change.is_stale
@@ -361,6 +378,7 @@ def _change_form(view: PageView, change: Change) -> Element:
         hidden_fields(fields),
         element(
             "p",
+            button(i18n("pages.not-now"), paths.configuration(), "main") if is_risky else None,
             None
             if change.is_stale
             else element(
@@ -369,7 +387,7 @@ def _change_form(view: PageView, change: Change) -> Element:
                 type="submit",
                 name="do",
                 value=COMMIT_BUTTON_VALUE,
-                class_="button main",
+                class_="button danger" if is_risky else "button main",
             ),
             next_step if change.by == view.principal.user and (change.can_rebase or not change.is_stale) else None,
             element("button", i18n("pages.drop"), type="submit", name="do", value=DROP_BUTTON_VALUE, class_="button"),

@@ -1,10 +1,10 @@
-"""The web console's views of the configuration: the list of all objects, a resource's definition, the history, and the
+"""The web console's views of the configuration: its services and rules, a resource's definition, the history, and the
 log around an incident.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from quorate.model.messages.console_logins import HistoryChange, LogExcerpt
 
@@ -36,6 +36,14 @@ SECTION_TITLES: Mapping[str, str] = {
     "property": "forms.properties",
 }
 _CONSTRAINT_KINDS = (*CONSTRAINT_ATTRIBUTES, "rsc_ticket")
+_KIND_LABELS: Mapping[str, str] = {
+    "group": "forms.kind-group",
+    "clone": "forms.kind-clone",
+    "ms": "forms.kind-promotable",
+    "bundle": "forms.kind-bundle",
+    "rsc_template": "forms.kind-template",
+}
+SETTINGS_SHOWN_MAX, SETTING_LENGTH_MAX = 4, 60  # The fold below a resource has the rest.
 
 
 def configuration_page(view: PageView, configuration: Definitions, drafts: Sequence[Change]) -> Element:
@@ -43,29 +51,33 @@ def configuration_page(view: PageView, configuration: Definitions, drafts: Seque
     definitions = [definition for definition in configuration.definitions if definition.kind not in SECTION_TITLES]
     constraints = [definition for definition in definitions if definition.kind in _CONSTRAINT_KINDS]
     others = [definition for definition in definitions if definition.kind not in _CONSTRAINT_KINDS]
-    devices = [definition for definition in others if definition.agent.startswith(FENCE_PREFIX)]
-    resources = [definition for definition in others if not definition.agent.startswith(FENCE_PREFIX)]
+    by_id = {definition.id: definition for definition in others}
+    trees = [list(_walk(definition, by_id)) for definition in others if definition.parent not in by_id]
+    devices = [tree for tree in trees if _is_fence_device(tree)]
+    services = [tree for tree in trees if not _is_fence_device(tree)]
+    devices_section = section(
+        i18n("pages.fence-devices"), _cards(view, devices), _new_buttons(view, ("fence-device",)), name="devices"
+    )
     return page_document(
         view,
         f"{i18n('forms.configuration')} \u00b7 {view.status.cluster}",
         element("h1", i18n("forms.configuration")),
         draft_note(view),
         _drafts_section(i18n, drafts) if drafts else None,
+        None if devices else devices_section,  # A new cluster needs a fence device first.
         section(
-            i18n("pages.fence-devices"), _rows(view, devices), _new_buttons(view, ("fence-device",)), name="devices"
-        ),
-        section(
-            i18n("forms.resources"),
-            _rows(view, resources),
+            i18n("pages.services"),
+            _cards(view, services),
             _new_buttons(view, ("resource", "group", "clone")),
             name="resources",
         ),
         section(
-            i18n("forms.constraints"),
-            _rows(view, constraints),
+            i18n("forms.rules"),
+            _rules(view, constraints),
             _new_buttons(view, tuple(CONSTRAINT_ATTRIBUTES)),
             name="constraints",
         ),
+        devices_section if devices else None,
         [
             _settings_section(view, definition)
             for definition in configuration.definitions
@@ -110,15 +122,72 @@ def _settings_section(view: PageView, definition: Definition) -> Element:
     )
 
 
-def _rows(view: PageView, definitions: Sequence[Definition]) -> Element:
-    if not definitions:
+def _walk(definition: Definition, by_id: Mapping[str, Definition]) -> Iterator[Definition]:
+    """Yield a resource and all that it contains, in their configured order."""
+    yield definition
+    for name in definition.members:
+        if name in by_id:
+            yield from _walk(by_id[name], by_id)
+
+
+def _is_fence_device(tree: Sequence[Definition]) -> bool:
+    return all(part.agent.startswith(FENCE_PREFIX) for part in tree if not part.members)
+
+
+def _cards(view: PageView, trees: Sequence[Sequence[Definition]]) -> Element:
+    """Return a card for each top-level resource. Each of `trees` is such a resource, followed by its descendants."""
+    if not trees:
         return element("p", view.i18n("forms.none"), class_="soft")
-    return element("ul", [element("li", _row(view, definition)) for definition in definitions], class_="rows")
+    cards = [element("li", _resource_rows(view, tree[0], tree), _text_fold(view.i18n, tree)) for tree in trees]
+    return element("ul", cards, class_="objects")
 
 
-def _row(view: PageView, definition: Definition) -> Element:
-    text = " ".join(line.removesuffix("\\").strip() for line in definition.text.splitlines())
-    content = element("span", element("strong", definition.id), element("code", text, class_="soft"), class_="what")
+def _resource_rows(view: PageView, definition: Definition, tree: Sequence[Definition]) -> Child:
+    """Return the row of a resource, with its members below it."""
+    settings = [f"{name}={value}" for name, value in (*definition.parameters.items(), *definition.meta.items())]
+    shown_settings = [
+        setting if len(setting) <= SETTING_LENGTH_MAX else f"{setting[: SETTING_LENGTH_MAX - 1]}\u2026"
+        for setting in settings[:SETTINGS_SHOWN_MAX]
+    ]
+    if settings[SETTINGS_SHOWN_MAX:] or (settings and definition.has_more):
+        shown_settings.append("\u2026")
+    name = element("strong", definition.id)
+    heading = element("span", name, element("span", _format_kind(view.i18n, definition), class_="soft"))
+    members = [element("li", _resource_rows(view, part, tree)) for part in tree if part.parent == definition.id]
+    return [
+        _row(view, definition, heading, element("code", " ".join(shown_settings), class_="soft") if settings else None),
+        element("ol", members, class_="members") if members else None,
+    ]
+
+
+def _format_kind(i18n: Localizer, definition: Definition) -> str:
+    is_promotable = definition.kind == "clone" and definition.meta.get("promotable") == "true"
+    code = _KIND_LABELS.get("ms" if is_promotable else definition.kind)
+    return definition.agent if code is None else i18n(code, agent=definition.agent)
+
+
+def _rules(view: PageView, constraints: Sequence[Definition]) -> Element:
+    """Return the constraints as sentences. One that has no sentence is shown as text."""
+    if not constraints:
+        return element("p", view.i18n("forms.none"), class_="soft")
+    rows = [element("li", _row(view, rule, _describe_rule(view.i18n, rule))) for rule in constraints]
+    return element("div", element("ul", rows), _text_fold(view.i18n, constraints), class_="rules")
+
+
+def _describe_rule(i18n: Localizer, rule: Definition) -> Child:
+    if rule.sentence is None:
+        return element("code", " ".join(line.removesuffix("\\").strip() for line in rule.text.splitlines()))
+    return [element("span", i18n.plain(rule.sentence)), element("span", rule.id, class_="soft")]
+
+
+def _text_fold(i18n: Localizer, definitions: Sequence[Definition]) -> Element:
+    text = element("pre", "\n".join(definition.text for definition in definitions), tabindex=0)
+    return element("details", element("summary", i18n("forms.as-text")), text, class_="text-fold")
+
+
+def _row(view: PageView, definition: Definition, *lines: Child) -> Element:
+    """Return a row that leads to the object's form, if the user may edit it."""
+    content = element("span", *lines, class_="what")
     if view.may_configure and definition.is_editable:
         return element("a", content, href=paths.edit_object(definition.id, view.draft), class_="row")
     return element("div", content, class_="row")
@@ -181,7 +250,7 @@ def definition_sections(view: PageView, about: Definitions, history: Sequence[Hi
         ),
         section(
             i18n("forms.constraints"),
-            _rows(view, constraints),
+            _rules(view, constraints),
             _new_buttons(view, tuple(CONSTRAINT_ATTRIBUTES), definition.id),
             name="constraints",
         ),

@@ -1,5 +1,5 @@
-"""The web console's page of an incident (a failure and the cluster's response): its start and end, a drawn timeline,
-and the list of its events.
+"""The web console's page of an incident (a failure and the cluster's response): its cause, the next step, a drawn
+timeline, and the list of its events.
 
 In a `TimeLine`, a `Mark` is one event, and a `Bar` is a period in which a service ran on a node. If
 `view.principal.incident` is set, the user came through the link in an alert and may see only this incident, so the page
@@ -17,12 +17,13 @@ from quorate.model.dates.time import clamp_to_calendar
 from quorate.model.sentences import say
 
 from ..reading.texts import message_text
-from ..values import Bar, Downtime, Mark, TimeLine
-from ..web.elements import Element, element
+from ..values import Bar, DownPeriod, Downtime, Mark, Text, TimeLine
+from ..web.elements import Child, Element, element
 from . import paths
 from .document import PageView, button, page_document, section
 from .language import Localizer
 from .marks import IconName, icon
+from .outage import find_outage, offer_repairs
 from .overview import question_sections
 
 EVENT_ICONS: Mapping[str, IconName] = {
@@ -42,7 +43,8 @@ EVENT_ICONS: Mapping[str, IconName] = {
 
 def incident_page(view: PageView, timeline: TimeLine) -> Element:
     i18n, incident = view.i18n, timeline.incident
-    events = _fold_repeats(sorted(timeline.marks, key=lambda mark: mark.at))
+    events = _fold_repeats(sorted(timeline.marks, key=lambda mark: mark.at), has_omissions=timeline.has_omissions)
+    is_down = incident.text.level == "error" or any(period.ended_at is None for period in timeline.down_periods)
     if incident.ended_at is None:
         period_text = i18n("pages.goes-on", at=i18n.format_time(incident.began_at))
     else:
@@ -56,13 +58,13 @@ def incident_page(view: PageView, timeline: TimeLine) -> Element:
         f"{i18n('pages.incident')} {i18n.format_time(incident.began_at)} \u00b7 {view.status.cluster}",
         element(
             "section",
-            icon("off" if incident.ended_at is not None else "error" if incident.text.level == "error" else "warning"),
+            icon("off" if incident.ended_at is not None else "error" if is_down else "warning"),
             element("h1", i18n.text(incident.text)),
             element("p", period_text, class_="lead"),
             class_="verdict plain",
         ),
+        _summary(view, timeline),
         question_sections(view, timeline.questions),
-        [_downtime_line(i18n, downtime) for downtime in timeline.downtimes],
         _timeline_section(i18n, timeline, events),
         section(i18n("pages.events"), element("ol", _event_items(view, events), class_="events"), name="events")
         if events
@@ -71,7 +73,60 @@ def incident_page(view: PageView, timeline: TimeLine) -> Element:
     )
 
 
-def _fold_repeats(events: Sequence[Mark]) -> list[Mark]:
+def _summary(view: PageView, timeline: TimeLine) -> Element:
+    """Return the cause, the next step, and what was down."""
+    i18n = view.i18n
+    # The timeline's step names nothing outside the incident. A user who is logged in gets that of the overview.
+    outage = find_outage(view.status, timeline.incident.id)
+    step = _with_command(i18n, outage.next_step if outage and outage.commands else timeline.next_step)
+    repairs = offer_repairs(view, outage) if outage else []
+    parts: Sequence[tuple[str, Child]] = (
+        ("pages.cause", _with_command(i18n, timeline.cause)),
+        ("pages.then", _with_command(i18n, timeline.later_failure)),
+        ("pages.next-step", [step, element("p", repairs, class_="choices")] if repairs else step),
+        ("pages.outages", [element("p", line) for line in _format_outages(i18n, timeline)]),
+    )
+    rows = [element("div", element("dt", i18n(code)), element("dd", content)) for code, content in parts if content]
+    return element("dl", rows, class_="summary card")
+
+
+def _with_command(i18n: Localizer, text: Text | None) -> Child:
+    if text is None:
+        return None
+    return [i18n.text(text), [" ", element("code", text.command)] if text.command else None]
+
+
+def _format_outages(i18n: Localizer, timeline: TimeLine) -> Iterator[str]:
+    """Yield a line for each resource. Those that are not known to run again come first."""
+    unfinished = [period for period in timeline.down_periods if period.ended_at is None or period.is_end_unknown]
+    yield from (_format_unfinished(i18n, period) for period in unfinished)
+    names = {period.resource for period in unfinished}
+    yield from (_format_downtime(i18n, downtime) for downtime in timeline.downtimes if downtime.resource not in names)
+
+
+def _format_unfinished(i18n: Localizer, period: DownPeriod) -> str:
+    if period.is_end_unknown:
+        code = "pages.down-at-least"
+    elif period.unconfirmed_node:
+        code = "pages.down-unconfirmed"
+    elif period.count > 1:
+        code = "pages.keeps-crashing" if period.is_crash_loop else "pages.down-repeatedly"
+    else:
+        code = "pages.still-down"
+    return i18n(
+        code,
+        resource=_format_subject(i18n, period),
+        span=i18n.format_duration(max(0, (period.ended_at or i18n.now) - period.began_at)),
+        count=period.count,
+        node=period.unconfirmed_node,
+    )
+
+
+def _format_subject(i18n: Localizer, period: DownPeriod) -> str:
+    return i18n("pages.as-promoted", resource=period.resource) if period.is_promoted else period.resource
+
+
+def _fold_repeats(events: Sequence[Mark], *, has_omissions: bool) -> list[Mark]:
     """Keep the first and the last of equal actions or fencing attempts on one node. The last has their count."""
     series: dict[tuple[str, str], list[int]] = {}
     for index, event in enumerate(events):
@@ -82,16 +137,20 @@ def _fold_repeats(events: Sequence[Mark]) -> list[Mark]:
         for index in indexes[1:-1]:
             del kept_events[index]
         last = events[indexes[-1]]
-        message = say("pages.times-in-all", what=last.text.localized_text or last.text.text, count=len(indexes))
+        message = say(
+            "pages.times-at-least" if has_omissions else "pages.times-in-all",
+            what=last.text.localized_text or last.text.text,
+            count=len(indexes),
+        )
         kept_events[indexes[-1]] = msgspec.structs.replace(last, text=message_text(message, last.text.level))
     return list(kept_events.values())
 
 
-def _downtime_line(i18n: Localizer, downtime: Downtime) -> Element:
+def _format_downtime(i18n: Localizer, downtime: Downtime) -> str:
     resource, least, most = downtime.resource, downtime.min_s, downtime.max_s
     if least == most:
-        return element("p", i18n("pages.downtime", resource=resource, most=most))
-    return element("p", i18n("pages.downtime-range", resource=resource, least=least, most=most))
+        return i18n("pages.downtime", resource=resource, most=most)
+    return i18n("pages.downtime-range", resource=resource, least=least, most=most)
 
 
 def _log_offers(view: PageView, timeline: TimeLine) -> Iterator[Element]:
@@ -131,8 +190,9 @@ def _event_items(view: PageView, events: Sequence[Mark]) -> list[Element]:
     ]
 
 
-# The timeline has a lane for each node, with a bar for each service that ran there and a numbered marker for each
-# event. Each row is a full-width SVG with positions in percent, so that text keeps its size on a phone.
+# The timeline begins with a band for each outage. Then it has a lane for each node, with a bar for each service that
+# ran there and a numbered marker for each event. Each row is a full-width SVG with positions in percent, so
+# that text keeps its size on a phone.
 
 
 # The events that get a marker. Starts and stops need none, because they show as the ends of bars.
@@ -178,12 +238,13 @@ class TimeRange(msgspec.Struct, frozen=True):
         return round(100 * min(max((at - self.start) / (self.end - self.start), 0), 1), 2)
 
 
-def _time_range_of(timeline: TimeLine) -> TimeRange:
+def _time_range_of(timeline: TimeLine, now: int) -> TimeRange:
     bar_ends = (at for bar in timeline.bars for at in (bar.began_at, bar.ended_at))
     times = [
         timeline.incident.began_at,
         *(mark.at for mark in timeline.marks),
         *(at for at in bar_ends if at is not None),
+        *(at for period in timeline.down_periods for at in (period.began_at, period.ended_at or now)),
     ]
     if timeline.incident.ended_at is not None:
         times.append(timeline.incident.ended_at)
@@ -203,14 +264,47 @@ def _timeline_section(i18n: Localizer, timeline: TimeLine, events: Sequence[Mark
     )
     if not nodes:
         return None
-    time_range = _time_range_of(timeline)
+    time_range = _time_range_of(timeline, i18n.now)
+    bars = [bar for bar in timeline.bars if not any(_is_inside(bar, period) for period in timeline.down_periods)]
     return section(
         i18n("pages.time-line"),
-        [_lane(i18n, time_range, node, timeline.bars, events) for node in nodes],
+        _outage_lane(i18n, time_range, timeline.down_periods) if timeline.down_periods else None,
+        [_lane(i18n, time_range, node, bars, events) for node in nodes],
         element("div", element("span"), _axis(time_range), class_="lane-row"),
         name="time-line",
         class_="lanes",
     )
+
+
+def _is_inside(bar: Bar, period: DownPeriod) -> bool:
+    """Return whether a bar is one of the brief runs between the interruptions of a period."""
+    if period.count == 1 or bar.resource != period.resource or bar.began_at is None:
+        return False
+    is_within = period.began_at <= bar.began_at and (period.ended_at is None or bar.began_at < period.ended_at)
+    return is_within and (bar.role == "Promoted" or not period.is_promoted)
+
+
+def _outage_lane(i18n: Localizer, time_range: TimeRange, periods: Sequence[DownPeriod]) -> Element:
+    bands: dict[str, list[Element]] = {}
+    for period in periods:
+        bands.setdefault(_format_subject(i18n, period), []).extend(_band(i18n, time_range, period))
+    rows = [
+        element("div", element("span", name, class_="label"), _svg_row(_BAR_HEIGHT, parts, None), class_="lane-row")
+        for name, parts in bands.items()
+    ]
+    return element("div", element("h3", i18n("pages.outages")), rows, class_="lane")
+
+
+def _band(i18n: Localizer, time_range: TimeRange, period: DownPeriod) -> Iterator[Element]:
+    """Yield the band of an outage, and the number of its interruptions if there were several."""
+    end = time_range.end if period.ended_at is None else period.ended_at
+    end_label = "\u2026" if period.ended_at is None or period.is_end_unknown else i18n.format_time(period.ended_at)
+    title = f"{period.resource}: {i18n.format_time(period.began_at)} \u2013 {end_label}"
+    yield _block(time_range, period.began_at, end, "down", title)
+    if period.count > 1:
+        label = i18n("pages.crashes" if period.is_crash_loop else "pages.interruptions", count=period.count)
+        middle = time_range.position((period.began_at + end) / 2)
+        yield element("text", label, x=f"{middle}%", y=_BAR_HEIGHT / 2 + 4.5, text_anchor="middle", class_="count")
 
 
 def _lane(i18n: Localizer, time_range: TimeRange, node: str, bars: Sequence[Bar], events: Sequence[Mark]) -> Element:
@@ -269,7 +363,7 @@ def _offline_blocks(time_range: TimeRange, node: str, events: Sequence[Mark]) ->
 
 def _block(time_range: TimeRange, start: float, end: float, class_: str, title: str = "") -> Element:
     left = time_range.position(start)
-    inset = 0 if class_ == "away" else 4
+    inset = {"away": 0, "down": 2}.get(class_, 4)
     return element(
         "rect",
         element("title", title) if title else None,

@@ -40,6 +40,8 @@ _MESSAGE_TABLES = (
     "configuration",
     "promise",
     "outage",
+    "verdict",
+    "constraints",
 )
 
 

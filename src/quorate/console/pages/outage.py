@@ -57,7 +57,7 @@ def shorten_note(verdict: Text, note: Text) -> Text:
 def outage_lines(view: PageView, outage: Outage, verdict_command: str) -> Iterator[Element]:
     """Yield what follows the headline. Commands are collapsed if a button replaces them."""
     i18n, status, step = view.i18n, view.status, outage.next_step
-    repairs = _repair_buttons(view, outage.commands) if view.may_act and not status.questions else []
+    repairs = offer_repairs(view, outage)
     details = [_paragraph(view, text) for text in outage.details]
     if outage.cause:
         yield _paragraph(view, outage.cause)
@@ -84,6 +84,17 @@ def is_outage_text(outage: Outage, note: Text) -> bool:
 
 def is_outage_incident(status: Status, incident: Incident) -> bool:
     return incident is _find_incident(status)
+
+
+def find_outage(status: Status, incident_id: str) -> Outage | None:
+    """Return the overview's outage if it belongs to this incident."""
+    incident = _find_incident(status)
+    return status.outage if incident is not None and incident.id == incident_id else None
+
+
+def offer_repairs(view: PageView, outage: Outage) -> list[Element]:
+    """Return the buttons for the next step. An open question comes before any repair."""
+    return _repair_buttons(view, outage.commands) if view.may_act and not view.status.questions else []
 
 
 def device_buttons(view: PageView) -> list[Element]:

@@ -60,6 +60,7 @@ def overview_page(view: PageView, report: DoctorReport | None, *, may_see_doctor
         verdict,
         question_sections(view, status.questions),
         urgent_notes,
+        _failover_line(view) if may_see_doctor else None,
         element(
             "div",
             element(
@@ -76,6 +77,16 @@ def overview_page(view: PageView, report: DoctorReport | None, *, may_see_doctor
         _cluster_actions(view) if view.may_act else None,
         level=headline.level,
     )
+
+
+def _failover_line(view: PageView) -> Element | None:
+    """Return the doctor's verdict on the next failover, as a link to its details."""
+    if view.status.failover is None:
+        return None
+    i18n, text = view.i18n, view.status.failover.text
+    line = element("span", element("strong", i18n("pages.failover")), " ", i18n.text(text))
+    link = element("a", icon(text.level), line, href=paths.DOCTOR, class_="row")
+    return element("div", link, id="failover", class_="rows")
 
 
 def _place_notes(view: PageView) -> tuple[list[Element], list[Element], list[Element]]:

@@ -5,11 +5,12 @@ A form shows only the *plain* name-value pairs of an object: those in sets witho
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import get_args
 
 from lxml import etree
 
+from quorate.core.access.visible import resource_ids_in
 from quorate.core.replication.stored import is_internal_set
 from quorate.model.cib import Cib
 from quorate.model.cib.resolved import resolve_resource
@@ -33,6 +34,7 @@ from quorate.tools.shell.language.render_sets import RenderOptions
 from quorate.tools.shell.structure import constraints, refers_to
 
 from ..configuration_values import Definition, Definitions, EditableKind, FencingLevel, Operation
+from .constraint_sentences import describe_constraint
 
 CONSTRAINT_ATTRIBUTES: Mapping[str, tuple[str, ...]] = {
     "location": ("rsc", "node", "score", "role"),
@@ -70,7 +72,8 @@ def definitions_of(cib: Cib, resource: str = "") -> Definitions:
         selection = list(_objects_about(cib, resource))
     else:
         selection = [obj for obj in objects(cib.configuration) if obj.keyword in _LISTED_KINDS]
-    definitions = [_definition(obj) for obj in selection]
+    resource_ids = resource_ids_in(cib)
+    definitions = [_definition(obj, resource_ids) for obj in selection]
     if not resource:
         definitions += [_fencing_levels(cib), *(_defaults(cib, kind) for kind in DEFAULTS_SET_IDS), _properties(cib)]
     return Definitions(version=configuration_version(cib), definitions=tuple(definitions))
@@ -97,7 +100,7 @@ def _format_object(element: Element) -> str:
     return render(obj, RenderOptions(checks_round_trip=False)).expandtabs(4)
 
 
-def _definition(obj: ConfigObject) -> Definition:
+def _definition(obj: ConfigObject, resource_ids: Collection[str]) -> Definition:
     element, parent = masked_copy(obj.element), obj.element.getparent()
     template = resolve_resource(obj.element).template
     return Definition(
@@ -117,6 +120,7 @@ def _definition(obj: ConfigObject) -> Definition:
             for op in element.iterfind("operations/op")
         ),
         attributes={name: element.get(name, "") for name in editable_attributes(obj.keyword, element)},
+        sentence=describe_constraint(element, resource_ids),
     )
 
 

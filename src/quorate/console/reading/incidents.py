@@ -29,6 +29,8 @@ from quorate.model.state.fencings import STILL_RUNNING_REASON
 from quorate.model.words import message_or_fallback
 
 from ..values import Bar, Choice, Downtime, Incident, Level, Mark, MarkKind, Question, Resource, Text, TimeLine
+from .down_periods import list_down_periods
+from .incident_summary import describe_cause, describe_later_failure, find_next_step
 from .snapshot import ClusterSnapshot
 from .texts import cluster_text, mask_message, mask_secrets
 
@@ -259,6 +261,11 @@ def timeline(snapshot: ClusterSnapshot, record: IncidentRecord) -> TimeLine:
             for question in questions(snapshot.reply)
             if is_incident_of_question(record.incident.id, question.id) and not _is_superseded(record, snapshot.reply)
         ),
+        cause=describe_cause(source),
+        later_failure=describe_later_failure(source),
+        next_step=find_next_step(snapshot, source),
+        down_periods=tuple(list_down_periods(source)),
+        has_omissions=source.omitted_facts > 0,
     )
 
 

@@ -6,16 +6,23 @@ would show them.
 
 from __future__ import annotations
 
+from functools import cached_property
+from typing import TYPE_CHECKING
+
 import msgspec
 
 from quorate.core.scheduler.cluster import Cluster
+from quorate.diagnosis.doctor import summarize_health
 from quorate.model.cib import Cib
 from quorate.model.dates.zones import LocalTime
 from quorate.model.messages.protocol import StatusReply
 from quorate.tools.monitor.status import ClusterStatus, build_status
 
+if TYPE_CHECKING:  # A running 0.4.0 can import this file after an upgrade, and its doctor lacks the name.
+    from quorate.diagnosis.doctor import HealthStatement
 
-class ClusterSnapshot(msgspec.Struct, frozen=True, kw_only=True):
+
+class ClusterSnapshot(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     """The cluster status at one moment."""
 
     reply: StatusReply  # Includes the CIB.
@@ -26,6 +33,11 @@ class ClusterSnapshot(msgspec.Struct, frozen=True, kw_only=True):
     def cluster(self) -> Cluster:
         """The nodes and resources that the scheduler has read from the CIB."""
         return self.status.cluster
+
+    @cached_property
+    def health(self) -> tuple[HealthStatement, ...]:
+        """The points of the health summary, the most important first."""
+        return summarize_health(Cib(self.status.cib), self.now, self.reply)
 
 
 def build_snapshot(reply: StatusReply, now: LocalTime) -> ClusterSnapshot:

@@ -18,6 +18,7 @@ from msgspec.structs import replace
 
 from quorate.core.scheduler.cluster import Cluster
 from quorate.core.scheduler.cluster import Node as ScheduledNode
+from quorate.diagnosis import doctor
 from quorate.diagnosis.doctor import (
     NodeState,
     format_details,
@@ -25,7 +26,6 @@ from quorate.diagnosis.doctor import (
     pending_fencings,
     state_of_node,
     state_of_remote_node,
-    summarize_health,
 )
 from quorate.diagnosis.doctor.crash_points import is_pause_of_loop
 from quorate.diagnosis.promise_summary import summarize_promises
@@ -41,11 +41,11 @@ from quorate.model.store.won import WonKeysReport
 from quorate.model.words import in_words
 from quorate.tools.monitor.status import attributes_of, sorted_nodes
 
-from ..values import Arbiter, Fencing, Level, Link, Node, Outage, Status, Text
+from ..values import Arbiter, Failover, Fencing, Level, Link, Node, Outage, Status, Text
 from .incidents import incident_records, questions
 from .resources import top_level_resources, with_crash_loop
 from .snapshot import ClusterSnapshot
-from .texts import manager_text, mask_message, mask_secrets
+from .texts import manager_text, mask_message, mask_secrets, message_text
 
 if TYPE_CHECKING:  # A running 0.4.0 can import this file after an upgrade, and its doctor lacks the name.
     from quorate.diagnosis.doctor import HealthStatement
@@ -56,7 +56,7 @@ _encoder = msgspec.json.Encoder(order="deterministic")
 def build_console_status(snapshot: ClusterSnapshot, console_urls: Mapping[str, str]) -> Status:
     """Return the cluster status for the pages and the API. Its `etag` is a digest of everything in it except the time."""
     reply = snapshot.reply
-    points = summarize_health(Cib(snapshot.status.cib), snapshot.now, reply)
+    points = snapshot.health
     services = tuple(with_crash_loop(resource, points) for resource in top_level_resources(snapshot))
     verdict, *other_verdict_texts = verdict_texts(snapshot, points)
     banners = zip_longest(snapshot.status.banners, reply.banner_messages)
@@ -87,8 +87,22 @@ def build_console_status(snapshot: ClusterSnapshot, console_urls: Mapping[str, s
         resources=services,
         incidents=tuple(record.incident for record in incident_records(snapshot)),
         outage=_outage(snapshot, points[0], warnings) if verdict.level == "error" else None,
+        # A running 0.4.0 can import this file after an upgrade, and its doctor has no verdict.
+        failover=_failover(snapshot) if hasattr(doctor, "summarize_verdict") else None,
     )
     return msgspec.structs.replace(result, etag=digest(msgspec.structs.replace(result, at=0)))
+
+
+def _failover(snapshot: ClusterSnapshot) -> Failover:
+    summary = doctor.summarize_verdict(Cib(snapshot.status.cib), snapshot.now, snapshot.reply, snapshot.health)
+    answer = summary.answer.value
+    is_bad = answer == "not-ready" or summary.may_run_twice
+    return Failover(
+        answer=answer,
+        text=message_text(summary.message, "error" if is_bad else "ok" if answer == "ready" else "notice"),
+        checked_at=summary.checked_at,
+        may_run_twice=summary.may_run_twice,
+    )
 
 
 def cib_version(snapshot: ClusterSnapshot) -> str:
