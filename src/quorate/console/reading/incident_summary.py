@@ -13,7 +13,6 @@ from msgspec.structs import replace
 
 from quorate.core.access.visible import mentions_any
 from quorate.core.scheduler.outcome import primitives
-from quorate.diagnosis.doctor.point_text import join_sentences
 from quorate.diagnosis.doctor.recorded_outages import format_cause, has_same_reason
 from quorate.diagnosis.doctor.waits import lost_node_step
 from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, is_failure, primitive_name
@@ -39,7 +38,7 @@ def describe_cause(incident: Incident) -> Text:
     messages = [message for fact in facts if (message := _describe_fact(incident, fact))]
     if not messages:
         return _build_text(say("pages.cause-unknown"))
-    return _build_text(join_sentences(*messages) if len(messages) == 2 else messages[0])
+    return _build_text(_join(*messages))
 
 
 def describe_later_failure(incident: Incident) -> Text | None:
@@ -73,6 +72,10 @@ def find_next_step(snapshot: ClusterSnapshot, incident: Incident) -> Text:
     )
 
 
+def _join(first: LocalizedText, second: LocalizedText = "") -> LocalizedText:
+    return say("outage.sentences", first=first, second=second) if first and second else first or second
+
+
 def _build_text(message: LocalizedText) -> Text:
     return manager_text(in_words(message), message if isinstance(message, Sentence) else None, "notice")
 
@@ -103,7 +106,7 @@ def _describe_fact(incident: Incident, fact: Fact) -> LocalizedText:
     if fact.actor:
         return say("pages.cause-path", node=fact.node, other=fact.actor)
     if reason:
-        return join_sentences(say("cluster.mark-lost", node=fact.node), reason)
+        return _join(say("cluster.mark-lost", node=fact.node), reason)
     return say("pages.cause-silent", node=fact.node)
 
 
@@ -123,7 +126,7 @@ def _list_follow_ups(snapshot: ClusterSnapshot, incident: Incident) -> Iterator[
     if any(fact.kind is FactKind.ACTION_FAILED for fact in incident.facts):
         for point in _list_points(snapshot, incident):
             if point.code in _LEFTOVER_CODES and point.advice is not None:
-                yield join_sentences(inquiry, point.advice.message) if inquiry else point.advice.message
+                yield _join(inquiry, point.advice.message)
     yield inquiry
 
 

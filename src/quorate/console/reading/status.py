@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import zip_longest
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Any, Literal, cast
 
 import msgspec
 from msgspec.structs import replace
@@ -95,7 +95,7 @@ def build_console_status(snapshot: ClusterSnapshot, console_urls: Mapping[str, s
 
 def _failover(snapshot: ClusterSnapshot) -> Failover:
     summary = doctor.summarize_verdict(Cib(snapshot.status.cib), snapshot.now, snapshot.reply, snapshot.health)
-    answer = summary.answer.value
+    answer = cast(Literal["ready", "not-ready", "unknown"], summary.answer.value)
     is_bad = answer == "not-ready" or summary.may_run_twice
     return Failover(
         answer=answer,
