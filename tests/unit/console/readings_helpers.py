@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from typing import Any
 
+from quorate.console.reading.incidents import incident_records, timeline
 from quorate.console.reading.snapshot import build_snapshot
 from quorate.console.reading.status import build_console_status
-from quorate.console.values import Status
+from quorate.console.values import Status, TimeLine
 from quorate.model.dates.zones import UTC, LocalTime
+from quorate.model.incidents import Fact
 from quorate.model.messages import protocol
 from tests import build
+from tests.incident_samples import record_of
 
 AT = 1_700_000_000
 
@@ -88,3 +91,9 @@ RUNNING = node(
 TAKEN_OVER = node(
     1, POWER, history("ip", recorded("ip", "start", AT + 3)), history("server", recorded("server", "start", AT + 4))
 )
+
+
+def timelines(*facts: Fact) -> list[TimeLine]:
+    """Return the timelines of a cluster whose status has no trace of the incidents, as after a cleanup."""
+    snapshot = build_snapshot(reply(RUNNING, node(2), incidents=record_of(*facts)), LocalTime(AT, UTC))
+    return [timeline(snapshot, record) for record in incident_records(snapshot)]

@@ -19,8 +19,7 @@ from tests.console.stories import CRASH_LOOP, INCIDENT_PATH, NOW, STILL_DOWN, cr
 from tests.incident_samples import BAD_CHANGE, FAILED_FENCING, FAILOVER, LOSS
 
 from .pages_helpers import CHINESE, page
-from .readings_helpers import AT
-from .test_incidents import timelines
+from .readings_helpers import AT, timelines
 
 LINK = Principal(user="", incident="abcdef00")
 

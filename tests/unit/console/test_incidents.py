@@ -6,22 +6,14 @@ import pytest
 from msgspec.structs import replace
 
 from quorate.console.metrics.page import MetricInputs, format_metrics
-from quorate.console.reading.incidents import incident_records, is_incident_of_question, timeline
-from quorate.console.reading.snapshot import build_snapshot
+from quorate.console.reading.incidents import is_incident_of_question
 from quorate.console.values import Downtime, TimeLine
-from quorate.model.dates.zones import UTC, LocalTime
 from quorate.model.incidents import Fact, FactKind
 from tests.console.standin import StandIn
 from tests.incident_samples import BAD_CHANGE, FAILED_FENCING, FAILOVER, LOSS, REQUEST, action, of_n2, record_of
 
 from .pages_helpers import page
-from .readings_helpers import AT, RUNNING, node, read, reply
-
-
-def timelines(*facts: Fact) -> list[TimeLine]:
-    """Return the timelines of a cluster whose status has no trace of the incidents, as after a cleanup."""
-    snapshot = build_snapshot(reply(RUNNING, node(2), incidents=record_of(*facts)), LocalTime(AT, UTC))
-    return [timeline(snapshot, record) for record in incident_records(snapshot)]
+from .readings_helpers import AT, RUNNING, node, read, reply, timelines
 
 
 def test_a_failover_is_shown_from_the_loss_to_the_last_start() -> None:

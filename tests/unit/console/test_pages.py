@@ -174,7 +174,7 @@ def test_a_link_user_can_answer_the_question_of_its_incident() -> None:
 
 def test_a_time_line_has_lanes_and_numbered_events() -> None:
     tree = page(StandIn(), f"/incidents/{samples.LOSS.id}")
-    assert texts(tree, "//*[@class='lane']//h3") == ["Downtime", "db1", "db2"]
+    assert texts(tree, "//*[@class='lane']//h3") == ["db1", "db2"]
     assert [item.get("href") for item in tree.xpath("//*[@class='lane'][1]//a")] == ["#event-1", "#event-5"]
     assert len(tree.xpath("//ol/li[starts-with(@id, 'event-')]")) == len(samples.TIME_LINE.marks)
     places = [

@@ -292,7 +292,7 @@ def _outage_lane(i18n: Localizer, time_range: TimeRange, periods: Sequence[DownP
         element("div", element("span", name, class_="label"), _svg_row(_BAR_HEIGHT, parts, None), class_="lane-row")
         for name, parts in bands.items()
     ]
-    return element("div", element("h3", i18n("pages.outages")), rows, class_="lane")
+    return element("div", element("h3", i18n("pages.outages")), rows, class_="lane outages")
 
 
 def _band(i18n: Localizer, time_range: TimeRange, period: DownPeriod) -> Iterator[Element]:

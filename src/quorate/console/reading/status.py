@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import zip_longest
-from typing import TYPE_CHECKING, Any, Literal, cast
+from typing import TYPE_CHECKING, Any, Literal
 
 import msgspec
 from msgspec.structs import replace
@@ -95,10 +95,10 @@ def build_console_status(snapshot: ClusterSnapshot, console_urls: Mapping[str, s
 
 def _failover(snapshot: ClusterSnapshot) -> Failover:
     summary = doctor.summarize_verdict(Cib(snapshot.status.cib), snapshot.now, snapshot.reply, snapshot.health)
-    answer = cast(Literal["ready", "not-ready", "unknown"], summary.answer.value)
+    answer = summary.answer.value
     is_bad = answer == "not-ready" or summary.may_run_twice
     return Failover(
-        answer=answer,
+        answer=summary.answer.value,
         text=message_text(summary.message, "error" if is_bad else "ok" if answer == "ready" else "notice"),
         checked_at=summary.checked_at,
         may_run_twice=summary.may_run_twice,
