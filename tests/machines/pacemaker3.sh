@@ -1,12 +1,29 @@
 #!/bin/sh
-# pacemaker3.sh [DIRECTORY]: unpack Pacemaker 3 of Debian 13 into build/pacemaker3, and write a crm_simulate there that
-# runs it with its own libraries. The packages come from this machine's Debian mirror. Nothing is installed, and root is
-# not needed.
+# pacemaker3.sh [DIRECTORY]: unpack Pacemaker 3 of Debian 13 into build/pacemaker3, and write a crm_mon, crm_ticket and
+# crm_simulate there that run it with its own libraries. The packages come from this machine's Debian mirror. Nothing is
+# installed, and root is not needed.
 set -eu
 work=$(realpath -m "${1:-$(dirname "$0")/../../build/pacemaker3}")
 mkdir -p "$work"
 exec 9<"$work" && flock 9 # Several first runs may start together.
-[ ! -x "$work/crm_simulate" ] || exit 0
+
+write_commands() {
+    loader=$(cd "$work" && echo root/usr/lib/*-linux-gnu*/ld*.so.?)
+    for command in crm_mon crm_ticket crm_simulate; do # The last one shows that all is there.
+        [ ! -x "$work/$command" ] || continue
+        cat >"$work/$command.new" <<END
+#!/bin/sh
+here=\${0%/*}
+export PCMK_schema_directory="\$here/root/usr/share/pacemaker"
+exec "\$here/$loader" --library-path "\$here/${loader%/*}" "\$here/root/usr/sbin/$command" "\$@"
+END
+        chmod 755 "$work/$command.new"
+        "$work/$command.new" --version >/dev/null
+        mv "$work/$command.new" "$work/$command"
+    done
+}
+
+[ ! -x "$work/crm_simulate" ] || { write_commands; exit 0; }
 mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | head -n 1)
 [ -n "$mirror" ] || { echo "Pacemaker 3 comes from Debian, but apt-get knows no Debian mirror here." >&2; exit 1; }
 
@@ -22,14 +39,4 @@ apt_trixie update
 apt_trixie install --yes --download-only --no-install-recommends pacemaker-cli-utils
 for package in "$work"/apt/archives/*.deb; do dpkg-deb -x "$package" "$work/root"; done
 rm -r "$work/apt"
-
-loader=$(cd "$work" && echo root/usr/lib/*-linux-gnu*/ld*.so.?)
-cat >"$work/crm_simulate.new" <<END
-#!/bin/sh
-here=\${0%/*}
-export PCMK_schema_directory="\$here/root/usr/share/pacemaker"
-exec "\$here/$loader" --library-path "\$here/${loader%/*}" "\$here/root/usr/sbin/crm_simulate" "\$@"
-END
-chmod 755 "$work/crm_simulate.new"
-"$work/crm_simulate.new" --version >/dev/null
-mv "$work/crm_simulate.new" "$work/crm_simulate"
+write_commands

@@ -1,0 +1,1 @@
+"""Compares what crm_mon and crm_ticket print with what Pacemaker 3 prints."""
