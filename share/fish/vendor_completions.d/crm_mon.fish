@@ -12,7 +12,7 @@ complete -c crm_mon -s A -l show-node-attributes -d 'Add each nodes attributes, 
 complete -c crm_mon -s c -l tickets -d 'Add the tickets, and whether this site holds them'
 complete -c crm_mon -s L -l neg-locations -d 'Add the bans that keep resources off nodes'
 complete -c crm_mon -s m -l fence-history -d 'Choose how much fencing is listed'
-complete -c crm_mon -s R -l show-detail -d 'Add internal ids, and give each clone instance its own line'
+complete -c crm_mon -s R -l show-detail -d 'Add internal ids and descriptions, and give each clone instance its own line'
 complete -c crm_mon -s V -l verbose -d 'Print quorates warnings and notes to a pipe or file too, as to a terminal'
 complete -c crm_mon -s I -l include -r -d 'Switch on these sections, separated by commas'
 complete -c crm_mon -l node -r -d 'Leave out the other nodes'

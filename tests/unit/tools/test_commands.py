@@ -290,9 +290,13 @@ def test_crm_ticket_grants_only_by_force_and_unknown_names_exit_with_105(shell: 
     shell.ok("crm_ticket", "-t", "T", "-g", "--force")
     assert shell.ok("crm_ticket", "-t", "T", "-G", "granted") == "true\n"
     assert shell.ok("crm_ticket", "-l").startswith("T\tgranted           last-granted='")
-    for action in (("-G", "granted"), ("-q",), ("-C", "--force")):
+    for action, tags in (
+        (("-G", "granted"), ["attribute", "tickets"]),
+        (("-q",), ["tickets"]),
+        (("-C", "--force"), []),
+    ):
         document = etree.fromstring(shell.ok("crm_ticket", "-t", "T", *action, "--output-as=xml"))
-        assert document.find("status[@code='0']") is not None and (len(document) == 2) == (action[0] != "-C")
+        assert document.find("status[@code='0']") is not None and [child.tag for child in document] == [*tags, "status"]
     shell.ok("crm_ticket", "-t", "T", "-g", "--force")
     assert shell.ok("crm_ticket", "-t", "T", "-C", "--force") == "Cleaned up T\n"
     assert shell.run("crm_ticket", "-c")[0] == 105

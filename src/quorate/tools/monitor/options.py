@@ -10,6 +10,7 @@ from collections.abc import Callable
 import msgspec
 
 from ..failure import CommandFailed, Exit
+from .output_schema import DESCRIPTION_VERSION, installed_schema_supports
 
 SECTIONS = (
     "attributes",
@@ -75,6 +76,13 @@ class DisplayOptions(msgspec.Struct, kw_only=True):
 
     def has_section(self, section: str) -> bool:
         return section in self.sections
+
+    @property
+    def has_descriptions(self) -> bool:
+        """Whether descriptions are shown. Details include them, except beside a Pacemaker that is too old for that."""
+        return self.show_descriptions or (
+            self.detail and installed_schema_supports(DESCRIPTION_VERSION, by_default=True)
+        )
 
     @property
     def has_summary(self) -> bool:

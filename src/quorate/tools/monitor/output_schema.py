@@ -12,7 +12,11 @@ import os
 import re
 
 SCHEMA_DIRECTORY = "/usr/share/pacemaker/api"
+LOCK_VERSION = 24  # `locked_to` on a resource with a shutdown lock; optional
+ORIGIN_VERSION = 27  # `origin` of the last update, and the stack's `pacemakerd-state` (since 26); optional
 MAINTENANCE_VERSION = 28  # a resource's `maintenance`; optional
+DESCRIPTION_VERSION = 29  # a resource's `description`; optional
+TICKET_STATE_VERSION = 35  # all stored attributes of a ticket; optional
 REMOVED_VERSION = 41  # `removed` on a resource and its history, next to the old name `orphaned`; required
 FENCING_VERSION = 42  # `fencing-enabled` and `fencing-timeout-ms`, next to the old names; required
 

@@ -81,13 +81,13 @@ class ResourceOutline(msgspec.Struct, frozen=True):
 
     def _line(self, rsc: Resource, name: str, node: Node | None) -> Item:
         node = node if self.with_nodes else None
-        is_described = self.options.show_descriptions
+        is_described = self.options.has_descriptions
         return Item(
             format_primitive(self.cluster, rsc, name, node, with_node=self.with_nodes, with_description=is_described)
         )
 
     def _collective(self, rsc: Resource, heading: str, members: Sequence[Item]) -> Item:
-        return Item(f"{heading}{description_text(rsc) if self.options.show_descriptions else ''}:", members)
+        return Item(f"{heading}{description_text(rsc) if self.options.has_descriptions else ''}:", members)
 
     def _group(self, group: Resource, selection: Selection) -> Item:
         shown = [rsc for rsc in group.children if self.options.inactive or is_active_now(rsc)]

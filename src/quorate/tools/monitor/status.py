@@ -390,7 +390,8 @@ def _operations(entry: etree._Element) -> list[HistoryOperation]:
                 queue_ms=xml.get("queue-time"),
             )
         )
-    operations.sort(key=lambda op: _parse_optional_int(op.call_id) or 0)
+    # A pending operation has no call id yet, and comes last.
+    operations.sort(key=lambda op: (op.call_id == "-1", _parse_optional_int(op.call_id) or 0))
     return operations
 
 

@@ -261,7 +261,7 @@ def _write_node(status: ClusterStatus, writer: ListWriter, node: Node, health: s
     if options.brief:
         writer.add_items(agent_counts_on_node(running_resources))
     else:
-        for rsc in (r for r in running_resources if not is_bundle_connection(r)):
+        for rsc in (r for r in running_resources if options.detail or not is_bundle_connection(r)):
             writer.add_item(format_primitive(status.cluster, rsc, display_id(rsc), None, with_node=False))
     writer.end_list()
     writer.end_list()

@@ -8,13 +8,21 @@ from __future__ import annotations
 
 from lxml import etree
 
-from quorate.core.scheduler.cluster import BundleReplica, Node, Resource, ResourceVariant
+from quorate.core.scheduler.cluster import BundleReplica, Node, Resource, ResourceVariant, Ticket
 from quorate.core.scheduler.cluster.queries import is_active_now
 from quorate.model.cib.failures import failed_resource
 from quorate.model.messages import protocol
 
 from .formatting import format_ctime, format_iso_time, rc_text, status_text
-from .output_schema import FENCING_VERSION, MAINTENANCE_VERSION, REMOVED_VERSION, installed_schema_supports
+from .output_schema import (
+    FENCING_VERSION,
+    LOCK_VERSION,
+    MAINTENANCE_VERSION,
+    ORIGIN_VERSION,
+    REMOVED_VERSION,
+    TICKET_STATE_VERSION,
+    installed_schema_supports,
+)
 from .resources import MONITORING, display_id, is_disabled, replica_parts, shown_state, shown_target_role
 from .selection import EVERYTHING, Selection, listed_resources
 from .status import (
@@ -33,6 +41,8 @@ from .summary import summarize_cluster
 from .text import node_health
 
 Element = etree._Element
+
+_RESERVED_TICKET_ATTRIBUTES = ("attribute", "constraints")  # The schema allows any other name.
 
 
 def add_status_sections(root: Element, status: ClusterStatus) -> None:
@@ -78,8 +88,11 @@ def _add_child(parent: Element, tag: str, **attributes: str) -> Element:
 def _add_summary(root: Element, status: ClusterStatus) -> None:
     display_options, summary, cluster = status.options, summarize_cluster(status), status.cluster
     section = _add_child(root, "summary")
+    live_reply = status.reply if installed_schema_supports(ORIGIN_VERSION, by_default=True) else None
     if display_options.has_section("stack"):
-        _add_child(section, "stack", type=summary.stack)
+        stack = _add_child(section, "stack", type=summary.stack)
+        if live_reply is not None:
+            stack.set("pacemakerd-state", "running")
     if summary.dc is None:  # never hidden
         _add_child(section, "current_dc", present="false")
     elif display_options.has_section("dc"):
@@ -94,7 +107,9 @@ def _add_summary(root: Element, status: ClusterStatus) -> None:
             mixed_version=_format_bool(summary.mixed_version),
         )
     if display_options.has_section("times"):
-        _add_child(section, "last_update", time=format_ctime(status.now))
+        last_update = _add_child(section, "last_update", time=format_ctime(status.now))
+        if live_reply is not None and live_reply.node:
+            last_update.set("origin", live_reply.node)
         _add_child(
             section,
             "last_change",
@@ -174,7 +189,7 @@ def add_resources(root: Element, status: ClusterStatus) -> None:
     if resources := listed_resources(status.cluster, status.options, status.selection):
         section = _add_child(root, "resources")
         for rsc in resources:
-            add_resource_element(section, rsc, status.selection, with_description=status.options.show_descriptions)
+            add_resource_element(section, rsc, status.selection, with_description=status.options.has_descriptions)
 
 
 def add_resource_element(
@@ -221,13 +236,9 @@ def add_resource_element(
 
 
 def _set_managed(element: Element, rsc: Resource) -> None:
-    """Set the `managed` and `maintenance` attributes.
-
-    Schema 2.28 added `maintenance` as optional. It is set only if it is true, so that the output usually
-    validates against older schemas too.
-    """
-    if rsc.maintenance and installed_schema_supports(MAINTENANCE_VERSION, by_default=True):
-        element.set("maintenance", "true")
+    """Set `managed`, and `maintenance` unless the installed schema is too old for it."""
+    if installed_schema_supports(MAINTENANCE_VERSION, by_default=True):
+        element.set("maintenance", _format_bool(rsc.maintenance))
     element.set("managed", _format_bool(rsc.managed))
 
 
@@ -282,6 +293,8 @@ def _add_primitive(parent: Element, rsc: Resource, *, with_description: bool) ->
     element.set("nodes_running_on", str(len(rsc.running_on)))
     if rsc.pending_task == MONITORING:
         element.set("pending", MONITORING)
+    if rsc.lock_node is not None and installed_schema_supports(LOCK_VERSION, by_default=True):
+        element.set("locked_to", rsc.lock_node.name)
     _set_description(element, rsc, with_description)
     for node in rsc.running_on:
         _add_child(element, "node", name=node.name, id=node.id, cached=_format_bool(node.online))
@@ -406,16 +419,26 @@ def _add_tickets(root: Element, status: ClusterStatus) -> None:
     if not all_tickets(status.cluster):
         return
     section = _add_child(root, "tickets")
+    with_state = installed_schema_supports(TICKET_STATE_VERSION, by_default=True)
     for ticket in all_tickets(status.cluster):
-        element = _add_child(
-            section,
-            "ticket",
-            id=ticket.id,
-            status="granted" if ticket.granted else "revoked",
-            standby=_format_bool(ticket.standby),
-        )
-        if ticket.last_granted is not None and ticket.last_granted >= 0:
-            element.set("last-granted", format_ctime(ticket.last_granted))
+        element = add_ticket_element(section, ticket, with_state=with_state)
+        etree.strip_attributes(element, *_RESERVED_TICKET_ATTRIBUTES)
+
+
+def add_ticket_element(parent: Element, ticket: Ticket, *, with_state: bool) -> Element:
+    """Add a ticket's element. `with_state` adds what else is stored, such as `granted` and booth's attributes."""
+    element = _add_child(
+        parent,
+        "ticket",
+        id=ticket.id,
+        status="granted" if ticket.granted else "revoked",
+        standby=_format_bool(ticket.standby),
+    )
+    if ticket.last_granted is not None and ticket.last_granted >= 0:
+        element.set("last-granted", format_ctime(ticket.last_granted))
+    if with_state:
+        element.attrib.update({name: value for name, value in ticket.state.items() if name not in element.attrib})
+    return element
 
 
 def _add_bans(root: Element, status: ClusterStatus) -> None:

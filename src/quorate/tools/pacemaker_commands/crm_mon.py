@@ -101,7 +101,7 @@ TABLE = OptionTable(
                 "LEVEL",
                 optional=True,
             ),
-            opt("R show-detail", "Add internal ids, and give each clone instance its own line."),
+            opt("R show-detail", "Add internal ids and descriptions, and give each clone instance its own line."),
             opt("V verbose", "Print quorate's warnings and notes to a pipe or file too, as to a terminal."),
             opt("show-description", "Add the description attribute of each resource.", hidden=True),
             opt("I include", "Switch on these sections, separated by commas. Their names are below.", "SECTIONS"),

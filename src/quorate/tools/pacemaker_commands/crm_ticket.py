@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
+from copy import deepcopy
 
 import msgspec
 from lxml import etree
@@ -28,6 +29,7 @@ from ..command_line.options import (
 from ..failure import CommandFailed, Exit, NotFound, errno_text
 from ..invocation import Invocation
 from ..monitor.status import all_tickets as monitored_tickets
+from ..monitor.xml import add_ticket_element
 from .output import CommandOutput, serialize, with_output
 
 TABLE = OptionTable(
@@ -123,11 +125,7 @@ def main(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
             elements = _ticket_constraints(backend, ticket)
             if not elements:
                 raise CommandFailed(Exit.NOSUCH, f"Could not show ticket constraints: {errno_text(Exit.NOSUCH)}")
-            return _print_element(
-                output,
-                "Constraints XML:",
-                elements[0] if len(elements) == 1 else _wrap_elements("xpath-query", elements),
-            )
+            return _print_constraints(output, elements)
         if not ticket:
             raise CommandFailed(Exit.USAGE, "Say which ticket you mean, with --ticket")
         if command:
@@ -147,15 +145,8 @@ def _show(call: Invocation, output: CommandOutput, backend: Backend, ticket: str
     for entry in shown_tickets:
         if parent is None:
             output.print_line(format_ticket(entry))
-            continue
-        element = etree.SubElement(parent, "ticket", id=entry.id)
-        element.set("status", "granted" if entry.granted else "revoked")
-        element.set("standby", "true" if entry.standby else "false")
-        if entry.last_granted is not None:
-            element.set("last-granted", format_ctime(entry.last_granted))
-        for name, value in entry.state.items():  # `granted` and any user-defined attributes
-            if name not in element.attrib:
-                element.set(name, value)
+        else:
+            add_ticket_element(parent, entry, with_state=True)
     return 0
 
 
@@ -194,6 +185,29 @@ def _print_states(output: CommandOutput, states: list[etree._Element], ticket: s
     return 0
 
 
+def _print_constraints(output: CommandOutput, constraints: list[etree._Element]) -> int:
+    """Print rsc_ticket elements. XML output has them twice: as quorate 0.4 prints them, and as Pacemaker 3 does."""
+    _print_element(
+        output,
+        "Constraints XML:",
+        constraints[0] if len(constraints) == 1 else _wrap_elements("xpath-query", constraints),
+    )
+    if not output.is_xml:
+        return 0
+    tickets, resources = output.add_element("tickets"), output.add_element("resources")
+    for constraint in constraints:
+        ticket = etree.SubElement(tickets, "ticket", id=constraint.get("ticket", ""))
+        etree.SubElement(ticket, "constraints").append(deepcopy(constraint))
+    for name in dict.fromkeys(name for constraint in constraints for name in _resource_names(constraint)):
+        etree.SubElement(resources, "resource", id=name)
+    return 0
+
+
+def _resource_names(constraint: etree._Element) -> list[str]:
+    name = constraint.get("rsc")
+    return [name] if name else [member.get("id", "") for member in constraint.iter("resource_ref")]
+
+
 def _wrap_elements(tag: str, elements: list[etree._Element]) -> etree._Element:
     parent = etree.Element(tag)
     parent.extend(elements)
@@ -221,7 +235,9 @@ def _get_attr_or_cleanup(
         if attribute_value is None:
             raise CommandFailed(Exit.NOSUCH, f"Ticket '{ticket}' has no attribute '{attribute_name}'")
         if output.is_xml:
-            output.add_element("attribute", name=attribute_name, value=attribute_value)
+            # The first element is that of quorate 0.4, and its copy is where Pacemaker 3 has it.
+            attribute = output.add_element("attribute", name=attribute_name, value=attribute_value)
+            etree.SubElement(output.add_element("tickets"), "ticket", id=ticket).append(deepcopy(attribute))
         else:
             output.print_line(attribute_value)
         return 0

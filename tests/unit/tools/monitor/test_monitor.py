@@ -430,7 +430,7 @@ def test_a_ticket_that_is_lost_shows_on_its_resources(tmp_path: Path) -> None:
     states = state(1, lrm("1", ("r1", history("r1")))) + state(2)
     shown = offline(tmp_path / "cib.xml", two_nodes(dummy, states=states, constraints=ticket), "--output-as=xml")
     assert (
-        'blocked="true" managed="false"' in shown
+        'blocked="true" maintenance="false" managed="false"' in shown
         and '<resources_configured number="1" disabled="0" blocked="0"/>' in shown
     )
 
