@@ -16,6 +16,7 @@ from quorate.core.manager import promise_waits
 from quorate.model.cib.handovers import RELOAD_ATTRIBUTE
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
+from quorate.simulation.engines.corosync_node import CorosyncSimulatedNode
 from quorate.simulation.world import World
 from tests.unit.tools.served_cluster import format_settings
 
@@ -319,7 +320,15 @@ def test_without_fencing_each_lost_node_waits_for_the_last_promise():
 
 @pytest.mark.parametrize("seed", [81280158, 81280335])
 def test_a_quick_restart_of_corosync_is_a_cause(seed):
-    assert not run_seed(seed).violation
+    start_corosync = CorosyncSimulatedNode._start_corosync
+
+    def start_unnoticed(node, boot):
+        started_at = node.corosync_process.started_at
+        start_corosync(node, boot)
+        node.corosync_process.started_at = started_at
+
+    mutant = mock.patch.object(CorosyncSimulatedNode, "_start_corosync", start_unnoticed)
+    assert_catches(mutant, lambda: run_seed(seed).violation, "wait-")
 
 
 def test_the_checker_does_not_change_a_run():

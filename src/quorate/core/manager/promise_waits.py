@@ -34,11 +34,13 @@ def promise_wait(
         sign = None  # The lease of a dead node lasts this long too.
     arbiter = "" if grantor is None else grantor.arbiter.name
     if sign is not None:
-        fields = {"node": node, "sign": sign.description, "remedy": sign.remedy}
+        text, remedy = sign.description, sign.remedy
         message = (
-            say("manager.alive-lapse-after-grant", least_s=seconds, arbiter=arbiter, **fields)
+            say(
+                "manager.alive-lapse-after-grant", least_s=seconds, arbiter=arbiter, node=node, sign=text, remedy=remedy
+            )
             if arbiter
-            else say("manager.alive-lapse", seconds=seconds, **fields)
+            else say("manager.alive-lapse", seconds=seconds, node=node, sign=text, remedy=remedy)
         )
         return ClusterWait(code="lapse", localized_message=message)
     if arbiter:
