@@ -101,6 +101,7 @@ def test_a_blocked_shutdown_names_its_obstacle(relation: str, obstacle: str) -> 
     site.wait(20)
     (point,) = (point for point in site.read_points() if point.code == "shutdown-blocked")
     assert "n2 cannot finish shutting down, because web cannot be stopped (store must" in site.read_status()
+    assert site.read_check().startswith("CLUSTER WARN") and "n2 cannot finish shutting down" in site.read_check()
     (command,) = point.advice.commands
     assert f"`{command}`" in site.read_doctor()
     site.agents.failing_actions.clear()

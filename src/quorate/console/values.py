@@ -160,6 +160,9 @@ class Question(msgspec.Struct, frozen=True, kw_only=True):
     choices: tuple[Choice, ...] = ()
 
 
+FencingState = Literal["pending", "success", "failed", "cancelled"]
+
+
 class Fencing(msgspec.Struct, frozen=True, kw_only=True):
     """An entry in the fencing history. `said_cause` and `said_reason` are `cause` and `reason` as localized messages,
     where those exist.
@@ -168,7 +171,7 @@ class Fencing(msgspec.Struct, frozen=True, kw_only=True):
     id: str
     target: str
     action: str
-    state: Literal["pending", "success", "failed"]
+    state: FencingState
     device: str = ""
     by: str = ""  # The node that executed it.
     asked_by: str = ""  # The client that requested it.

@@ -291,7 +291,7 @@ def test_crm_ticket_grants_only_by_force_and_unknown_names_exit_with_105(shell: 
     assert shell.ok("crm_ticket", "-t", "T", "-G", "granted") == "true\n"
     assert shell.ok("crm_ticket", "-l").startswith("T\tgranted           last-granted='")
     for action, tags in (
-        (("-G", "granted"), ["attribute", "tickets"]),
+        (("-G", "granted"), ["attribute"]),
         (("-q",), ["tickets"]),
         (("-C", "--force"), []),
     ):

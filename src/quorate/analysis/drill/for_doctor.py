@@ -19,7 +19,7 @@ from quorate.model.cib import Cib
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import say
 from quorate.model.state.drills import ReadinessProblem
-from quorate.model.state.failover_verdict import StoredVerdict
+from quorate.model.state.failover_verdict import SERVICES_MAX, StoredVerdict
 from quorate.model.words import in_words
 from quorate.tools.doctor.gathering import GatheredFacts
 from quorate.tools.failure import CommandFailed
@@ -68,12 +68,15 @@ def with_node_comparison(gathered: GatheredFacts, environ: Mapping[str, str], *,
         )
     except CommandFailed as failure:
         return replace(gathered, uninspected=(*gathered.uninspected, f"{_NOT_COMPARED}: {failure.message}"))
-    stored_failures = _stored_test_failures(gathered, result)
+    stored_failures = [problem for problem in _stored_test_failures(gathered, result) if problem.node in result.nodes]
+    absent_failures = [
+        problem for problem in _stored_test_failures(gathered, result) if problem.node not in result.nodes
+    ]
     silent_nodes = sorted({*responders} - {*result.nodes})
     has_failed_test = any(problem.localized_message.code in _TEST_CODES for problem in result.problems)
-    if with_tests and not silent_nodes and (has_failed_test or stored_failures):
+    if with_tests and (has_failed_test or stored_failures):
         # Later runs without tests must know that a test fails, or that it passes again.
-        unstored_nodes = store_result(environ, result)
+        unstored_nodes = store_result(environ, replace(result, problems=(*result.problems, *absent_failures)))
         notes = (f"{node}: it could not store the results of the services' tests" for node in unstored_nodes)
         gathered = replace(gathered, unchecked=(*gathered.unchecked, *notes))
     comparison = NodeComparison(at=compared_at, nodes=result.nodes, skipped_checks=tuple(_skipped_checks(result)))
@@ -113,6 +116,8 @@ def _services_to_compare(gathered: GatheredFacts, cib: Cib, recent_verdict: Stor
         if check.problems and facts.now - check.checked_at <= CHECK_AGE_S_MAX
     }
     differing_ids = {service.service for service in recent_verdict.services if not service.is_compared}
+    if len(recent_verdict.services) >= SERVICES_MAX:  # It says nothing about the services that it had no room for.
+        differing_ids |= {service.id for service in services} - {service.service for service in recent_verdict.services}
     return tuple(
         service.id for service in services if service.id in differing_ids or failed_ids & {*service.primitive_ids}
     )
@@ -144,7 +149,7 @@ def _stored_test_failures(gathered: GatheredFacts, result: ReadinessCheckResult)
         for check in (facts.drills.checks if facts.drills is not None else ())
         if check.service in primitive_ids and facts.now - check.checked_at <= CHECK_AGE_S_MAX
         for problem in check.problems
-        if problem.localized_message.code in _TEST_CODES and problem.node in result.nodes
+        if problem.localized_message.code in _TEST_CODES
     )
 
 

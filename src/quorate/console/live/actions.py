@@ -52,7 +52,7 @@ from ..configuration_values import Edits
 from ..proving.task import Task
 from ..reading.definitions import configuration_version
 from ..reading.incidents import is_incident_of_question
-from ..reading.status import digest
+from ..reading.status import digest, fencing_history
 from ..reading.texts import effect_text, message_text
 from ..values import Answer, Change, ConfirmOff, ConsoleAction, Done, Effects, Proof, Restart
 from .connection import (
@@ -175,7 +175,7 @@ class ActionService:
             ):
                 raise refusal_for_code(107, say("reasons.type-name", node=action_plan.confirmation_text))
             if not (
-                may_be_retry and any(fence.id == action_id for fence in view.full_status.fences)
+                may_be_retry and any(fence.id == action_id for fence in fencing_history(view.full_status))
             ):  # If this fencing has already begun, the manager reports its outcome.
                 _check_etag(etag, action_plan.effects)
             try:

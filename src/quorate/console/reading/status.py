@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import zip_longest
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Any, Literal, get_args
 
 import msgspec
 from msgspec.structs import replace
@@ -41,7 +41,7 @@ from quorate.model.store.won import WonKeysReport
 from quorate.model.words import in_words
 from quorate.tools.monitor.status import attributes_of, sorted_nodes
 
-from ..values import Arbiter, Failover, Fencing, Level, Link, Node, Outage, Status, Text
+from ..values import Arbiter, Failover, Fencing, FencingState, Level, Link, Node, Outage, Status, Text
 from .incidents import incident_records, questions
 from .resources import top_level_resources, with_crash_loop
 from .snapshot import ClusterSnapshot
@@ -50,6 +50,7 @@ from .texts import manager_text, mask_message, mask_secrets, message_text
 if TYPE_CHECKING:  # A running 0.4.0 can import this file after an upgrade, and its doctor lacks the name.
     from quorate.diagnosis.doctor import HealthStatement
 
+_FENCING_STATES: Mapping[str, FencingState] = {state: state for state in get_args(FencingState)}
 _encoder = msgspec.json.Encoder(order="deterministic")
 
 
@@ -116,13 +117,17 @@ def digest(value: object) -> str:
 
 def fencing_history(reply: StatusReply) -> tuple[Fencing, ...]:
     """Return the fencing history, newest first."""
-    records = reply.fences[::-1]  # The latest log entry comes first.
+    records = list(reply.fences)  # They are in the order of the log.
+    # A running 0.4.0 can import this file after an upgrade, and its reply lacks the field.
+    for cancelled in getattr(reply, "cancelled_fences", ()):
+        later_indexes = (index for index, record in enumerate(records) if record.began_at > cancelled.began_at)
+        records.insert(next(later_indexes, len(records)), cancelled)
     return tuple(
         Fencing(
             id=record.id,
             target=record.target,
             action=record.action,
-            state="pending" if record.state == "pending" else "success" if record.state == "success" else "failed",
+            state=_FENCING_STATES.get(record.state, "failed"),
             device=record.device,
             by=record.executor,
             asked_by=record.client,
@@ -133,7 +138,7 @@ def fencing_history(reply: StatusReply) -> tuple[Fencing, ...]:
             began_at=record.began_at,
             ended_at=record.ended_at or None,
         )
-        for record in records
+        for record in reversed(records)
     )
 
 

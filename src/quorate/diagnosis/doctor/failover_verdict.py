@@ -14,7 +14,11 @@ import msgspec
 
 from quorate.core.lost_nodes.forecast import StepKind
 from quorate.core.scheduler import unpack
-from quorate.core.scheduler.cluster import Node, Requires, Resource, Role
+from quorate.core.scheduler.cluster import Node, Requires, Resource, ResourceVariant, Role
+from quorate.core.scheduler.cluster.queries import is_ordered
+from quorate.diagnosis.prediction import leader_keys, resources_following
+from quorate.model.agents.kinds import holds_data
+from quorate.model.cib.off_hours import OffHours
 from quorate.model.fencing.agents import can_stop_node
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.state.failover_verdict import FailoverAnswer
@@ -25,11 +29,12 @@ from .drills import OVERLAP_PROBLEM_CODES, readiness_finding
 from .facts import DoctorFacts, SplitBrainProtection, split_brain_protection
 from .findings import CONFIGURATION_LOCATION, Finding, Severity
 from .primitives import top_level_id_of
-from .resource_state import is_disabled
+from .resource_state import enabled_members, is_disabled, is_off_by_date, is_unique_clone
 from .takeovers import NodeLoss, Obstacle, Takeover
 from .verdict_gaps import Effect, Gap, GapFinder
 
 UNCHECKED_CODE = "not-checked"  # The code of a gap that is no finding, but something that the doctor could not check.
+_NO_WAIT_CODE = "starts-before-fencing"
 _FUTURE_PROBLEM_CODES = ("drill.certificate-ends",)  # They do not affect a failover now.
 
 
@@ -40,7 +45,7 @@ class Overlap(enum.Enum):
     UNKNOWN = "unknown"
     HARMLESS = "harmless"  # It could, and the operator has declared that harmless.
     PREVENTED = "prevented"
-    INTENDED = "intended"  # It is a clone, which is meant to run on several nodes.
+    INTENDED = "intended"  # It is an anonymous clone, which is meant to run on several nodes.
 
 
 class ServiceVerdict(msgspec.Struct, frozen=True, kw_only=True):
@@ -80,7 +85,7 @@ def judge_failover(
         return FailoverVerdict(is_unprotected=is_unprotected)
     judge = _Judge(facts, GapFinder(facts, protection, findings, accepted_findings), uninspected)
     resources = unpack(facts.cib.root, facts.now).resources
-    verdicts = (judge.judge(rsc) for rsc in resources if is_service(rsc) and not rsc.removed and _should_run(rsc))
+    verdicts = (judge.judge(rsc) for rsc in resources if is_service(rsc) and not rsc.removed and judge.should_run(rsc))
     return FailoverVerdict(
         services=tuple(
             sorted(verdicts, key=lambda verdict: (verdict.answer.rank, verdict.overlap is not Overlap.POSSIBLE))
@@ -104,12 +109,25 @@ class _Judge:
         )
         state = msgspec.structs.replace(facts.live_state, failing_starts=failing_starts)
         self._loss_of: Callable[[str], NodeLoss] = functools.cache(lambda node: NodeLoss(facts, state, node))
+        self._off_hours = OffHours(facts.cib, facts.now)
+        self._store_users = resources_following(facts.cib, leader_keys(state))
+
+    def should_run(self, rsc: Resource) -> bool:
+        """Return false for a service that is meant to be off: by its role, a date rule, or a ticket."""
+        if any(part.running_on for part in primitives_of(rsc)):
+            return True
+        is_off = is_off_by_date(rsc, self._off_hours) or self._finder.lacks_ticket(rsc.id)
+        return not is_off and any(not is_disabled(part) for part in _enabled_parts(rsc))
 
     def judge(self, rsc: Resource) -> ServiceVerdict:
         facts, parts = self._facts, list(primitives_of(rsc))
         own_ids = {name for part in parts for name in _ids_of(part)}
         prerequisites = self._prerequisites_of(parts[0].id.partition(":")[0])
+        guests = _guests_of(rsc)
+        prerequisites = prerequisites.union(*(self._prerequisites_of(guest.id.partition(":")[0]) for guest in guests))
         needed_ids = own_ids | prerequisites | {top_level_id_of(self._cib, name) for name in prerequisites}
+        if rsc.kind is ResourceVariant.GROUP:
+            needed_ids -= {part.id for part in parts} - {part.id for part in enabled_members(rsc)}
         takeover, gaps = None, list(self._unchecked_gaps())
         if facts.present_status is not None:
             waits_for_proof = any(
@@ -117,14 +135,19 @@ class _Judge:
                 for part in parts
             )
             takeovers: list[Takeover | None] = [
-                self._loss_of(node).takeover_of(rsc.id, needed_ids, waits_for_proof=waits_for_proof)
+                self._loss_of(node).takeover_of(
+                    [rsc, *(guest.top for guest in guests)], needed_ids, waits_for_proof=waits_for_proof
+                )
                 for node in _serving_nodes(parts)
             ]
             cases = [(case, list(self._gaps_of(rsc.id, needed_ids, case))) for case in takeovers or [None]]
             takeover, found_gaps = min(cases, key=_rank_case)
             gaps += found_gaps
         is_harmless = all(part.is_harmless for part in parts)
-        gaps += () if is_harmless else self._finder.find_overlaps(own_ids)
+        is_intended = _runs_several_copies(rsc)
+        # Several copies of what holds data are safe only while the cluster coordinates them.
+        if not is_harmless and (not is_intended or any(holds_data(part.agent_type or "") for part in parts)):
+            gaps += self._overlap_gaps(rsc, own_ids)
         return ServiceVerdict(
             service=rsc.id,
             answer=_answer_of(gaps),
@@ -135,7 +158,9 @@ class _Judge:
         )
 
     def _gaps_of(self, service: str, needed_ids: Collection[str], takeover: Takeover | None) -> Iterator[Gap]:
-        gaps = list(self._finder.find_gaps(needed_ids, takeover))
+        gaps = list(
+            self._finder.find_gaps(needed_ids, takeover, uses_store=not self._store_users.isdisjoint(needed_ids))
+        )
         if takeover is not None:
             gaps += self._readiness_gaps(needed_ids, takeover)
             gaps += self._uncompared_gaps(needed_ids, takeover)
@@ -145,6 +170,16 @@ class _Judge:
         if (takeover is None or takeover.obstacle) and all(gap.effect is not Effect.BLOCKS for gap in gaps):
             problem = say("verdict.not-running" if takeover is None else "verdict.no-cause", name=service)
             yield _own_gap(Effect.BLOCKS, problem, f"quorate explain {service}", code="no-other-node")
+
+    def _overlap_gaps(self, rsc: Resource, own_ids: Collection[str]) -> list[Gap]:
+        gaps = list(self._finder.find_overlaps(own_ids))
+        if not gaps and self._facts.options.stonith_enabled and not _runs_several_copies(rsc):
+            if (part := _find_unfenced_start(rsc)) is not None:
+                problem = say("verdict.no-wait", name=part.id.partition(":")[0])
+                gaps.append(
+                    _own_gap(Effect.TWICE, problem, "crm configure edit", code=_NO_WAIT_CODE, remedy="verdict.wait")
+                )
+        return gaps
 
     def _readiness_gaps(self, needed_ids: Collection[str], takeover: Takeover) -> Iterator[Gap]:
         """Yield the differences of the nodes on which the cluster would try to start the service."""
@@ -169,7 +204,8 @@ class _Judge:
                 Effect.DOUBT, say(code, nodes=missing_nodes, why=comparison.obstacle), "quorate drill --check"
             )
         for skipped in comparison.skipped_checks if takeover.target_nodes else ():
-            if skipped.node in (takeover.lost_node, *takeover.target_nodes) and {*skipped.services} & {*needed_ids}:
+            is_needed = any(name.partition(":")[0] in needed_ids for name in skipped.services)
+            if is_needed and skipped.node in (takeover.lost_node, *takeover.target_nodes):
                 yield _own_gap(Effect.DOUBT, say("verdict.unchecked-part", what=skipped.text), "quorate drill --check")
 
     def _unchecked_gaps(self) -> Iterator[Gap]:
@@ -180,9 +216,10 @@ class _Judge:
 
     def _overlap_of(self, rsc: Resource, takeover: Takeover | None, gaps: Sequence[Gap]) -> Overlap:
         is_presumed_off = takeover is not None and takeover.last_step is StepKind.ASSUMPTION
-        if rsc.clone is not None and not rsc.promotable and not is_presumed_off:
+        has_overlap_gap = any(gap.effect is Effect.TWICE for gap in gaps)
+        if _runs_several_copies(rsc) and not (is_presumed_off and has_overlap_gap):
             return Overlap.INTENDED
-        if is_presumed_off or any(gap.effect is Effect.TWICE for gap in gaps):
+        if is_presumed_off or has_overlap_gap:
             return Overlap.POSSIBLE
         facts = self._facts
         is_complete = facts.present_status is not None and not facts.unasked_nodes and not self._uninspected
@@ -205,8 +242,37 @@ def _is_protected(facts: DoctorFacts, protection: SplitBrainProtection) -> bool:
     )
 
 
-def _should_run(rsc: Resource) -> bool:
-    return any(part.running_on or not is_disabled(part) for part in primitives_of(rsc))
+def _enabled_parts(rsc: Resource) -> list[Resource]:
+    """Return the primitives of a resource, without the members of a group that are disabled or wait for such a one."""
+    return enabled_members(rsc) if rsc.kind is ResourceVariant.GROUP else list(primitives_of(rsc))
+
+
+def _runs_several_copies(rsc: Resource) -> bool:
+    """Return whether a resource has several instances, none of which must be the only one of its kind."""
+    if rsc.bundle is not None:
+        return (
+            len(rsc.bundle.replicas) > 1
+            and not rsc.bundle.promoted_max
+            and not any(replica.ip for replica in rsc.bundle.replicas)
+        )
+    return rsc.clone is not None and rsc.clone.clone_max != 1 and not rsc.promotable and not is_unique_clone(rsc)
+
+
+def _find_unfenced_start(rsc: Resource) -> Resource | None:
+    """Return a primitive that is not harmless, and that `requires` lets start before a lost node is fenced."""
+    for part in _enabled_parts(rsc):
+        if part.requires >= Requires.FENCING and rsc.kind is ResourceVariant.GROUP and is_ordered(rsc):
+            return None  # The later members wait for this one.
+        if part.requires < Requires.FENCING and not part.is_harmless:
+            return part
+    return None
+
+
+def _guests_of(rsc: Resource) -> list[Resource]:
+    """Return the virtual machines of the guest nodes on which a service runs."""
+    connections = (node.remote_resource for part in primitives_of(rsc) for node in part.running_on)
+    containers = (connection.container for connection in connections if connection is not None)
+    return list(dict.fromkeys(guest for guest in containers if guest is not None and guest.top is not rsc))
 
 
 def _ids_of(part: Resource) -> Iterator[str]:

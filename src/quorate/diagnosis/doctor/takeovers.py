@@ -7,11 +7,12 @@ comparison of the nodes.
 from __future__ import annotations
 
 import enum
-from collections.abc import Collection
+from collections.abc import Collection, Iterator, Sequence
 
 import msgspec
 
 from quorate.core.lost_nodes.forecast import Forecast, StepKind
+from quorate.core.scheduler.cluster import Resource
 from quorate.diagnosis.prediction import (
     Fate,
     LiveState,
@@ -23,8 +24,10 @@ from quorate.diagnosis.prediction import (
 )
 from quorate.diagnosis.prediction.timetable import recorded_durations
 
+from .cluster_states import primitives_of
 from .facts import DoctorFacts
 from .failover_forecast import forecast_failover
+from .resource_state import is_unique_clone
 
 # Even a service that needs no proof of the stop waits for these.
 _EARLY_STEPS = (StepKind.DETECTION, StepKind.LEASE, StepKind.FAILOVER_DELAY)
@@ -60,19 +63,31 @@ class NodeLoss:
 
     def __init__(self, facts: DoctorFacts, state: LiveState, node: str) -> None:
         self._node, self._is_fencing_enabled = node, facts.options.stonith_enabled
+        self._is_pair = len(facts.settings.nodes) == 2
         self._forecast = forecast = forecast_failover(facts, node)
         steps = forecast.steps if forecast is not None else ()
         self._early_ms = sum(step.length_ms or 0 for step in steps if step.kind in _EARLY_STEPS)
         self._proof_ms = sum(step.length_ms or 0 for step in steps if step.kind not in _EARLY_STEPS)
-        prediction, transitions = predict_with_transitions(state, NodeFails(node=node))
+        prediction, transitions = predict_with_transitions(state, NodeFails(node=node), separates_pending=False)
+        final_resources = transitions[-1].cluster.all_resources if transitions else ()
+        self._final_nodes = {
+            rsc.id: tuple(host.name for host in rsc.running_on if not host.unclean)
+            for rsc in final_resources
+            if is_unique_clone(rsc.top)
+        }
         self._prediction: Prediction = estimate_outages(state, prediction, transitions, node, self._proof_ms)
         durations = recorded_durations(state.cib.root)
         self._timed_ids = {name for name, operation in durations if operation in ("start", "promote")}
 
-    def takeover_of(self, service: str, needed_ids: Collection[str], *, waits_for_proof: bool) -> Takeover:
-        """Return what becomes of a top-level resource. `needed_ids` are its primitives and those that it depends on."""
+    def takeover_of(
+        self, services: Sequence[Resource], needed_ids: Collection[str], *, waits_for_proof: bool
+    ) -> Takeover:
+        """Return what becomes of a top-level resource, which `services` lists with the guests in which it runs.
+
+        `needed_ids` are its primitives and those that it depends on.
+        """
         prediction, forecast = self._prediction, self._forecast
-        impacts = [impact for impact in (*prediction.services, *prediction.pending) if impact.resource == service]
+        impacts = [impact for rsc in services for impact in self._impacts_on(rsc)]
         interrupted = [impact for impact in impacts if impact.is_interrupted]
         unknown_codes = {getattr(message, "code", "") for message in prediction.unknowns}
         takeover = Takeover(
@@ -85,6 +100,8 @@ class NodeLoss:
             is_settled=bool(impacts) and "prediction.unsettled" not in unknown_codes,
         )
         stays_down = any(impact.fate in (Fate.STOPS, Fate.BLOCKED) for impact in interrupted)
+        # With start-failure-is-fatal=false, the cluster tries again and again. In a pair, it has no other choice.
+        stays_down |= bool(takeover.failed_starts) and not takeover.is_settled and self._is_pair
         lacks_proof = takeover.waits_for_proof and forecast is not None and forecast.total_ms is None
         if stays_down or lacks_proof:
             is_unfenced = takeover.waits_for_proof and "prediction.cannot-fence" in unknown_codes
@@ -96,6 +113,22 @@ class NodeLoss:
             outage_ms=self._outage_ms(interrupted, forecast, takeover),
             is_device_untimed=takeover.waits_for_proof and forecast is not None and forecast.is_estimate,
         )
+
+    def _impacts_on(self, rsc: Resource) -> Iterator[ServiceImpact]:
+        """Yield the impacts on a top-level resource. No instance of a unique clone stands in for another."""
+        if not is_unique_clone(rsc) or rsc.promotable:
+            yield from (impact for impact in self._prediction.services if impact.resource == rsc.id)
+            return
+        for part in primitives_of(rsc):
+            if any(node.name == self._node for node in part.running_on):
+                targets = self._final_nodes.get(part.id, ())
+                yield ServiceImpact(
+                    primitive=part.id,
+                    resource=rsc.id,
+                    fate=Fate.MOVES if targets else Fate.STOPS,
+                    origin_nodes=(self._node,),
+                    target_nodes=targets,
+                )
 
     def _obstacle(self, takeover: Takeover, lacks_proof: bool) -> Obstacle:
         if self._prediction.loses_quorum and takeover.last_step in (StepKind.QUORUM, None):

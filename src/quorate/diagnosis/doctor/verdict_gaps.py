@@ -45,18 +45,27 @@ _BY_RESOURCE: Mapping[str, Effect] = {
     **_effects(Effect.BLOCKS, "drbd-split-brain mirror-split"),
     **_effects(Effect.DOUBT, "not-settled starts-before-disk needs-dlm drbd-unknown mirror-unknown memory-short"),
     **_effects(Effect.DOUBT, "storage-nfs-clients storage-no-notify address-conflict address-unfit"),
+    **_effects(Effect.DOUBT, "address-of-node import-lost-failover storage-lvm-filter storage-udev-rules"),
     **_effects(Effect.CAVEAT, "drbd-asynchronous drbd-protocol-unknown drbd-no-fencing storage-not-whole"),
-    **_effects(Effect.CAVEAT, "address-stays bound-to-device"),
+    **_effects(Effect.CAVEAT, "address-stays bound-to-device timeout-short"),
+    **_effects(Effect.CAVEAT, "storage-claim-stays storage-hold-long storage-reservations"),
 }
 # These say that some standby cannot take the resources over. That blocks the failover only if there is no other.
 _BY_STANDBY = frozenset("address-no-standby drbd-disconnected drbd-not-in-sync drbd-peer-banned drbd-ban-left".split())
 # These concern the node that would take over.
 _BY_TARGET = frozenset("cannot-run disk-full node-degraded settings-differ".split())
+# These concern a failover for which the other nodes need the vote of an arbiter.
+_BY_ARBITER: Mapping[str, Effect] = {
+    **_effects(Effect.DOUBT, "arbiter-is-node disk-times dlm-arbiter"),
+    **_effects(Effect.CAVEAT, "arbiter-shares-path"),
+}
+# These concern the services that follow a leader key of the store, such as the address of Patroni's primary.
+_BY_STORE = frozenset(("store-nodes", "store-no-power", "store-trouble"))
 _DOUBT_IF_UNSAFE = frozenset(("versions-differ", "not-joined", "lease-long"))
 # These concern the fence devices of the lost node. If they are unsafe, they block the failover.
 _BY_DEVICE: Mapping[str, Effect] = {
     **_effects(Effect.DOUBT, "device-stopped device-doubted fencing-failed fencing-untested failover-lacks"),
-    **_effects(Effect.DOUBT, "name-server-on-node"),
+    **_effects(Effect.DOUBT, "name-server-on-node fencing-options"),
     **_effects(Effect.CAVEAT, "shared-power head-start-short name-needs-dns fencing-test-old"),
 }
 # With these, the resources that they name could run twice, or all if they name none.
@@ -75,14 +84,15 @@ _TWICE_ONLY_IF_UNSAFE = frozenset(("policy-ignore", "lock-lease-short"))
 _CAUSES: Mapping[Obstacle, Collection[str]] = {
     Obstacle.NO_QUORUM: "quorum-thin no-majority-of-two arbiter-faulty node-absent".split(),
     Obstacle.NO_PROOF: """no-fencing fencing-disabled node-without-device watchdog-unarmed watchdog-unfit
-        watchdog-wait-unused policy-overrides-arbiter""".split(),
+        watchdog-wait-unused watchdog-wait-short failover-time-short policy-overrides-arbiter""".split(),
     Obstacle.NO_NODE: "no-other-node not-managed node-absent node-unhealthy one-node store-no-power".split(),
     Obstacle.FAILED_START: (),
 }
-_CAUSES_OF_OUTAGE = ("waiting", "not-managed", "no-fencing", "ticket-elsewhere")
+_CAUSES_OF_OUTAGE = ("waiting", "not-managed", "no-fencing", "address-awaited")
+_NO_TICKET_CODE = "ticket-elsewhere"
 CODES = frozenset(
     (*_BY_RESOURCE, *_BY_STANDBY, *_BY_TARGET, *_BY_DEVICE, *_DOUBT_IF_UNSAFE, *_TWICE_BY_RESOURCE, *_TWICE_FOR_ALL)
-).union(_CAUSES_OF_OUTAGE, *_CAUSES.values())
+).union(_BY_ARBITER, _BY_STORE, _CAUSES_OF_OUTAGE, *_CAUSES.values(), [_NO_TICKET_CODE])
 
 
 class _Scope(msgspec.Struct, frozen=True, kw_only=True):
@@ -114,6 +124,9 @@ class GapFinder:
         status = facts.present_status
         self._online_count = sum(node.has_manager for node in status.nodes) if status is not None else 0
 
+    def lacks_ticket(self, service: str) -> bool:
+        return any(finding.code == _NO_TICKET_CODE and service in scope.ids for finding, scope in self._findings)
+
     def find_overlaps(self, own_ids: Collection[str]) -> Iterator[Gap]:
         """Yield what could let a service run twice."""
         for finding, scope in self._findings:
@@ -124,10 +137,12 @@ class GapFinder:
             if is_concerned or finding.code in _TWICE_FOR_ALL:
                 yield Gap(Effect.TWICE, finding)
 
-    def find_gaps(self, needed_ids: Collection[str], takeover: Takeover | None) -> Iterator[Gap]:
+    def find_gaps(self, needed_ids: Collection[str], takeover: Takeover | None, *, uses_store: bool) -> Iterator[Gap]:
         """Yield what bears on one takeover of a service. `takeover` is None if the service runs nowhere."""
         for finding, scope in self._findings:
             effect = self._effect_of(finding, scope, needed_ids, takeover)
+            if effect is None and uses_store and finding.code in _BY_STORE:
+                effect = Effect.DOUBT
             if effect is not None and (effect is Effect.BLOCKS or finding not in self._accepted_findings):
                 yield Gap(effect, finding)
 
@@ -152,6 +167,8 @@ class GapFinder:
             return None if nodes.isdisjoint(takeover.target_nodes) else Effect.DOUBT
         if code in _BY_DEVICE:
             return self._effect_on_fencing(finding, scope, takeover)
+        if code in _BY_ARBITER:
+            return _BY_ARBITER[code] if takeover.needs_arbiter else None
         if code == "arbiter-faulty" and takeover.needs_arbiter:
             is_survivor = (scope.nodes or {self._facts.settings.node}) != {takeover.lost_node}
             return None if not is_survivor else Effect.BLOCKS if self._online_count <= 2 else Effect.DOUBT

@@ -12,9 +12,11 @@ from collections.abc import Sequence
 import msgspec
 
 from quorate.model.cib import Cib
+from quorate.model.fencing.trust import DOUBTED_DEVICE_MESSAGES
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.failover_verdict import FailoverAnswer, StoredServiceVerdict
+from quorate.model.values import boolean
 
 from .findings import HealthStatement, VerdictRank
 from .service_list import list_services
@@ -49,8 +51,23 @@ def digest_state(cib: Cib, now: int, reply: StatusReply, points: Sequence[Health
         sorted(
             (point.code, point.services) for point in points if point.rank is VerdictRank.RISK or point.is_service_down
         ),
+        _list_placement_marks(cib),
+        sorted(fence.id for fence in reply.fences if fence.state == "failed"),
+        sorted(message.code for message in reply.banner_messages if message.code in DOUBTED_DEVICE_MESSAGES),
     )
     return zlib.crc32(repr(state).encode())
+
+
+def _list_placement_marks(cib: Cib) -> list[tuple[str, str]]:
+    """Return the transient attributes that can make the cluster choose another node, or another fence device."""
+    return sorted(
+        (state.get("uname", ""), name)
+        for state in cib.status.iterchildren("node_state")
+        for pair in state.iterfind("transient_attributes/instance_attributes/nvpair")
+        if (name := pair.get("name", "")).startswith("fail-count-")
+        or (name in ("standby", "maintenance") and boolean(pair.get("value")))
+        or (name.startswith("#health") and pair.get("value") == "red")
+    )
 
 
 def summarize_verdict(cib: Cib, now: int, reply: StatusReply, points: Sequence[HealthStatement]) -> VerdictSummary:

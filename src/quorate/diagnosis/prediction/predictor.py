@@ -29,8 +29,13 @@ def predict(state: LiveState, event: Event, timer: OutageTimer | None = None) ->
     return timer(state, event, prediction) if timer is not None and transitions else prediction
 
 
-def predict_with_transitions(state: LiveState, event: Event) -> tuple[Prediction, tuple[Schedule, ...]]:
-    """Return the untimed prediction, and the scheduler's transitions that lead to it, for callers that list actions."""
+def predict_with_transitions(
+    state: LiveState, event: Event, *, separates_pending: bool = True
+) -> tuple[Prediction, tuple[Schedule, ...]]:
+    """Return the untimed prediction, and the scheduler's transitions that lead to it, for callers that list actions.
+
+    Without `separates_pending`, what would happen anyway is among the `services`. That saves a second rehearsal.
+    """
     cluster = unpack(state.cib.root, state.now)
     planned_event = event.during if isinstance(event, StopFails) else event
     if unknown_names := tuple(_unknown_names(cluster, planned_event)):
@@ -48,7 +53,7 @@ def predict_with_transitions(state: LiveState, event: Event) -> tuple[Prediction
     rehearsal.run()
     impacts = service_impacts(rehearsal)
     pending_impacts: tuple[ServiceImpact, ...] = ()
-    if impacts:
+    if impacts and separates_pending:
         baseline = Rehearsal(state, cluster, state.cib.copy(), keys)
         baseline.run()
         pending_impacts = service_impacts(baseline)

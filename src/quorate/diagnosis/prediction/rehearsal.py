@@ -193,10 +193,10 @@ class _Executor:
     def __init__(self, cib: Cib, cluster: Cluster, may_succeed: Callable[[Action], bool]) -> None:
         self._cib, self._cluster, self._may_succeed = cib, cluster, may_succeed
         self.completed_actions: list[Action] = []
-        self.has_failure = False
+        self.has_failure = self._is_aborted = False
 
     def attempt(self, action: Action) -> bool:
-        if self.has_failure:  # a failure aborts the transition
+        if self._is_aborted:
             return False
         if self._may_succeed(action):
             if action.operation in _CLEANUPS:
@@ -212,6 +212,8 @@ class _Executor:
         if action.operation in ("start", "stop") and action.node is not None:
             write_outcome(self._cib, self._cluster, Outcome(action, OCF_ERROR))
             self.has_failure = True
+            # Independent starts run in parallel. One transition for each that fails would exceed TRANSITIONS_MAX.
+            self._is_aborted = action.operation == "stop"
         return False
 
 

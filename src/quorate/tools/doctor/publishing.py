@@ -25,7 +25,8 @@ def condense_verdict(facts: DoctorFacts, verdict: FailoverVerdict) -> StoredVerd
         return None
     return StoredVerdict(
         checked_at=facts.comparison.at or facts.now,
-        stored_at=facts.now,
+        # The latest verdict counts, so this one must follow the last even if another node's clock is ahead.
+        stored_at=max(facts.now, status.failover_verdict.stored_at + 1 if status.failover_verdict else 0),
         state_digest=digest_state(facts.cib, facts.now, status, summarize_health(facts.cib, facts.now, status)),
         services=tuple(
             StoredServiceVerdict(

@@ -62,9 +62,12 @@ def headlines(cib: etree._Element, now: int, reply: StatusReply, *, outages_only
     from quorate.diagnosis.doctor import summarize_health
 
     points = summarize_health(Cib(cib), now, _without_slow_starts(reply) if outages_only else reply)
-    unfit_points = [point for point in points if point.is_unfit_node and outages_only]
+    # A node whose shutdown is blocked stays online, and nothing ends that state without an operator.
+    node_points = [
+        point for point in points if outages_only and (point.is_unfit_node or point.code == "shutdown-blocked")
+    ]
     risk_lines = failover_risk_lines(reply) if outages_only else ()
-    return format_points(points, now, outages_only=outages_only) + format_points(unfit_points, now) + risk_lines
+    return format_points(points, now, outages_only=outages_only) + format_points(node_points, now) + risk_lines
 
 
 def failover_risk_lines(reply: StatusReply) -> tuple[str, ...]:

@@ -84,7 +84,7 @@ class ClusterStatus(msgspec.Struct, kw_only=True):
 
     @property
     def outages(self) -> tuple[str, ...]:
-        """The headlines that report what is down, a node that is not fit for a virtual IP, or a risk to the failover."""
+        """The headlines that report what is down, an unfit node, a blocked shutdown, or a risk to the failover."""
         return () if self.reply is None else headlines(self.cib, self.now, self.reply, outages_only=True)
 
     @property

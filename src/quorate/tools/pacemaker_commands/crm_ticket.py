@@ -235,9 +235,8 @@ def _get_attr_or_cleanup(
         if attribute_value is None:
             raise CommandFailed(Exit.NOSUCH, f"Ticket '{ticket}' has no attribute '{attribute_name}'")
         if output.is_xml:
-            # The first element is that of quorate 0.4, and its copy is where Pacemaker 3 has it.
-            attribute = output.add_element("attribute", name=attribute_name, value=attribute_value)
-            etree.SubElement(output.add_element("tickets"), "ticket", id=ticket).append(deepcopy(attribute))
+            # Pacemaker 3 has this element inside `<tickets>`. Its schema allows either place, but not both.
+            output.add_element("attribute", name=attribute_name, value=attribute_value)
         else:
             output.print_line(attribute_value)
         return 0

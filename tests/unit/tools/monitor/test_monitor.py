@@ -10,6 +10,7 @@ import msgspec
 import pytest
 from lxml import etree
 
+from quorate.console.reading.status import fencing_history
 from quorate.model.cib import parse_fragment
 from quorate.model.messages import protocol
 from quorate.tools import pacemaker_commands
@@ -502,3 +503,14 @@ def test_a_cancelled_fencing_is_only_in_the_history(tmp_path: Path) -> None:
             "stonith_admin", "--history", "node2", "--verbose", environ={"QUORATE_RUN": str(tmp_path)}
         )
         assert pacemaker_commands.execute(call) == 0 and "reboot of node2 cancelled: " in out.getvalue()
+        call, out, _ = capturing_invocation("crm", "history", "events", environ={"QUORATE_RUN": str(tmp_path)})
+        assert pacemaker_commands.execute(call) == 0 and "cancelled (it is back)" in out.getvalue()
+
+
+def test_the_console_lists_a_cancelled_fencing_in_its_place() -> None:
+    failed, cancelled, successful = (
+        msgspec.structs.replace(fence(number, state), began_at=NOW + number)
+        for number, state in enumerate(("failed", "cancelled", "success"))
+    )
+    reply = protocol.StatusReply(serial=1, fences=(failed, successful), cancelled_fences=(cancelled,))
+    assert [entry.state for entry in fencing_history(reply)] == ["success", "cancelled", "failed"]

@@ -83,10 +83,9 @@ def test_a_pending_operation_ends_the_history() -> None:
     assert select("crm_mon", "//resource_history[@id='web']/*/@call", build_cib("pending stop")) == ["5", "-1"]
 
 
-@pytest.mark.parametrize("parent", ["tickets/ticket[@id='held']", "."])
 @pytest.mark.parametrize(("options", "value"), [("-G owner", "1"), ("-G term -d 5", "5")])
-def test_an_attribute_of_a_ticket_is_where_either_program_has_put_it(parent: str, options: str, value: str) -> None:
-    assert select(f"crm_ticket -t held {options}", f"{parent}/attribute/@value") == [value]
+def test_an_attribute_of_a_ticket_keeps_its_released_place(options: str, value: str) -> None:
+    assert select(f"crm_ticket -t held {options}", "attribute/@value | tickets") == [value]
 
 
 @pytest.mark.parametrize(

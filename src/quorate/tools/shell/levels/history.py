@@ -83,7 +83,7 @@ def operation_events(cib: Cib) -> Iterator[HistoryEvent]:
 
 
 def _fencing_events(status: protocol.StatusReply) -> Iterator[HistoryEvent]:
-    for record in status.fences:
+    for record in (*status.fences, *status.cancelled_fences):
         executor = record.executor or "nobody yet"
         reason = f" ({record.reason})" if record.reason else ""
         cause = f"; cause: {record.cause}" if record.cause else ""

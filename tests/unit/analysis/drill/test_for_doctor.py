@@ -1,0 +1,130 @@
+"""Tests of which services the doctor compares, when it runs their tests, and what it remembers of them."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from quorate.analysis.drill import check, for_doctor
+from quorate.diagnosis.doctor.facts import SkippedCheck
+from quorate.model.readiness import PrimitiveReport, Readiness, ReadinessFact
+from quorate.model.sentences import say
+from quorate.model.state.drills import DrillRecord
+from quorate.model.words import in_words
+from quorate.tools.commands import node_comparison
+from quorate.tools.doctor.gathering import GatheredFacts
+from quorate.tools.doctor.publishing import condense_verdict
+from tests.unit.diagnosis.doctor.states import APP, NOW, POWER, resource, up
+from tests.unit.diagnosis.doctor.test_failover_verdict import facts_of, judge, pair
+
+SERVICES = ("app", "other")
+STATE = pair(up("power", *SERVICES), resources=APP + resource("other") + POWER)
+
+
+class Nodes:
+    """A pair that answers the comparison, and keeps the verdict and the checks from one run to the next."""
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.requests, self.silent_nodes, self.failing_tests, self.not_inspected = set(), set(), set(), ()
+        self.checks, self.verdict = {}, None
+        monkeypatch.setattr(node_comparison, "_ask_nodes", self._answer)
+        monkeypatch.setattr(check.drills, "broadcast_drill_update", self._store)
+
+    def _answer(self, environ, requests, *_):
+        self.requests |= {(request.services, request.with_agents) for request in requests.values() if request.services}
+        return {
+            node: Readiness(node=node, services={name: self._report(node, name, request) for name in request.services})
+            for node, request in requests.items()
+            if node not in self.silent_nodes
+        }
+
+    def _report(self, node, name, request):
+        result = "1 typo" if (node, name) in self.failing_tests else "0"
+        facts = (ReadinessFact("test-says", "check", result),) if request.with_agents else ()
+        return PrimitiveReport(facts=facts, is_active=node == "n1", not_inspected=self.not_inspected * (node == "n2"))
+
+    def _store(self, environ, record, nodes):
+        self.checks |= {entry.service: entry for entry in record.checks}
+        return ()
+
+    def run_doctor(self, *, is_polled, after_s=0, state=STATE):
+        """Return the answer for `app`."""
+        self.requests.clear()
+        nodes = tuple(replace(node, supports_drills=True) for node in state.reply().nodes)
+        facts = facts_of(
+            state,
+            {"nodes": nodes, "failover_verdict": self.verdict},
+            now=NOW + after_s,
+            drills=DrillRecord(checks=tuple(self.checks.values())),
+        )
+        gathered = for_doctor.with_node_comparison(GatheredFacts(facts=facts, sources=""), {}, is_polled=is_polled)
+        self.comparison = gathered.facts.comparison
+        self.verdict = condense_verdict(gathered.facts, judge(gathered.facts, gathered.uninspected))
+        return next(entry.answer.value for entry in self.verdict.services if entry.service == "app")
+
+
+@pytest.fixture
+def nodes(monkeypatch):
+    return Nodes(monkeypatch)
+
+
+@pytest.mark.parametrize("is_polled", [False, True])
+def test_only_a_user_runs_the_tests(nodes, is_polled):
+    assert nodes.run_doctor(is_polled=is_polled) == "ready"
+    assert nodes.requests == {(SERVICES, not is_polled)} and not nodes.checks
+
+
+def test_a_poll_reuses_a_comparison_for_an_hour(nodes):
+    nodes.run_doctor(is_polled=True)
+    assert nodes.run_doctor(is_polled=True, after_s=3599) == "ready"
+    assert not nodes.requests and nodes.verdict.checked_at == NOW
+    nodes.run_doctor(is_polled=True, after_s=3600)
+    assert nodes.requests == {(SERVICES, False)} and nodes.verdict.checked_at == NOW + 3600
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        {"is_polled": False},
+        {"is_polled": True, "after_s": -10},
+        {"is_polled": True, "state": pair(up("power", "app"), up("other"), resources=APP + resource("other") + POWER)},
+    ],
+)
+def test_nothing_is_reused_for_a_user_or_after_a_change_of_the_clock_or_the_cluster(nodes, options):
+    nodes.run_doctor(is_polled=True)
+    nodes.run_doctor(**options)
+    assert [services for services, _ in nodes.requests] == [SERVICES]
+
+
+def test_a_service_for_which_the_verdict_had_no_room_is_compared_again(nodes, monkeypatch):
+    nodes.run_doctor(is_polled=True)
+    monkeypatch.setattr(for_doctor, "SERVICES_MAX", 1)
+    nodes.verdict = replace(nodes.verdict, services=nodes.verdict.services[:1])
+    nodes.run_doctor(is_polled=True)
+    assert nodes.requests == {(("other",), False)}
+
+
+def test_a_failed_test_counts_until_a_user_sees_it_pass(nodes):
+    nodes.failing_tests.add(("n2", "app"))
+    assert nodes.run_doctor(is_polled=False) == "not-ready"
+    nodes.failing_tests.clear()
+    assert nodes.run_doctor(is_polled=True) == "not-ready" and nodes.requests == {(("app",), False)}
+    assert nodes.run_doctor(is_polled=True, after_s=7200) == "not-ready"
+    assert nodes.run_doctor(is_polled=False) == "ready"
+    assert nodes.run_doctor(is_polled=True, after_s=7200) == "ready"
+
+
+def test_a_silent_node_neither_loses_its_failed_test_nor_hides_that_of_another(nodes):
+    nodes.failing_tests.add(("n2", "app"))
+    nodes.run_doctor(is_polled=False)
+    nodes.silent_nodes.add("n2")
+    nodes.failing_tests.add(("n1", "other"))
+    assert nodes.run_doctor(is_polled=False) == "unknown"
+    assert {(problem.node, name) for name in SERVICES for problem in nodes.checks[name].problems} == nodes.failing_tests
+
+
+def test_what_a_node_could_not_inspect_is_a_doubt(nodes):
+    nodes.not_inspected = (say("drill.test-fails", command="a, b", text="c: d"),)
+    assert nodes.run_doctor(is_polled=True) == "unknown"
+    text = f"n2, app, other: {in_words(nodes.not_inspected[0])}"
+    assert nodes.comparison.skipped_checks == (SkippedCheck(node="n2", services=SERVICES, text=text),)
