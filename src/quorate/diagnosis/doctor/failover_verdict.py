@@ -168,8 +168,7 @@ class _Judge:
                 gaps.append(_own_gap(Effect.DOUBT, say("verdict.unsettled"), "quorate prove"))
         yield from gaps
         if (takeover is None or takeover.obstacle) and all(gap.effect is not Effect.BLOCKS for gap in gaps):
-            problem = say("verdict.not-running" if takeover is None else "verdict.no-cause", name=service)
-            yield _own_gap(Effect.BLOCKS, problem, f"quorate explain {service}", code="no-other-node")
+            yield _unexplained_gap(service, takeover)
 
     def _overlap_gaps(self, rsc: Resource, own_ids: Collection[str]) -> list[Gap]:
         gaps = list(self._finder.find_overlaps(own_ids))
@@ -326,6 +325,16 @@ def _own_gap(
         remedy_lines=(command,),
     )
     return Gap(effect, finding)
+
+
+def _unexplained_gap(service: str, takeover: Takeover | None) -> Gap:
+    """Return the gap for a service that is down or would stay down, if no finding says why."""
+    if takeover is not None and takeover.obstacle in (Obstacle.NO_QUORUM, Obstacle.NO_PROOF):
+        node, code = takeover.lost_node, "quorum-thin" if takeover.obstacle is Obstacle.NO_QUORUM else "no-fencing"
+        problem = say("verdict.stays-down", node=node, why=say(takeover.obstacle.value, node=node))
+        return _own_gap(Effect.BLOCKS, problem, "quorate status", code=code)
+    problem = say("verdict.not-running" if takeover is None else "verdict.no-cause", name=service)
+    return _own_gap(Effect.BLOCKS, problem, f"quorate explain {service}", code="no-other-node")
 
 
 def _arrange_gaps(gaps: Iterable[Gap]) -> tuple[Gap, ...]:

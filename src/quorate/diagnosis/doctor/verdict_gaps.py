@@ -121,6 +121,7 @@ class GapFinder:
     ) -> None:
         self._facts, self._protection, self._accepted_findings = facts, protection, accepted_findings
         self._findings = [(finding, self._scope_of(finding)) for finding in (*open_findings, *accepted_findings)]
+        self._relies_on_watchdogs = protection.has_promises or protection.watchdog_wait_ms > 0
         status = facts.present_status
         self._online_count = sum(node.has_manager for node in status.nodes) if status is not None else 0
 
@@ -131,6 +132,8 @@ class GapFinder:
         """Yield what could let a service run twice."""
         for finding, scope in self._findings:
             if finding.code in _TWICE_ONLY_IF_UNSAFE and finding.severity < Severity.UNSAFE:
+                continue
+            if _unreachable_target(finding) or (finding.code == "watchdog-missing" and not self._relies_on_watchdogs):
                 continue
             is_about_lock = finding.code.startswith("lock-")  # It names the lock, and not what that protects.
             is_concerned = finding.code in _TWICE_BY_RESOURCE and (is_about_lock or scope.concerns(own_ids))
@@ -186,6 +189,10 @@ class GapFinder:
             if not scope.ids or (scope.nodes or {facts.settings.node}) == {node}:
                 return None
             is_certain = finding.code == "failover-lacks" and len(ways) == 1 and self._online_count <= 2
+        elif target := _unreachable_target(finding):
+            if target != node:
+                return None
+            is_certain = len(ways) == 1 and self._online_count <= 2
         elif scope.nodes and node not in scope.nodes:
             return None
         if any(
@@ -210,6 +217,14 @@ class GapFinder:
             return _Scope(nodes=nodes or _names_in(place))
         is_id = isinstance(place, str) and facts.cib is not None and facts.cib.find_id(place) is not None
         return _Scope(ids=_names_in(place) if is_id else frozenset(), nodes=nodes)
+
+
+def _unreachable_target(finding: Finding) -> str:
+    """Return the node to be fenced, if the finding says that another one cannot reach a device. That confirms nothing."""
+    problem = finding.problem
+    if isinstance(problem, Sentence) and problem.code.startswith("manager.device-unreachable"):
+        return str(problem.fields["target"])
+    return ""
 
 
 def _names_in(field: Field) -> frozenset[str]:

@@ -8,11 +8,13 @@ from msgspec.structs import replace
 
 from quorate.diagnosis.doctor import FINDING_CODES, Finding, Severity, summarize_health, summarize_verdict, verdict_gaps
 from quorate.diagnosis.doctor.drills import READINESS_CODES
-from quorate.diagnosis.doctor.facts import NodeComparison, SkippedCheck
+from quorate.diagnosis.doctor.facts import NodeComparison, SkippedCheck, planned_promises
 from quorate.diagnosis.doctor.failover_verdict import judge_failover
 from quorate.diagnosis.prediction.rehearsal import TRANSITIONS_MAX
 from quorate.model.cib import Cib
+from quorate.model.sentences import say
 from quorate.model.store.won import WonKeysReport
+from quorate.model.words import in_words
 from quorate.tools.doctor.publishing import condense_verdict
 from tests import build
 
@@ -59,6 +61,23 @@ def in_guest():
     return state
 
 
+def doubted(code, target, state=None):
+    message = say(
+        f"manager.device-{code}", node="n2" if target == "n1" else "n1", target=target, device="power", why="?"
+    )
+    return facts_of(state or pair(), {"banners": (in_words(message),), "banner_messages": (message,)})
+
+
+def arbitrated(state, *, is_silent=False):
+    """Return the facts of a pair with a lock and watchdogs, whose nodes have made their promises."""
+    settings = clusters.facts(clusters.ARBITRATED + clusters.WATCHDOG).settings
+    promises = planned_promises(settings, state.cib, facts_of(state).options)
+    facts = facts_of(state, {"arbiter": settings.arbiters[0], "silent": is_silent, "promises": promises})
+    peers = {"n2": replace(facts.running_cluster.peers["n2"], settings_digest=settings.digest())}
+    return replace(facts, settings=settings, running_cluster=replace(facts.running_cluster, peers=peers))
+
+
+WATCHED = arbitrated(pair(up("app"), resources=APP, have_watchdog="true"))
 UNIQUE = (up("power", "part:0"), up("part:1"))
 ROOMY = clone(*UNIQUE, globally_unique="true", clone_node_max="2")
 SKIPPED = NodeComparison(nodes=("n1", "n2"), skipped_checks=(SkippedCheck(node="n2", services=("part:0",), text="x"),))
@@ -98,6 +117,20 @@ CASES = {
         facts_of(pair(start_failure_is_fatal="false"), readiness_problems=(lack("n2"),)),
         "not-ready prevented cannot-take-over",
     ),
+    "the standby cannot reach the device": (doubted("unreachable", "n1"), "not-ready prevented device-doubted"),
+    "the active node cannot reach it": (doubted("unreachable", "n2"), "ready prevented"),
+    "one of two others cannot reach it": (doubted("unreachable", "n1", THREE), "unknown prevented device-doubted"),
+    "the device calls a running node off": (doubted("says-off", "n1"), "not-ready possible device-doubted"),
+    "watchdogs replace the device": (WATCHED, "ready prevented"),
+    "such a watchdog is missing": (
+        with_problem(WATCHED, "n1", code="watchdog-missing", place="/dev/watchdog"),
+        "ready possible watchdog-missing",
+    ),
+    "a watchdog that nothing relies on is missing": (
+        with_problem(facts_of(pair()), "n1", code="watchdog-missing", place="/dev/watchdog"),
+        "ready prevented",
+    ),
+    "the arbiter is silent": (arbitrated(pair(), is_silent=True), "not-ready prevented quorum-thin"),
     "five nodes, one offline": (
         facts_of(cluster(up("power", "app"), size=5, resources=APP + POWER, away={5: "down"})),
         "ready prevented",
@@ -167,11 +200,9 @@ def test_an_arbiter_on_a_node_is_a_doubt_if_its_vote_is_needed():
     finding = Finding(
         code="arbiter-is-node", severity=Severity.WARNING, problem="on n1", location="x", remedy="move it"
     )
-    settings = clusters.facts(clusters.ARBITRATED).settings
-    arbitrated = replace(facts_of(pair(), {"arbiter": settings.arbiters[0]}), settings=settings)
     answers = [
         judge_failover(facts, findings, (), ()).services[0].answer.value
-        for facts, findings in ((arbitrated, []), (arbitrated, [finding]), (facts_of(THREE), [finding]))
+        for facts, findings in ((WATCHED, []), (WATCHED, [finding]), (facts_of(THREE), [finding]))
     ]
     assert answers == ["ready", "unknown", "ready"]
 
