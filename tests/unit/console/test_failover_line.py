@@ -14,7 +14,7 @@ from quorate.tools.doctor.console_report import build_report
 from quorate.tools.doctor.gathering import GatheredFacts
 from tests.console.outages import HEALTHY, OUTAGES, ReplyCluster
 from tests.console.stories import with_verdict
-from tests.unit.diagnosis.doctor.test_failover_verdict import CASES, judge
+from tests.unit.diagnosis.doctor.failover_helpers import CASES, judge
 
 from .pages_helpers import CHINESE, page
 from .reads_helpers import get

@@ -14,8 +14,8 @@ from quorate.model.words import in_words
 from quorate.tools.commands import node_comparison
 from quorate.tools.doctor.gathering import GatheredFacts
 from quorate.tools.doctor.publishing import condense_verdict
+from tests.unit.diagnosis.doctor.failover_helpers import facts_of, judge, pair
 from tests.unit.diagnosis.doctor.states import APP, NOW, POWER, resource, up
-from tests.unit.diagnosis.doctor.test_failover_verdict import facts_of, judge, pair
 
 SERVICES = ("app", "other")
 STATE = pair(up("power", *SERVICES), resources=APP + resource("other") + POWER)

@@ -19,8 +19,8 @@ from quorate.tools.doctor.publishing import condense_verdict
 from tests import build
 
 from . import clusters
+from .failover_helpers import THREE, answer, facts_of, judge, lack, pair, with_problem
 from .states import APP, NOW, PING, POWER, cluster, fence, resource, up
-from .test_failover_verdict import THREE, answer, facts_of, judge, lack, pair, with_problem
 
 # Each finding is either in a table of `verdict_gaps`, or here with the reason why it is not.
 UNRELATED = {
