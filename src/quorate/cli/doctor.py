@@ -13,8 +13,8 @@ import msgspec
 
 from quorate.analysis.drill.for_doctor import with_node_comparison
 from quorate.base.locations import config_path
-from quorate.diagnosis.doctor import FINDING_CODES, examine_cluster, explanation_of
-from quorate.diagnosis.doctor.failover_verdict import judge_failover
+from quorate.diagnosis.doctor import FINDING_CODES, DoctorDiagnosis, examine_cluster, explanation_of
+from quorate.diagnosis.doctor.failover_verdict import NO_VERDICT, FailoverVerdict, judge_failover
 from quorate.model.cib import Cib, CibError
 from quorate.model.masking.masks import mask_commands
 from quorate.model.settings import SettingsError
@@ -23,11 +23,13 @@ from quorate.tools.command_line.staging import CONFIG_HELP
 from quorate.tools.command_line.terminal import colourize
 from quorate.tools.doctor import text
 from quorate.tools.doctor.console_report import build_report
-from quorate.tools.doctor.gathering import gather_facts
+from quorate.tools.doctor.gathering import GatheredFacts, gather_facts
 from quorate.tools.doctor.publishing import publish_verdict
 from quorate.tools.doctor.verdict_text import format_brief_failover
 from quorate.tools.failure import CommandFailed
 from quorate.tools.invocation import invocation_from_process
+
+BRIEF_VERDICT_NODES_MAX = 8  # The verdict predicts the loss of each node, which takes many seconds with 32.
 
 
 @click.command(
@@ -73,14 +75,13 @@ def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, cod
         )
         click.echo("UNKNOWN: there is no configuration to check")
         return text.EXIT_UNKNOWN
-    collected_data = with_node_comparison(collected_data, os.environ, is_polled=brief or for_console)
+    # Monitoring expects a quick answer, and cannot store one without root.
+    is_judged = not brief or (os.geteuid() == 0 and len(collected_data.facts.settings.nodes) <= BRIEF_VERDICT_NODES_MAX)
+    collected_data = with_node_comparison(
+        collected_data, os.environ, is_polled=brief or for_console, is_for_verdict=is_judged
+    )
     diagnosis = examine_cluster(collected_data.facts)
-    accepted_findings = [finding for finding, _ in diagnosis.accepted_findings]
-    failover = judge_failover(collected_data.facts, diagnosis.findings, accepted_findings, collected_data.uninspected)
-    try:
-        publish_verdict(collected_data.facts, failover)
-    except CommandFailed as failure:
-        click.echo(f"warning: the status will not show this verdict on a failover: {failure.message}", err=True)
+    failover = _judge_and_publish(collected_data, diagnosis) if is_judged else NO_VERDICT
     if for_console:
         click.echo(msgspec.json.encode(build_report(diagnosis, collected_data, failover)))
         return 0
@@ -106,6 +107,16 @@ def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, cod
         report = mask_commands(report)
         click.echo(colourize(report, text.COLOURS) if invocation.uses_colour else report)
     return text.exit_code(diagnosis, collected_data)
+
+
+def _judge_and_publish(gathered: GatheredFacts, diagnosis: DoctorDiagnosis) -> FailoverVerdict:
+    accepted_findings = [finding for finding, _ in diagnosis.accepted_findings]
+    failover = judge_failover(gathered.facts, diagnosis.findings, accepted_findings, gathered.uninspected)
+    try:
+        publish_verdict(gathered.facts, failover)
+    except CommandFailed as failure:
+        click.echo(f"warning: the status will not show this verdict on a failover: {failure.message}", err=True)
+    return failover
 
 
 def _read_cib(file: str) -> Cib:

@@ -51,7 +51,7 @@ def test_the_api_has_the_answer(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("case", "level", "phrases"),
     [
-        ("healthy", "ok", ["Ready app", "If n1 is lost, it moves to n2", "protected against running twice"]),
+        ("healthy", "ok", ["Ready app", "If n1 falls silent, it moves to n2", "protected against running twice"]),
         ("the standby lacks the unit", "error", ["Not ready app", "cannot-take-over", "quorate drill --check app"]),
         ("the nodes were not compared", "warning", ["Unknown app", "not-checked"]),
         ("no fencing", "error", ["Nothing protects", "It could run twice", "fencing-disabled"]),

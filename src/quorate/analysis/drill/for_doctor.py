@@ -36,14 +36,21 @@ _MOUNTING_AGENTS = STORAGE_AGENTS | {"Lustre", "lustre"}
 _TEST_CODES = ("drill.test-fails", "drill.agent-refuses", "drill.no-library")
 
 
-def with_node_comparison(gathered: GatheredFacts, environ: Mapping[str, str], *, is_polled: bool) -> GatheredFacts:
-    """Return the facts with what would keep a node from starting a service now."""
+def with_node_comparison(
+    gathered: GatheredFacts, environ: Mapping[str, str], *, is_polled: bool, is_for_verdict: bool = True
+) -> GatheredFacts:
+    """Return the facts with what would keep a node from starting a service now.
+
+    Without `is_for_verdict`, only the services are compared whose last check has failed.
+    """
     facts = gathered.facts
     if facts.cib is None or facts.running_cluster is None or not facts.running_cluster.peers:
         return gathered  # The other nodes are listed as not checked already.
     status = facts.running_cluster.status
     responders = (status.node, *facts.running_cluster.peers)
     recent_verdict = _recent_verdict(facts.cib, status, facts.now) if is_polled else None
+    if not is_for_verdict:
+        recent_verdict = StoredVerdict(checked_at=facts.now, stored_at=facts.now, state_digest=0)
     compared_at = facts.now if recent_verdict is None else recent_verdict.checked_at
     if not (names := _services_to_compare(gathered, facts.cib, recent_verdict)):
         return replace(gathered, facts=replace(facts, comparison=NodeComparison(at=compared_at, nodes=responders)))

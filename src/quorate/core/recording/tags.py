@@ -198,7 +198,7 @@ from quorate.model.options import option, reading
 from quorate.model.self_fencing import promises
 from quorate.model.settings import agreed, options
 from quorate.model.settings import parts as settings_parts
-from quorate.model.state import history, usage
+from quorate.model.state import failover_verdict, history, usage
 from quorate.model.state import incidents as state_incidents
 from quorate.model.state import link_faults as state_link_faults
 from quorate.model.store import won
@@ -346,6 +346,9 @@ CLASSES: dict[str, type] = {
     "executor": executor_machine.Executor,
     "exit-code": reports.ExitCode,
     "failing": scheduler_runs.SchedulerFailures,
+    "failover-answer": failover_verdict.FailoverAnswer,
+    "failover-verdict": failover_verdict.StoredVerdict,
+    "failover-verdict-service": failover_verdict.StoredServiceVerdict,
     "fate": protocol.Fate,
     "feeder-link": feeder_terms.FeederLink,
     "feeder-report": promises.FeederReport,

@@ -36,6 +36,7 @@ _EARLY_STEPS = (StepKind.DETECTION, StepKind.LEASE, StepKind.FAILOVER_DELAY)
 class Obstacle(enum.Enum):
     """Why a service would stay down. The value is the code of the message that says so."""
 
+    ALONE = "verdict.alone"
     NO_QUORUM = "verdict.no-quorum"
     NO_PROOF = "verdict.no-proof"
     FAILED_START = "verdict.failed-start"
@@ -64,6 +65,8 @@ class NodeLoss:
     def __init__(self, facts: DoctorFacts, state: LiveState, node: str) -> None:
         self._node, self._is_fencing_enabled = node, facts.options.stonith_enabled
         self._is_pair = len(facts.settings.nodes) == 2
+        members = state.status.nodes if state.status is not None else ()
+        self._is_alone = [member.name for member in members if member.has_manager] == [node]
         self._forecast = forecast = forecast_failover(facts, node)
         steps = forecast.steps if forecast is not None else ()
         self._early_ms = sum(step.length_ms or 0 for step in steps if step.kind in _EARLY_STEPS)
@@ -131,6 +134,8 @@ class NodeLoss:
                 )
 
     def _obstacle(self, takeover: Takeover, lacks_proof: bool) -> Obstacle:
+        if self._is_alone:
+            return Obstacle.ALONE
         if self._prediction.loses_quorum and takeover.last_step in (StepKind.QUORUM, None):
             return Obstacle.NO_QUORUM
         if lacks_proof:

@@ -82,6 +82,7 @@ _TWICE_FOR_ALL = frozenset(
 _TWICE_ONLY_IF_UNSAFE = frozenset(("policy-ignore", "lock-lease-short"))
 # These say why an obstacle that the prediction has found is there.
 _CAUSES: Mapping[Obstacle, Collection[str]] = {
+    Obstacle.ALONE: ("node-absent", "one-node"),
     Obstacle.NO_QUORUM: "quorum-thin no-majority-of-two arbiter-faulty node-absent".split(),
     Obstacle.NO_PROOF: """no-fencing fencing-disabled node-without-device watchdog-unarmed watchdog-unfit
         watchdog-wait-unused watchdog-wait-short failover-time-short policy-overrides-arbiter""".split(),
@@ -89,6 +90,7 @@ _CAUSES: Mapping[Obstacle, Collection[str]] = {
     Obstacle.FAILED_START: (),
 }
 _CAUSES_OF_OUTAGE = ("waiting", "not-managed", "no-fencing", "address-awaited")
+_LOCAL_DATA_CODE = "data-stays"  # It is a guess, because the doctor cannot see every kind of replication.
 _NO_TICKET_CODE = "ticket-elsewhere"
 CODES = frozenset(
     (*_BY_RESOURCE, *_BY_STANDBY, *_BY_TARGET, *_BY_DEVICE, *_DOUBT_IF_UNSAFE, *_TWICE_BY_RESOURCE, *_TWICE_FOR_ALL)
@@ -146,7 +148,8 @@ class GapFinder:
             effect = self._effect_of(finding, scope, needed_ids, takeover)
             if effect is None and uses_store and finding.code in _BY_STORE:
                 effect = Effect.DOUBT
-            if effect is not None and (effect is Effect.BLOCKS or finding not in self._accepted_findings):
+            is_fact = effect is Effect.BLOCKS and finding.code != _LOCAL_DATA_CODE
+            if effect is not None and (is_fact or finding not in self._accepted_findings):
                 yield Gap(effect, finding)
 
     def _effect_of(

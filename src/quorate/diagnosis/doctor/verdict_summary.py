@@ -78,7 +78,13 @@ def summarize_verdict(cib: Cib, now: int, reply: StatusReply, points: Sequence[H
     age = _describe_age(now - verdict.checked_at)
     twice_names = tuple(service.service for service in verdict.services if service.may_run_twice)
     if verdict.state_digest != digest_state(cib, now, reply, points):
-        message = say("verdict.outdated-twice" if twice_names else "verdict.outdated", age=age, names=twice_names)
+        if blocked_names := tuple(
+            entry.service for entry in verdict.services if entry.answer is FailoverAnswer.NOT_READY
+        ):
+            twice = say("verdict.line-twice", names=twice_names) if twice_names else ""
+            message = say("verdict.outdated-not-ready", age=age, names=blocked_names, twice=twice)
+        else:
+            message = say("verdict.outdated-twice" if twice_names else "verdict.outdated", age=age, names=twice_names)
         return VerdictSummary(answer=FailoverAnswer.UNKNOWN, message=message, checked_at=verdict.checked_at)
     answer = min(
         (service.answer for service in verdict.services), key=lambda answer: answer.rank, default=FailoverAnswer.UNKNOWN

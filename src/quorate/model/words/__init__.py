@@ -63,6 +63,7 @@ RETIRED_CODES = (
     "findings.address-no-lifetime",
     "findings.watchdog-short",
     "forms.first-type",
+    "forms.resources",
     "harmless.manage-again",
     "harmless.no-lifetime",
     "manager.node-after-node",

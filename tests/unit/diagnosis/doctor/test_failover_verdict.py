@@ -18,7 +18,7 @@ from quorate.tools.doctor.verdict_text import failover_as_dict, format_failover
 from tests import build
 
 from .failover_helpers import CASES, HARMLESS, answer, facts_of, judge, pair
-from .states import APP, DB, NOW, PING, POWER, promoted, up
+from .states import APP, DB, NOW, PING, POWER, history, promoted, ran, resource, up
 from .verdict_helpers import MATRIX
 
 
@@ -107,3 +107,25 @@ def test_the_status_shows_a_verdict_only_for_the_state_that_was_checked():
     assert line(pair(), stored)[0] == "ready" and line(pair(), stored)[1].endswith("checked 3 minutes ago")
     for changed_state in (pair(standby=(2,)), pair(up("power"), up("app")), pair(away={2: "down"})):
         assert line(changed_state, stored)[0] == "unknown"
+
+
+def test_an_outdated_line_still_names_what_was_not_ready():
+    facts = CASES["the standby lacks the unit"][0]
+    reply = pair(standby=(2,)).reply(failover_verdict=condense_verdict(facts, judge(facts)))
+    cib = Cib.parse(reply.cib)
+    summary = summarize_verdict(cib, NOW, reply, summarize_health(cib, NOW, reply))
+    assert summary.answer is FailoverAnswer.UNKNOWN and "NOT READY for app" in in_words(summary.message)
+
+
+def test_the_last_node_is_told_that_it_is_alone():
+    verdict = judge(facts_of(pair(away={2: "down"})))
+    assert "no other node is online" in failover_as_dict(verdict)["services"][0]["text"]
+
+
+def test_the_operator_knows_whether_local_data_is_replicated():
+    agent = 'class="ocf" provider="heartbeat" type="mysql"'
+    state = pair(
+        up("power") + history("app", ran("app", "start"), agent=agent), resources=resource("app", agent) + POWER
+    )
+    assert answer(facts_of(state)) == "not-ready prevented data-stays"
+    assert answer(facts_of(state, settings='[doctor.accepted]\ndata-stays = "replicated"\n')) == "ready prevented"

@@ -97,7 +97,7 @@ PARTS = {
     "mistakes": ("model/settings", "model/arbiters", "model/files/saved_text.py", "model/files/toml.py"),
     "notifications": ("migration/core/keepalived",),
     "outage": ("diagnosis/doctor",),
-    "pages": ("console/pages",),
+    "pages": ("console/pages", "console/reading/incident_summary.py"),
     "patterns": ("model/posix",),
     "recordings": ("core/recording", "model/state/recording.py", "tools/report/recordings.py"),
     "refusals": ("core/access", "core/fencing", "core/manager", "core/quorum", "core/remotes", "core/replication"),
