@@ -125,7 +125,8 @@ def test_the_last_node_is_told_that_it_is_alone():
 def test_the_operator_knows_whether_local_data_is_replicated():
     agent = 'class="ocf" provider="heartbeat" type="mysql"'
     state = pair(
-        up("power") + history("app", ran("app", "start"), agent=agent), resources=resource("app", agent) + POWER
+        up("power") + history("app", ran("app", "start"), agent=agent),
+        resources=resource("app", "ocf:heartbeat:mysql") + POWER,
     )
     assert answer(facts_of(state)) == "not-ready prevented data-stays"
     assert answer(facts_of(state, settings='[doctor.accepted]\ndata-stays = "replicated"\n')) == "ready prevented"
