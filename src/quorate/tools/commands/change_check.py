@@ -33,6 +33,7 @@ from ..invocation import Invocation
 from ..node.node_files import read_settings
 from . import questions
 from .boot_check import boot_warnings
+from .group_loops import find_new_loops
 
 _ANSWER_SECONDS = VALIDATION_SECONDS + 5
 _CLONE_OPTIONS = ("notify", "globally-unique", "clone-max", "clone-node-max", "promoted-max", "promoted-node-max")
@@ -149,6 +150,7 @@ def find_objections(
         if mistake not in known_mistakes
         and not (mistake.code == "commit.invalid" and mistake.fields["resource"] in invalid_ids)
     ]
+    objections += (Objection(loop, True) for loop in find_new_loops(current, target))
     if conflicts := list(foreign_addresses(target, settings, now)):
         known_conflicts = list(foreign_addresses(current, settings, now))
         objections += [Objection(conflict, False) for conflict in conflicts if conflict not in known_conflicts]

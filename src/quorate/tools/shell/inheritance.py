@@ -78,7 +78,7 @@ def find_unmovable(candidates: Sequence[Element], member_ids: Collection[str]) -
 
 
 def refuse_contradiction(constraint: Element, group: Element, member_ids: Sequence[str]) -> None:
-    """Raise LanguageError if a mandatory constraint and a group of these members cannot both be obeyed."""
+    """Raise LanguageError if a constraint contradicts a group of these members. Even an optional order would block it."""
     positions = {name: position for position, name in enumerate(member_ids)}
     for earlier, later, action in _related_pairs(constraint):
         if earlier not in positions or later not in positions:
@@ -87,9 +87,8 @@ def refuse_contradiction(constraint: Element, group: Element, member_ids: Sequen
             is_contrary = _score(constraint) == -INFINITY and _is_enabled(group, "collocated")
             problem = f"keeps {earlier} and {later} apart"
         else:
-            is_mandatory = constraint.get("kind", "Mandatory") == "Mandatory" and constraint.get("score") != "0"
             is_reversed = action == ("start" if positions[earlier] > positions[later] else "stop")
-            is_contrary = is_mandatory and is_reversed and _is_enabled(group, "ordered")
+            is_contrary = is_reversed and _is_enabled(group, "ordered")
             problem = f"{action}s {earlier} before {later}"
         if is_contrary:
             raise LanguageError(
