@@ -271,6 +271,18 @@ def test_a_standby_in_a_loop_waits_until_the_node_is_empty():
     assert not any(node in site.owners(name) for name in site.single_names)
 
 
+def test_a_wait_names_the_fencing_that_it_waits_for():
+    site = Site(0, [], on_fail="restart")
+    site.wait(10)
+    site.allow_fencing("n1")
+    site.fence_device.fail_probability = 1.0
+    site.nodes["n1"].pause(3600 * SECOND, with_watchdog=False)
+    site.wait(10)
+    site.world.after(100 * SECOND, partial(setattr, site.fence_device, "fail_probability", 0.0))
+    exit_code, output, seconds = run_timed(site, "--wait resource meta data set priority 1")
+    assert exit_code == 0 and seconds > 100 and output.count("must first fence n1") == 1 and "site runs on n" in output
+
+
 @pytest.mark.parametrize(("threshold", "report"), [("INFINITY", "Start failed on n1"), ("15", "site runs on n")])
 def test_a_wait_gives_up_only_on_a_start_that_is_retried_for_ever(monkeypatch, threshold, report):
     def fail_on_n1(runner, action, rc, timed_out):

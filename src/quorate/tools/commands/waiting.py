@@ -3,7 +3,8 @@
 It ends when the cluster is idle and the units that it has started have survived their first seconds, or when only crash
 loops or endlessly failing starts keep it busy.
 
-It never ends during a fencing, a stop, or the start of a service that is not in a loop.
+It never ends during a fencing, a stop, or the start of a service that is not in a loop. If it takes long, it says
+what it waits for.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from quorate.model.cib.document import Element
 from quorate.model.cib.start_order import start_successors
 from quorate.model.graph import ActionKind
 from quorate.model.ids import MILLISECOND
-from quorate.model.sentences import say
+from quorate.model.sentences import Sentence, say
 from quorate.model.values import INFINITY, parse_integer
 from quorate.model.words import in_words
 
@@ -35,6 +36,7 @@ from .resources import POLL_INTERVAL_MS, wait_until_idle
 CHECK_INTERVAL_MS = 1_000
 # A unit's start can turn into a failure for 2 s (`core/executor/watched_starts`), which must then reach this node.
 WATCH_MS = 2_500
+NOTICE_INTERVAL_MS = 15_000
 _FAILED_STARTS_MIN = 10  # Fewer may be a service that retries until something else is ready.
 _RECENT_S = 3  # The history has whole seconds.
 _LATE_REPLY_MS = 2_000  # A manager that answers later than this may hang, so it is not also asked for the CIB.
@@ -54,6 +56,7 @@ def wait_for_change(
     interval_ms = CHECK_INTERVAL_MS if is_reached is None else POLL_INTERVAL_MS
     watched_starts = None if change.before is None else _unit_starts(change.before)
     earlier_loops: list[CrashLoop] | None = None
+    notice_at_ms, notices = timeout_ms - NOTICE_INTERVAL_MS, list[Sentence]()
     while timeout_ms > 0:
         started_ms, step_ms = _boottime_ms(), min(interval_ms, timeout_ms)
         is_idle = _becomes_idle(backend, step_ms)
@@ -84,6 +87,12 @@ def wait_for_change(
                 return
             call.pause(WATCH_MS / 1000)
             watched_starts, timeout_ms = starts, timeout_ms - WATCH_MS
+        elif timeout_ms <= notice_at_ms:
+            old_notices, notices = notices, list(_format_obstacles(cib, now, with_actions=call.out_is_tty))
+            notice_at_ms = timeout_ms - NOTICE_INTERVAL_MS
+            for notice in notices:
+                if notice not in old_notices:
+                    call.print_error(f"note: {in_words(notice)}")
     raise CommandFailed(Exit.TIMEOUT, in_words(say("refusals.not-idle")))
 
 
@@ -93,6 +102,18 @@ def read_cib(backend: Backend) -> Cib | None:
         return backend.cib()
     except CommandFailed:
         return None
+
+
+def _format_obstacles(cib: Cib, now: int, *, with_actions: bool) -> Iterator[Sentence]:
+    """Yield what keeps the cluster busy. A slow action is normal and has a timeout, so a script need not hear of it."""
+    cluster = unpack(cib.root, now)
+    if nodes := tuple(node.name for node in cluster.nodes if node.unclean):
+        yield say("result.awaits-fencing", nodes=nodes)
+    path = "lrm/lrm_resources/lrm_resource/lrm_rsc_op[@op-status='-1'][@interval='0']"
+    for node in cib.root.iterfind("status/node_state") if with_actions and not nodes else ():
+        for record in node.iterfind(path):
+            name = _name_of(next(record.iterancestors()).get("id", ""))
+            yield say("result.awaits-action", action=record.get("operation", ""), name=name, node=node.get("uname", ""))
 
 
 def _boottime_ms() -> int:
