@@ -115,7 +115,14 @@ def test_constraints_between_members_outlast_their_group(bare: Shell, lines: lis
 
 
 @pytest.mark.parametrize(
-    "line", ["order o Mandatory: b a", "order o Optional: b a", "order o Mandatory: b x a", "colocation o -inf: a b", "colocation o -inf: a x b"]
+    "line",
+    [
+        "order o Mandatory: b a",
+        "order o Optional: b a",
+        "order o Mandatory: b x a",
+        "colocation o -inf: a b",
+        "colocation o -inf: a x b",
+    ],
 )
 def test_a_group_that_contradicts_a_constraint_is_refused(bare: Shell, line: str) -> None:
     before = configure(bare, line).text
