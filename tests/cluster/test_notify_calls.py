@@ -12,11 +12,13 @@ import pytest
 
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.lab import PATH
-from quorate.lab.stacks import VIRTUAL_IP
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
+from quorate.lab.stacks.configuration import Configuration, cluster_properties, fence_device_primitive
 from quorate.model.ids import SECOND
+from tests.waiting import until
 
 from .keepalived_pair import NODES, pair_plan, switch_to_quorate
-from .live import LiveLab
+from .live import LiveLab, plan_cluster, start_cluster
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.soak]
 PRIORITIES = {"lb1": 100, "lb2": 90}
@@ -137,3 +139,49 @@ def test_the_calls_through_all_faults(lab: LiveLab, is_imported: bool) -> None:
         lab.power_off(node)
         lab.power_on(node)
         expect_states(lab, f"a boot of {node}", **recovery)
+
+
+# An address whose stop can fail, or without `ip`, a member that takes longer to start than a release may take.
+MEMBER_AGENT = """#!/bin/sh
+marker=/run/started-$OCF_RESOURCE_INSTANCE
+case $1 in
+meta-data) echo '<resource-agent name="address"><parameters><parameter name="ip"/></parameters></resource-agent>';;
+monitor) test -e $marker || exit 7;;
+start) if [ "$OCF_RESKEY_ip" ]; then ip address replace $OCF_RESKEY_ip/24 dev eth0; else sleep 4; fi; touch $marker;;
+stop) [ ! -e /run/stuck ] || [ -z "$OCF_RESKEY_ip" ] || exit 1
+    [ -z "$OCF_RESKEY_ip" ] || ip address del $OCF_RESKEY_ip/24 dev eth0; rm -f $marker;;
+esac
+"""
+GROUP = """
+primitive first ocf:test:address params ip=10.77.0.101
+primitive second ocf:test:address params ip=10.77.0.102 op stop interval=0 timeout=20s on-fail=block
+primitive slow ocf:test:address
+primitive member ocf:quorate:notify meta kill-leftovers=false
+group web first second slow member
+location home web 50: lb1
+primitive notifier ocf:quorate:notifier meta kill-leftovers=false op monitor interval=1s \
+    params member=member ip=10.77.0.101 nics=eth0 scripts="instance=web notify=/etc/record notify_user=root"
+clone notifiers notifier
+"""
+
+
+def test_backup_waits_for_a_restart_but_not_for_an_address_that_cannot_stop() -> None:
+    stack, agents = QuorateStack(), "/usr/lib/ocf/resource.d"
+    files = {"/etc/record": (RECORD, 0o755), "/etc/agents/address": (MEMBER_AGENT, 0o755)}
+    lab = start_cluster(plan_cluster(stack, NODES, files=files))
+    install = f"cp -a {agents} /run/agents && cp -a /etc/agents /run/agents/test && mount --bind /run/agents {agents}"
+    for node in NODES:
+        lab.run(node, ["sh", "-c", install])
+    stack.configure(
+        lab, "lb1", Configuration(properties=cluster_properties(NODES), resources=(fence_device_primitive(NODES),))
+    )
+    lab.run("lb1", ["crm", "-F", "--wait", "configure", "load", "update", "-"], input=GROUP)
+    calls = [f"4 INSTANCE web {state} 100" for state in ("BACKUP", "MASTER")]
+    until(lambda: recorded_calls(lab, "lb1") == calls, "lb1 is master")
+    for command in ("resource restart slow", "configure delete first", "resource restart slow"):
+        lab.run("lb1", ["crm", "-F", "--wait", *command.split()])
+        assert recorded_calls(lab, "lb1") == calls, command
+    lab.run("lb1", ["sh", "-c", "touch /run/stuck; crm resource move web lb2"])
+    moved_at = boottime_ns()
+    until(lambda: recorded_calls(lab, "lb1") == [*calls, calls[0]], "lb1 is backup")
+    assert boottime_ns() - moved_at < 8 * SECOND

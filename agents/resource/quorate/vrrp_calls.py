@@ -13,13 +13,13 @@ import time
 
 from ocf_contract import Failure, Marker, clock
 from user_scripts import Shortage, replace_file, start_script, state_path
-from vrrp_node import LocalNode, has_address, has_address_on
+from vrrp_node import LocalNode, first_addresses, has_address, has_address_on
 from vrrp_states import BACKUP, MASTER, NodeState
 
 RELEASE_SECONDS = 2  # The scripts run after this time even if the address has not been removed.
 RESTART_SECONDS = 20  # While its address stays, a master has this long to restart the later members of its group.
 LEAD_SECONDS = 0.1  # A script may run alone for so long, so that quick ones also finish in their order.
-_POLL_SECONDS, _RETRY_SECONDS = 0.01, 0.5
+_POLL_SECONDS, _RETRY_SECONDS, _RECHECK_SECONDS = 0.01, 0.5, 1
 
 
 def load_state(member):
@@ -109,10 +109,12 @@ def _stays_master(member, transition, state):
     ip, deadline = transition["released_ip"], clock() + RELEASE_SECONDS
     if not ip:
         return False
+    if not has_address(ip):  # It may have been changed or deleted without a change of the notifier.
+        ip = next(filter(has_address, first_addresses(member)), ip)
     # If more has happened before the dispatcher came to look, the address may have been elsewhere meanwhile.
     if transition["state"] == state.name == BACKUP and not state.transitions and state.settings:
         nics = state.settings["nics"]
-        _wait_until(lambda: not has_address_on(ip, nics) or load_state(member).name != BACKUP, RESTART_SECONDS)
+        _wait_for_restart(member, ip, nics, deadline)
         with locked_state(member) as current:
             is_next = current.name == MASTER and all(entry["state"] == MASTER for entry in current.transitions)
             if is_next and has_address_on(ip, nics):
@@ -120,6 +122,22 @@ def _stays_master(member, transition, state):
                 return True
     _wait_until(lambda: not has_address(ip) or load_state(member).transitions, deadline - clock())
     return False
+
+
+def _wait_for_restart(member, ip, nics, deadline):
+    """Wait until the member is back or the address is gone.
+
+    Past the deadline, the cluster must keep confirming that it leaves the address alone. If the address's stop hangs or
+    fails, another node may be master already.
+    """
+
+    def is_decided():
+        return not has_address_on(ip, nics) or load_state(member).name != BACKUP
+
+    last_deadline = clock() + RESTART_SECONDS
+    _wait_until(is_decided, deadline - clock())
+    while not is_decided() and clock() < last_deadline and first_addresses(member, unless_stopping=True):
+        _wait_until(is_decided, _RECHECK_SECONDS)
 
 
 def _call_scripts(member, transition):

@@ -11,6 +11,7 @@ import struct
 from ocf_contract import Failure, Marker, run
 from user_scripts import SHORTAGE_ERRNOS
 
+_QUERY_SECONDS = 1
 # Source: rtnetlink(7), netdevice(7).
 _NEW_ADDRESS, _GET_ADDRESS, _REQUEST, _ADDRESS_ATTRIBUTE = 20, 22, 0x1, 1
 _HEADER = struct.Struct("IHH8x")
@@ -52,6 +53,24 @@ def node_attribute(name):
 
 def is_leaving():
     return node_attribute("shutdown") not in (None, "", "0")
+
+
+def first_addresses(member, *, unless_stopping=False):
+    """Return the `ip` values of the first address in a member's group, or none if the cluster does not answer at once.
+
+    With `unless_stopping`, an address has none if its stop is under way or has failed.
+    """
+    import subprocess  # imported late: the monitors run no command
+
+    path = f"//group[primitive/@id='{member}']/primitive[@type='address' or @type='IPaddr2'][1]"
+    if unless_stopping:
+        path += "[not(@id=//lrm_resource[lrm_rsc_op[@operation='stop'][@rc-code!='0']]/@id)]"
+    words = ["cibadmin", "--query", "--xpath", f"{path}/instance_attributes/nvpair[@name='ip']"]
+    try:
+        answer = subprocess.run(words, capture_output=True, text=True, timeout=_QUERY_SECONDS, check=True).stdout
+        return [ip for ip in re.findall(r' value="([^"]*)"', answer) if pack_address(ip)]
+    except (subprocess.SubprocessError, OSError):
+        return []
 
 
 def has_carrier(nic):

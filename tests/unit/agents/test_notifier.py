@@ -32,6 +32,7 @@ class Node:
         self.agents = {name: load_agent(str(AGENTS / name)) for name in IDS}
         self.parameters = {"member": "member", "scripts": "instance=web notify=any", "nics": "eth0", "ip": "192.0.2.1"}
         self.now, self.script_seconds, self.address_ends_at = 100.0, 0.0, 0.0
+        self.ip, self.is_stuck = "192.0.2.1", False  # the group's first address, and whether its stop hangs or fails
         self.dead_nics, self.attributes = set[str](), dict[str, str]()
         self.started: list[tuple[float, list[str], str]] = []
         self.dispatcher = sys.modules["vrrp_calls"]
@@ -39,8 +40,9 @@ class Node:
             "clock": lambda: self.now,
             "time": SimpleNamespace(sleep=self.sleep),
             "has_carrier": lambda nic: nic not in self.dead_nics,
-            "has_address": lambda _: self.now < self.address_ends_at,
-            "has_address_on": lambda *_: self.now < self.address_ends_at,
+            "has_address": lambda ip: ip == self.ip and self.now < self.address_ends_at,
+            "has_address_on": lambda ip, _: ip == self.ip and self.now < self.address_ends_at,
+            "first_addresses": lambda _, unless_stopping=False: [] if unless_stopping and self.is_stuck else [self.ip],
             "node_attribute": self.attributes.get,
             "start_dispatcher": lambda _: None,
             "run": lambda *words: self.attributes.update({words[2]: words[-1]}),
@@ -133,6 +135,7 @@ def test_each_change_of_the_state_is_one_call(node: Node, steps: str, states: st
     assert node.play(steps) == ", ".join(f"{state} 100" for state in states.split())
 
 
+@pytest.mark.parametrize("ip", ["192.0.2.1", "192.0.2.2"], ids=["same address", "other address"])
 @pytest.mark.parametrize("scripts", ["notify=any", "notify_master=up", "notify_backup=down"])
 @pytest.mark.parametrize(
     ("restart_seconds", "address_seconds", "is_silent"),
@@ -141,12 +144,13 @@ def test_each_change_of_the_state_is_one_call(node: Node, steps: str, states: st
 def test_a_restart_of_the_member_calls_nothing_while_the_address_stays(
     node: Node,
     monkeypatch: pytest.MonkeyPatch,
+    ip: str,
     scripts: str,
     restart_seconds: float,
     address_seconds: float,
     is_silent: bool,
 ) -> None:
-    node.parameters["scripts"] = f"instance=web {scripts}"
+    node.parameters["scripts"], node.ip = f"instance=web {scripts}", ip
     node.play("start gain")
     node.started.clear()
     node.address_ends_at, restarts_at = node.now + address_seconds, node.now + restart_seconds
@@ -161,6 +165,13 @@ def test_a_restart_of_the_member_calls_nothing_while_the_address_stays(
     node.play("")
     node.play("gain")
     assert len(node.started) == (0 if is_silent else 2 if scripts == "notify=any" else 1)
+
+
+def test_backup_does_not_wait_for_a_restart_if_the_address_cannot_be_stopped(node: Node) -> None:
+    node.play("start gain")
+    node.is_stuck, stopped_at = True, node.now
+    assert node.run("notify", "stop") == 0
+    assert node.play("").endswith("BACKUP 100") and node.started[-1][0] - stopped_at == pytest.approx(2, abs=0.1)
 
 
 def test_an_address_counts_as_kept_only_on_its_own_interface(node: Node) -> None:
