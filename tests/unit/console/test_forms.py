@@ -112,8 +112,12 @@ def test_an_outdated_form_is_refused_and_does_not_undo_the_other_change(site: Si
 
 
 def test_containers_constraints_and_properties(site: Site) -> None:
+    fields = {"id": "both", "member.0": "db", "member.1": "web"}
+    site.commit(site.submit(site.page("/configuration/new/group"), fields))
+    refusal = site.edit({"do": "update", "id": "both", "members": ["web", "db"]})
+    assert refusal.status == 422 and "because of the order chain" in refusal.text  # The members keep their own order.
     for path, fields in (
-        ("new/group", {"id": "both", "member.0": "db", "member.1": "web"}),
+        ("edit/chain", {"do": "delete"}),
         ("edit/both", {"member.0": "web", "member.1": "db", "m.resource-stickiness": "5"}),
         ("new/clone?resource=ruled", {"id": "copies", "m.promotable": "true"}),
         ("new/location?resource=both", {"id": "home", "a.node": "n2", "a.score": "-inf"}),
@@ -137,7 +141,7 @@ def test_containers_constraints_and_properties(site: Site) -> None:
     assert site.stored("//crm_config//nvpair[@name='no-quorum-policy']/@value") == ["freeze"]
     for name in ("home", "ruled"):
         site.commit(site.submit(site.page(f"/configuration/edit/{name}"), {"do": "delete"}))
-    assert site.stored("//constraints/*/@id | //clone/@id") == ["chain"]  # The members keep their own order.
+    assert site.stored("//constraints/* | //clone") == []
 
 
 def test_bad_edits_get_one_clear_message(site: Site) -> None:
