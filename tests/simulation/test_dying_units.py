@@ -25,6 +25,7 @@ from quorate.model.messages.protocol import StatusQuery, StatusReply
 from quorate.simulation.agent_runner import SimulatedAgentRunner
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.world import Violation, World
+from quorate.tools.invocation import Invocation
 from quorate.tools.monitor.text import format_simple_status
 
 WATCH_NS = 2 * SECOND
@@ -281,6 +282,20 @@ def test_a_wait_names_the_fencing_that_it_waits_for():
     site.world.after(100 * SECOND, partial(setattr, site.fence_device, "fail_probability", 0.0))
     exit_code, output, seconds = run_timed(site, "--wait resource meta data set priority 1")
     assert exit_code == 0 and seconds > 100 and output.count("must first fence n1") == 1 and "site runs on n" in output
+
+
+@pytest.mark.parametrize("is_terminal", [False, True])
+def test_a_wait_names_a_slow_action_only_at_a_terminal(monkeypatch, is_terminal):
+    def end_late(runner, effect, *details):
+        delay = 18 * SECOND if (effect.resource, effect.operation) == ("front", "stop") else 0
+        site.world.after(delay, partial(SimulatedAgentRunner._on_action_end, runner, effect, *details))
+
+    site = Site(0, [], on_fail="restart")
+    site.wait(10)
+    monkeypatch.setattr(UnitRunner, "_on_action_end", end_late)
+    monkeypatch.setattr("quorate.analysis.shell.Invocation", partial(Invocation, out_is_tty=is_terminal))
+    exit_code, output, _ = run_timed(site, "--wait resource stop site")
+    assert exit_code == 0 and output.count("still waiting for the stop of front on n1") == is_terminal
 
 
 @pytest.mark.parametrize(("threshold", "report"), [("INFINITY", "Start failed on n1"), ("15", "site runs on n")])
