@@ -46,7 +46,7 @@ IDLE_SETTLE_S = 70  # The workers that have served a command exit after a minute
 IDLE_WINDOW_S_MIN, IDLE_TOTAL_S_MIN = 20, 60
 # Both stacks run these on the measured node before it idles, because a daemon may keep the memory that they need.
 IDLE_COMMANDS = (("crm_mon", "-1"), ("crm_mon", "-1", "--output-as=xml"), ("cibadmin", "--query"))
-SCHEDULER_SIZE, SCHEDULER_RUNS = (8, 210), 3
+SCHEDULER_SIZE, SCHEDULER_RUNS, SCHEDULER_DECISIONS = (8, 210), 3, 10
 PRIORITY = '<meta_attributes id="favor"><nvpair id="favor-priority" name="priority" value="1"/></meta_attributes>'
 
 # A group takes the names that are wanted, in its own order, and the repeat count. It yields the rows for each name.
@@ -208,18 +208,25 @@ def compare_idle_nodes(names: Sequence[str], repeat: int) -> Iterator[list[Row]]
 def compare_schedulers(names: Sequence[str], repeat: int) -> Iterator[list[Row]]:
     programs = (str(Path(sys.executable).parent / "crm_simulate"), str(find_pacemaker_command("crm_simulate")))
     with tempfile.TemporaryDirectory() as directory:
-        Path(directory, "cib.xml").write_bytes(scheduler_cibs.cold(*SCHEDULER_SIZE))
+        cib = scheduler_cibs.cold(*SCHEDULER_SIZE)
+        Path(directory, "cib.xml").write_bytes(cib)
 
         def run(program: str, count: int = SCHEDULER_RUNS) -> float:
             runs = scheduler.Runs()
             for _ in range(count):
-                argv = [program, "-x", f"{directory}/cib.xml", "-R", "-Q", "-G", f"{directory}/graph.xml"]
+                argv = [program, "-x", f"{directory}/cib.xml", "-R", "-Q", "-G", f"{directory}/graph"]
                 scheduler.run(argv, runs, math.inf)
             return statistics.median(runs.wall)
+
+        def decide(program: str) -> float:
+            if program == programs[0]:
+                return statistics.mean(scheduler.time_decisions_ms(cib, SCHEDULER_DECISIONS))
+            return scheduler.profile_peer_ms(program, directory, SCHEDULER_DECISIONS)
 
         for program in programs:
             run(program, 1)  # This fills the page cache.
         ours, theirs = take_turns(programs, repeat, run)
+        our_decisions, their_decisions = take_turns(programs, repeat, decide)
     yield [
         Row(
             name="Scheduler, whole process, {} nodes x {} resources".format(*SCHEDULER_SIZE),
@@ -230,7 +237,17 @@ def compare_schedulers(names: Sequence[str], repeat: int) -> Iterator[list[Row]]
             digits=3,
             method="Each stack's own `crm_simulate -x FILE -R -Q -G GRAPH` gets the same cluster, in which nothing has "
             f"been probed yet. A sample is the median of {SCHEDULER_RUNS} runs.",
-        )
+        ),
+        Row(
+            name="Scheduler, one decision of the daemon, {} nodes x {} resources".format(*SCHEDULER_SIZE),
+            unit="ms",
+            ours=our_decisions,
+            theirs=their_decisions,
+            digits=0,
+            method=f"The mean CPU time of {SCHEDULER_DECISIONS} decisions for the same cluster, in a running process. "
+            "quorate's includes parsing the CIB, and encoding and decoding the graph. The peer's is what its "
+            "`crm_simulate --profile` reports.",
+        ),
     ]
 
 

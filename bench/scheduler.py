@@ -3,7 +3,7 @@
 Usage: `python -m bench.scheduler [--sizes 3x30,...] [--repeat N] [--limit SECONDS] [--previous]`
 
 The whole process `crm_simulate -x FILE -R -Q -G GRAPH` is timed as a user would run it, for each cluster size, both
-from a cold start and with one node lost. Then the scheduler alone is timed in a warm process, like the daemon's worker.
+from a cold start and with one node lost. Then one decision is timed in a warm process, as the daemon's worker makes it.
 The report has the median wall time, the lowest CPU time (which other load disturbs less) and the peak memory.
 
 The targets are times for two fast, idle cores. The growth exponent is fitted to CPU time over nodes x resources,
@@ -18,6 +18,7 @@ import gc
 import math
 import os
 import platform
+import re
 import statistics
 import subprocess
 import sys
@@ -32,6 +33,8 @@ import msgspec
 
 from bench import scheduler_cibs
 from quorate.core.scheduler import schedule_bytes
+from quorate.host.scheduler import worker
+from quorate.model.encoding.untrusted import decode_msgpack
 from tests.machines.peer_stack import find_pacemaker_command
 from tests.machines.previous_scheduler import build_previous_command
 
@@ -126,19 +129,41 @@ def exponent(points: list[tuple[int, float]]) -> float | None:
     return statistics.linear_regression(xs, ys).slope
 
 
-def warm_run_ms(data: bytes, repeat: int) -> float:
-    """Return the scheduler's lowest CPU time, in ms, over `repeat` runs that follow two warm-up runs.
+def decide_as_daemon(data: bytes) -> worker.SchedulerResult:
+    """Parse the CIB, plan and explain as the worker does, and pass the graph through the encoding of its answer."""
+    graph, _ = worker.schedule(data, scheduler_cibs.NOW)
+    return decode_msgpack(msgspec.msgpack.encode(worker.SchedulerResult(key=0, graph=graph)), worker.SchedulerResult)
+
+
+def time_decisions_ms(data: bytes, repeat: int) -> list[float]:
+    """Return the CPU time, in ms, of each of `repeat` decisions of the daemon, which follow two warm-up runs.
 
     As in the daemon's worker, garbage is collected between runs.
     """
     spans = []
     gc.disable()
-    for _ in range(repeat + 2):
-        gc.collect()
-        began = time.process_time()
-        schedule_bytes(data, scheduler_cibs.NOW)
-        spans.append(time.process_time() - began)
-    return min(spans[2:]) * 1000
+    try:
+        for _ in range(repeat + 2):
+            gc.collect()
+            began = time.process_time()
+            decide_as_daemon(data)
+            spans.append(time.process_time() - began)
+    finally:
+        gc.enable()
+    return [span * 1000 for span in spans[2:]]
+
+
+def warm_run_ms(data: bytes, repeat: int) -> float:
+    """Return the lowest CPU time of `repeat` decisions, in ms."""
+    return min(time_decisions_ms(data, repeat))
+
+
+def profile_peer_ms(program: str, directory: str, repeat: int) -> float:
+    """Return the mean CPU time, in ms, that `crm_simulate --profile` reports for the only CIB in the directory."""
+    argv = [program, "--profile", directory, "--repeat", str(repeat)]
+    output = subprocess.run(argv, capture_output=True, text=True, check=True).stdout
+    (seconds,) = re.findall(r"([0-9.]+) secs", output)
+    return float(seconds) * 1000 / repeat
 
 
 def measure_peak_bytes(data: bytes) -> int:
@@ -213,7 +238,7 @@ def _report_processes(commands: dict[str, list[str]], options: argparse.Namespac
 
 
 def _report_warm_runs(sizes: list[tuple[int, int]]) -> Iterator[str]:
-    yield "in a warm process, the decision alone (least processor time of 7):"
+    yield "the daemon's decision, from the XML to the decoded answer (least processor time of 7):"
     for (nodes, resources), kind in product(sizes, KINDS):
         span = warm_run_ms(getattr(scheduler_cibs, kind)(nodes, resources), 7)
         limit = WARM_BARS_MS.get((nodes, resources))

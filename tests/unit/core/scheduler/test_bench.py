@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import gc
+from pathlib import Path
+
 import pytest
 from lxml import etree
 
@@ -32,6 +35,23 @@ def test_clusters_are_as_described() -> None:
     after = schedule_bytes(etree.tostring(lost), scheduler_cibs.NOW).graph
     assert all(action.node != "n02" for synapse in after.synapses for action in synapse.actions)
     assert 0 < len(after.synapses) < len(graph.synapses) // 2
+
+
+def test_the_timed_decision_ends_with_the_whole_graph() -> None:
+    cold = scheduler_cibs.cold(3, 30)
+    assert scheduler.decide_as_daemon(cold).graph == schedule_bytes(cold, scheduler_cibs.NOW).graph
+
+
+def test_timing_decisions_leaves_out_the_warm_up_and_keeps_the_collector_on() -> None:
+    assert len(scheduler.time_decisions_ms(scheduler_cibs.cold(3, 30), 2)) == 2
+    assert gc.isenabled()
+
+
+def test_the_profiled_time_is_that_of_one_decision(tmp_path: Path) -> None:
+    program = tmp_path / "crm_simulate"
+    program.write_text('#!/bin/sh\necho "Timings:"\necho "  * Testing $2/cib.xml ... $4.50 secs"\n')
+    program.chmod(0o755)
+    assert scheduler.profile_peer_ms(str(program), str(tmp_path), 10) == pytest.approx(1050)
 
 
 def test_the_set_keeps_its_resources_apart() -> None:
