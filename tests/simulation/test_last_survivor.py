@@ -6,8 +6,9 @@ from unittest import mock
 
 import pytest
 
-from quorate.core.fencing import Fencer, power_evidence
+from quorate.core.fencing import power_evidence
 from quorate.core.fencing.execution import FenceExecution
+from quorate.core.fencing.machine import Fencer
 from quorate.core.manager.last_survivor import LastSurvivor
 from quorate.core.manager.signs_of_life import SIGNS_OF_LIFE_ATTRIBUTE, SignOfLife, encode_signs
 from quorate.core.replication import survivor_mark

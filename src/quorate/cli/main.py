@@ -6,6 +6,8 @@ Each subcommand has a module in this package. That module is imported only when 
 
 from __future__ import annotations
 
+import atexit
+import gc
 import importlib
 import os
 import sys
@@ -196,6 +198,7 @@ def quorate() -> None:
 
 def main(arguments: Sequence[str] | None = None) -> NoReturn:
     """Entry point of the console script."""
+    atexit.register(gc.freeze)  # Python's last collections would scan all modules, for a fifth of a short run.
     args = sys.argv[1:] if arguments is None else arguments
     if not args and (kind := os.environ.get(NAMES_VARIABLE)):
         from .completion_names import print_names

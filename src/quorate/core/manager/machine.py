@@ -29,7 +29,7 @@ from quorate.core.alerts import Alerts
 from quorate.core.attributes import AttributeDampener
 from quorate.core.controller import Controller
 from quorate.core.executor import Executor
-from quorate.core.fencing import Fencer
+from quorate.core.fencing.machine import Fencer
 from quorate.core.lost_nodes.engine_restarts import HEARTBEAT_REFUSED_CODE
 from quorate.core.manager.initial_cib import initial_cib
 from quorate.core.parts import ClusterEventContext, ManagerPart

@@ -18,7 +18,7 @@ from quorate.core.alerts import Alerts
 from quorate.core.attributes import AttributeDampener
 from quorate.core.controller import Controller
 from quorate.core.executor import Executor
-from quorate.core.fencing import Fencer
+from quorate.core.fencing.machine import Fencer
 from quorate.core.parts import ManagerPart
 from quorate.core.remotes import OfflineRemotePoller, RemoteConnections
 

@@ -124,6 +124,7 @@ TABLE = OptionTable(
     ),
 )
 ERRORS_SHOWN_MAX = 10
+_GRAPH_BUFFER_BYTES = 256 * 1024  # A graph has megabytes, and arrives in small pieces.
 _EVENT_PREFIXES = ("quorum", "watchdog", "node-", "ticket-", "op-inject")  # Of the options that change the input.
 # The options that require a scheduler run, besides --simulate and --in-place.
 _SCHEDULER_OPTIONS = ("run", "show-scores", "show-utilization", "save-graph", "save-dotfile", "save-output", "json")
@@ -247,7 +248,7 @@ def _run(simulation: _Simulation) -> int:
     if show_scores or show_utilization:
         _print_scores(simulation, decisions, show_scores, show_utilization)
     if parsed.get("save-graph"):
-        with open(call.resolve_path(parsed.get_text("save-graph")), "wb") as file:
+        with open(call.resolve_path(parsed.get_text("save-graph")), "wb", _GRAPH_BUFFER_BYTES) as file:
             file.writelines(iter_xml_chunks(decisions.graph))
     if parsed.get("save-dotfile"):
         from ..simulate.dot import format_dot

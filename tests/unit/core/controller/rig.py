@@ -16,7 +16,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.controller import Controller
-from quorate.core.fencing import Fencer
+from quorate.core.fencing.machine import Fencer
 from quorate.core.parts import ClusterEventContext
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.apply import ApplyContext, apply_entry, write_node_state

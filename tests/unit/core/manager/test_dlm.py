@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from quorate.core.fencing import Fencer
+from quorate.core.fencing.machine import Fencer
 from quorate.core.manager import lockspaces
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.refuted import STILL_RUNNING_REASON

@@ -16,7 +16,7 @@ import quorate
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.controller import Controller
-from quorate.core.fencing import Fencer
+from quorate.core.fencing.machine import Fencer
 from quorate.core.manager.option_dates import OPTION_CHANGE_TIMER
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.scheduler import unpack
