@@ -6,6 +6,9 @@ The cluster has three nodes and 100 running resources. Besides the duration, the
 includes the daemons that worked for the command, and does not depend on other load. The target is 60 ms for the helpers
 that agents call, and 250 ms for other one-shot commands. If Corosync and Pacemaker (and crmsh) are installed, they are
 measured right afterwards, so that each stack has the machine to itself.
+
+A command that changes the cluster is timed until it returns, and the cluster settles before the next one. Such a row has
+no CPU time, which would include the transition. The last line names the rows that are slower than the peer's.
 """
 
 from __future__ import annotations
@@ -17,14 +20,16 @@ import platform
 import shutil
 import statistics
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from itertools import product
 
 import msgspec
 
 from bench.figures import Figure
 from bench.measures import INSIDE, dummies_running
 from bench.nodes import THREE, cluster
-from quorate.lab import LaboratoryError, missing_prerequisite
+from bench.turns import wait_until_idle
+from quorate.lab import Laboratory, LaboratoryError, missing_prerequisite
 from quorate.lab.lab import PATH
 from quorate.lab.stacks import ClusterStack, QuorateStack, StackError
 from quorate.lab.stacks.configuration import dummy_configuration
@@ -59,20 +64,34 @@ OTHERS: dict[str, Call] = {
     "crm configure show": (["crm", "configure", "show"], {}),
     "crm resource status": (["crm", "resource", "status", "d50"], {}),
     "crm node show": (["crm", "node", "show"], {}),
+    "quorate status": (["quorate", "status"], {}),
 }
+PEER_CALLS: dict[str, Call] = {"quorate status": OTHERS["crm status"]}
+# Each change is followed by its undoing. A change that may ask runs in the caller's own process at a terminal.
+CHANGES = (
+    ("crm_resource --move", "crm_resource -r d50 --move", "crm_resource -r d50 --clear"),
+    ("crm_standby -v on", "crm_standby -N n3 -v on", "crm_standby -N n3 -v off"),
+    ("crm resource ban", "crm resource ban d50", "crm resource clear d50"),
+    ("crm resource stop", "crm resource stop d50", "crm resource start d50"),
+    ("crm node standby", "crm node standby n3", "crm node online n3"),
+)
+OUTPUTS = {"": "pipe", " at a terminal": "terminal"}  # The keys are added to the name of the row.
+CHANGE_ROUNDS = 3
 
 
 class Cost(msgspec.Struct, frozen=True, kw_only=True):
     """The duration of each run and the CPU time of one run, in milliseconds."""
 
     durations: tuple[float, ...]
-    processor: float
+    processor: float | None = None
 
 
 def measure_commands(stack: ClusterStack, repeat: int) -> dict[str, Cost]:
     calls = {**HELPERS, **OTHERS}
-    if isinstance(stack, PeerStack) and shutil.which("crm", path=PATH) is None:
-        calls = {name: call for name, call in calls.items() if not name.startswith("crm ")}
+    if isinstance(stack, PeerStack):
+        calls |= PEER_CALLS
+    has_shell = not isinstance(stack, PeerStack) or shutil.which("crm", path=PATH) is not None
+    calls = {name: (argv, variables) for name, (argv, variables) in calls.items() if has_shell or argv[0] != "crm"}
     configuration = dummy_configuration(THREE, RESOURCES, "120s")
     with cluster(stack, THREE, configuration) as lab:
         stack.wait_until(
@@ -82,10 +101,31 @@ def measure_commands(stack: ClusterStack, repeat: int) -> dict[str, Cost]:
         result = lab.run(
             "n1", [sys.executable, "-IS", INSIDE, "calls", str(repeat)], input=json.dumps(calls), timeout=600
         )
-    return {
+        changes = _measure_changes(lab, [change for change in CHANGES if has_shell or not change[0].startswith("crm ")])
+    queries = {
         name: Cost(durations=tuple(duration / 1e6 for duration in cost["durations"]), processor=cost["processor"] / 1e6)
         for name, cost in json.loads(result.stdout).items()
     }
+    return queries | changes
+
+
+def _measure_changes(lab: Laboratory, changes: Sequence[tuple[str, str, str]]) -> dict[str, Cost]:
+    def run(command: str, output: str) -> float:
+        result = lab.run("n1", [sys.executable, "-IS", INSIDE, "once", output, *command.split()])
+        wait_until_idle(lab)
+        return int(result.stdout) / 1e6
+
+    durations: dict[str, list[float]] = {}
+    for _, (name, command, undoing), (suffix, output) in product(range(CHANGE_ROUNDS), changes, OUTPUTS.items()):
+        durations.setdefault(name + suffix, []).append(run(command, output))
+        run(undoing, output)
+    return {name: Cost(durations=tuple(samples)) for name, samples in durations.items()}
+
+
+def list_slower(ours: Mapping[str, Cost], theirs: Mapping[str, Cost]) -> list[str]:
+    """Return the rows whose median is above the peer's, each with the ratio."""
+    ratios = {name: statistics.median(ours[name].durations) / statistics.median(theirs[name].durations) for name in theirs}
+    return [f"{name} ({ratio:.2f})" for name, ratio in ratios.items() if ratio > 1]
 
 
 def figures(ours: Mapping[str, Cost], theirs: Mapping[str, Cost]) -> list[Figure]:
@@ -97,14 +137,18 @@ def figures(ours: Mapping[str, Cost], theirs: Mapping[str, Cost]) -> list[Figure
             bar=HELPER_MS if name in HELPERS else OTHER_MS,
             digits=0,
             peer=_format_peer(theirs[name]) if name in theirs else "",
-            method=f"whole process on a node of three with 100 resources; processor time {cost.processor:.0f} ms",
+            method=f"whole process on a node of three with 100 resources{_format_processor(cost)}",
         )
         for name, cost in ours.items()
     ]
 
 
 def _format_peer(cost: Cost) -> str:
-    return f"{statistics.median(cost.durations):.0f} ms in this run, processor time {cost.processor:.0f} ms"
+    return f"{statistics.median(cost.durations):.0f} ms in this run{_format_processor(cost)}"
+
+
+def _format_processor(cost: Cost) -> str:
+    return "" if cost.processor is None else f"; processor time {cost.processor:.0f} ms"
 
 
 def main() -> int:
@@ -136,6 +180,8 @@ def main() -> int:
         f"{len(results) - len(missed)} of {len(results)} within their targets"
         + (f"; missed: {', '.join(missed)}" if missed else "")
     )
+    if theirs:
+        print(f"slower than the peer: {', '.join(list_slower(ours, theirs)) or 'none'}")
     return 1 if missed else 0
 
 

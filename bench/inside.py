@@ -6,10 +6,12 @@
 - `inside.py calls COUNT` reads commands from standard input (JSON: name -> argument list, variables) and runs each
   COUNT times, in turn. For each name it prints the durations and the CPU time of one run, including the time of the
   node's other processes that worked for the command.
+- `inside.py once pipe|terminal COMMAND...` runs the command with that kind of output, and prints the duration.
 """
 
 from __future__ import annotations
 
+import errno
 import json
 import os
 import resource
@@ -112,10 +114,32 @@ def calls(count: int) -> dict[str, dict[str, object]]:
     }
 
 
+def once(argv: list[str], at_terminal: bool) -> int:
+    """Return the duration of a command. Its standard input is empty, so it cannot wait for an answer."""
+    reader, writer = os.openpty() if at_terminal else os.pipe()
+    output = b""
+    began = now()
+    with subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=writer, stderr=writer) as process:
+        os.close(writer)
+        try:
+            while piece := os.read(reader, 65536):
+                output += piece
+        except OSError as error:
+            if error.errno != errno.EIO:  # A terminal reports its end in this way.
+                raise
+    ended = now()
+    os.close(reader)
+    if process.returncode:
+        sys.exit(f"{' '.join(argv)}: exit {process.returncode}: {output.decode(errors='replace').strip()[-300:]}")
+    return ended - began
+
+
 def main() -> None:
     match sys.argv[1:]:
         case ["calls", count]:
             print(json.dumps(calls(int(count))))
+        case ["once", "pipe" | "terminal" as output, *argv]:
+            print(json.dumps(once(argv, output == "terminal")))
         case ["writes", count]:
             print(json.dumps(writes(int(count))))
         case ["update", name, value]:

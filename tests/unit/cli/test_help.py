@@ -37,6 +37,12 @@ def test_the_full_list_begins_with_first_steps_and_ends_with_internal_commands(
     assert [name for section in names for name in section] == list(SUBCOMMANDS)
 
 
+def test_the_status_does_not_load_the_fencing_machine() -> None:
+    script = "import sys, quorate.cli.status, quorate.diagnosis.doctor; print(*sys.modules)"
+    modules = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stdout.split()
+    assert "quorate.core.fencing" in modules and "quorate.core.fencing.machine" not in modules
+
+
 def test_the_help_imports_no_command() -> None:
     script = (
         "import atexit, sys; atexit.register(lambda: print(*sys.modules)); import quorate.cli.main as m; m.main(['-h'])"
