@@ -15,8 +15,8 @@ import os
 import shutil
 import socket
 import time
-from collections.abc import Mapping
-from functools import partial
+from collections.abc import Callable, Mapping
+from functools import cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -102,24 +102,23 @@ def _inspect_services(request: CouldStart, settings: Settings, store: SecretStor
     )
     cgroups = Groups(run_directory)
     cgroups.prepare()
+    describe = partial(
+        _describe_primitive,
+        cluster,
+        node_name=settings.node,
+        settings=agent_settings,
+        store=store,
+        cgroups=cgroups,
+        read_defaults=cache(partial(_parameter_defaults, agent_settings)),  # Many resources share an agent.
+    )
     # Until its reload, an earlier release runs this file with its own model, which knows no proposals.
     if getattr(request, "proposals", ()):
         from .proposals import validate_proposals
 
-        describe = partial(
-            _describe_primitive,
-            cluster,
-            node_name=settings.node,
-            settings=agent_settings,
-            store=store,
-            cgroups=cgroups,
-        )
         return validate_proposals(
             request, common_plan, cluster, describe, lambda plan: _run_check(plan, settings.run_dir)
         )
-    candidates = tuple(
-        _describe_primitive(cluster, rsc, settings.node, agent_settings, store, cgroups) for rsc in resources.values()
-    )
+    candidates = tuple(map(describe, resources.values()))
     return _run_check(
         msgspec.structs.replace(common_plan, candidates=candidates, with_agents=request.with_agents), settings.run_dir
     )
@@ -132,6 +131,7 @@ def _describe_primitive(
     settings: AgentSettings,
     store: SecretStore,
     cgroups: Groups,
+    read_defaults: Callable[[str], dict[str, str]],
     changes: Mapping[str, str | None] | None = None,
 ) -> Candidate:
     # A process of 0.1.0 must be able to load this file, and cannot load that one.
@@ -172,7 +172,9 @@ def _describe_primitive(
         agent=rsc.agent_type,
         program=program,
         parameters=params,
-        defaults=_parameter_defaults(rsc, settings) if program and rsc.agent_class == "ocf" else {},
+        defaults=read_defaults(f"ocf:{rsc.agent_provider}:{rsc.agent_type}")
+        if program and rsc.agent_class == "ocf"
+        else {},
         environment=ocf_environment(shared_environment(settings, os.environ), settings, effect),
         is_active=any(host.name == node_name for host in rsc.running_on),
         group="" if cgroup is None else str(cgroup),
@@ -206,9 +208,9 @@ def _clone_meta(rsc: Resource) -> dict[str, str]:
     return meta
 
 
-def _parameter_defaults(rsc: Resource, settings: AgentSettings) -> dict[str, str]:
+def _parameter_defaults(settings: AgentSettings, agent: str) -> dict[str, str]:
     try:
-        text = metadata({**os.environ, **settings.variables}, f"ocf:{rsc.agent_provider}:{rsc.agent_type}")
+        text = metadata({**os.environ, **settings.variables}, agent)
         return {
             parameter.name: parameter.default
             for parameter in parse_metadata(text.encode()).parameters

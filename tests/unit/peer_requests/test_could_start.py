@@ -165,3 +165,35 @@ def test_the_real_agent_judges_new_parameters(worker: PeerRequestExecutor) -> No
     answer = worker.execute_request(CouldStart(services=(), salt=b"", proposals=proposals))
     good, bad = decode_readiness(answer.data).verdicts
     assert bad.rejection and not good.rejection and not good.not_checked
+
+
+def test_an_agent_gives_its_metadata_once_for_each_request(
+    worker: PeerRequestExecutor, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The check before a standby has two seconds for all services of a node."""
+    asked: list[str] = []
+    checks: list[Look] = []
+
+    def read_metadata(_environ: object, agent: str) -> str:
+        asked.append(agent)
+        parameter = f'<parameter name="state"><content type="string" default="{agent} {len(asked)}"/></parameter>'
+        return f'<resource-agent name="x"><parameters>{parameter}</parameters><actions/></resource-agent>'
+
+    def looked(look: Look, *_: str) -> Readiness:
+        checks.append(look)
+        return Readiness(node="n1")
+
+    agents = {"a": "Dummy", "b": "Delay", "c": "Dummy"}
+    resources = "".join(
+        f'<primitive id="{id}" class="ocf" provider="heartbeat" type="{agent}"/>' for id, agent in agents.items()
+    )
+    reply = msgspec.structs.replace(told(), cib=pair_cib(POWER, resources, status=started("power")).serialize())
+    monkeypatch.setattr(Manager, "ask", lambda *_: reply)
+    monkeypatch.setattr(readiness, "metadata", read_metadata)
+    monkeypatch.setattr(readiness, "_run_check", looked)
+    for _ in range(2):
+        assert worker.execute_request(CouldStart(services=tuple(agents), salt=b"s")).problem == ""
+    assert [[candidate.defaults["state"] for candidate in look.candidates] for look in checks] == [
+        ["ocf:heartbeat:Dummy 1", "ocf:heartbeat:Delay 2", "ocf:heartbeat:Dummy 1"],
+        ["ocf:heartbeat:Dummy 3", "ocf:heartbeat:Delay 4", "ocf:heartbeat:Dummy 3"],
+    ]
