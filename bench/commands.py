@@ -67,13 +67,14 @@ OTHERS: dict[str, Call] = {
     "quorate status": (["quorate", "status"], {}),
 }
 PEER_CALLS: dict[str, Call] = {"quorate status": OTHERS["crm status"]}
-# Each change is followed by its undoing. A change that may ask runs in the caller's own process at a terminal.
+# Each change is followed by its undoing. {node} is where d50 runs, so that a standby always has something to move.
+# A change that may ask runs in the caller's own process at a terminal.
 CHANGES = (
     ("crm_resource --move", "crm_resource -r d50 --move", "crm_resource -r d50 --clear"),
-    ("crm_standby -v on", "crm_standby -N n3 -v on", "crm_standby -N n3 -v off"),
+    ("crm_standby -v on", "crm_standby -N {node} -v on", "crm_standby -N {node} -v off"),
     ("crm resource ban", "crm resource ban d50", "crm resource clear d50"),
     ("crm resource stop", "crm resource stop d50", "crm resource start d50"),
-    ("crm node standby", "crm node standby n3", "crm node online n3"),
+    ("crm node standby", "crm node standby {node}", "crm node online {node}"),
 )
 OUTPUTS = {"": "pipe", " at a terminal": "terminal"}  # The keys are added to the name of the row.
 CHANGE_ROUNDS = 3
@@ -101,7 +102,9 @@ def measure_commands(stack: ClusterStack, repeat: int) -> dict[str, Cost]:
         result = lab.run(
             "n1", [sys.executable, "-IS", INSIDE, "calls", str(repeat)], input=json.dumps(calls), timeout=600
         )
-        changes = _measure_changes(lab, [change for change in CHANGES if has_shell or not change[0].startswith("crm ")])
+        changes = _measure_changes(
+            stack, lab, [change for change in CHANGES if has_shell or not change[0].startswith("crm ")]
+        )
     queries = {
         name: Cost(durations=tuple(duration / 1e6 for duration in cost["durations"]), processor=cost["processor"] / 1e6)
         for name, cost in json.loads(result.stdout).items()
@@ -109,7 +112,7 @@ def measure_commands(stack: ClusterStack, repeat: int) -> dict[str, Cost]:
     return queries | changes
 
 
-def _measure_changes(lab: Laboratory, changes: Sequence[tuple[str, str, str]]) -> dict[str, Cost]:
+def _measure_changes(stack: ClusterStack, lab: Laboratory, changes: Sequence[tuple[str, str, str]]) -> dict[str, Cost]:
     def run(command: str, output: str) -> float:
         result = lab.run("n1", [sys.executable, "-IS", INSIDE, "once", output, *command.split()])
         wait_until_idle(lab)
@@ -117,14 +120,17 @@ def _measure_changes(lab: Laboratory, changes: Sequence[tuple[str, str, str]]) -
 
     durations: dict[str, list[float]] = {}
     for _, (name, command, undoing), (suffix, output) in product(range(CHANGE_ROUNDS), changes, OUTPUTS.items()):
-        durations.setdefault(name + suffix, []).append(run(command, output))
-        run(undoing, output)
+        (node,) = stack.running_resources(lab, "n1")["d50"]
+        durations.setdefault(name + suffix, []).append(run(command.format(node=node), output))
+        run(undoing.format(node=node), output)
     return {name: Cost(durations=tuple(samples)) for name, samples in durations.items()}
 
 
 def list_slower(ours: Mapping[str, Cost], theirs: Mapping[str, Cost]) -> list[str]:
     """Return the rows whose median is above the peer's, each with the ratio."""
-    ratios = {name: statistics.median(ours[name].durations) / statistics.median(theirs[name].durations) for name in theirs}
+    ratios = {
+        name: statistics.median(ours[name].durations) / statistics.median(theirs[name].durations) for name in theirs
+    }
     return [f"{name} ({ratio:.2f})" for name, ratio in ratios.items() if ratio > 1]
 
 
