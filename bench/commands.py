@@ -4,11 +4,12 @@ Usage: `python -m bench.commands [--repeat N] [--only ours]`
 
 The cluster has three nodes and 100 running resources. Besides the duration, the CPU time of a run is reported. It
 includes the daemons that worked for the command, and does not depend on other load. The target is 60 ms for the helpers
-that agents call, and 250 ms for other one-shot commands. If Corosync and Pacemaker (and crmsh) are installed, they are
+that agents call, and 250 ms for other queries. If Corosync and Pacemaker (and crmsh) are installed, they are
 measured right afterwards, so that each stack has the machine to itself.
 
 A command that changes the cluster is timed until it returns, and the cluster settles before the next one. Such a row has
-no CPU time, which would include the transition. The last line names the rows that are slower than the peer's.
+no CPU time, which would include the transition. Its target is 1 s, because a standby, move or ban first asks all nodes.
+The last line names the rows that are slower than the peer's.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ from quorate.lab.stacks.configuration import dummy_configuration
 from tests.machines.peer_stack import PeerStack
 
 RESOURCES = 100
-HELPER_MS, OTHER_MS = 60, 250
+HELPER_MS, OTHER_MS, CHANGE_MS = 60, 250, 1000
 Call = tuple[list[str], dict[str, str]]
 
 HELPERS: dict[str, Call] = {
@@ -140,7 +141,7 @@ def figures(ours: Mapping[str, Cost], theirs: Mapping[str, Cost]) -> list[Figure
             name=name,
             unit="ms",
             samples=cost.durations,
-            bar=HELPER_MS if name in HELPERS else OTHER_MS,
+            bar=HELPER_MS if name in HELPERS else OTHER_MS if name in OTHERS else CHANGE_MS,
             digits=0,
             peer=_format_peer(theirs[name]) if name in theirs else "",
             method=f"whole process on a node of three with 100 resources{_format_processor(cost)}",
