@@ -81,13 +81,26 @@ def pinned_path(path: str) -> str:
     if not _origin or not _origin.share_dir or "\0" in path:
         return path
     try:
-        real_path = os.path.realpath(path)
+        real_path = _resolve_links(path)
     except OSError:  # A link was deleted while it was being followed.
         return path
     if not real_path.startswith(f"{_origin.share_dir}/"):
         return path
     copied_path = f"{pinned_copy()}/{SHARE}{real_path.removeprefix(_origin.share_dir)}"
     return copied_path if os.path.exists(copied_path) else path
+
+
+def _resolve_links(path: str) -> str:
+    """Return what `os.path.realpath` does. The kernel is asked first, because each action of an agent needs this."""
+    try:
+        descriptor = os.open(path, os.O_PATH | os.O_CLOEXEC)
+        try:
+            real_path = os.readlink(f"/proc/self/fd/{descriptor}")
+        finally:
+            os.close(descriptor)
+    except OSError:
+        return os.path.realpath(path)
+    return os.path.realpath(path) if real_path.endswith(" (deleted)") else real_path
 
 
 def lock_copy(copy: str) -> None:

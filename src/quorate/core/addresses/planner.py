@@ -67,18 +67,25 @@ class AddressPlanner:
         self._has_date_rules = False
         self._plan: AddressPlan | None = None
 
+    def is_up_to_date(self, state: ReplicatedState, situation: ClusterSituation, token_ms: int, wall_time: int) -> bool:
+        """Return whether nothing that a plan depends on has changed since the last one."""
+        return self._key_of(state.cib, situation, token_ms, wall_time) == self._status_key
+
+    def _key_of(self, cib: Cib, situation: ClusterSituation, token_ms: int, wall_time: int) -> tuple[object, ...]:
+        minute = wall_time // _DATE_RULE_RECHECK_S if self._has_date_rules else 0
+        return cib.configuration_changes, cib.version, situation, token_ms, minute
+
     def changed_plan(
         self, state: ReplicatedState, situation: ClusterSituation, ids: Mapping[str, int], token_ms: int, wall_time: int
     ) -> AddressPlan | None:
         """Return the current plan, or None if it equals the last one that was returned."""
         cib = state.cib
-        minute = wall_time // _DATE_RULE_RECHECK_S if self._has_date_rules else 0
-        status_key = (cib.configuration_changes, cib.version, situation, token_ms, minute)
+        status_key = self._key_of(cib, situation, token_ms, wall_time)
         if status_key == self._status_key:
             return None
         self._status_key = status_key
         maintenance = get_attribute(cib, self._node, "maintenance") if self._tracked else None
-        configuration_key = (self._count_relevant_changes(cib), maintenance, minute)
+        configuration_key = (self._count_relevant_changes(cib), maintenance, status_key[-1])
         if configuration_key != self._configuration_key:
             self._configuration_key = configuration_key
             self._load_configuration(cib, wall_time)

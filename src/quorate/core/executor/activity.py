@@ -250,6 +250,7 @@ class ResourceActivity:
     def __init__(self) -> None:
         self.active: dict[ResourceKey, ActionRequest] = {}
         self.change_count = 0
+        self.confirmation_count = 0  # So many of these changes were monitors that found what was known.
         self._promoted: dict[ResourceKey, None] = {}
         # resources that may be active here: the previous manager ran them, or no result was conclusive
         self._uncertain: dict[ResourceKey, ActionRequest] = {}
@@ -354,7 +355,10 @@ class ResourceActivity:
         self.change_count += 1
         if operation == "monitor":
             if status == 0 and rc in results.ACTIVE_CODES:
-                self._mark_active(resource_key, request, promoted=rc in (8, 191))
+                is_promoted = rc in (8, 191)
+                is_known = resource_key in self.active and resource_key not in self._uncertain
+                self.confirmation_count += is_known and is_promoted == (resource_key in self._promoted)
+                self._mark_active(resource_key, request, promoted=is_promoted)
             elif status == 0 and rc == OCF_NOT_RUNNING:
                 self._mark_stopped(resource_key)
             elif rc == OCF_ERROR:  # this includes a monitor that timed out

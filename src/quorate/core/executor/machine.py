@@ -218,6 +218,11 @@ class Executor(ManagerPart):
         """A counter that increases whenever the result of `activating_requests` may have changed."""
         return self._activity.change_count
 
+    @property
+    def discovery_count(self) -> int:
+        """Like `activity_change_count`, but without the monitors that have only confirmed the known state."""
+        return self._activity.change_count - self._activity.confirmation_count
+
     def activating_requests(self) -> tuple[ActionRequest, ...]:
         """Return, for each resource that may be running here, the request that started it or found it running, oldest
         first.

@@ -20,6 +20,7 @@ Terms:
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import cast
 
 import msgspec
 
@@ -82,6 +83,7 @@ from .promise_records import PromiseRecords
 from .removal import REMOVAL_CAUSE, NodeRemoval
 from .restart_facts import RestartFacts
 from .router import receivers
+from .routine import is_routine_step
 from .safety import SplitBrainGuard
 from .settings import SettingsTracker
 from .signs_of_life import SignsOfLife
@@ -232,6 +234,7 @@ class Manager:
             cluster, departure=self.departure, executor=self.executor, restart_facts=self.restart_facts
         )
         self._marks_survivor = True  # for the replica, which a recording may begin without
+        self._skips_idle_parts = True  # False in the replay of an earlier release
         self._reported_dc = ""
         self._reported_quorate = False  # the quorum state that was last reported
         self._last_situation_inputs: tuple[object, ...] = ()  # the inputs from which the situation was last computed
@@ -285,9 +288,13 @@ class Manager:
             now, has_lost_node=bool(self.arbitration_inputs.arbitration.partition.facts.lost_nodes)
         ):
             self._apply_effective_token()
+        discovery_count = self.executor.discovery_count
         self._on_driver_event(event, now)
-        self._drain_inner_queue(now)
-        self._route(_HANDLED, now)
+        if self._is_routine(event, discovery_count):
+            self._outputs.emit(cast(fx.Effect, self._outputs.inner_queue.pop()))
+        else:
+            self._drain_inner_queue(now)
+            self._route(_HANDLED, now)
         parts = self._cluster.optional_parts
         effects = [*self._outputs.take(), *parts.take_reports()]
         if self.promise_records.is_in_use and self._cluster.replica is not None:
@@ -299,6 +306,18 @@ class Manager:
         if self.incidents.is_kept:
             effects = parts.call("incidents", effects, self.incidents.annotate, effects, now)
         return truncate_at_stop_node([*effects, *parts.take_reports()])
+
+    def _is_routine(self, event: ev.Outer, discovery_count: int) -> bool:
+        """Return whether the event has only kept a monitor going, so that no other part has new work."""
+        outputs = self._outputs
+        return (
+            self._skips_idle_parts
+            and len(outputs.inner_queue) == 1
+            and is_routine_step(event, outputs.inner_queue[0])
+            and not outputs.effects
+            and self.executor.discovery_count == discovery_count
+            and self._situation_inputs(self.settings.is_engine_switch_pending) == self._last_situation_inputs
+        )
 
     def _with_feeder_terms(self, effects: list[fx.Effect], now: int) -> list[fx.Effect]:
         """Prepend the effects that update the feeder's instructions ("terms") and save the restart facts.

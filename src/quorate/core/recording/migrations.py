@@ -91,7 +91,7 @@ ADDED_ATTRIBUTES: dict[str, dict[str, Callable[[Any, Manager], object]]] = {
     "awaiting-metadata": {"_log": lambda waiting, manager: manager.executor._result_log.log_result},
     "last-owners": {"rules": _gather_race_rules},
     "last-owners-count": {"_has_former_turns": lambda counter, manager: True},
-    "manager": {"_marks_survivor": lambda owner, manager: False},
+    "manager": {"_marks_survivor": lambda owner, manager: False, "_skips_idle_parts": lambda owner, manager: False},
     "replication": {
         "has_assumed_promises": lambda replica, manager: manager.promise_records.has_assumed_promises,
         "has_blank_status": lambda replica, manager: False,

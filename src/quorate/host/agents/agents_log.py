@@ -22,6 +22,7 @@ from quorate.host.linux.preallocation import preallocate
 DEBUG_LOG_VARIABLE = "HA_DEBUGLOG"
 LOG_BYTES_MAX = 1024 * 1024  # The file's size limit, checked before each action.
 PREALLOCATED_BYTES = 256 * 1024  # Preallocated past the end of the file before each action.
+_BLOCK_BYTES = 512  # The unit of `st_blocks`.
 READ_BYTES_MAX = 16 * 1024  # Only this much is read, from the end of what an action has logged.
 # The first line of an entry: "nginx(web)[12]:", a tab, "Dec 23 00:00:00 ERROR: text". The pattern allows no parentheses
 # in program and resource names. Otherwise a long line of parentheses would block the daemon for minutes.
@@ -68,6 +69,9 @@ class AgentsLog:
         """Preallocate space for the next lines, in case the file system fills up during an action. Return whether there
         is space.
         """
+        with contextlib.suppress(OSError):
+            if (known := os.stat(self.path)).st_blocks * _BLOCK_BYTES >= known.st_size + PREALLOCATED_BYTES:
+                return True
         try:
             with open(os.open(self.path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o600), "wb", buffering=0) as file:
                 size = os.fstat(file.fileno()).st_size

@@ -67,7 +67,7 @@ class _Launch(msgspec.Struct, kw_only=True):
     """A call, with what has been prepared for its process."""
 
     call: AgentCall
-    ledger_entry: Path | None
+    ledger_entry: str | None
     environment: Mapping[str, str]
     service_cgroup: str
     before_kill: Callable[[int], None] | None
@@ -133,8 +133,9 @@ class AgentLauncher:
             timeout_s=call.timeout_ms / 1000,
         )
         # Without a ledger entry, only a new process can be found again.
-        if not (ledger_entry is not None and command.may_stay_loaded and self._try_resident(launch)):
-            self._start_new_process(launch)
+        may_stay_loaded = command.may_stay_loaded and self._residents.may_stay_loaded(command.argv[0])
+        if not (ledger_entry is not None and may_stay_loaded and self._try_resident(launch)):
+            self._start_new_process(launch, is_just_found=True)
 
     def kill(self, key: str) -> None:
         if (process := self._running_processes.get(key)) is not None:
@@ -156,16 +157,20 @@ class AgentLauncher:
         )
         if resident is None:
             return False
-        self._track(launch, resident, is_supervised=False)
+        self._track(launch, resident)
+        self._schedule_samples(launch, is_supervised=False)
         return True
 
-    def _start_new_process(self, launch: _Launch) -> None:
+    def _start_new_process(self, launch: _Launch, *, is_just_found: bool = False) -> None:
         call, command = launch.call, launch.call.command
+        is_routine = call.action is not None and call.action.interval_ms > 0
         argv, attempted_at = list(command.argv), clock.now()
         keeper_variables: dict[str, str] = {}
         try:
             if call.may_start_service and call.definition.agent not in AGENTS_WITHOUT_PROCESSES:
                 argv, keeper_variables = self._services.keeper.wrap_command(call.service, launch.service_cgroup, argv)
+            is_supervised = argv != list(command.argv)
+            schedule_samples = partial(self._schedule_samples, launch, is_supervised=is_supervised)
             process = RunningProcess(
                 self._loop,
                 argv,
@@ -174,6 +179,8 @@ class AgentLauncher:
                 stdin=command.stdin,
                 on_spawned=partial(self._ledger.record_pid, launch.ledger_entry),
                 before_kill=launch.before_kill,
+                on_lasting=schedule_samples if is_routine else None,
+                is_cached=is_just_found and not is_supervised,
                 **self._process_options(launch),
             )
         except TryAgain as cause:
@@ -185,7 +192,9 @@ class AgentLauncher:
             self._ledger.remove_entry(launch.ledger_entry)
             self._loop.call_soon(self._deliver, spawn_failure_event(call.key, error, call.started_at))
         else:
-            self._track(launch, process, is_supervised=argv != list(command.argv))
+            self._track(launch, process)
+            if not is_routine:
+                schedule_samples()
 
     def _resume(self, launch: _Launch, obstacle: str, waited_s: float, is_killed: bool) -> None:
         """Continue a call that has waited for a shortage to end."""
@@ -216,13 +225,18 @@ class AgentLauncher:
             "on_gone": partial(self._on_gone, launch),
         }
 
-    def _track(self, launch: _Launch, process: RunningProcess, *, is_supervised: bool) -> None:
+    def _track(self, launch: _Launch, process: RunningProcess) -> None:
         call = launch.call
         self._running_processes[call.key] = process
         if call.action is not None:
             self._blocked_recoveries.on_action_started(call.action)
-            target = partial(self._sample_target, process.pid, call.service, is_supervised=is_supervised)
-            self._samplers.on_action_started(call.key, launch.timeout_s, target)
+
+    def _schedule_samples(self, launch: _Launch, passed_s: float = 0.0, *, is_supervised: bool) -> None:
+        call = launch.call
+        if call.action is not None:
+            pid = self._running_processes[call.key].pid
+            target = partial(self._sample_target, pid, call.service, is_supervised=is_supervised)
+            self._samplers.on_action_started(call.key, launch.timeout_s, target, passed_s)
 
     def _sample_target(self, pid: int, service: str, *, is_supervised: bool) -> SampleTarget:
         return SampleTarget(

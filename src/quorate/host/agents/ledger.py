@@ -54,7 +54,7 @@ class ActionLedger:
         self._entry_count = 0
         self._own_entry_prefix = f"{os.getpid()}-{time.clock_gettime_ns(time.CLOCK_BOOTTIME)}"
 
-    def add_entry(self, key: str, command_line: str) -> tuple[Path | None, str]:
+    def add_entry(self, key: str, command_line: str) -> tuple[str | None, str]:
         """Record an action before its agent is executed. Return the entry's path, and the mark for the agent's
         environment.
 
@@ -63,11 +63,14 @@ class ActionLedger:
         """
         self._entry_count += 1
         name = f"{self._own_entry_prefix}-{self._entry_count}"
-        path = self.directory / name
+        path = f"{self.directory}/{name}"
         text = "\t".join((_sanitize_field(key), self._boot_id, name, _sanitize_field(command_line))) + "\n"
         try:
-            directories.make(self.directory, 0o700)
-            _write(path, text)
+            try:
+                _write(path, os.O_CREAT | os.O_EXCL, text.encode())
+            except FileNotFoundError:
+                directories.make(self.directory, 0o700)
+                _write(path, os.O_CREAT | os.O_EXCL, text.encode())
         except OSError:
             self.remove_entry(path)
             return None, "\t".join(
@@ -75,17 +78,17 @@ class ActionLedger:
             )
         return path, name
 
-    def record_pid(self, path: Path | None, pid: int) -> None:
+    def record_pid(self, path: str | None, pid: int) -> None:
         """Add the agent's PID and start time to its entry. If that fails, the next manager finds it by its mark."""
         if path is not None:
-            with contextlib.suppress(OSError), open(path, "ab") as file:
-                file.write(b"%d\t%d\n" % (pid, start_time(pid) or 0))
+            with contextlib.suppress(OSError):
+                _write(path, os.O_APPEND, b"%d\t%d\n" % (pid, start_time(pid) or 0))
 
-    def remove_entry(self, path: Path | None) -> None:
+    def remove_entry(self, path: str | Path | None) -> None:
         """Remove an entry. A failure does no harm: the next manager will find that the process is gone."""
         if path is not None:
             with contextlib.suppress(OSError):
-                path.unlink()
+                os.unlink(path)
 
     def kill_orphans(self) -> list[OrphanedAction]:
         """Kill every action of a previous manager that is still running, and wait up to `EXIT_GRACE_S` for them to
@@ -202,10 +205,13 @@ def _may_be_agent(pid: int) -> bool:
     return stat is not None and stat.is_group_leader and stat.session != pid and stat.has_executed
 
 
-def _write(path: Path, text: str) -> None:
-    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
-    with open(descriptor, "wb") as file:
-        file.write(text.encode())
+def _write(path: str, flags: int, data: bytes) -> None:
+    descriptor = os.open(path, os.O_WRONLY | os.O_CLOEXEC | flags, 0o600)
+    try:
+        while data:
+            data = data[os.write(descriptor, data) :]
+    finally:
+        os.close(descriptor)
 
 
 def _sanitize_field(text: str) -> str:

@@ -26,6 +26,7 @@ from quorate.model.text.patterns import lazy_pattern
 from quorate.model.words import LocalizedError
 
 from .environment import basic_ocf_variables, executor_environment, fence_environment, ocf_environment
+from .process import cache_program
 from .settings import AgentSettings
 
 _LSB_STATUS = {0: OCF_OK, 1: OCF_NOT_RUNNING, 2: OCF_NOT_RUNNING, 3: OCF_NOT_RUNNING, 4: OCF_ERROR}
@@ -59,12 +60,23 @@ class AgentCommand(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def find(settings: AgentSettings, agent_class: str, provider: str | None, agent: str) -> str:
-    """Return the path of an agent. Raises NoSuchAgent."""
+    """Return the path of an agent. Raises NoSuchAgent.
+
+    A search in a thread also reads the program into the kernel's cache, which saves its spawn a second trip.
+    """
+    arguments = (settings.agent_directories, agent_class, provider, agent)
+    return read_in_thread(_find_and_cache, *arguments) if settings.searches_in_thread else _find(*arguments)
+
+
+def _find_and_cache(directories: AgentDirectories, agent_class: str, provider: str | None, agent: str) -> str:
+    cache_program(path := _find(directories, agent_class, provider, agent))
+    return path
+
+
+def _find(directories: AgentDirectories, agent_class: str, provider: str | None, agent: str) -> str:
     if is_script_path(agent_class, agent):
-        script = (settings.agent_directories(), agent, os.path.isfile, os.readlink)
-        return read_in_thread(find_script, *script) if settings.searches_in_thread else find_script(*script)
-    arguments = (settings.agent_directories(), agent_class, provider, agent)
-    return read_in_thread(_find_pinned, *arguments) if settings.searches_in_thread else _find_pinned(*arguments)
+        return find_script(directories, agent, os.path.isfile, os.readlink)
+    return _find_pinned(directories, agent_class, provider, agent)
 
 
 def _find_pinned(directories: AgentDirectories, agent_class: str, provider: str | None, agent: str) -> str:

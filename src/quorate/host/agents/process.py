@@ -40,6 +40,8 @@ _QUERIED_GROUPS_MAX = 1000
 DRAIN_READS_MAX = 64  # Limits the reading of leftover output after the process has exited.
 _READ_BYTES = 64 * 1024
 _HEAD_BYTES = 4096
+# A routine run is left alone for this long, or for this share of its timeout. A pipe holds what it prints meanwhile.
+_UNWATCHED_S_MAX, _UNWATCHED_SHARE_MAX = 0.25, 0.02
 _INTERPRETERS_MAX = 5  # The kernel follows no longer chain of scripts: execve(2).
 REASON_PREFIX = b"ocf-exit-reason:"
 _DEFAULT_SIGNALS = tuple(
@@ -120,6 +122,9 @@ class RunningProcess:
     - `on_exit` is called once, and never from inside the constructor.
     - `on_gone` is called if a process that was reported as unkillable exits later.
     - `before_kill` is called with the PID just before the process group is killed.
+    - `on_lasting` marks a routine run, which usually ends at once. At first, only its exit is watched. If it lasts, its
+      output is read as it comes, and `on_lasting` is called with the seconds that have passed.
+    - `is_cached` says that `cache_program` has just read the program.
     """
 
     def __init__(
@@ -135,6 +140,8 @@ class RunningProcess:
         on_spawned: Callable[[int], object] | None = None,
         on_gone: Callable[[], None] | None = None,
         before_kill: Callable[[int], None] | None = None,
+        on_lasting: Callable[[float], None] | None = None,
+        is_cached: bool = False,
     ) -> None:
         self._loop = loop
         self._on_exit = on_exit
@@ -142,22 +149,36 @@ class RunningProcess:
         self._before_kill = before_kill
         self._output = _OutputBuffer(STDOUT_BYTES_MAX, keep_last=False)
         self._errors = _OutputBuffer(STDERR_BYTES_MAX, keep_last=True)
-        self._timed_out = self._killed = self._is_reported = False
+        self._timed_out = self._killed = self._is_reported = self._is_output_watched = False
         self._started_at = time.clock_gettime(time.CLOCK_BOOTTIME)
-        self.pid, self._pipes = self._spawn(argv, environment, directory, stdin)
+        self.pid, self._pipes = self._spawn(argv, environment, directory, stdin, is_cached)
         self._open_pipes: dict[int, _OutputBuffer] = {self._pipes[0]: self._output, self._pipes[1]: self._errors}
         if on_spawned is not None:
             on_spawned(self.pid)
         self._pidfd = os.pidfd_open(self.pid)
         loop.add_reader(self._pidfd, self._on_process_exit)
-        for pipe in self._pipes:
-            loop.add_reader(pipe, self._read_chunk, pipe)
-        self._timer = loop.call_later(timeout_s, self._on_timeout)
+        if on_lasting is None:
+            self._watch_output()
+            self._timer = loop.call_later(timeout_s, self._on_timeout)
+        else:
+            unwatched_s = min(_UNWATCHED_S_MAX, timeout_s * _UNWATCHED_SHARE_MAX)
+            self._timer = loop.call_later(unwatched_s, self._on_lasting, timeout_s, unwatched_s, on_lasting)
 
     def _spawn(
-        self, argv: Sequence[str], environment: Mapping[str, str], directory: Path, stdin: bytes | None
+        self, argv: Sequence[str], environment: Mapping[str, str], directory: Path, stdin: bytes | None, is_cached: bool
     ) -> tuple[int, tuple[int, int]]:
-        return spawn(argv, environment, directory, stdin)
+        return spawn(argv, environment, directory, stdin, is_cached=is_cached)
+
+    def _watch_output(self) -> None:
+        if not self._is_output_watched:
+            self._is_output_watched = True
+            for pipe in self._open_pipes:
+                self._loop.add_reader(pipe, self._read_chunk, pipe)
+
+    def _on_lasting(self, timeout_s: float, passed_s: float, on_lasting: Callable[[float], None]) -> None:
+        self._watch_output()
+        self._timer = self._loop.call_later(timeout_s - passed_s, self._on_timeout)
+        on_lasting(passed_s)
 
     @property
     def output(self) -> bytes:
@@ -178,6 +199,7 @@ class RunningProcess:
         if self._before_kill is not None:
             self._before_kill(self.pid)
         kill_group(self.pid)
+        self._watch_output()
         self._timer.cancel()
         self._timer = self._loop.call_later(KILL_GRACE_S, self._on_kill_timeout)
 
@@ -247,7 +269,8 @@ class RunningProcess:
 
     def _close(self, pipe: int) -> None:
         if self._open_pipes.pop(pipe, None) is not None:
-            self._loop.remove_reader(pipe)
+            if self._is_output_watched:
+                self._loop.remove_reader(pipe)
             os.close(pipe)
 
 
@@ -315,7 +338,12 @@ def is_group_alive(group: int) -> bool:
 
 
 def spawn(
-    argv: Sequence[str], environment: Mapping[str, str], directory: Path, stdin: bytes | int | None
+    argv: Sequence[str],
+    environment: Mapping[str, str],
+    directory: Path,
+    stdin: bytes | int | None,
+    *,
+    is_cached: bool = False,
 ) -> tuple[int, tuple[int, int]]:
     """Start a program. Return its PID, and the pipes for its standard output and standard error.
 
@@ -324,7 +352,8 @@ def spawn(
     """
     if isinstance(stdin, bytes) and len(stdin) > STDIN_BYTES_MAX:
         raise SpawnError(say("reasons.long-parameters", program=argv[0], most=STDIN_BYTES_MAX))
-    read_in_thread(_cache_program, argv[0])
+    if not is_cached:
+        read_in_thread(cache_program, argv[0])
     open_descriptors: list[int] = []
     try:
         output_read, output_write = _pipe(open_descriptors)
@@ -359,7 +388,7 @@ def spawn(
     return pid, (output_read, errors_read)
 
 
-def _cache_program(path: str | bytes) -> None:
+def cache_program(path: str | bytes) -> None:
     """Read the beginning of a program and of its interpreters.
 
     `posix_spawn` stops all threads of this process until the kernel has read as much. The new process loads the rest.
@@ -368,8 +397,11 @@ def _cache_program(path: str | bytes) -> None:
         for _ in range(_INTERPRETERS_MAX):
             if not os.path.isfile(path):
                 return
-            with open(path, "rb", buffering=0) as file:
-                head = file.read(_HEAD_BYTES)
+            descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+            try:
+                head = os.read(descriptor, _HEAD_BYTES)
+            finally:
+                os.close(descriptor)
             if not head.startswith(b"#!") or not (words := head[2:].split(maxsplit=1)):
                 return
             path = words[0]
@@ -403,7 +435,7 @@ def _spawn_in(
     `posix_spawn` cannot set the directory, umask or OOM score, so this process changes its own for the duration of the
     call.
     """
-    saved_cwd = os.open(".", os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    saved_cwd = os.open(".", os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
     umask = os.umask(UMASK)
     try:
         os.chdir(directory)

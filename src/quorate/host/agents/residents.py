@@ -174,7 +174,11 @@ class ResidentPool:
         self._agents_awaiting_load: set[Path] = set()
         # By agent: its modification time, and whether it contains `STAYS_LOADED_MARKER`.
         self._opt_in_cache: dict[Path, tuple[int, bool]] = {}
-        self._next_marker_check_at: dict[Path, int] = {}  # This holds the agents that were found without the marker.
+        self._next_marker_check_at: dict[str, int] = {}  # This holds the agents that were found without the marker.
+
+    def may_stay_loaded(self, program: str) -> bool:
+        """Return False if the agent has recently been found without the marker."""
+        return clock.now() >= self._next_marker_check_at.get(program, 0)
 
     def run(
         self,
@@ -207,7 +211,7 @@ class ResidentPool:
         return None
 
     def _modification_times(self, program: Path) -> _ModificationTimes | None:
-        if clock.now() < self._next_marker_check_at.get(program, 0):
+        if not self.may_stay_loaded(str(program)):
             return None
         try:
             return read_in_thread(self._read_modification_times, program)
@@ -225,7 +229,7 @@ class ResidentPool:
                 with program.open("rb") as file:
                     self._opt_in_cache[program] = modified_ns, STAYS_LOADED_MARKER in file.read(_HEAD_BYTES)
             if not self._opt_in_cache[program][1]:
-                self._next_marker_check_at[program] = clock.now() + MARKER_CHECK_INTERVAL_NS
+                self._next_marker_check_at[str(program)] = clock.now() + MARKER_CHECK_INTERVAL_NS
                 return None
             directory = program.resolve().parent
             modules = sorted(path for path in directory.iterdir() if path.suffix == ".py")

@@ -95,8 +95,10 @@ class SlowActionSampler:
         self._key_by_pipe: dict[int, str] = {}  # The output pipes of the running samplers.
         self._unreaped_pids: list[int] = []  # The PIDs of samplers that have not been seen to exit.
 
-    def on_action_started(self, key: str, timeout_s: float, get_target: Callable[[], SampleTarget]) -> None:
-        """Schedule the samples for an action. `get_target` is called when a sample is due."""
+    def on_action_started(
+        self, key: str, timeout_s: float, get_target: Callable[[], SampleTarget], passed_s: float = 0.0
+    ) -> None:
+        """Schedule the samples for an action that began `passed_s` ago. `get_target` is called when a sample is due."""
         last_sample_s = max(timeout_s - SAMPLER_TIME_S - _MARGIN_S, timeout_s * LAST_SAMPLE_FRACTION)
         sample_times = (
             [timeout_s * FIRST_SAMPLE_FRACTION, last_sample_s]
@@ -109,7 +111,7 @@ class SlowActionSampler:
             if timeout_s >= SAMPLED_TIMEOUT_S_MIN
         }
         self._timers[key] = [
-            self._loop.call_later(delay_s, self._start_sampler, key, get_target, limit)
+            self._loop.call_later(delay_s - passed_s, self._start_sampler, key, get_target, limit)
             for delay_s, limit in time_limit_by_delay.items()
         ]
 

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Collection, Sequence
+from functools import cached_property
 from pathlib import Path
 
 import msgspec
@@ -20,7 +21,7 @@ FENCE_PATH_VARIABLE = "QUORATE_FENCE_PATH"
 FENCE_DIRECTORIES = ("/usr/sbin",)
 
 
-class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
+class AgentSettings(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     """Where agents are found, and the environment in which they run."""
 
     run_directory: Path  # This node's run directory, which also holds the list of running actions.
@@ -47,12 +48,13 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
     system_bus: str | None = None  # The D-Bus address for systemd, or None for the default.
     systemd_directory: Path = Path("/run/systemd/system")
 
-    @property
+    @cached_property
     def agents_log(self) -> Path:
         return self.run_directory / "agents.log"
 
+    @cached_property
     def agent_directories(self) -> AgentDirectories:
-        """Return the directories that are searched for agents. For OCF agents, the distribution's directory comes
+        """The directories that are searched for agents. For OCF agents, the distribution's directory comes
         first.
         """
         return AgentDirectories(

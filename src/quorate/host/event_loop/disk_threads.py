@@ -92,6 +92,7 @@ class WriteQueue:
         """Start the thread if writes are waiting for one. Return False if that has failed."""
         if self._writes and self._writer_lock.acquire(blocking=False) and not _start_thread(self._write_all):
             self._writer_lock.release()
+            _stalled_queues.add(self)
             return False
         return True
 
@@ -117,11 +118,13 @@ class WriteQueue:
 
 
 _write_queues: weakref.WeakSet[WriteQueue] = weakref.WeakSet()
+_stalled_queues: set[WriteQueue] = set()  # These have found no thread.
 
 
 def resume_writes() -> None:
     """Continue the writes that have found no thread. Otherwise they wait for the next write to their queue."""
-    for queue in list(_write_queues):
+    for queue in list(_stalled_queues):
+        _stalled_queues.discard(queue)
         queue.resume()
 
 
@@ -181,7 +184,7 @@ def read_in_thread(function: Callable[..., Value], *arguments: Hashable, version
     Raises TryAgain if it takes longer than a moment. It then runs on, and the same call gets its result later.
     `version` is that of the file, so that a late result does not hide the next change.
     """
-    for old_key in [key for key, read in list(_reads.items()) if 0 < read.expires_at < clock.now()]:
+    for old_key in [key for key, read in list(_reads.items()) if 0 < read.expires_at < clock.now()] if _reads else ():
         _reads.pop(old_key, None)
     key = (function, arguments, version)
     if (read := _reads.get(key)) is None:
@@ -202,7 +205,7 @@ def read_in_thread(function: Callable[..., Value], *arguments: Hashable, version
 
 
 def _begin_read(read: _Read) -> _Read:
-    if sum(not other.expires_at for other in list(_reads.values())) >= READS_MAX:
+    if len(_reads) >= READS_MAX and sum(not other.expires_at for other in list(_reads.values())) >= READS_MAX:
         raise TryAgain("the disk does not answer")
     try:
         reader = _idle_readers.pop()

@@ -64,6 +64,9 @@ class PlanSource(Protocol):
 
     def apply_settings(self, settings: Settings) -> None: ...
 
+    def is_up_to_date(self) -> bool:
+        """Return whether the last plan is known to hold, which is much quicker than making one."""
+
     def changed_plan(self) -> io.AddressPlan | None:
         """Return the current plan, or None if it equals the last one."""
 
@@ -81,6 +84,9 @@ class ManagerPlans:
         self.link_ips = tuple(
             "" if isinstance(link, SerialLink) else link.addresses.get(settings.node, "") for link in settings.my_links
         )
+
+    def is_up_to_date(self) -> bool:
+        return self._planner.is_up_to_date(self._manager.state, self._manager.situation, self._token_ms, clock.wall())
 
     def changed_plan(self) -> io.AddressPlan | None:
         manager = self._manager
@@ -159,6 +165,8 @@ class AddressDriver:
     def on_state_changed(self) -> None:
         """Follow the manager's state, now or after a short gap."""
         if self._plan_timer is not None or self._is_closed:
+            return
+        if not self._guard.is_disabled and self._plans.is_up_to_date():
             return
         wait_ns = self._planned_at + GAP_MIN_NS - clock.now()
         if wait_ns > 0:

@@ -105,6 +105,7 @@ def _mapped_files() -> Iterator[tuple[int, int, str, str]]:
 PRIORITY = 98  # Only the feeder is higher. Corosync and sbd take 99, so sites run real-time loads above 50.
 LOADING_PRIORITY = 1  # It is above all ordinary programs, and delays no heartbeat.
 _PRIORITY_MAX = 99
+_OOM_SCORE_FILE = "/proc/self/oom_score_adj"
 _STACK_BYTES = 512 * 1024
 _NICE_FALLBACK = -20
 _NICE_RAISED = -10
@@ -189,8 +190,8 @@ def set_oom_score(score: int) -> None:
     unchanged.
     """
     try:
-        with open("/proc/self/oom_score_adj", "w") as file:
-            file.write(str(score))
+        with open(_OOM_SCORE_FILE, "wb", buffering=0) as file:
+            file.write(b"%d" % score)
     except OSError:
         return
 
@@ -202,15 +203,18 @@ def with_ordinary_oom_score() -> Iterator[None]:
 
     Without permission to change the score, they inherit it.
     """
-    current_score = kernel.read_text("/proc/self/oom_score_adj").strip()
-    if current_score == "0":
-        yield
-        return
-    set_oom_score(0)
+    descriptor = os.open(_OOM_SCORE_FILE, os.O_RDONLY | os.O_CLOEXEC)
+    try:
+        current_score = int(os.read(descriptor, 16))
+    finally:
+        os.close(descriptor)
+    if current_score:
+        set_oom_score(0)
     try:
         yield
     finally:
-        set_oom_score(int(current_score))
+        if current_score:
+            set_oom_score(current_score)
 
 
 def name_process(name: str, *arguments: str) -> None:

@@ -98,9 +98,7 @@ class Groups:
 
     def of(self, service: str) -> Path | None:
         """Return the path of a service's cgroup, or None if it cannot have one."""
-        if self._base_directory is None or "/" in service or len(os.fsencode(service)) > _NAME_BYTES_MAX:
-            return None
-        return self._base_directory / service
+        return None if self._base_directory is None or not _is_valid_name(service) else self._base_directory / service
 
     def create(self, service: str) -> Path | None:
         """Create a service's cgroup and return its path, or None if that is not possible.
@@ -120,11 +118,10 @@ class Groups:
 
     def pids_of(self, service: str) -> tuple[int, ...]:
         """Return the PIDs in a service's cgroup, at most PROCESSES_MAX."""
-        directory = self.of(service)
-        if directory is None:
+        if self._base_directory is None or not _is_valid_name(service):
             return ()
         try:
-            with open(directory / "cgroup.procs", "rb") as file:
+            with open(f"{self._base_directory}/{service}/cgroup.procs", "rb") as file:
                 text = file.read(_PROCS_FILE_BYTES_MAX)
         except OSError:
             return ()
@@ -159,3 +156,7 @@ def _remove_if_empty(directory: Path) -> None:
         directory.rmdir()
     except OSError:
         pass  # it is in use or already removed
+
+
+def _is_valid_name(service: str) -> bool:
+    return "/" not in service and len(os.fsencode(service)) <= _NAME_BYTES_MAX

@@ -188,15 +188,16 @@ def _close_on_error(descriptor: int) -> Iterator[int]:
 
 
 def _is_own_address(text: str) -> bool:
-    for family in (socket.AF_INET, socket.AF_INET6):
-        try:
-            socket.inet_pton(family, text)
-            with socket.socket(family, socket.SOCK_DGRAM) as probe:
-                probe.bind((text, 0))
-        except (OSError, ValueError):
-            continue
-        return True
-    return False
+    if ":" not in text and text.count(".") != 3:
+        return False
+    family = socket.AF_INET6 if ":" in text else socket.AF_INET
+    try:
+        socket.inet_pton(family, text)
+        with socket.socket(family, socket.SOCK_DGRAM) as probe:
+            probe.bind((text, 0))
+    except (OSError, ValueError):
+        return False
+    return True
 
 
 def removed_addresses(data: bytes) -> list[str]:

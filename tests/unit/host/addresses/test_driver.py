@@ -105,6 +105,9 @@ class Node:
         elif isinstance(event, ev.Asked):
             self.attributes[event.request.name] = event.request.value
 
+    def is_up_to_date(self) -> bool:
+        return self._plan is None
+
     def changed_plan(self) -> AddressPlan | None:
         plan, self._plan = self._plan, None
         return plan

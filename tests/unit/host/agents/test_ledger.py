@@ -167,7 +167,7 @@ def test_keys_with_tabs_and_lines_stay_one_entry(tmp_path: Path) -> None:
     ledger = ActionLedger(tmp_path)
     path, mark = ledger.add_entry("a\tb\nc", "x start")
     assert path is not None
-    fields = path.read_text().splitlines()[0].split("\t")
+    fields = Path(path).read_text().splitlines()[0].split("\t")
     assert fields == ["a b c", boot_id(), mark, "x start"]
     ledger.remove_entry(path)
     ledger.remove_entry(path)

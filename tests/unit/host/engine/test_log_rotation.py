@@ -4,6 +4,7 @@ import threading
 from unittest import mock
 
 from quorate.host import clock, keys
+from quorate.host.event_loop import disk_threads
 from quorate.model.files.authkey import AuthKeyError
 from tests.unit.host.engine.process_helpers import process as process
 from tests.waiting import until
@@ -18,6 +19,7 @@ def test_the_engine_does_not_wait_for_its_key_file(process, monkeypatch, tmp_pat
         raise AuthKeyError(str(path), "is damaged")
 
     monkeypatch.setattr(keys, "load_keys", load_slowly)
+    monkeypatch.setattr(disk_threads, "WAIT_SECONDS", 0.02)
     with mock.patch.object(process, "_process_events"):
         process.on_sighup()
         has_disk_answered.set()

@@ -1,0 +1,46 @@
+"""The manager calls no idle part while a monitor merely repeats, and that changes nothing that the cluster does."""
+
+from __future__ import annotations
+
+from unittest import mock
+
+from quorate.campaigns.random_faults import self_fencing
+from quorate.campaigns.random_faults.campaign import run_seed
+from quorate.core import effects as fx
+from quorate.core.manager import machine
+from quorate.core.manager.routine import is_routine_step
+
+SEEDS = range(1, 5)
+
+
+def trace(seed, is_routine):
+    with mock.patch.object(machine, "is_routine_step", is_routine):
+        result = (
+            run_seed(seed, (2, 3), self_fencing.KINDS, is_self_fencing=True) if seed % 2 else run_seed(seed, (2, 3))
+        )
+    return result.digest, result.steps, result.violation
+
+
+def test_the_skipped_parts_would_have_done_nothing():
+    answers = []
+
+    def record_answer(*arguments):
+        answers.append(is_routine_step(*arguments))
+        return answers[-1]
+
+    for seed in SEEDS:
+        assert trace(seed, record_answer) == trace(seed, lambda *_: False)
+    assert any(answers)
+
+
+def test_skipping_after_other_events_would_be_noticed():
+    def has_one_plain_output(manager, *_):
+        queue = manager._outputs.inner_queue
+        return len(queue) == 1 and isinstance(queue[0], fx.SetTimer | fx.ToEngine)
+
+    def is_noticed(seed):
+        expected = trace(seed, is_routine_step)
+        with mock.patch.object(machine.Manager, "_is_routine", has_one_plain_output):
+            return trace(seed, is_routine_step) != expected
+
+    assert any(map(is_noticed, SEEDS))
