@@ -6,7 +6,6 @@ from unittest import mock
 
 from quorate.campaigns.random_faults import self_fencing
 from quorate.campaigns.random_faults.campaign import run_seed
-from quorate.core import effects as fx
 from quorate.core.manager import machine
 from quorate.core.manager.routine import is_routine_step
 
@@ -33,14 +32,14 @@ def test_the_skipped_parts_would_have_done_nothing():
     assert any(answers)
 
 
-def test_skipping_after_other_events_would_be_noticed():
-    def has_one_plain_output(manager, *_):
+def test_skipping_after_a_changed_result_would_be_noticed():
+    def ignores_changed_results(manager, event, _):
         queue = manager._outputs.inner_queue
-        return len(queue) == 1 and isinstance(queue[0], fx.SetTimer | fx.ToEngine)
+        return bool(queue) and is_routine_step(event, queue[-1])
 
     def is_noticed(seed):
         expected = trace(seed, is_routine_step)
-        with mock.patch.object(machine.Manager, "_is_routine", has_one_plain_output):
+        with mock.patch.object(machine.Manager, "_is_routine", ignores_changed_results):
             return trace(seed, is_routine_step) != expected
 
     assert any(map(is_noticed, SEEDS))
