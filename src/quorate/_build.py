@@ -91,7 +91,10 @@ def pinned_path(path: str) -> str:
 
 
 def _resolve_links(path: str) -> str:
-    """Return what `os.path.realpath` does. The kernel is asked first, because each action of an agent needs this."""
+    """Return what `os.path.realpath` does, but quickly for a path without links. Each action of an agent needs this.
+
+    Any other answer of the kernel is ignored, because it may be the place to which an installer has just moved the file.
+    """
     try:
         descriptor = os.open(path, os.O_PATH | os.O_CLOEXEC)
         try:
@@ -100,7 +103,7 @@ def _resolve_links(path: str) -> str:
             os.close(descriptor)
     except OSError:
         return os.path.realpath(path)
-    return os.path.realpath(path) if real_path.endswith(" (deleted)") else real_path
+    return path if real_path == path else os.path.realpath(path)
 
 
 def lock_copy(copy: str) -> None:
