@@ -86,7 +86,8 @@ def test_agents_get_their_log_only_while_it_has_room(run: Path) -> None:
     flood(run, "space")
     with open(log.path, "ab") as file:
         file.write(bytes(100_000))  # a running action can still log
-    assert log.environment_for_agent(environment) == {"A": "b"}
+    for is_writable in (False, True):
+        assert log.environment_for_agent(environment, is_writable=is_writable) == {"A": "b"}
     drain(run)
     assert log.environment_for_agent(environment) == environment
 

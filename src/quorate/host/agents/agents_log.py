@@ -56,22 +56,27 @@ class AgentsLog:
             pass  # A later read will fail too.
         return 0
 
-    def environment_for_agent(self, environment: Mapping[str, str]) -> Mapping[str, str]:
+    def environment_for_agent(self, environment: Mapping[str, str], *, is_writable: bool = False) -> Mapping[str, str]:
         """Return an agent's environment, without HA_DEBUGLOG if the log has no space left.
 
         `ocf_log` fails when it cannot append. If that call is the last command of an action, the action would fail too.
+        `is_writable` says that a file has just been written to the same file system.
         """
-        if DEBUG_LOG_VARIABLE not in environment or self._allocate_ahead():
+        if DEBUG_LOG_VARIABLE not in environment or (is_writable and self._is_allocated()) or self._allocate_ahead():
             return environment
         return {name: value for name, value in environment.items() if name != DEBUG_LOG_VARIABLE}
+
+    def _is_allocated(self) -> bool:
+        try:
+            info = os.stat(self.path)
+        except OSError:
+            return False
+        return info.st_blocks * _BLOCK_BYTES >= info.st_size + PREALLOCATED_BYTES
 
     def _allocate_ahead(self) -> bool:
         """Preallocate space for the next lines, in case the file system fills up during an action. Return whether there
         is space.
         """
-        with contextlib.suppress(OSError):
-            if (known := os.stat(self.path)).st_blocks * _BLOCK_BYTES >= known.st_size + PREALLOCATED_BYTES:
-                return True
         try:
             with open(os.open(self.path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o600), "wb", buffering=0) as file:
                 size = os.fstat(file.fileno()).st_size

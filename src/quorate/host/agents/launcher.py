@@ -124,10 +124,11 @@ class AgentLauncher:
         ledger_entry, mark = self._ledger.add_entry(call.key, f"{command.argv[0]} {call.operation}")
         if service and call.operation == "stop":
             self._services.on_stop_started(service)
+        environment = self._log.environment_for_agent(command.environment, is_writable=ledger_entry is not None)
         launch = _Launch(
             call=call,
             ledger_entry=ledger_entry,
-            environment={**self._log.environment_for_agent(command.environment), ACTION_MARK_VARIABLE: mark},
+            environment={**environment, ACTION_MARK_VARIABLE: mark},
             service_cgroup=self._services.on_action_started(service, call.definition) if may_start_service else "",
             before_kill=partial(self._services.before_keeper_kill, service) if may_start_service else None,
             timeout_s=call.timeout_ms / 1000,

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import errno
+import os
 import time
 from pathlib import Path
 
@@ -9,6 +11,7 @@ import pytest
 
 from quorate.host.agents import agents_log
 from quorate.host.agents.agents_log import AgentsLog
+from quorate.host.agents.launcher import AgentCall, AgentLauncher
 from tests.waiting import growing
 
 from .conftest import AgentRig, agent
@@ -98,3 +101,23 @@ def test_the_distributions_own_functions_write_there(rig: AgentRig) -> None:
     )
     exited = rig.exited(agent("start"))
     assert exited.reason == "no such file" and "ERROR: unknown directive \n" in exited.errors
+
+
+def test_an_agent_gets_no_log_that_has_become_read_only(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
+    rig.ocf('echo "${HA_DEBUGLOG:+has log}"')
+    open_file, start = os.open, AgentLauncher.start
+
+    def open_read_only(path: str, flags: int, *mode: int) -> int:
+        if flags & os.O_WRONLY and str(path).startswith(str(rig.settings.run_directory)):
+            raise OSError(errno.EROFS, os.strerror(errno.EROFS))
+        return open_file(path, flags, *mode)
+
+    def start_read_only(launcher: AgentLauncher, call: AgentCall) -> None:
+        assert agents_log.DEBUG_LOG_VARIABLE in launcher._log.environment_for_agent(call.command.environment)
+        with monkeypatch.context() as patch:
+            patch.setattr(os, "open", open_read_only)
+            start(launcher, call)
+
+    assert rig.exited(agent("start")).output == "has log\n"
+    monkeypatch.setattr(AgentLauncher, "start", start_read_only)
+    assert rig.exited(agent("start")).output == "\n"
