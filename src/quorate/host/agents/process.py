@@ -162,7 +162,7 @@ class RunningProcess:
             self._timer = loop.call_later(timeout_s, self._on_timeout)
         else:
             unwatched_s = min(_UNWATCHED_S_MAX, timeout_s * _UNWATCHED_SHARE_MAX)
-            self._timer = loop.call_later(unwatched_s, self._on_lasting, timeout_s, unwatched_s, on_lasting)
+            self._timer = loop.call_later(unwatched_s, self._on_lasting, timeout_s, on_lasting)
 
     def _spawn(
         self, argv: Sequence[str], environment: Mapping[str, str], directory: Path, stdin: bytes | None, is_cached: bool
@@ -175,7 +175,8 @@ class RunningProcess:
             for pipe in self._open_pipes:
                 self._loop.add_reader(pipe, self._read_chunk, pipe)
 
-    def _on_lasting(self, timeout_s: float, passed_s: float, on_lasting: Callable[[float], None]) -> None:
+    def _on_lasting(self, timeout_s: float, on_lasting: Callable[[float], None]) -> None:
+        passed_s = time.clock_gettime(time.CLOCK_BOOTTIME) - self._started_at
         self._watch_output()
         self._timer = self._loop.call_later(timeout_s - passed_s, self._on_timeout)
         on_lasting(passed_s)
