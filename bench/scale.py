@@ -1,11 +1,12 @@
 """Measure how the cost of a cluster grows with its nodes, and how fast a node with many resources is recovered.
 
-Usage: `python -m bench.scale [--sizes 2,4,8,16] [--repeat N] [--other DIR] [--only nodes,recovery,rejoin]`
+Usage: `python -m bench.scale [--sizes 2,4,8,16] [--repeat N] [--other DIR] [--only nodes,recovery,rejoin,steps]`
 
 Each size runs with complete nodes on both of quorate's engines and on the peer, one cluster at a time. The recovery is
 compared with another checkout, in which `make .venv/.ready` has been run. The exit code is 1 if a target is missed, if
 the recovery has regressed, or if a measurement fails. `rejoin` runs only if it is named: it times the recovery with and
-without the fenced node's return.
+without the fenced node's return. So does `steps`, which takes clusters with the shipped timers through their faults
+(`bench.scale_steps`).
 """
 
 from __future__ import annotations
@@ -25,9 +26,10 @@ from pathlib import Path
 
 import msgspec
 
-from bench import outages, size_cibs, size_live
+from bench import outages, scale_steps, size_cibs, size_live
 from bench.figures import positive_count
 from bench.nodes import measure_idle_cost, missing_checkout, plan_of, python_of
+from bench.patience import DefaultQuorateStack
 from bench.results import RESULTS_DIRECTORY, Report, Row, format_machine, format_rows, format_samples, format_table
 from bench.turns import STEADY_S, Side, find_dc, restore, take_turns, wait_until_idle
 from quorate.lab import Laboratory, LaboratoryError, missing_prerequisite
@@ -41,9 +43,9 @@ from quorate.lab.stacks import (
     web_server_files,
 )
 from quorate.lab.stacks.configuration import web_group_configuration
-from tests.machines.peer_stack import EqualTimersPeerStack
+from tests.machines.peer_stack import DefaultPeerStack, EqualTimersPeerStack
 
-PARTS = ("nodes", "recovery", "rejoin")
+PARTS = ("nodes", "recovery", "rejoin", "steps")
 NODES_MAX = 32
 STARTUP_TIMEOUT_S = 120
 IDLE_S = 10  # This is one monitor interval.
@@ -174,6 +176,17 @@ def _judge_aim(name: str, samples_by_size: dict[int, tuple[float, ...]], aim: fl
     )
 
 
+def judge_steps(steps: Sequence[scale_steps.Step]) -> list[Verdict]:
+    """Judge whether quorate has kept its healthy nodes. The peer's losses are only reported."""
+    ours = [step for step in steps if step.stack == QuorateStack.name]
+    if not ours:
+        return []
+    losses = [
+        f"{' '.join(step.wrongly_lost)} of {step.nodes} nodes in `{step.name}`" for step in ours if step.wrongly_lost
+    ]
+    return [Verdict(target="quorate: no healthy node is lost", measured="; ".join(losses) or "none", is_met=not losses)]
+
+
 def measure_recovery(python: str, primitives: int, boot_s: float = REBOOT_S) -> float:
     """Return the seconds from a power cut in a new cluster until all resources run again."""
     stack = QuorateStack()
@@ -220,11 +233,12 @@ class Results:
         self.report = report
         self.points: list[Point] = []
         self.rows: list[Row] = []
+        self.steps: list[scale_steps.Step] = []
         self.rejoin_verdicts: list[Verdict] = []
 
     @property
     def verdicts(self) -> list[Verdict]:
-        return judge(self.points) + self.rejoin_verdicts
+        return judge(self.points) + judge_steps(self.steps) + self.rejoin_verdicts
 
     @property
     def is_met(self) -> bool:
@@ -241,7 +255,8 @@ class Results:
             self.report.failures[name] = str(error)
             print(f"{name}: NOT MEASURED: {error}", flush=True)
         self.report.durations[name] = round((boottime_ns() - began) / 1e9, 1)
-        data = {"points": self.points, "verdicts": self.verdicts, "rows": [row.to_json() for row in self.rows]}
+        rows = [row.to_json() for row in self.rows]
+        data = {"points": self.points, "steps": self.steps, "verdicts": self.verdicts, "rows": rows}
         self.report.save(data, self._format())
 
     def _format(self) -> str:
@@ -261,6 +276,8 @@ class Results:
                 self.points, key=lambda point: (point.nodes, not point.stack.startswith("quorate"), point.stack)
             )
             parts += [format_table(heading, [point.to_cells() for point in points]), METHOD]
+        if self.steps:
+            parts.append(scale_steps.format_steps(self.steps))
         if verdicts := self.verdicts:
             cells = [(verdict.target, verdict.measured, "met" if verdict.is_met else "MISSED") for verdict in verdicts]
             parts.append(format_table(("Target", "Measured", "Result"), cells))
@@ -294,15 +311,29 @@ def measure_sizes(
         order.reverse()
 
 
+def measure_steps(stacks: Sequence[ClusterStack], sizes: Sequence[int], names: Sequence[str], results: Results) -> None:
+    for size, stack in itertools.product(sizes, stacks):
+        with results.record(f"steps of {size} nodes of {stack.name}"):
+            for step in scale_steps.take_steps(stack, size, names):
+                results.steps.append(step)
+                print(" | ".join(step.to_cells()), flush=True)
+
+
+def _steps(text: str) -> list[str]:
+    if not set(text.split(",")) <= set(scale_steps.STEPS):
+        raise argparse.ArgumentTypeError(f"give some of {','.join(scale_steps.STEPS)}")
+    return text.split(",")
+
+
 def _sizes(text: str) -> list[int]:
     if not all(part.isdecimal() and 2 <= int(part) <= NODES_MAX for part in text.split(",")):
         raise argparse.ArgumentTypeError(f"give numbers of nodes from 2 to {NODES_MAX}, such as 2,4,8")
     return sorted({int(part) for part in text.split(",")})
 
 
-def _installed_stacks() -> list[ClusterStack]:
+def _installed_stacks(*candidates: ClusterStack) -> list[ClusterStack]:
     stacks: list[ClusterStack] = []
-    for stack in (QuorateStack(), QuorateCorosyncStack(), EqualTimersPeerStack()):
+    for stack in candidates:
         if problem := stack.missing_prerequisite():
             print(f"{stack.name}: not compared: {problem}", flush=True)
         else:
@@ -312,7 +343,9 @@ def _installed_stacks() -> list[ClusterStack]:
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="bench.scale", description=__doc__)
-    parser.add_argument("--sizes", type=_sizes, default="2,4,8,16")
+    parser.add_argument("--sizes", type=_sizes, help="by default 2,4,8,16, and 4,8,16,32 for the steps")
+    parser.add_argument("--steps", type=_steps, default=scale_steps.STEPS, help="take only these steps")
+    parser.add_argument("--stack", choices=("quorate", "peer"), help="take the steps with this stack alone")
     parser.add_argument("--repeat", type=positive_count, default=3, help="failovers of each cluster")
     parser.add_argument("--other", type=Path, help="the checkout with which the recovery is compared")
     parser.add_argument("--primitives", type=positive_count, default=1000)
@@ -335,7 +368,12 @@ def main() -> int:
         print("recovery: not compared: name another checkout with OTHER=DIR", flush=True)
     if "nodes" in parts:
         measure = functools.partial(measure_point, repeat=options.repeat)
-        measure_sizes(_installed_stacks(), options.sizes, measure, results)
+        stacks = _installed_stacks(QuorateStack(), QuorateCorosyncStack(), EqualTimersPeerStack())
+        measure_sizes(stacks, options.sizes or [2, 4, 8, 16], measure, results)
+    if "steps" in parts:
+        sides = {"quorate": DefaultQuorateStack(), "peer": DefaultPeerStack()}
+        stacks = _installed_stacks(*(stack for name, stack in sides.items() if options.stack in (None, name)))
+        measure_steps(stacks, options.sizes or [4, 8, 16, 32], options.steps, results)
     if "recovery" in parts:
         with results.record("recovery"):
             results.rows.append(compare_recovery(options.other, options.primitives, options.recoveries))
