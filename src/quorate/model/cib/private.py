@@ -90,7 +90,8 @@ def set_attribute(
     The module docstring explains when the attribute becomes private.
     """
     is_remote = _is_remote(cib, status.find_node_state(cib, node), node)
-    private_pairs = _pairs_of_members(cib, (status.PRIVATE_SET_TAG,), name)
+    is_always_private = private_requested and name in INTERNAL_ATTRIBUTE_NAMES  # Every node sets these in each view.
+    private_pairs = [] if is_always_private else _pairs_of_members(cib, (status.PRIVATE_SET_TAG,), name)
     changed = False
     if private_pairs and not (
         is_remote

@@ -12,7 +12,8 @@ from .nodes import ensure_node_state, find_node_state
 HISTORY_CACHE_SIZE_MAX = 20_000
 
 
-_resource_by_id = compile_query("lrm/lrm_resources/lrm_resource[@id=$id]")
+# The first predicate finds an absence four times as fast as the second, and each first probe asks for several.
+_resource_by_id = compile_query("lrm/lrm_resources[lrm_resource/@id=$id]/lrm_resource[@id=$id]")
 
 
 def ensure_history(cib: Cib, node: str, resource: str, agent_class: str, provider: str | None, agent: str) -> Element:
@@ -28,6 +29,7 @@ def ensure_history(cib: Cib, node: str, resource: str, agent_class: str, provide
     history.set("class", agent_class)
     if provider:
         history.set("provider", provider)
+    _cache_history(cib, node, resource, history)
     return history
 
 
@@ -70,11 +72,15 @@ def _lookup_history(cib: Cib, state: Element, node: str, resource: str) -> Eleme
     if not matches:
         cib.history_cache.pop((node, resource), None)
         return None
+    _cache_history(cib, node, resource, matches[0])
+    return matches[0]
+
+
+def _cache_history(cib: Cib, node: str, resource: str, found: Element) -> None:
     if len(cib.history_cache) >= HISTORY_CACHE_SIZE_MAX:
         cib.history_cache.clear()
     elif len(cib.history_cache).bit_count() == 1:  # Each doubling frees the XML of the histories that were deleted.
         cib.history_cache = {
             key: history for key, history in cib.history_cache.items() if cib.root in history.iterancestors()
         }
-    cib.history_cache[(node, resource)] = matches[0]
-    return matches[0]
+    cib.history_cache[(node, resource)] = found
