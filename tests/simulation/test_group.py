@@ -78,7 +78,7 @@ SHOWN_BY = {
     "restarted-together": (12, 6), "late-are-left": (7, 6), "own-pace": (1, 6), "left-for-the-new": (2, 6),
     "large-for-all": (0, 3), "late-is-forgiven": (0, 6), "own-patience": (2, 6), "sleeper-accuses": (13, 6),
     "where-it-hears": (0, 6), "deaf-stay": (5, 6), "mtu-ignored": (0, 6), "mtu-found-late": (0, 6), "mtu-stays-small": (0, 6),
-    "no-requests": (2, 6), "calm-for-older": (3, 6), "not-forwarded": (0, 3),
+    "no-requests": (9, 6), "calm-for-older": (3, 6), "not-forwarded": (0, 3),
 }  # fmt: skip
 
 

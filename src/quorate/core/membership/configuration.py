@@ -31,6 +31,7 @@ from quorate.model.settings.token_beyond_pace import pace_limit_ms
 TOKEN_MS_MIN = 200
 TOKEN_MS_MAX = 30_000
 NODES_MAX = 32
+LARGE_VIEW_NODES_MIN = 5  # From this size on, the engine combines work to save packets and wake-ups.
 LARGE_BLOCK_BYTES = 7800  # the payload of a large block; including headers, it fits into wire.PACKET_BYTES_MAX
 
 
@@ -290,6 +291,13 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True, dict=True):
         number to members that lag behind, so that they can request what they lack.
         """
         return self.pace_ns // 50
+
+    def gathering_ns(self, view_size: int) -> int:
+        """Return how long the coordinator gathers small blocks after it has sent some. It is well below `resend_ns`.
+
+        All members answer an entry of the log at once. Without this, each answer would cost a packet to every member.
+        """
+        return (view_size - 1) * self.pace_ns // 4000 if view_size >= LARGE_VIEW_NODES_MIN else 0
 
     @property
     def answer_timeout_ns(self) -> int:

@@ -30,6 +30,7 @@ import msgspec
 
 from quorate.core.membership import silence
 from quorate.core.membership.configuration import (
+    LARGE_VIEW_NODES_MIN,
     EngineConfiguration,
     LinkConfiguration,
     next_configuration,
@@ -288,19 +289,33 @@ class HeartbeatEngine:
         configuration = self.configuration
         if self._delivery.view is None:
             return configuration.fast_heartbeat_interval_ns
-        if not self.pacing.is_calm:
-            return configuration.heartbeat_interval_ns
         # The coordinator is a little early, so that the others can follow it (`_follow_coordinator`).
+        if not self.pacing.is_calm:
+            is_followed = self._delivery.is_coordinator and self._is_view_large
+            return configuration.heartbeat_interval_ns * (97 if is_followed else 100) // 100
         lead_ns = configuration.pace_ns // 100 if self._delivery.is_coordinator else 0
         return configuration.calm_heartbeat_interval_ns - lead_ns
 
-    def _follow_coordinator(self, now: int) -> None:
-        """Send the next calm beat now, because the coordinator's has arrived.
+    def _follow_coordinator(self, beat: wire.Heartbeat, now: int) -> None:
+        """Send the next beat now, because the coordinator's has arrived at the same rate.
 
-        All nodes then send at about the same time, and a node reads many beats in one wake-up.
+        All nodes then send at about the same time, and a node reads many beats in one wake-up. At the full rate, only
+        a large view does this.
         """
-        if now - self._last_beats_at >= self.configuration.heartbeat_request_interval_ns:
+        if self.pacing.is_calm != bool(beat.flags & wire.FLAG_CALM):
+            return
+        if self.pacing.is_calm:
+            gap_ns = self.configuration.heartbeat_request_interval_ns
+        elif self._is_view_large and not beat.flags & wire.FLAG_UNNUMBERED:
+            gap_ns = self.configuration.heartbeat_interval_ns // 2
+        else:
+            return
+        if now - self._last_beats_at >= gap_ns:
             self._outbox.set_timer("beat", now)
+
+    @property
+    def _is_view_large(self) -> bool:
+        return self._delivery.view is not None and len(self._delivery.view.nodes) >= LARGE_VIEW_NODES_MIN
 
     @property
     def _is_view_settled(self) -> bool:
@@ -566,8 +581,8 @@ class HeartbeatEngine:
         link.peer_loses_large_beats = bool(beat.flags & wire.FLAG_LARGE_LOST)
         if not (self.pacing.on_beat((peer, link_name), beat.flags, now) and link.is_heard_by_peer):
             self._end_calm(now)
-        elif self.pacing.is_calm and beat.flags & wire.FLAG_CALM and peer == self._delivery.view_key[1]:
-            self._follow_coordinator(now)
+        elif peer == self._delivery.view_key[1]:
+            self._follow_coordinator(beat, now)
         peer_state = self.detector.peers[peer]
         peer_state.protocol_versions, peer_state.epoch, peer_state.token_ms = (
             beat.version_range,

@@ -29,6 +29,7 @@ from quorate.model.engine.wire import VERSION_OLDEST, Block, ViewKey
 RANGES_MAX = 16  # the most ranges that `OrderLog.missing_ranges` returns
 # A waiting bulk block is numbered after at most this many other blocks. Otherwise its sender would consider the
 # coordinator unresponsive.
+BLOCK_OVERHEAD_BYTES = 12
 MAX_BLOCKS_BEFORE_BULK = 8
 
 
@@ -115,6 +116,7 @@ class Sequencer:
         self._submit_window = submit_window
         self._sizes: deque[int] = deque()  # the sizes of the blocks that are not stable yet
         self._unstable_bytes = 0
+        self.waiting_bytes = 0  # about how much room the blocks that wait for a number need in a packet
         self.highest_number = 0  # the highest number assigned so far
         self.stable_up_to = 0
 
@@ -131,6 +133,7 @@ class Sequencer:
         while stream.next_stream_number in stream.early_blocks:
             stream.queue.append(stream.early_blocks.pop(stream.next_stream_number))
             stream.next_stream_number += 1
+            self.waiting_bytes += stream.queue[-1][0].payload_bytes + BLOCK_OVERHEAD_BYTES
 
     def next_block(self, window: int | None = None) -> Block | None:
         """Assign the next number to a waiting block and return it, or return None if no block may be numbered.
@@ -139,7 +142,8 @@ class Sequencer:
         after `MAX_BLOCKS_BEFORE_BULK` other blocks. `window` overrides the configured window with a smaller one.
         """
         if (
-            self.highest_number >= self.stable_up_to + (window or self._window)
+            not self.waiting_bytes
+            or self.highest_number >= self.stable_up_to + (window or self._window)
             or self._unstable_bytes >= self._window_bytes
         ):
             return None
@@ -150,6 +154,7 @@ class Sequencer:
         self.highest_number += 1
         self._sizes.append(block.payload_bytes)
         self._unstable_bytes += self._sizes[-1]
+        self.waiting_bytes -= self._sizes[-1] + BLOCK_OVERHEAD_BYTES
         return block
 
     def _next_sender(self) -> int | None:

@@ -7,7 +7,7 @@ The manager hands over messages (submissions), each labelled with an ID (the fie
 into blocks. A member sends its blocks to the view's coordinator, and resends them until it sees them in the order. The
 coordinator numbers the blocks (order.Sequencer) and multicasts them. Each member delivers them in that order as soon as
 there is no gap. A block is *stable* once all members have received it. Nothing waits for a timer unless a packet was
-lost.
+lost, or the coordinator of a large view gathers blocks for one packet.
 
 A round, one attempt to agree on the next view, goes through these steps:
 1. `freeze` suspends the view, and `state_packet` reports what this node has.
@@ -31,12 +31,11 @@ from quorate.core.membership.configuration import EngineConfiguration
 from quorate.core.membership.links import FailureDetector
 from quorate.core.membership.neighbourhood import Neighbourhood
 from quorate.core.messaging.interface import Priority
-from quorate.core.messaging.order import ITEM_OVERHEAD_BYTES, OrderLog, Sequencer, SubmissionQueue
+from quorate.core.messaging.order import BLOCK_OVERHEAD_BYTES, ITEM_OVERHEAD_BYTES, OrderLog, Sequencer, SubmissionQueue
 from quorate.core.messaging.outbox import Outbox
 from quorate.model.engine import group, wire
 from quorate.model.ids import NodeId, ViewId
 
-BLOCK_OVERHEAD_BYTES = 12
 ACK_EVERY_BLOCKS = 4
 # with fewer unstable blocks than this, the coordinator sends its own blocks before they are full
 COORDINATOR_PARTIAL_BLOCKS_LIMIT = 12
@@ -112,6 +111,7 @@ class OrderedDelivery:
         # the `InstallView` packet that `prepare_install` has accepted and `complete_install` has not applied yet
         self.pending_install: wire.InstallView | None = None
         self._fetch_attempt = 0
+        self._gathers_until = 0  # until then, the coordinator sends only packets that are nearly full
         self._acked = 0  # the highest block number that this member has acknowledged
         self._ack_wanted = False
         self._last_requested_gap = -1  # `log.received_up_to` when missing blocks were last requested
@@ -594,7 +594,10 @@ class OrderedDelivery:
 
     def _order_blocks(self, now: int) -> bool:
         """On the coordinator, number the submitted blocks and multicast them. Return whether there were any."""
-        if self.sequencer is None:
+        if self.sequencer is None or not self.sequencer.waiting_bytes:
+            return False
+        if now < self._gathers_until and self.sequencer.waiting_bytes < self._fragment_bytes * 3 // 4:
+            self._outbox.set_timer("gather", self._gathers_until)
             return False
         numbered_blocks: list[wire.Block] = []
         first = self.sequencer.highest_number + 1
@@ -608,6 +611,7 @@ class OrderedDelivery:
             return False
         self.sequencer.acknowledge(self._own_id, self.log.received_up_to, now)
         other_members = self._other_nodes
+        self._gathers_until = now + self._configuration.gathering_ns(len(other_members) + 1)
         if other_members:
             for number, blocks in self._pack_blocks(first, numbered_blocks):
                 packet = wire.OrderedBlocks(
