@@ -5,8 +5,11 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
+import pytest
+
 from bench.results import Report
-from bench.scale import Point, Results, judge, measure_sizes
+from bench.scale import Point, Results, judge, judge_steps, measure_sizes
+from bench.scale_steps import Step, count_running, count_sent_packets
 from quorate.lab.stacks import ClusterStack, QuorateCorosyncStack, QuorateStack, StackError
 
 
@@ -73,3 +76,39 @@ def test_a_stack_that_fails_gets_no_larger_size_while_the_others_do(tmp_path: Pa
         "4 nodes of quorate on corosync": "not online",
         "8 nodes of quorate on corosync": "not tried, because 4 nodes have failed",
     }
+
+
+def step(stack: str, *lost: str) -> Step:
+    return Step(
+        stack=stack, nodes=32, name="heal", seconds=3, window_s=5, cpu_s=(1, 2, 9), packets=(4, 5, 6), wrongly_lost=lost
+    )
+
+
+def test_only_a_healthy_node_that_quorate_loses_misses_the_target() -> None:
+    assert [verdict.is_met for verdict in judge_steps([step("quorate"), step("corosync+pacemaker", "n3")])] == [True]
+    [verdict] = judge_steps([step("quorate"), step("quorate", "n3")])
+    assert (verdict.is_met, verdict.measured) == (False, "n3 of 32 nodes in `heal`")
+
+
+def test_a_step_shows_the_median_and_the_busiest_node() -> None:
+    assert step("quorate").to_cells()[3:] == ["3.0 s", "2.00 s (9.00)", "5 in all (6)", "none"]
+
+
+def test_a_resource_that_runs_twice_fails_the_step() -> None:
+    with pytest.raises(StackError, match="a runs on n1 and n2"):
+        count_running(lambda: {"n1": {"a"}, "n2": {"a", "b"}})
+
+
+def test_a_resource_that_moves_while_the_nodes_are_read_runs_once() -> None:
+    readings = iter([{"n1": {"a"}, "n2": {"a", "b"}}, {"n1": set[str](), "n2": {"a", "b"}}])
+    assert count_running(lambda: next(readings)) == 2
+
+
+def test_only_the_packets_that_the_nics_have_sent_count() -> None:
+    devices = """Inter-|   Receive                                                |  Transmit
+ face |bytes    packets errs drop fifo frame compressed multicast|bytes    packets errs drop fifo colls carrier compressed
+    lo:     900       9    0    0    0     0          0         0      900       9    0    0    0     0       0          0
+  eth0:12345678     700    0    0    0     0          0         0     5000      50    0    0    0     0       0          0
+  eth1:     100       1    0    0    0     0          0         0      300       3    0    0    0     0       0          0
+"""
+    assert count_sent_packets(devices) == 53
