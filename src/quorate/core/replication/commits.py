@@ -97,6 +97,11 @@ class CommitTracker:
         return next((slot.index for slot in slots if getattr(slot.entry, "request_id", "") == request), 0)
 
     @property
+    def has_own_action_request(self) -> bool:
+        """Whether a request of this node for an action is applied but not committed yet."""
+        return any(slot.is_own and isinstance(slot.entry, entries.ActionRequest) for slot in self._uncommitted.values())
+
+    @property
     def has_uncommitted_configuration(self) -> bool:
         """Whether a configuration change is applied but not committed yet."""
         return any(slot.changes_config for slot in self._uncommitted.values())

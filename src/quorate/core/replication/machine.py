@@ -34,6 +34,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
+from quorate.core.membership.configuration import LARGE_VIEW_NODES_MIN
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.quorum.file_comparison import collect_voting_settings, voting_settings
 from quorate.model import entries
@@ -110,10 +111,39 @@ class ReplicationMachine(EntryLog):
 
     def submit(self, entry: entries.Entry) -> list[ManagerOutput]:
         """Submit an entry to the log: now, or as soon as this node is synced and the engine has room."""
+        if self._joins_next_batch(entry):
+            self._is_holding_batch = True
+            return self._outbox.enqueue(entry)
+        if self._is_holding_batch:  # No other entry waits for a batch, or overtakes one.
+            lost = self._outbox.enqueue(entry)
+            self._send_queued()
+            return [*lost, *self._take_outputs()]
         if not self.is_synced or not self._outbox.can_send_now:
             return self._outbox.enqueue(entry)
+        if isinstance(entry, entries.ActionRequest):
+            self._batch_sent_at = self._now
         self._send(entry)
         return self._take_outputs()
+
+    def _joins_next_batch(self, entry: entries.Entry) -> bool:
+        """Return whether an entry is a request for an action that waits until the earlier ones are committed.
+
+        Every member acknowledges what it has received to all others. The DC is the busiest node, so the others would
+        acknowledge each of its requests by itself. Requests that are made at the same moment are sent at once.
+        """
+        if not isinstance(entry, entries.ActionRequest) or len(self._synced) < LARGE_VIEW_NODES_MIN:
+            return False
+        return self._is_holding_batch or (
+            self.is_synced
+            and not self.members_older_than(entries.REQUEST_BATCHES)
+            and self._outbox.can_send_now
+            and self._now != self._batch_sent_at
+            and self._has_open_batch
+        )
+
+    @property
+    def _has_open_batch(self) -> bool:
+        return self._outbox.has_action_request_in_flight or self._commits.has_own_action_request
 
     def send_incidents(self, messages: Sequence[entries.IncidentsShared]) -> list[ManagerOutput]:
         for message in messages:
@@ -136,6 +166,9 @@ class ReplicationMachine(EntryLog):
                 self._send_queued()
             case _:
                 pass  # other parts of the manager handle the remaining events
+        if self._is_holding_batch and not self._has_open_batch:
+            self._batch_sent_at = now
+            self._send_queued()
         return self._take_outputs()
 
     def handle_saved(self, event: ev.SaveFinished, now: int) -> list[ManagerOutput]:

@@ -44,6 +44,10 @@ class Outbox:
         """Whether an entry can be sent at once: no others are queued, and the engine has room."""
         return not self.queued_entries and self.room_bytes != 0
 
+    @property
+    def has_action_request_in_flight(self) -> bool:
+        return self._codec.has_action_request_in_flight
+
     def enqueue(self, entry: entries.Entry) -> list[ManagerOutput]:
         """Queue an entry until it can be sent. If the queue is full, return the event that reports the entry as lost."""
         if len(self.queued_entries) >= QUEUED_ENTRIES_MAX:
@@ -116,6 +120,10 @@ class MessageCodec:
         self._in_flight: dict[int, Message] = {}
         # The messages being reassembled, by sender: (message number, part count, data so far).
         self._partial_messages: dict[int, tuple[int, int, list[bytes]]] = {}
+
+    @property
+    def has_action_request_in_flight(self) -> bool:
+        return any(isinstance(message, entries.ActionRequest) for message in self._in_flight.values())
 
     def build_submissions(self, view: ViewId, message: Message) -> list[fx.ToEngine]:
         """Return the submissions that carry the message, in order."""

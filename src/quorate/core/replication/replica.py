@@ -127,6 +127,8 @@ class Replica:
         self.has_blank_status = True  # See `establish.BLANK_STATUS_OFFSET`.
         self._snapshots: dict[int, ReplicatedState] = {}  # By sender, until all that the plan names have arrived.
         self._is_hello_held = False  # This node's hello waits until its disk no longer marks it as the last survivor.
+        self._is_holding_batch = False  # The queued entries are requests for actions that wait for a commit.
+        self._batch_sent_at = 0
         self.incident_shares: list[entries.IncidentsShared] = []  # The incident record takes them from here.
         self._hellos: dict[str, Hello] = {}
         self._excluded_ids: frozenset[int] = frozenset()  # The ids of members that the view started without.
@@ -431,7 +433,7 @@ class Replica:
         if self.dc is not None:
             self.last_dc = self.dc
         self.dc = None
-        self.may_commit_config = self._is_lineage_due = self._is_hello_held = False
+        self.may_commit_config = self._is_lineage_due = self._is_hello_held = self._is_holding_batch = False
         self._hellos = {}
         self.incident_shares = []
         self.foreign_members = {}
@@ -464,5 +466,6 @@ class Replica:
         self._outbox.send(self.view.id, message)
 
     def _send_queued(self) -> None:
+        self._is_holding_batch = False
         if self.is_synced and self.view is not None:
             self._outbox.send_queued(self.view.id, self._now)
