@@ -311,10 +311,12 @@ def measure_sizes(
         order.reverse()
 
 
-def measure_steps(stacks: Sequence[ClusterStack], sizes: Sequence[int], names: Sequence[str], results: Results) -> None:
+def measure_steps(
+    stacks: Sequence[ClusterStack], sizes: Sequence[int], names: Sequence[str], places: int, results: Results
+) -> None:
     for size, stack in itertools.product(sizes, stacks):
         with results.record(f"steps of {size} nodes of {stack.name}"):
-            for step in scale_steps.take_steps(stack, size, names):
+            for step in scale_steps.take_steps(stack, size, names, places):
                 results.steps.append(step)
                 print(" | ".join(step.to_cells()), flush=True)
 
@@ -345,6 +347,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="bench.scale", description=__doc__)
     parser.add_argument("--sizes", type=_sizes, help="by default 2,4,8,16, and 4,8,16,32 for the steps")
     parser.add_argument("--steps", type=_steps, default=scale_steps.STEPS, help="take only these steps")
+    parser.add_argument("--places", type=positive_count, default=scale_steps.PLACES, help="nodes for each resource")
     parser.add_argument("--stack", choices=("quorate", "peer"), help="take the steps with this stack alone")
     parser.add_argument("--repeat", type=positive_count, default=3, help="failovers of each cluster")
     parser.add_argument("--other", type=Path, help="the checkout with which the recovery is compared")
@@ -373,7 +376,7 @@ def main() -> int:
     if "steps" in parts:
         sides = {"quorate": DefaultQuorateStack(), "peer": DefaultPeerStack()}
         stacks = _installed_stacks(*(stack for name, stack in sides.items() if options.stack in (None, name)))
-        measure_steps(stacks, options.sizes or [4, 8, 16, 32], options.steps, results)
+        measure_steps(stacks, options.sizes or [4, 8, 16, 32], options.steps, options.places, results)
     if "recovery" in parts:
         with results.record("recovery"):
             results.rows.append(compare_recovery(options.other, options.primitives, options.recoveries))

@@ -25,13 +25,15 @@ from bench.results import format_table
 from bench.turns import STEADY_S, Side, find_dc, wait_until_idle
 from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import ClusterStack, QuorateStack, StackError
+from quorate.lab.stacks import ClusterStack, Configuration, QuorateStack, StackError
 from quorate.lab.stacks.configuration import dummy_configuration
 
 STEPS = ("idle", "node", "dc", "split", "restart")
 RESOURCES_PER_NODE = 300 / 32
+# The nodes on which a resource may run, and is probed. Every node applies every probe, and here they share the cores.
+PLACES = 4
 IDLE_S = 20  # This is two monitor intervals.
-STEP_TIMEOUT_S = 300
+STEP_TIMEOUT_S = 600
 POLL_S = 0.2
 AFTERMATH_S = 2  # The cost of a step includes this much time after its end, in which the last results are recorded.
 STATE_FILE_PREFIX = "Dummy-"
@@ -85,13 +87,13 @@ def format_steps(steps: Sequence[Step]) -> str:
     return f"{format_table(heading, [step.to_cells() for step in ordered])}\n\n{METHOD}"
 
 
-def take_steps(stack: ClusterStack, size: int, names: Sequence[str]) -> Iterator[Step]:
+def take_steps(stack: ClusterStack, size: int, names: Sequence[str], places: int) -> Iterator[Step]:
     """Form a cluster, load its resources, and take the named steps. Raises StackError if one does not end well."""
     nodes = [f"n{number}" for number in range(1, size + 1)]
     with Laboratory(dataclasses.replace(stack.plan(nodes), boot_s=STEP_TIMEOUT_S)) as lab:
         cluster = LargeCluster(stack, lab, math.ceil(size * RESOURCES_PER_NODE))
         yield cluster.measure("form", cluster.form)
-        yield cluster.measure("load", cluster.load)
+        yield cluster.measure("load", lambda: cluster.load(places))
         if "idle" in names:
             yield cluster.measure("idle", lambda: time.sleep(IDLE_S - AFTERMATH_S))
         if "node" in names:
@@ -145,8 +147,13 @@ class LargeCluster:
         self._lab.power_on()
         self._wait_until_online()
 
-    def load(self) -> None:
-        self._stack.configure(self._lab, self._nodes[0], dummy_configuration(self._nodes, self._resource_count))
+    def load(self, places: int) -> None:
+        sections = build_configuration(self._nodes, self._resource_count, places).sections()
+        xml = f"<configuration>{''.join(sections.values())}</configuration>"
+        command = ["cibadmin", "--modify", "--allow-create", "--xml-pipe"]  # It is too long for an argument.
+        self._stack.wait_until(
+            "the configuration is accepted", lambda: self._lab.run(self._nodes[0], command, input=xml)
+        )
         self._expected_count = self._resource_count
         self._wait_until_running(self._resource_count)
 
@@ -270,6 +277,17 @@ class LargeCluster:
             and event["by"] != "operator"
         }
         return tuple(node for node in self._nodes if node in lost and node != self._victim)
+
+
+def build_configuration(nodes: Sequence[str], count: int, places: int) -> Configuration:
+    """Return Dummy resources, each of which may run on `places` neighbouring nodes, or on all if there are no more."""
+    locations = tuple(
+        f'<rsc_location id="d{number}-{place}" rsc="d{number}" node="{nodes[(number + place) % len(nodes)]}" score="0" '
+        'resource-discovery="exclusive"/>'
+        for number in range(1, count + 1)
+        for place in range(places if places < len(nodes) else 0)
+    )
+    return msgspec.structs.replace(dummy_configuration(nodes, count), constraints=locations)
 
 
 def count_running(read_resources: Callable[[], dict[str, set[str]]]) -> int:
