@@ -193,8 +193,7 @@ class HeartbeatEngine:
         """Ask for the beats that are overdue, and set a timer if the next request is due before the next beat."""
         request_at = self.pacing.next_request_at()
         if request_at is not None and request_at <= now:
-            for peer, link_name in self.pacing.take_overdue_paths(now):
-                self._send_unnumbered_beat(peer, link_name, wire.FLAG_ANSWER_REQUESTED, now)
+            self._send_unnumbered_beats(self.pacing.take_overdue_paths(now), wire.FLAG_ANSWER_REQUESTED, now)
             request_at = self.pacing.next_request_at()
         if request_at is not None and request_at < (self._outbox.timer_deadline("beat") or 0):
             self._outbox.set_timer("overdue", request_at)
@@ -368,8 +367,7 @@ class HeartbeatEngine:
         if deadline is None or deadline - self.configuration.last_request_lead_ns >= now + self._beat_interval:
             return
         paths, request_at = self.pacing.take_last_requests(now)
-        for peer, link_name in paths:
-            self._send_unnumbered_beat(peer, link_name, wire.FLAG_ANSWER_REQUESTED, now)
+        self._send_unnumbered_beats(paths, wire.FLAG_ANSWER_REQUESTED, now)
         deadline = min(deadline, request_at or deadline)
         if deadline < now + self._beat_interval:
             self._outbox.set_timer("detect", max(deadline, now + MILLISECOND))
@@ -409,11 +407,15 @@ class HeartbeatEngine:
             beat = msgspec.structs.replace(beat, padding=bytes(max(0, padding_bytes)))
         self._outbox.send(link.name, peers, beat, Priority.BEAT)
 
-    def _send_unnumbered_beat(self, peer: NodeId, link_name: str, flags: int, now: int) -> None:
-        """Send a request or an answer to one peer."""
-        link = self.detector.peers[peer].links[link_name].link
-        beat = self._build_beat(link, flags | wire.FLAG_UNNUMBERED, (peer,), now)
-        self._outbox.send(link_name, (peer,), beat, Priority.BEAT)
+    def _send_unnumbered_beats(self, paths: Iterable[tuple[NodeId, str]], flags: int, now: int) -> None:
+        """Send a request or an answer on each path. Those on one link differ only in their echo."""
+        beats: dict[str, wire.Heartbeat] = {}
+        for peer, link_name in paths:
+            link = self.detector.peers[peer].links[link_name].link
+            if link_name not in beats:
+                beats[link_name] = self._build_beat(link, flags | wire.FLAG_UNNUMBERED, (), now)
+            beat = msgspec.structs.replace(beats[link_name], echoes=self._echoes(link, (peer,), now))
+            self._outbox.send(link_name, (peer,), beat, Priority.BEAT)
 
     def _build_beat(
         self, link: LinkConfiguration, flags: int, echoed_peers: Iterable[NodeId], now: int
@@ -558,7 +560,7 @@ class HeartbeatEngine:
                 assert_never(packet)
 
     def _answer_request(self, peer: NodeId, link_name: str, now: int) -> None:
-        self._send_unnumbered_beat(peer, link_name, 0, now)
+        self._send_unnumbered_beats([(peer, link_name)], 0, now)
 
     def _accept_beat(self, peer: NodeId, link: PeerLink, beat: wire.Heartbeat) -> bool:
         """Count the beats that were lost before this one. Return False if a later beat has overtaken it."""

@@ -94,10 +94,11 @@ class Forwarder:
 
     def _choose_neighbour(self, target: NodeId) -> NodeId | None:
         for node in self._detector.heard_peers:
-            if self._takes_envelopes(node):
-                beat = self._last_beats[node]
-                if target in beat.heard_peers and target not in (beat.unreachable_peers or ()):
-                    return node
+            beat = self._last_beats.get(node)
+            if beat is None or target not in beat.heard_peers:  # After a split, this is true of every pair.
+                continue
+            if target not in (beat.unreachable_peers or ()) and self._takes_envelopes(node):
+                return node
         return None
 
     def _takes_envelopes(self, node: NodeId) -> bool:

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 from lxml import etree
 
-from .document import Cib, Element
+from .document import Cib, Element, element_xpath
 from .holdings import may_be_running
 from .status import find_history, put_history
 from .status_marks import SHUTDOWN_LOCK_META, is_awaiting_probe
@@ -24,6 +24,8 @@ if TYPE_CHECKING:
     from quorate.model.entries import HistoryCleared
 
 LOCK_ATTRIBUTE = "shutdown-lock"  # An attribute of an `lrm_resource`.
+# A new view searches the whole status once for each member, which `iterfind` would do in Python.
+_histories_with_lock = element_xpath(f"lrm/lrm_resources/lrm_resource/@{LOCK_ATTRIBUTE}/..")
 _KEPT_ATTRIBUTES = ("id", "type", "class", "provider", LOCK_ATTRIBUTE)
 
 
@@ -77,5 +79,5 @@ def keeping_locks(cib: Cib, node: str | None, *, is_enabled: bool) -> Iterator[N
 def _locked_histories(cib: Cib, node: str | None) -> Iterator[tuple[str, Element]]:
     for state in cib.status.iterchildren("node_state"):
         if node in (None, name := state.get("uname", "")):
-            for history in state.iterfind(f"lrm/lrm_resources/lrm_resource[@{LOCK_ATTRIBUTE}]"):
+            for history in _histories_with_lock(state):
                 yield name, history
