@@ -93,6 +93,16 @@ def test_a_mutant_is_caught(mutant: GroupMutant) -> None:
     )
 
 
+def test_the_mutant_of_the_stream_order_still_delivers_messages() -> None:
+    """It replaces `Sequencer.submit`. If it only stalled the view, catching it would say nothing about the order."""
+    with next(mutant for mutant in MUTANTS if mutant.name == "stream-order").patch():
+        cluster = together()
+        events = listened(cluster, 3)
+        cluster.managers[2].submit(10)
+        cluster.run(0.1)
+    assert any(isinstance(event, group.MessageDelivered) for event in events)
+
+
 @pytest.mark.parametrize("seed", range(FIRST, FIRST + SEEDS))
 def test_an_adaptive_token_loses_nobody_who_runs(seed: int) -> None:
     run = run_adaptive_token_seed(seed)

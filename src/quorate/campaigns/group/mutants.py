@@ -29,7 +29,7 @@ from quorate.core.membership.pacing import HeartbeatPacing, Path
 from quorate.core.membership.steadiness import AdaptiveTimeout
 from quorate.core.messaging.changeover import Changeover
 from quorate.core.messaging.mtu_probes import MtuProber
-from quorate.core.messaging.order import OrderLog, Sequencer, SubmissionQueue
+from quorate.core.messaging.order import BLOCK_OVERHEAD_BYTES, OrderLog, Sequencer, SubmissionQueue
 from quorate.core.messaging.ordered_delivery import OrderedDelivery
 from quorate.core.messaging.outbox import Outbox
 from quorate.core.messaging.replay import ReplayGuard
@@ -186,6 +186,7 @@ def _number_blocks_by_arrival(self: Sequencer, sender: int, first: int, blocks: 
         if index >= stream.next_stream_number and index not in stream.early_blocks:
             stream.early_blocks[index] = (block, bulk)
             stream.queue.append((block, bulk))
+            self.waiting_bytes += block.payload_bytes + BLOCK_OVERHEAD_BYTES
     while stream.next_stream_number in stream.early_blocks:
         del stream.early_blocks[stream.next_stream_number]
         stream.next_stream_number += 1
