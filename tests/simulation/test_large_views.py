@@ -97,3 +97,30 @@ def test_at_the_full_rate_all_nodes_send_at_the_same_time_and_none_less_often(mo
     for own_times in times:
         assert 100 <= len(own_times) <= 104
         assert min(abs(own_times[50] - at) for at in times[0]) < 2 * MILLISECOND
+
+
+@pytest.mark.parametrize(("token_ms", "delay_ms"), [(200, 12), (1000, 55)])
+def test_a_late_copy_of_the_coordinators_heartbeat_is_not_followed_again(
+    token_ms: int, delay_ms: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    cluster = together(6, ("lan", "far"), token_ms)
+    far = cluster.network.conditions["far"]
+    far.delay_ns_min = far.delay_ns_max = delay_ms * MILLISECOND
+    cluster.crash(6)
+    cluster.run(3 * token_ms / 1000)
+    times = record_packets(cluster, 2, wire.Heartbeat, monkeypatch)
+    cluster.run(2 * token_ms / 1000)
+    assert 20 <= len(set(times)) <= 21
+
+
+def test_a_gathered_message_leaves_in_time_although_nothing_else_happens() -> None:
+    cluster = together(8)
+    cluster.run(0.1)
+    events = listened(cluster, 8)
+    for count in range(2, 12, 2):  # A heartbeat could release one of them by chance.
+        cluster.managers[1].submit(ANSWER_BYTES)
+        cluster.run(0.0002)
+        cluster.managers[1].submit(ANSWER_BYTES)
+        cluster.run(0.004)
+        assert count_deliveries(events) == count
+        cluster.run(0.033)

@@ -102,3 +102,29 @@ def test_a_waiting_batch_is_lost_with_its_view() -> None:
     bus.run()
     assert [name_entry(entry) for entry in bus.members["n1"].lost] == ["1", "2"]
     assert bus.list_committed("n2") == ["3"]
+
+
+def test_a_batch_that_finds_no_room_in_the_engine_leaves_in_order_when_there_is_room() -> None:
+    bus = TimedBus(8)
+    bus.request(1)
+    bus.request(2)
+    bus.feed("n1", group.FlowControl(room_bytes=0))
+    bus.request(3)
+    bus.run()
+    assert bus.list_committed("n8") == ["1"]
+    bus.feed("n1", group.FlowControl(room_bytes=100_000))
+    bus.run()
+    assert bus.list_committed("n8") == ["1", "2", "3"]
+
+
+def test_a_request_joins_the_batch_that_has_left_at_the_same_moment() -> None:
+    bus = TimedBus(8)
+    bus.request(1)
+    bus.request(2)
+    while "2" not in bus.list_sent():
+        bus.step()
+    replica = bus.members["n1"].replica
+    bus.submit("n1", make_request(key="3", resource="r3", operation="start"))
+    assert bus.list_sent()[-2:] == ["2", "3"]
+    bus.run()
+    assert replica.committed_index == replica.applied_index
