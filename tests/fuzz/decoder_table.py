@@ -440,6 +440,9 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
         files.journal_header(1, Position(1, 1)) + files.encode_record(1, Position(1, 2), b"a"),
     ),
     "model.state.incidents:decode_record": (incidents.encode_record(incidents.StoredRecord(boot_id="b")),),
+    "model.state.failover_verdict:parse_verdict": (
+        '{"checked_at":1,"stored_at":2,"state_digest":3,"services":[{"service":"web","answer":"ready","outage_ms":9}]}',
+    ),
     "model.state.usage:parse_usage": ("4096/512/2 web=10/20/3 db=100/200/30",),
     "model.store.backup:decode_backup": (
         backup.encode_backup({b"/a": b"b", b"/c": b"\xff"}, node="n1", taken_at="now", revision=1),

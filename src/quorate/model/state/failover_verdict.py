@@ -59,6 +59,6 @@ def format_verdict(verdict: StoredVerdict) -> str:
 def parse_verdict(text: str) -> StoredVerdict | None:
     """Return the verdict in a value of the attribute, or None if this release cannot parse it."""
     try:
-        return decoded(_decoder, text.encode())
+        return decoded(_decoder, text.encode(errors="replace"))
     except msgspec.MsgspecError:
         return None
