@@ -121,7 +121,8 @@ class RealNode:
             self.events += [group.decode_event(one) for one in self._reader.feed(data)]
 
     def said(self) -> str:
-        return (self.directory / "stderr").read_text()
+        file = self.directory / "stderr"
+        return file.read_text() if file.exists() else "This engine has not been started."
 
 
 class RealCluster:

@@ -322,10 +322,15 @@ def test_a_peer_with_another_protocol_is_named(tmp_path: Path) -> None:
         ):
             other.bind(("127.0.0.2", cluster.port))
             cluster.until(lambda: node.view is not None)
-            other.sendto(os.urandom(120).replace(b"Q", b"K"), ("127.0.0.1", cluster.port))
             anybody.bind(("127.0.0.9", 0))
-            anybody.sendto(b"K" * 120, ("127.0.0.1", cluster.port))
-            cluster.until(lambda: {"other-engine", "garbage"} <= node.diagnoses)
+
+            def is_named() -> bool:
+                """Send again, as another engine would, because a single datagram can be lost."""
+                other.sendto(os.urandom(120).replace(b"Q", b"K"), ("127.0.0.1", cluster.port))
+                anybody.sendto(b"K" * 120, ("127.0.0.1", cluster.port))
+                return {"other-engine", "garbage"} <= node.diagnoses
+
+            cluster.until(is_named)
         diagnoses = [event for event in node.events if isinstance(event, group.Diagnosis)]
-        assert [event.peer for event in diagnoses if event.code == "other-engine"] == [2]
-        assert [event.peer for event in diagnoses if event.code == "garbage"] == [None]
+        assert {event.peer for event in diagnoses if event.code == "other-engine"} == {2}
+        assert {event.peer for event in diagnoses if event.code == "garbage"} == {None}
