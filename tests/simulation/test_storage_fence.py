@@ -7,6 +7,7 @@ from quorate.analysis.shell import run_crm
 from quorate.campaigns.daily.configuration import format_cib
 from quorate.campaigns.daily.run import SimulatedDay
 from quorate.campaigns.daily.scenarios import isolate_node
+from quorate.campaigns.stated_waits import StatedWaitChecker
 from quorate.core.events import MetadataLoaded
 from quorate.core.fencing.metadata import MetadataLoads
 from quorate.core.replication import refuted
@@ -90,7 +91,8 @@ def test_a_storage_switch_is_still_used_after_it_has_fenced_a_running_node(monke
     if is_mutant:
         monkeypatch.setattr(refuted, "is_fabric_device", lambda _: False)
     day = start_with_san()
-    day.cluster.observers.clear()  # The checkers take every device for a power device.
+    # The other checkers take every device for a power device. This one also polls, so it must keep seeing the requests.
+    day.cluster.observers[:] = [one for one in day.cluster.observers if isinstance(one, StatedWaitChecker)]
     day.cluster.devices["san"].always_lies = True  # It leaves its target running.
     run_crm(day.cluster, "n1", "-F node fence n2")
     day.world.run_until(day.world.now + 30 * SECOND)
