@@ -87,6 +87,8 @@ class StatedWaitChecker(Observer):
                 self._check_action(node, manager, target, is_presumed_off=False)
 
     def _poll(self) -> None:
+        if self not in self._cluster.observers:
+            return  # It no longer hears of the causes, so each wait would seem to have none.
         self._causes.record_processes()
         now, losses = self._cluster.world.now, {}
         for name, node in self._cluster.nodes.items():
