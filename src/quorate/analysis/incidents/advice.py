@@ -32,7 +32,7 @@ from quorate.tools.explain import causes
 from quorate.tools.explain.steps import pending_actions
 from quorate.tools.explain.text import format_cause
 
-from .summary import format_duration, format_names, independent_failures, leading_change, root_fact
+from .summary import format_duration, format_names, leading_change, root_fact
 
 _WRONG_MACHINE_STEP = (
     "a node was lost while it fenced another, so the device may control the wrong machine: compare the addresses and "
@@ -292,7 +292,7 @@ def _format_follow_up(incident: Incident, cluster: Cluster, status: StatusReply)
         steps.append(repair)
     elif cause.kind is FactKind.ACTION_FAILED:
         steps.append(_format_fix(cause, [cause.node], cluster, "make sure that the cause is fixed"))
-    if any(fact.kind is FactKind.FENCING_FAILED for fact in independent_failures(incident)):
+    if any(fact.kind is FactKind.FENCING_FAILED for fact in incident.independent_failures):
         steps.append("check the fence devices (`quorate doctor`)")
     offline_nodes = _offline_nodes(incident, cluster)
     for message in status.banner_messages:
@@ -303,7 +303,7 @@ def _format_follow_up(incident: Incident, cluster: Cluster, status: StatusReply)
             steps.append(in_words(message_or_fallback(message, f"{node} is up: run `quorate doctor` there")))
     if offline_nodes:
         may_be_cut_off = incident.cause is IncidentCause.QUORUM_LOST or any(
-            fact.kind is FactKind.NODE_LOST and not fact.is_alive for fact in independent_failures(incident)
+            fact.kind is FactKind.NODE_LOST and not fact.is_alive for fact in incident.independent_failures
         )
         condition = "once the network between the nodes is known to work" if may_be_cut_off else "when you are ready"
         steps.append(f"start {format_names(offline_nodes)} again {condition}")

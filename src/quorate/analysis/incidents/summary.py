@@ -42,7 +42,7 @@ def format_summary(incident: Incident, now: int | None, waiting_members: Sequenc
         text = format_step(change, is_fence_target=False, is_cause=True)
         yield f"Change: {format_duration(max(0, cause.at - change.at))} earlier, {text}"
     joint_losses = _list_joint_losses(cause, incident)
-    failures = [fact for fact in independent_failures(incident) if fact not in joint_losses]
+    failures = [fact for fact in incident.independent_failures if fact not in joint_losses]
     outcome = ". ".join(filter(None, (_format_quorum_loss(incident), _format_fencing(incident))))
     if later_failures := [fact for fact in failures if _failure_key(fact) != _failure_key(cause)]:
         text = _format_failure(later_failures[-1], incident, format_reason(cause))
@@ -100,24 +100,13 @@ def format_open_incidents(incidents: Sequence[Incident], names: Sequence[str], n
             yield ""
 
 
-def independent_failures(incident: Incident) -> list[Fact]:
-    """Return the failures, without those that only follow from the fencing or that would distract from a service."""
-    failures, fence_targets = [], set()
-    for fact in incident.facts:
-        if fact.kind is FactKind.FENCING_REQUESTED:
-            fence_targets.add(fact.node)
-        elif is_failure(fact) and not (fact.kind is FactKind.NODE_LOST and fact.node in fence_targets):
-            failures.append(fact)
-    return [fact for fact in failures if not fact.is_device] or failures
-
-
 def root_fact(incident: Incident) -> Fact:
     """Return the fact to name as the cause: the first thing that broke, or else what made the cluster act."""
     cause = incident.cause_fact
     is_trigger = cause.kind in (FactKind.COMMAND, FactKind.ATTRIBUTE, FactKind.NODE_REJOINED, FactKind.ACTION_STARTED)
     is_trigger |= incident.cause is IncidentCause.UNKNOWN
     if is_trigger or cause.is_device or (cause.kind is FactKind.SHUTDOWN_REQUESTED and cause.signal is None):
-        failures = independent_failures(incident)
+        failures = incident.independent_failures
         return next((fact for fact in failures if not (fact.is_device and incident.interruptions)), cause)
     return cause
 

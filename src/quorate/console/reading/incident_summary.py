@@ -32,7 +32,7 @@ _LEFTOVER_CODES = ("next-failed", "failed-before")
 
 def describe_cause(incident: Incident) -> Text:
     """Return the change or event that began the incident, and its first failure."""
-    failure = next(iter(_list_failures(incident)), None)
+    failure = next(iter(incident.independent_failures), None)
     trigger = incident.change or incident.cause_fact
     facts = [trigger] if failure is None else [failure] if is_failure(trigger) else [trigger, failure]
     messages = [message for fact in facts if (message := _describe_fact(incident, fact))]
@@ -43,7 +43,7 @@ def describe_cause(incident: Incident) -> Text:
 
 def describe_later_failure(incident: Incident) -> Text | None:
     """Return the latest failure, unless it only repeats the first one."""
-    failures = _list_failures(incident)
+    failures = incident.independent_failures
     if len(failures) < 2:
         return None
     first, last = failures[0], failures[-1]
@@ -78,17 +78,6 @@ def _join(first: LocalizedText, second: LocalizedText = "") -> LocalizedText:
 
 def _build_text(message: LocalizedText) -> Text:
     return manager_text(in_words(message), message if isinstance(message, Sentence) else None, "notice")
-
-
-def _list_failures(incident: Incident) -> list[Fact]:
-    """Return the failures, without losses that follow from a fencing. A service's come before a fence device's."""
-    failures, fence_targets = [], set()
-    for fact in incident.facts:
-        if fact.kind is FactKind.FENCING_REQUESTED:
-            fence_targets.add(fact.node)
-        elif is_failure(fact) and not (fact.kind is FactKind.NODE_LOST and fact.node in fence_targets):
-            failures.append(fact)
-    return [fact for fact in failures if not fact.is_device] or failures
 
 
 def _reason_of(fact: Fact) -> LocalizedText:
@@ -144,7 +133,7 @@ def _format_step(point: HealthStatement) -> LocalizedText:
 
 def _describe_inquiry(incident: Incident) -> LocalizedText:
     """Say where to look for what the cluster could not observe."""
-    match next(iter(_list_failures(incident)), None):
+    match next(iter(incident.independent_failures), None):
         case Fact(kind=FactKind.MULTIPLE_ACTIVE, resource=resource):
             return say("pages.step-data", resource=primitive_name(resource))
         case Fact(kind=FactKind.ACTION_FAILED, resource=resource, node=node):

@@ -265,6 +265,17 @@ class Incident(msgspec.Struct, frozen=True, kw_only=True):
     def latest_failure(self) -> Fact | None:
         return next(filter(is_failure, reversed(self.facts)), None)
 
+    @property
+    def independent_failures(self) -> list[Fact]:
+        """The failures, without those that only follow from a fencing or that would distract from a service."""
+        failures, fence_targets = [], set()
+        for fact in self.facts:
+            if fact.kind is FactKind.FENCING_REQUESTED:
+                fence_targets.add(fact.node)
+            elif is_failure(fact) and not (fact.kind is FactKind.NODE_LOST and fact.node in fence_targets):
+                failures.append(fact)
+        return [fact for fact in failures if not fact.is_device] or failures
+
     def downtime_ns(self, now: int) -> tuple[int, int]:
         """Return the shortest and the longest possible downtime of the service that was down for longest."""
         totals: dict[str, tuple[int, int]] = {}
