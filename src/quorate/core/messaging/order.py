@@ -27,7 +27,7 @@ from quorate.model.engine import wire
 from quorate.model.engine.wire import VERSION_OLDEST, Block, ViewKey
 
 RANGES_MAX = 16  # the most ranges that `OrderLog.missing_ranges` returns
-BLOCK_OVERHEAD_BYTES = 12
+BLOCK_OVERHEAD_BYTES = 12  # what a block needs in a packet beside its payload
 # A waiting bulk block is numbered after at most this many other blocks. Otherwise its sender would consider the
 # coordinator unresponsive.
 MAX_BLOCKS_BEFORE_BULK = 8
