@@ -234,12 +234,13 @@ class SettingsWatcher:
         self._settings, self._config, self._log = node_settings, config, log
         self._agreed_settings_path = places.places(node_settings).state_dir / kept_settings.AGREED_SETTINGS_FILE
         self._run_dir = places.places(node_settings).run
+        self._upcoming_disks_path = disks_being_added.pending_disks_path(self._run_dir)
         # The version of each file that was last seen.
         self._agreed_file_version, self._config_file_version = (
             file_version(self._agreed_settings_path),
             file_version(config),
         )
-        self._upcoming_disks_file_version = file_version(disks_being_added.pending_disks_path(self._run_dir))
+        self._upcoming_disks_file_version = file_version(self._upcoming_disks_path)
 
     def __call__(self) -> list[ChildProcess] | None:
         """Return the new list of children if something has changed, otherwise None."""
@@ -257,9 +258,7 @@ class SettingsWatcher:
         children = None
         if agreed_version != self._agreed_file_version:
             children, self._agreed_file_version = self._reload_agreed_settings(agreed_version), agreed_version
-        elif (
-            version := file_version(disks_being_added.pending_disks_path(self._run_dir))
-        ) != self._upcoming_disks_file_version:
+        elif (version := file_version(self._upcoming_disks_path)) != self._upcoming_disks_file_version:
             children, self._upcoming_disks_file_version = children_for_settings(self._settings, self._config), version
         elif config_version != self._config_file_version:
             children, self._config_file_version = self._reload_local_tables(config_version), config_version

@@ -53,8 +53,9 @@ class ReloadFiles:
 
     def __init__(self, run_dir: Path) -> None:
         self._run_dir = run_dir
+        self._request_path = run_dir / _REQUEST_FILE
         # Ignore a request that was meant for a previous run.
-        self._request_file_version = file_version(run_dir / _REQUEST_FILE)
+        self._request_file_version = file_version(self._request_path)
         self.status = SupervisorStatus(os.getpid())
 
     def write_initial_status(self) -> None:
@@ -63,11 +64,11 @@ class ReloadFiles:
 
     def poll_request(self) -> ReloadRequest | None:
         """Return the reload request if there is a new one, otherwise None."""
-        version = file_version(self._run_dir / _REQUEST_FILE)
+        version = file_version(self._request_path)
         if version == self._request_file_version:
             return None
         self._request_file_version = version
-        return _read_struct(self._run_dir / _REQUEST_FILE, ReloadRequest)
+        return _read_struct(self._request_path, ReloadRequest)
 
     def update_status(self, status: SupervisorStatus) -> None:
         if status == self.status:

@@ -38,10 +38,12 @@ class LinkSet:
         self._adapter_by_descriptor: dict[int, Link] = {}
         self._reopen_at: dict[int, int] = {}  # by link number
         self._open_errors: dict[int, str] = {}  # by link number
+        self.carrier_monitor = Carriers(())
         self._rebuild_indexes()
 
     def _rebuild_indexes(self) -> None:
         """Rebuild the NIC monitor and the list of links that need paced writing."""
+        self.carrier_monitor.close()
         self.carrier_monitor = Carriers(link for link in self._current_adapters.values() if isinstance(link, UdpLink))
         self.paced_links = tuple(link for link in self.all_adapters() if link.kind == "serial")
 
@@ -86,6 +88,7 @@ class LinkSet:
                 self._open(link, now)
 
     def close(self) -> None:
+        self.carrier_monitor.close()
         for link in self.all_adapters():
             link.close()
 

@@ -26,7 +26,7 @@ _RTA_DST, _RTA_OIF, _RTA_GATEWAY, _RTA_PREFSRC = 1, 4, 5, 7
 _RTN_LOCAL = 2
 _RTM_F_FIB_MATCH = 0x2000  # return the table entry itself: for a local address, its interface instead of lo
 _REPLY_BYTES_MAX = 8192
-_CACHED_ADDRESSES_MAX = 64  # The engine asks about the same few addresses twice a second.
+_CACHED_ADDRESSES_MAX = 64  # The engine asks about the same few addresses again and again.
 _SIOCGIFFLAGS, _SIOCGIFHWADDR = 0x8913, 0x8927  # linux/sockios.h
 _IFF_UP, _IFF_RUNNING = 0x1, 0x40  # linux/if.h; RUNNING follows the carrier
 

@@ -82,6 +82,7 @@ class LinkMonitor:
         return tuple(status for status, _ in self._read_statuses(_STATUS_STATISTICS))
 
     def close(self) -> None:
+        self._carrier_monitor.close()
         if self._cmap is not None:
             self._cmap.close()
             self._cmap = None
