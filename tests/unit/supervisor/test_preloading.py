@@ -6,6 +6,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from quorate.supervisor import preloading
 from tests import build
 from tests.waiting import PATIENCE_SECONDS
@@ -91,5 +93,17 @@ preloading.preload_modules(preloading._SHARED_MODULES)
 from quorate.peer_requests.work import LATE_MODULES
 assert "quorate.diagnosis.doctor" in sys.modules, "crm_mon needs it"
 print([name for name in LATE_MODULES if name in sys.modules])
+"""
+    assert subprocess.check_output([sys.executable, "-c", script], text=True, timeout=PATIENCE_SECONDS) == "[]\n"
+
+
+@pytest.mark.parametrize("entry_point", ["quorate.cli.main, quorate.cli.run", "quorate.supervisor.resumed"])
+def test_the_supervisor_keeps_no_library_that_its_forks_never_use(entry_point: str) -> None:
+    script = f"""
+import sys
+import {entry_point}
+from quorate.supervisor import preloading
+preloading.preload_modules(preloading._SHARED_MODULES)
+print([name for name in ("argparse", "typing_extensions") if name in sys.modules])
 """
     assert subprocess.check_output([sys.executable, "-c", script], text=True, timeout=PATIENCE_SECONDS) == "[]\n"

@@ -7,7 +7,6 @@ Corosync (`corosync`).
 
 from __future__ import annotations
 
-import argparse
 import signal
 import socket
 import sys
@@ -85,6 +84,8 @@ def run_until_stopped(
 
 def main(run: Callable[[settings.Settings, bool], int], tolerant_help: str, arguments: list[str] | None) -> int:
     """Parse an engine's command line and call `run`. `tolerant_help` is the help text of `--tolerant` for this engine."""
+    import argparse  # The supervisor loads this module too, and would keep argparse in memory for nothing.
+
     parser = argparse.ArgumentParser(prog="quorate-engine", description="The membership and messaging process.")
     parser.add_argument("--config", help="quorate.toml of the node")
     parser.add_argument("--tolerant", action="store_true", help=tolerant_help)
