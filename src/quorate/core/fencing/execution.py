@@ -81,6 +81,7 @@ from .withdrawal import (
     command_lifetime_ns,
     has_lost_target,
     is_unwanted,
+    may_undo_unseen_fencing,
     power_on_steps,
     yields_to_later_fencing,
 )
@@ -386,7 +387,8 @@ class FenceExecution:
             reason = say("reasons.withdrawn", node=job.request.target)
             self._submit_result(job, now, confirmed=False, device="", reason=reason, is_obsolete=True)
         noticed_at = job.command_expires_at + self._notice_ns + REQUEST_WAIT_NS
-        if now < noticed_at or self._situation is None or not self._situation.synced:
+        is_synced = self._situation is not None and self._situation.synced
+        if now < noticed_at or not is_synced or may_undo_unseen_fencing(job, self._situation):
             self._wait(job, max(noticed_at, now + SECOND))
             return
         job.steps = power_on_steps(job, state, self._agent_capabilities)
@@ -843,7 +845,9 @@ class FenceExecution:
         """End or pause the job if it must not continue now. Return whether it did so."""
         if job.is_powering_on:
             is_superseded = job.is_result_submitted and (
-                is_followed_by_off(job.request, state) or yields_to_later_fencing(job, state)
+                is_followed_by_off(job.request, state)
+                or yields_to_later_fencing(job, state)
+                or may_undo_unseen_fencing(job, self._situation)
             )
             if is_superseded:
                 self._drop_job(job)

@@ -15,6 +15,7 @@ from collections.abc import Mapping
 
 import msgspec
 
+from quorate.core import events as ev
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib.status import find_node_state
@@ -77,12 +78,25 @@ def power_on_steps(
     if (presence := state.presence(request.target)) is Presence.LOST:
         is_needed = request.action == "reboot"
     else:
-        has_second_supply = sum(not is_passive(device) for device in job.levels[job.level_index].devices) > 1
-        is_needed = has_second_supply and presence is not Presence.DOWN
+        is_needed = _has_second_supply(job) and presence is not Presence.DOWN
     if not is_needed or not step.device.restores_power(capabilities_by_agent.get(step.device.agent, UNKNOWN_AGENT)):
         return []
     timeout_ms = step.device.action_timeout_ms("on", step.timeout_ms)
     return [msgspec.structs.replace(step, action="on", timeout_ms=timeout_ms, delay_ms=0, is_essential=False)]
+
+
+def _has_second_supply(job: FenceJob) -> bool:
+    return sum(not is_passive(device) for device in job.levels[job.level_index].devices) > 1
+
+
+def may_undo_unseen_fencing(job: FenceJob, situation: ev.ClusterSituation | None) -> bool:
+    """Return whether the `on` of a withdrawn job could keep the target alive through another partition's fencing.
+
+    Between the `off` of one supply and that of the other, it would let a node that never lost power count as fenced.
+    A single supply is switched on in any partition, because the killed agent may have cost this one its quorum.
+    """
+    may_fence = situation is not None and situation.rights.may_fence
+    return bool(job.command_expires_at) and not may_fence and _has_second_supply(job)
 
 
 def yields_to_later_fencing(job: FenceJob, state: ReplicatedState) -> bool:

@@ -1,5 +1,6 @@
 """An agent that still waits for its device is killed when the lost node has rejoined, and only then."""
 
+import msgspec
 import pytest
 from lxml import etree
 
@@ -22,6 +23,11 @@ def rig_with_waiting_agent(devices=DEVICE, levels=(), action="reboot"):
     lost(rig)
     want(rig, action=action)
     return rig
+
+
+def set_quorum(rig, is_quorate):
+    rig.rights = msgspec.structs.replace(rig.rights, may_fence=is_quorate, may_take_over=is_quorate, quorate=is_quorate)
+    rig.situation()
 
 
 def rejoin(rig):
@@ -164,3 +170,36 @@ def test_the_power_on_never_undoes_half_of_a_later_fencing():
     rig.wait(1_100)
     rig.agent_exits(rc=0)
     assert commands(rig) == ["off", "on", "off", "off"]
+
+
+def test_a_victim_whose_loss_has_ended_the_quorum_is_switched_on():
+    rig = rig_with_waiting_agent()
+    rejoin(rig)
+    lost(rig)
+    set_quorum(rig, False)
+    rig.wait(COMMAND_LIFETIME_MS + NOTICED_MS)
+    assert commands(rig) == ["reboot", "on"]
+
+
+@pytest.mark.parametrize("presence", ["online", "lost"])
+def test_one_of_two_supplies_stays_off_while_another_partition_may_be_fencing(presence):
+    rig = rig_with_waiting_agent(listed() + listed("g"), ["f,g"])
+    rejoin(rig)
+    rig.presence(n2="lost", n3=presence)
+    set_quorum(rig, False)
+    rig.wait(60_000)
+    assert commands(rig) == ["off"]
+    rig.all_online()
+    set_quorum(rig, True)
+    rig.wait(1_100)
+    assert commands(rig) == ["off", "on"]
+
+
+def test_the_power_on_of_one_of_two_supplies_is_not_repeated_without_quorum():
+    rig = rig_with_waiting_agent(listed() + listed("g"), ["f,g"])
+    rejoin(rig)
+    rig.wait(COMMAND_LIFETIME_MS + NOTICED_MS)
+    set_quorum(rig, False)
+    rig.agent_exits(rc=1)
+    rig.wait(5_000)
+    assert commands(rig) == ["off", "on"]
