@@ -68,6 +68,36 @@ def test_a_node_may_be_switched_on_by_hand_between_off_and_on() -> None:
     assert node.machine.is_on and node.machine.boot_count == boot_count
 
 
+def lose_victim_of_withdrawn_reboot(*, keeps_quorum: bool) -> PlannedCluster:
+    """Let n3 rejoin while an agent waits for the device, and lose it again when no fencing can succeed."""
+    cluster = form_cluster("partition", "heartbeat", 1000)
+    world = cluster.world
+    for name in cluster.nodes:
+        cluster.allow_fencing(name)
+    cluster.fence_device.hang_probability = 1.0
+    cluster.network.partition([3], [1, 2])
+    cluster.wait_until(lambda: has_traced(cluster, "runs fence reboot n3"), world.now + 30 * SECOND, "no agent")
+    cluster.network.heal()
+    cluster.wait_until(lambda: has_traced(cluster, "fencing-withdrawn"), world.now + 10 * SECOND, "not withdrawn")
+    cluster.fence_device.hang_probability, cluster.is_device_dead = 0.0, True
+    run_for(cluster, 9 * SECOND)
+    cluster.nodes["n3"].power_off()
+    if not keeps_quorum:
+        cluster.network.partition([1], [2])
+    return cluster
+
+
+def has_traced(cluster: PlannedCluster, text: str) -> bool:
+    return any(text in line for line in cluster.world.trace)
+
+
+@pytest.mark.parametrize("keeps_quorum", [False, True])
+def test_the_power_on_after_a_withdrawn_reboot_is_no_fencing(keeps_quorum: bool) -> None:
+    cluster = lose_victim_of_withdrawn_reboot(keeps_quorum=keeps_quorum)
+    run_for(cluster, 20 * SECOND)
+    assert has_traced(cluster, "runs fence on n3")
+
+
 def test_a_power_off_for_an_earlier_boot_is_caught() -> None:
     def reboot_during_delay() -> None:
         cluster = request_reboot(6000)

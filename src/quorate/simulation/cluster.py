@@ -243,7 +243,8 @@ class SimulatedCluster:
         self, requesting_node: str, node: SimulatedNode, action: str, requested_at: int, *, lies: bool
     ) -> None:
         """Execute the request of a fence agent: "off", "on" or "reboot"."""
-        self.notify(lambda observer: observer.on_fence_executed(requesting_node, node.name))
+        if action != "on":
+            self.notify(lambda observer: observer.on_fence_executed(requesting_node, node.name))
         if lies:
             node.machine.is_falsely_fenced = True
             return

@@ -57,7 +57,7 @@ class Observer:
         """Called when a fence device receives a request for a node."""
 
     def on_fence_executed(self, fencer: str, target: str) -> None:
-        """Called when a fence device executes its request, or pretends to."""
+        """Called when a fence device executes an `off` or a `reboot`, or pretends to."""
 
     def on_fence_power_off(self, requester: str, target: str, requested_at: int) -> None:
         """Called when a fence device really powers a node off. `requested_at` is the time of the request."""

@@ -250,7 +250,7 @@ class ArbiterChecker(Observer):
         manager = self._cluster.nodes[requester].manager
         assert manager is not None
         now = self._cluster.world.now
-        if target in self._cluster.arbiters.operator_decisions:
+        if effect.action == "on" or target in self._cluster.arbiters.operator_decisions:
             return
         loss_times = [
             lost_at for (name, _), lost_at in manager.arbitration_inputs.arbitration.lost_at.items() if name == target

@@ -183,11 +183,18 @@ class FencingChecker(Observer):
         self._cluster, self._plan = cluster, plan
         self._last_fault_at: dict[str, int] = {}
         self._fencings: dict[str, tuple[int, str]] = {}  # target -> time and node of its latest fencing
+        self._withdrawn_requests: set[str] = set()
+
+    def on_report(self, node: str, report: fx.Report) -> None:
+        if report.code == "fencing-withdrawn":
+            self._withdrawn_requests.add(report.fields["request"])
 
     def on_fault(self, nodes: Collection[str]) -> None:
         self._last_fault_at.update(dict.fromkeys(nodes, self._cluster.world.now))
 
     def on_fence_requested(self, requester: str, effect: fx.RunFenceAgent, target: str) -> None:
+        if effect.action == "on" and effect.key.split(":")[1] in self._withdrawn_requests:
+            return  # This fences nobody. It follows its request's end, and needs no quorum (decision 0975).
         self._check_cause(requester, target)
         if effect.action != "on":  # The `on` that ends a reboot does nothing to a machine that is on again.
             self._check_target_boot(requester, target, effect.key)
