@@ -223,3 +223,28 @@ def test_a_guest_is_stopped_on_its_target_after_a_failure_has_got_its_source_fen
     (fencing,) = (action for action in plan.actions if action.operation == "stonith")
     assert plan.waits(plan.get("a_stop_0", "n2"), fencing)
     assert plan.waits(plan.get("a_start_0"), plan.get("a_stop_0", "n2"))
+
+
+def test_a_start_in_flight_is_undone_if_another_one_restarts_its_provider() -> None:
+    absent = history("low", ("monitor", 0, 7)) + history("top", ("monitor", 0, 7))
+    status = {n: absent + history("mid", ("start", 0, 0) if n == 1 else ("monitor", 0, 7)) for n in (1, 2, 3)}
+    orders = '<rsc_order id="o" first="low" then="mid"/><rsc_order id="p" first="mid" then="top"/>'
+    homes = "".join(f'<rsc_location id="{n}-l" rsc="{n}" node="n1" score="100"/>' for n in ("low", "mid", "top"))
+    root = live_cib(primitive("low") + primitive("mid") + primitive("top"), orders + homes, status=status)
+    plan = Plan(begun(root, ("low", "start", "n1"), ("top", "start", "n1")))
+    assert plan.waits(plan.get("mid_stop_0"), plan.get("top_stop_0"))
+    assert plan.waits(plan.get("top_start_0"), plan.get("mid_start_0"))
+    assert plan.adopted() == {("low_start_0", "n1")}
+
+
+def test_a_promotion_in_flight_is_undone_if_a_start_in_flight_restarts_its_instance() -> None:
+    status = {n: text + history("low", ("monitor", 0, 7)) for n, text in both("s", ("start", 0, 0)).items()}
+    constraints = (
+        '<rsc_order id="o" first="low" then="ms"/><rsc_location id="l" rsc="low" node="n1" score="100"/>'
+        '<rsc_location id="away" rsc="ms" node="n3" score="-INFINITY"/>'
+    )
+    root = live_cib(PROMOTABLE + primitive("low"), constraints + BEST.format(1), status=status)
+    plan = Plan(begun(root, ("low", "start", "n1"), ("s", "promote", "n1")))
+    steps = {action.operation: action for action in plan.actions if (action.resource, action.node) == ("s", "n1")}
+    assert plan.waits(steps["stop"], steps["demote"])
+    assert plan.adopted() == {("low_start_0", "n1")}

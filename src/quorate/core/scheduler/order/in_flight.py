@@ -16,7 +16,7 @@ from ..constraints.orders import Order, OrderKind
 from ..steps.lifecycle import is_abandoned_for_quorum
 from ..steps.routes import Route, Routes
 from ..steps.terms import Step
-from .edges import PRECEDES, Addition, Edge, link
+from .edges import FORCES, PRECEDES, Addition, Edge, link
 from .phases import work_of
 from .plan import Plan
 from .solver import extend
@@ -28,6 +28,19 @@ def list_lasting(cluster: Cluster, routes: Routes, plan: Plan) -> list[PendingOp
         pending
         for pending in cluster.pending_operations
         if pending.op.task in UNDOING_TASKS and _is_lasting(pending, routes[pending.rsc], plan)
+    ]
+
+
+def list_undisturbed(rewound: Sequence[PendingOperation], plan: Plan) -> list[PendingOperation]:
+    """Return the rewound operations that the plan would leave in place if they were done.
+
+    Rewinding one of them can restart what another relies on. That other one then needs its stop or demotion back.
+    """
+    forced = {edge.then for edge in plan.edges if edge.kind is FORCES and edge.first in plan.needed}
+    return [
+        pending
+        for pending in rewound
+        if not _is_undone(pending, plan) and forced.isdisjoint(plan.steps.of(pending.rsc, pending.op.task))
     ]
 
 
@@ -72,7 +85,12 @@ def _is_lasting(pending: PendingOperation, route: Route, plan: Plan) -> bool:
         return False
     if task == "promote" and route.target_role < Role.PROMOTED:
         return False
-    return not any(step in plan.needed for undoing in UNDOING_TASKS[task] for step in plan.steps.of(rsc, undoing))
+    return not _is_undone(pending, plan)
+
+
+def _is_undone(pending: PendingOperation, plan: Plan) -> bool:
+    tasks = UNDOING_TASKS[pending.op.task]
+    return any(step in plan.needed for task in tasks for step in plan.steps.of(pending.rsc, task))
 
 
 def _is_same_operation(pending: PendingOperation, route: Route, step: Step) -> bool:

@@ -24,7 +24,7 @@ from .constraints import expand_orders
 from .deadlocks import resolve_cycles
 from .edges import Edge
 from .healing import mark_healing_steps
-from .in_flight import adopt_in_flight, is_overtaken, list_lasting
+from .in_flight import adopt_in_flight, is_overtaken, list_lasting, list_undisturbed
 from .interleaving import Gap, narrow_order
 from .migrations import add_migration_waits, find_cold_moves
 from .monitors import add_monitors
@@ -44,8 +44,13 @@ def make_plan(
     routes: Routes = find_routes(cluster, placement, outlook, planner.changes.restarts)
     lost = {part: replace(routes[part], lost_node=gap.node) for gap in gaps for part in primitives_below(gap.instance)}
     routes, plan = planner.settle({**routes, **lost})
-    if lasting := list_lasting(cluster, routes, plan):
-        routes, plan = planner.settle({**routes, **{op.rsc: rewind(routes[op.rsc], op) for op in lasting}})
+    lasting = list_lasting(cluster, routes, plan)
+    while lasting:
+        rewound_routes, rewound = planner.settle({**routes, **{op.rsc: rewind(routes[op.rsc], op) for op in lasting}})
+        undisturbed = list_undisturbed(lasting, rewound)
+        if len(undisturbed) == len(lasting):
+            return planner.complete(rewound_routes, rewound)
+        lasting = undisturbed
     return planner.complete(routes, plan)
 
 
