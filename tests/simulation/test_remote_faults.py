@@ -6,6 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from quorate.analysis.shell import run_crm
+from quorate.campaigns.daily.checkers import MonitorChecker
 from quorate.campaigns.daily.configuration import format_primitive
 from quorate.campaigns.scheduler_mutants import alter_result, without_rule
 from quorate.core.remotes import hosts
@@ -15,7 +16,7 @@ from quorate.core.scheduler.state import assembly
 from quorate.core.scheduler.steps import fencing as fencing_steps
 from quorate.core.scheduler.steps import probes
 from quorate.model.ids import SECOND
-from quorate.model.messages import remote
+from quorate.model.messages import protocol, remote
 from quorate.model.messages.settings import SettingsChange
 from quorate.model.secrets import MARK
 from quorate.model.settings.agreed import agreed_settings
@@ -358,3 +359,19 @@ def test_a_cluster_stops_without_fencing_a_remote_node_that_it_has_never_reached
         node.ask_to_stop()
     assert cluster.wait_until(lambda: not any(node.manager for node in cluster.nodes.values()), 30 * SECOND)
     cluster.service_checker.check_plans()
+
+
+def test_a_service_is_still_monitored_after_a_cleanup_that_follows_that_of_its_connection():
+    def scenario():
+        cluster = form_remote()
+        monitors = MonitorChecker(cluster)
+        cluster.observers.append(monitors)
+        for node, resource in (("n1", "edge"), ("edge", "site")):
+            serial, request = cluster.new_request("cleanup")
+            filters = {"node": node, "resource": resource, "failures_only": False}
+            cluster.ask("n1", protocol.ClearHistory(serial=serial, request=request, **filters))
+        cluster.wait(30 * SECOND)
+        assert cluster.owners("site") == ["edge"] and not cluster.changes
+        monitors.check(cluster.nodes["n1"].manager.state.cib.configuration)
+
+    assert_catches(disable(apply, "clear_monitors"), scenario, "not-watched")

@@ -27,7 +27,7 @@ import msgspec
 from quorate.core.quorum.conditions import Presence, has_stopped_writing, is_present, stop_evidence
 from quorate.model import entries
 from quorate.model.cib import CibVersion, Operation, crash_loops, status
-from quorate.model.cib.clearing import clear_history
+from quorate.model.cib.clearing import clear_history, clear_monitors
 from quorate.model.cib.confirmed_nodes import read_confirmed_nodes, write_confirmed_nodes
 from quorate.model.cib.document import VERSION_MAX
 from quorate.model.cib.failed_migrations import update_failed_migration
@@ -161,6 +161,8 @@ def _dispatch(state: ReplicatedState, entry: entries.Entry, rules: ApplyContext)
             with keeping_locks(state.cib, entry.node, is_enabled=has_locks):
                 for cleanup in _split_cleanup_for_absent_nodes(state, entry, rules):
                     _increment_if_changed(state, clear_history(state.cib, cleanup, rules.version))
+                    if rules.version >= entries.CLEARED_MONITORS and _cancels_kept_monitors(state, entry, cleanup):
+                        _increment_if_changed(state, clear_monitors(state.cib, cleanup))
             possibly_running.mark_dismissed(dismissed)
             probe_unconfirmed_arrivals(state.cib)
             _forget_monitors(state, entry)
@@ -380,6 +382,14 @@ def _split_cleanup_for_absent_nodes(
         return [entry]
     names = status.node_names(state.cib) if entry.node is None else [entry.node]
     return [msgspec.structs.replace(entry, node=name, history=name not in kept_nodes) for name in names]
+
+
+def _cancels_kept_monitors(state: ReplicatedState, entry: entries.HistoryCleared, part: entries.HistoryCleared) -> bool:
+    """Return whether a remote node whose history is kept may still receive the cleanup, and cancel its monitors.
+
+    Its connection may be up although the record of that has just been cleared.
+    """
+    return entry.history and not entry.failures_only and not part.history and part.node in remote_names(state.cib)
 
 
 def _forget_monitors(state: ReplicatedState, entry: entries.HistoryCleared) -> None:

@@ -47,6 +47,25 @@ def clear_history(cib: Cib, cleanup: HistoryCleared, rules_version: int = entrie
     return changed
 
 
+def clear_monitors(cib: Cib, cleanup: HistoryCleared) -> bool:
+    """Remove only the records of the recurring operations that a cleanup cancels, and return whether there were any.
+
+    The scheduler then starts them again. Failures stay, and so does a history that has no other record of the state.
+    """
+    records = [
+        record
+        for state in _node_states(cib, cleanup)
+        for history in state.iterfind("lrm/lrm_resources/lrm_resource")
+        if cleanup.applies_to(history.get("id", "")) and history.find("*[@interval='0']") is not None
+        for record in history
+        if record.get("interval", "0") != "0" and _matches_operation_filter(record, cleanup)
+        if not record.get("id", "").endswith("_last_failure_0")
+    ]
+    for record in records:
+        detach(record)
+    return bool(records)
+
+
 def affected_elements(cib: Cib, cleanup: HistoryCleared) -> list[Element]:
     """Return the status elements that a cleanup affects: the fail counts, and whole histories even if only part of one
     is cleared.
