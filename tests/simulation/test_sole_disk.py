@@ -14,6 +14,7 @@ from quorate.core.replication.replica import Replica
 from quorate.model import entries
 from quorate.model.arbiters import Arbiter
 from quorate.model.ids import SECOND
+from quorate.model.messages.protocol import CibChange
 from quorate.model.messages.reply_codes import RC_INDETERMINATE, RC_IO_ERROR
 from quorate.simulation.faults.nodes import DiskFull, DiskStall
 from quorate.simulation.faults.surroundings import ArbiterDown
@@ -271,6 +272,32 @@ def test_an_agents_write_succeeds_if_the_peer_is_lost_meanwhile(writer, peer):
     cluster.nodes[peer].power_off()
     deadline = cluster.world.now + 10 * SECOND
     assert write(cluster, "DISCONNECT", writer) == 0 and cluster.world.now < deadline
+
+
+@pytest.mark.parametrize("is_forced", [False, True])
+def test_a_write_that_is_acknowledged_after_the_peers_loss_is_kept_as_a_fork(is_forced):
+    def play():
+        outage = Outage(2)
+        outage.cluster.fence_device.fail_probability = 1.0
+        assert write(outage.cluster, "SYNC") == 0
+        outage.cut("n2")
+        if is_forced:
+            xml, answers = b'<nodes><node id="1" uname="n1" description="DISCONNECT"/></nodes>', []
+            change = CibChange(serial=1, request="r", client="t", kind="modify", section="nodes", xml=xml, forced=True)
+            outage.cluster.ask("n1", change, answers.append)
+            outage.wait(10)
+            assert [answer.rc for answer in answers] == [0]
+        else:
+            assert write(outage.cluster, "DISCONNECT") == 0
+        assert [write(outage.cluster, value, "n2") for value in ("ASYNC", "SYNC", "ASYNC")] == [0, 0, 0]
+        outage.heal()
+        outage.wait(10)
+        assert read(outage.cluster) == "ASYNC"
+        assert any(b"DISCONNECT" in fork for fork in outage.nodes["n1"].machine.disk.forks.values()), "it is gone"
+
+    assert_catches(
+        mock.patch.object(logged_requests.LoggedRequests, "_lacks_fork_mark", lambda *_: False), play, "gone"
+    )
 
 
 def lose_all_but(survivors, size, policy):

@@ -24,6 +24,7 @@ from quorate.core.access import changes
 from quorate.core.effects import ManagerOutput
 from quorate.core.replication.agent_attributes import is_agent_attribute
 from quorate.core.replication.confirmations import find_unconfirmed_nodes
+from quorate.core.replication.guard import INTERNAL_CLIENT_NAME
 from quorate.core.replication.interface import ReplicaView
 from quorate.core.replication.outbox import NO_ROOM_CAUSES
 from quorate.model import entries
@@ -45,6 +46,10 @@ REFUSED_RETRY_NS = 50 * MILLISECOND
 
 def _needs_disks(entry: entries.Entry | None) -> bool:
     return isinstance(entry, entries.Change) and not entry.changes_only_status
+
+
+def _fork_mark_id(key: str) -> str:
+    return f"fork-mark:{key}"
 
 
 class LoggedRequests:
@@ -85,14 +90,55 @@ class LoggedRequests:
             return None
         if entry is not None and not isinstance(entry, entries.Change):
             return outcome
-        open_request = self._open_requests.get(key)
-        is_exempt = open_request is not None and (open_request.is_repair or open_request.is_provisional)
-        if open_request is not None and open_request.is_agent_attribute:  # The peer may have been lost meanwhile.
-            is_exempt |= fencing_repairs.accepts_agent_attributes(self._cluster)
-        forced = is_exempt or (entry is not None and entry.forced)
-        needs_no_disk = entry is not None and entry.changes_only_status and self._cluster.situation.rights.quorate
-        is_lasting = needs_no_disk if replica.disk_problems and replica.blocking_disks else forced and replica.is_synced
+        if replica.disk_problems and replica.blocking_disks:
+            is_lasting = entry is not None and entry.changes_only_status and self._cluster.situation.rights.quorate
+        else:
+            is_lasting = self._may_stand_as_fork(key, entry) and not self._lacks_fork_mark(key, entry)
         return outcome if (replica.writable or is_lasting) and replica.is_committed(key) else None
+
+    def _may_stand_as_fork(self, key: str, entry: entries.Entry | None) -> bool:
+        """Return whether the change may be acknowledged in a partition that may not write."""
+        cluster, open_request = self._cluster, self._open_requests.get(key)
+        if open_request is not None:
+            if open_request.is_repair or open_request.is_provisional:
+                return True
+            # The peer may have been lost since the attribute was submitted.
+            if open_request.is_agent_attribute and fencing_repairs.accepts_agent_attributes(cluster):
+                return True
+        return (
+            isinstance(entry, entries.Change)
+            and entry.forced
+            and not acl.is_restricted(cluster.state.cib, entry.user, cluster.wall_time)
+        )
+
+    def _lacks_fork_mark(self, key: str, entry: entries.Entry | None) -> bool:
+        """Return whether a merge could drop the applied change without keeping a copy and reporting it.
+
+        That is so if the change was applied in a view that could write, but has ended before the commit.
+        """
+        state = self._cluster.state
+        if (entry is not None and not _needs_disks(entry)) or state.request_outcomes[key][0]:
+            return False
+        return not (state.fork_name or state.is_provisional) or not self._cluster.log.is_committed(_fork_mark_id(key))
+
+    def _mark_as_fork(self, key: str, open_request: OpenRequest) -> list[ManagerOutput]:
+        """Submit a forced change that only raises the epoch, once in a view. Every release then records a fork."""
+        cluster = self._cluster
+        if cluster.log.may_commit_config or cluster.log.blocking_disks or open_request.lineage_view == self._view():
+            return []
+        open_request.lineage_view = self._view()
+        mark = entries.Change(
+            request_id=_fork_mark_id(key),
+            origin=cluster.node,
+            client=INTERNAL_CLIENT_NAME,
+            user="",
+            kind="bump",
+            section="configuration",
+            xml=b"",
+            forced=True,
+            at=cluster.wall_time,
+        )
+        return [fx.SubmitEntry(entry=mark)]
 
     def _may_submit(self, entry: entries.Entry) -> bool:
         """Return whether the entry may be submitted now.
@@ -210,8 +256,10 @@ class LoggedRequests:
                 return []
             if outcome is not None:  # it was applied before the view changed, and survived
                 return [self._close_applied(key, open_request, *outcome)]
-            if key not in self._cluster.state.request_outcomes and now >= open_request.not_before:
-                return self._submit_if_allowed(key, open_request, entry)
+            if key not in self._cluster.state.request_outcomes:
+                return self._submit_if_allowed(key, open_request, entry) if now >= open_request.not_before else []
+            if self._may_stand_as_fork(key, entry) and self._lacks_fork_mark(key, entry):
+                return self._mark_as_fork(key, open_request)
             return []
         return (
             [self._close_applied(key, open_request, open_request.rc, open_request.message)]

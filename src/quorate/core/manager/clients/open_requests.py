@@ -55,7 +55,7 @@ class OpenRequest(msgspec.Struct):
     was_submitted: bool = False  # in this view or an earlier one
     is_provisional: bool = False  # the change was last submitted as a provisional one (`provisional_changes`)
     is_agent_attribute: bool = False  # one disk of a pair is enough for the change (`replication/agent_attributes`)
-    lineage_view: ViewId | None = None  # the last view in which a lineage was requested for it
+    lineage_view: ViewId | None = None  # the last view in which a lineage or a fork's mark was requested for it
 
 
 def _is_from_root(event: ev.Asked) -> bool:
