@@ -84,3 +84,12 @@ def test_the_ban_of_an_early_restart_yields_when_the_other_node_is_lost():
     cluster.nodes["n2"].power_off()
     cluster.world.run_until(cluster.world.now + 60 * SECOND)
     assert cluster.owners(SERVER) == ["n1"]
+
+
+@pytest.mark.parametrize(("is_sticky", "owner"), [(True, "n3"), (False, "n1")])
+def test_only_a_service_without_stickiness_returns_to_its_fenced_node(is_sticky, owner):
+    plan = replace(draw_plan(81160001), is_sticky=is_sticky)
+    assert (plan.act, plan.on_fail) == ("crash-and-failed-start", "fence")
+    run = ServiceRun(81160001, plan, has_events=False)
+    run.run()
+    assert run.cluster.owners(SERVER) == [owner]

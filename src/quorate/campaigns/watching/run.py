@@ -95,8 +95,13 @@ class ServiceRun(Observer):
             if self.outage_ns is None and self._find_serving_node() is not None:
                 self.outage_ns = self.world.now - self._disturbed_at
             if plan.act == "crash-and-failed-start" and self.outage_ns and self._find_serving_node() is None:
-                raise Violation("second-outage", "the service had recovered, and is down again")
+                if not self._may_fail_back():
+                    raise Violation("second-outage", "the service had recovered, and is down again")
         self.damage = self._assess_damage(node)
+
+    def _may_fail_back(self) -> bool:
+        """Return whether the configuration sends the service back: the reboot of its preferred node erases the failure."""
+        return self.plan.on_fail == "fence" and self._was_fenced and not self.plan.is_sticky
 
     def _prepare(self) -> str:
         """Bring the cluster to the same state in both runs, and return the node that serves then."""
