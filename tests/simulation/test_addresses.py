@@ -382,3 +382,12 @@ def test_the_status_tells_a_missing_interface_from_a_missing_carrier(fault):
     cluster.wait(10)
     _, status = run_crm(cluster, standby, "status")
     assert ("Check the cable" in status, "does not exist" in status) == (fault is NicDown, fault is NicRemoval)
+
+
+def test_a_yielded_copy_stays_beneath_a_database_only_until_the_lost_nodes_promise_expires():
+    cluster = formed(defence="watchdog", layout="group", database="after", engine="heartbeat")
+    assert (cluster.holders, cluster.owners(DATABASE)) == (["n1"], ["n2"])
+    inject(cluster, "pause", 3)
+    inject(cluster, "one-way-cut", 25, "n1")
+    assert "address-yielded" in cluster.report_codes and 5 * SECOND < cluster.overlap_ns < 8 * SECOND
+    assert (cluster.holders, cluster.owners(DATABASE), cluster.outage_ns) == (["n1"], [], 0)

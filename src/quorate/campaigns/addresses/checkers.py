@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from quorate.core import effects as fx
 from quorate.model.ids import SECOND
 from quorate.simulation.observers import Observer
 from quorate.simulation.world import Violation
 
 from .cluster import POLL_NS, AddressCluster
-from .plan import ADDRESS, SERVER
+from .plan import ADDRESS, DATABASE, SERVER
 
 OVERLAP_NS_MAX = 5 * SECOND
 AUDIBLE_NS = SECOND  # a holder that has been on a sound LAN for this long cannot be missed by a probe
@@ -23,6 +24,7 @@ class AddressChecker(Observer):
         self.fenceable_nodes: set[str] = set()
         self._on_lan_since: dict[str, int] = {}  # by node: since when it is on a LAN that loses nothing
         self._holder_since: dict[str, int] = {}  # the same for the holders among them
+        self._yielded_nodes: set[str] = set()  # those that have yielded the address, and not stopped it yet
         self._poll()
 
     def _poll(self) -> None:
@@ -32,10 +34,26 @@ class AddressChecker(Observer):
         # A node whose manager hangs can neither show that it serves nor give up its copy.
         nodes = [node for node in nodes if cluster.nodes[node].manager_process.stopped_until <= now]
         self._holder_since = {node: self._holder_since.get(node, now) for node in cluster.holders if node in nodes}
+        self._holder_since |= {node: now for node in self._holder_since if self._awaits_database_stop(node)}
         old_holders = [node for node, since in self._holder_since.items() if now - since > OVERLAP_NS_MAX]
         if len(old_holders) > 1:
             raise Violation("two-holders", f"{' and '.join(old_holders)} have both answered for more than 5 s")
         cluster.world.after(POLL_NS, self._poll)
+
+    def _awaits_database_stop(self, node: str) -> bool:
+        """Return whether the node has yielded, but must keep its copy beneath a database that may not stop yet.
+
+        No service with data is stopped until the promise of a lost node has expired.
+        """
+        cluster, manager = self._cluster, self._cluster.nodes[node].manager
+        if node not in self._yielded_nodes or cluster.plan.database != "after" or manager is None:
+            return False
+        deadlines = manager.situation.self_fence_deadlines
+        return node in cluster.owners(DATABASE) and any(cluster.world.now < at for _, at in deadlines)
+
+    def on_report(self, node: str, report: fx.Report) -> None:
+        if report.code == "address-yielded":
+            self._yielded_nodes.add(str(report.fields["node"]))
 
     def on_service_started(self, node: str, resource: str) -> None:
         now = self._cluster.world.now
@@ -47,6 +65,8 @@ class AddressChecker(Observer):
 
     def on_service_stopped(self, node: str, resource: str) -> None:
         cluster = self._cluster
+        if resource == ADDRESS:
+            self._yielded_nodes.discard(node)
         has_dependent = cluster.plan.layout == "group" and node in cluster.owners(SERVER)
         if resource == ADDRESS and has_dependent and node in cluster.lan.reachable_nodes and cluster.holders:
             raise Violation("removed-too-early", f"{node} has given up its copy before {SERVER} has stopped")
