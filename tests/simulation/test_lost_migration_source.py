@@ -8,6 +8,7 @@ import pytest
 from quorate.core.replication import apply, establish
 from quorate.model.ids import SECOND
 from quorate.simulation.faults.nodes import PowerCut
+from quorate.simulation.faults.surroundings import Partition
 from tests.simulation.crossed_cluster import form_cluster
 from tests.simulation.regressions import assert_catches
 
@@ -80,3 +81,32 @@ def test_no_guest_arrives_on_a_target_that_has_rebooted_during_the_transfer():
     cluster.wait(10 * SECOND)
     assert any("ended vm migrate_from: 1" in line for line in cluster.world.trace)
     assert cluster.owners("vm")
+
+
+@pytest.mark.parametrize("new_target", ["n1", "n2"])
+def test_the_result_of_a_migration_ends_the_plan_that_has_given_it_up(new_target):
+    """A monitor fails although the guest lives, and the migration that was requested meanwhile succeeds."""
+    cluster, calls = form_cluster("guest", "watchdog", "three"), []
+    assert cluster.crm("configure location home vm 10000: n3")
+    assert cluster.crm("configure location next vm 5000: n1")
+    cluster.wait(2 * SECOND)
+
+    def take_time(node, effect):
+        calls.append((node, effect.operation))
+        return {"monitor": SECOND // 5, "migrate_to": 2 * SECOND}.get(effect.operation, SECOND // 20)
+
+    cluster.agents.duration_override = take_time
+    cluster.agents.failing_actions.add(("n3", "vm", "monitor"))
+    while ("n3", "monitor") not in calls:
+        cluster.wait(SECOND // 10)
+    # The change arrives, and the request of the migration is then delayed until the monitor has ended.
+    cut = Partition(node_groups=(("n1", "n2"), ("n3",)), duration_ns=SECOND // 2)
+    cluster.world.after(SECOND // 50, lambda: cut.inject(cluster))
+    cluster.pick_login_node = lambda: "n2"
+    assert cluster.crm("configure delete home")
+    cluster.wait(SECOND)
+    assert cluster.crm(f"configure location last vm 8000: {new_target}")
+    cluster.wait(20 * SECOND)
+    assert cluster.owners("vm") == [new_target] and ("n1", "migrate_from") not in calls
+    assert calls.index(("n3", "migrate_to")) < calls.index(("n1", "stop")) < calls.index((new_target, "start"))
+    cluster.service_checker.check_plans()

@@ -40,6 +40,8 @@ def _judge_limits(plan: Plan, resource: Resource, span: Span, step: Step) -> Fin
     node_limit = resource.node_max if span.role is Role.STARTED else resource.promoted_node_max
     for rivals, limit in ((in_cluster, resource.limit(span.role)), (on_node, node_limit)):
         if rivals and _can_reach(plan, rivals, limit):
+            if {rival.instance for rival in rivals} <= plan.find_unadopted_arrivals(step):
+                return Unjudged.NEXT_PLAN
             survivors = [rival for rival in rivals if not plan.is_doomed(rival.instance.node)]
             if resource.is_connection and not survivors:
                 return Exemption.CONNECTION_RECOVERY

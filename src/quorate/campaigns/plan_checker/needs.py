@@ -181,6 +181,8 @@ def _judge_life_cycle(plan: Plan, step: Step) -> Finding:
         for name, other_history in plan.cluster.histories_of(resource).items():
             if plan.cluster.is_lost(name) and other_history.pending and other_history.pending.operation == "start":
                 return Exemption.REPEATED_START
+        if step.instance in plan.find_unadopted_arrivals(step):
+            return Unjudged.NEXT_PLAN
         if history is None or (history.pending is None and (history.failure is None or history.has_failed)):
             return Unjudged.NEXT_PLAN if plan.is_migration_unconfirmed(resource) else "is started again without a stop"
     if operation == "migrate_from":

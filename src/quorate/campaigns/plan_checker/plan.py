@@ -129,6 +129,17 @@ class Plan:
         ids = (resource, *(id for need in self.cluster.configuration.needs[resource] for id in need.providers))
         return migration is not None and any(self.find_steps(id, "probe", node=migration.target.node) for id in ids)
 
+    def find_unadopted_arrivals(self, step: Step) -> set[Instance]:
+        """Return the targets of the migrations outside the graph for which the step waits.
+
+        The result of such a migration ends the plan, so the next plan deals with the copy on the target.
+        """
+        return {
+            Instance(other.instance.resource, other.target)
+            for other in self.external_steps
+            if other.operation == "migrate_to" and self.is_before(other, step)
+        }
+
     def is_group_incomplete(self, instance: Instance) -> bool:
         """Return whether some, but not all members of the instance's group run on its node in the end."""
         members = self.cluster.configuration.group_members.get(instance.resource, ())

@@ -354,3 +354,11 @@ def test_a_step_waits_only_for_the_connection_that_its_own_router_is_opening(ope
     assert "NEEDS a" not in broken(cib, "stop:a@r/n1 stop:r@n1")
     assert "NEEDS a" in broken(cib, "stop:a@r/n2 stop:r@n1")
     assert "NEEDS a" in broken(cib, "stop:a@r/n1; stop:r@n1")
+
+
+def test_a_start_behind_a_migration_that_is_not_adopted_is_left_to_the_next_plan() -> None:
+    cib = build_cib(GUEST, history="start:vm@n1 asyncmon:vm@n1=7 migrate_to:vm@n1>n2*")
+    assert not broken(cib, "stop:vm@n1 start:vm@n2") and not broken(cib, "stop:vm@n1 start:vm@n3")
+    assert "NEEDS vm" in broken(cib, "stop:vm@n1; start:vm@n2")
+    assert "EXCLUSIVE vm" in broken(cib, "stop:vm@n1; start:vm@n3")
+    assert "EXCLUSIVE vm" in broken(cib, "migrate_to:vm@n1>n2* stop:vm@n1 start:vm@n3")
