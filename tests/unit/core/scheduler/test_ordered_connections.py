@@ -7,6 +7,7 @@ from tests.build import NOW, clone, meta, primitive
 from tests.unit.core.scheduler.policy_helpers import (
     ABSENT,
     FAR,
+    FENCING,
     OUTDATED,
     POWER,
     STARTED,
@@ -86,3 +87,34 @@ def test_a_guest_node_stays_connected_if_maintenance_keeps_its_machine_from_rest
     calls = Calls(add_remote(root, "guest", ran("a", ABSENT)))
     assert calls.in_order("a stop n1", "a start n1")
     assert any(name.startswith("guest stop") for name in calls.changes) == (maintenance == "false")
+
+
+def build_disconnected(provider, orders, on_n1=ABSENT):
+    """Return a cluster in which `a` was last seen running on a remote node, whose connection no member has."""
+    history = ran("b", ABSENT) + connected("far", ABSENT)
+    constraints = orders + '<rsc_location id="never" rsc="b" node="far" score="-INFINITY"/>'
+    constraints += '<rsc_location id="home" rsc="a" node="far" score="100"/>'
+    resources = provider + primitive("b") + FAR + POWER
+    root = build(resources, constraints, n1=history + ran("a", on_n1), n2=history + ran("a", ABSENT), **FENCING)
+    return add_remote(root, "far", ran("a", STARTED) + ran("b", ABSENT), in_ccm="true", node_fenced="0")
+
+
+def find_calls(calls, *prefixes):
+    return [next(name for name in calls.changes if name.startswith(prefix)) for prefix in prefixes]
+
+
+def test_a_dependent_waits_for_the_connection_to_its_providers_node():
+    calls = Calls(build_disconnected(primitive("a"), order("a", "b")))
+    assert calls.in_order(*find_calls(calls, "far start", "b start"))
+
+
+def test_a_dependent_does_not_wait_for_a_connection_if_another_instance_serves():
+    calls = Calls(build_disconnected(clone("all", primitive("a")), order("all", "b"), STARTED))
+    assert not calls.in_order(*find_calls(calls, "far start", "b start"))
+
+
+@pytest.mark.parametrize("options", ["", 'kind="Optional"'])
+def test_a_connection_that_follows_the_dependent_is_still_opened(options):
+    calls = Calls(build_disconnected(primitive("a"), order("a", "b") + order("b", "far", options)))
+    connection, dependent = find_calls(calls, "far start", "b start")
+    assert not (calls.in_order(connection, dependent) and calls.in_order(dependent, connection))

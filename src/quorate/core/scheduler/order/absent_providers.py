@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
+from itertools import product
 
 from ..cluster import BUNDLE, CLONE, Cluster, Node, Resource, Role
 from ..cluster.queries import lineage_of, strip_instance_number
@@ -10,7 +11,7 @@ from ..constraints import Constraints
 from ..constraints.orders import Order
 from ..constraints.values import NODE_NAME_ATTRIBUTE
 from ..steps.terms import Step, StepIndex
-from .edges import BLOCKS, ENABLES, SUPPORTS, Edge, link, require_when_needed
+from .edges import BLOCKS, ENABLES, PRECEDES, SUPPORTS, Edge, link, require_when_needed
 from .phases import milestone, work_of
 
 
@@ -21,6 +22,8 @@ def list_absence_edges(
         return
     dependencies = [order for order in orders if order.is_dependency]
     yield from _require_local_instances(constraints, dependencies, steps)
+    for order in dependencies if cluster.have_remote_nodes else ():
+        yield from _await_connections(order, steps)
     stopping = {pending.rsc for pending in cluster.pending_operations if pending.op.task == "stop"}
     absent = {
         rsc
@@ -34,6 +37,20 @@ def list_absence_edges(
     for order in dependencies if unpromoted else ():
         unusable = unpromoted if order.first_task == "promote" else absent
         yield from _require_present_provider(order, steps, unusable, stopping)
+
+
+def _await_connections(order: Order, steps: StepIndex) -> Iterator[Edge]:
+    """A provider on a disconnected remote node counts as running. But only a new connection shows that it lives."""
+    hosts: dict[str, list[Node]] = {}  # by primitive, for all its instances
+    for step in (step for first in order.firsts for step in work_of(steps, first, order.first_task)):
+        if step.resource is not None and step.node is not None and step.node in step.resource.running_on:
+            hosts.setdefault(strip_instance_number(step.resource.id), []).append(step.node)
+    for nodes in hosts.values():
+        connections = [node.remote_resource for node in nodes if node.is_remote and node.remote_resource is not None]
+        if len(connections) == len(nodes) and not any(connection.running_on for connection in connections):
+            starts = (start for connection in connections for start in steps.of(connection, "start"))
+            for start, step in product(starts, work_of(steps, order.then, order.then_task)):
+                yield Edge(start, PRECEDES, step, optional_order=order)  # The connection may need the dependent.
 
 
 def _find_leaving(cluster: Cluster, task: str) -> set[Resource]:

@@ -34,7 +34,7 @@ class Edge(msgspec.Struct, frozen=True, gc=False):
     first: Step
     kind: EdgeKind
     then: Step
-    optional_order: Order | None = None  # Set if this wait comes from an order with `kind=Optional`.
+    optional_order: Order | None = None  # Set if a cycle may cancel this wait, as for `kind=Optional`.
 
 
 class Addition(NamedTuple):
