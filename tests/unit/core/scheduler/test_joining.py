@@ -68,3 +68,23 @@ def test_the_dependent_of_an_unmanaged_provider_on_the_joining_node_keeps_runnin
     cluster.add("primitive[@id='db']", meta("db", is_managed="false"))
     cluster.set_state("n3", join="pending")
     assert cluster.run() == []
+
+
+def test_the_monitor_of_an_earlier_promotion_spares_no_probe(database):
+    monitor = '<operations><op id="m" name="monitor" interval="9s" role="Promoted"/></operations>'
+    cluster = SteppedCluster(clone("ms", database, promotable="true"))
+    cluster.add("primitive[@id='db']", monitor)
+    cluster.set_on_node("n1", "master-db", 10)
+    cluster.run()
+    record = cluster.find("node_state[@uname='n1']//lrm_rsc_op[@id='db_monitor_9000']")
+    history = record.getparent()
+    cluster.set_on_node("n1", "standby", "on")
+    cluster.run()
+    history.append(record)  # A node that stops everything by itself deletes no record.
+    cluster.remove("instance_attributes[@id='n1-standby']")
+    cluster.run(until="begin db start n1")
+    cluster.remove("node_state[@uname='n3']/lrm")
+    cluster.set_state("n3", join="pending")
+    assert cluster.run() == ["db start n1"]
+    cluster.set_state("n3", join="member")
+    assert "db promote n1" in cluster.run()

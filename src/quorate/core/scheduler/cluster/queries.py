@@ -154,6 +154,14 @@ def is_active_now(rsc: Resource) -> bool:
     )
 
 
+def is_surely_promoted(rsc: Resource) -> bool:
+    """Return whether the primitive is promoted and sound.
+
+    A start in flight hides the record of the last stop, so an older monitor may show a role that has ended.
+    """
+    return rsc.role is Role.PROMOTED and not (rsc.failed or rsc.start_pending)
+
+
 def is_blocked(rsc: Resource) -> bool:
     """Return whether the resource or any descendant is blocked by a failure."""
     return (rsc.blocked and not rsc.serves_while_blocked) or any(map(is_blocked, rsc.children))

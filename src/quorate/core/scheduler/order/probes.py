@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from ..cluster import Cluster, Node, Resource, Role
-from ..cluster.queries import instances_of, primitives_below
+from ..cluster import Cluster, Node, Resource
+from ..cluster.queries import instances_of, is_surely_promoted, primitives_below
 from ..placement import Placement
 from ..steps.connections import container_of
 from ..steps.fencing import Outlook
@@ -93,7 +93,7 @@ def _list_new_roles(cluster: Cluster, steps: StepIndex, rsc: Resource) -> Iterat
             if not instance.running_on:
                 yield from steps.of(part, "start")
             if cluster.policy.promotion_awaits_probe:
-                kept_on = part.running_on if part.role is Role.PROMOTED and not part.failed else ()
+                kept_on = part.running_on if is_surely_promoted(part) else ()
                 yield from (promotion for promotion in steps.of(part, "promote") if promotion.node not in kept_on)
 
 

@@ -29,6 +29,7 @@ from ..cluster.queries import (
     can_fence,
     hard_error_scope,
     has_instance_limit,
+    is_surely_promoted,
     operation_settings,
     primitives_below,
 )
@@ -104,7 +105,7 @@ def _is_promotion_premature(draft: Draft, clone: Resource) -> bool:
     monitors = (step for part in parts for step in draft.plan.steps.of(part, "monitor"))
     return (
         any(part.role is Role.PROMOTED for part in parts)
-        and any(part.failed or part.role < Role.PROMOTED for part in chosen)
+        and not all(map(is_surely_promoted, chosen))
         and any(step.node is not None and step.node.pending and not step.interval_ms for step in monitors)
     )
 
