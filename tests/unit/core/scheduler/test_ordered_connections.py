@@ -8,6 +8,7 @@ from tests.unit.core.scheduler.policy_helpers import (
     ABSENT,
     FAR,
     FENCING,
+    IN_FLIGHT,
     OUTDATED,
     POWER,
     STARTED,
@@ -89,13 +90,14 @@ def test_a_guest_node_stays_connected_if_maintenance_keeps_its_machine_from_rest
     assert any(name.startswith("guest stop") for name in calls.changes) == (maintenance == "false")
 
 
-def build_disconnected(provider, orders, on_n1=ABSENT):
+def build_disconnected(provider, orders, on_n1=ABSENT, connection=ABSENT):
     """Return a cluster in which `a` was last seen running on a remote node, whose connection no member has."""
-    history = ran("b", ABSENT) + connected("far", ABSENT)
+    first = ran("a", on_n1) + ran("b", ABSENT) + connected("far", connection)
+    second = ran("a", ABSENT) + ran("b", ABSENT) + connected("far", ABSENT)
     constraints = orders + '<rsc_location id="never" rsc="b" node="far" score="-INFINITY"/>'
     constraints += '<rsc_location id="home" rsc="a" node="far" score="100"/>'
     resources = provider + primitive("b") + FAR + POWER
-    root = build(resources, constraints, n1=history + ran("a", on_n1), n2=history + ran("a", ABSENT), **FENCING)
+    root = build(resources, constraints, n1=first, n2=second, **FENCING)
     return add_remote(root, "far", ran("a", STARTED) + ran("b", ABSENT), in_ccm="true", node_fenced="0")
 
 
@@ -103,8 +105,9 @@ def find_calls(calls, *prefixes):
     return [next(name for name in calls.changes if name.startswith(prefix)) for prefix in prefixes]
 
 
-def test_a_dependent_waits_for_the_connection_to_its_providers_node():
-    calls = Calls(build_disconnected(primitive("a"), order("a", "b")))
+@pytest.mark.parametrize("connection", [ABSENT, STARTED | IN_FLIGHT])
+def test_a_dependent_waits_for_the_connection_to_its_providers_node(connection):
+    calls = Calls(build_disconnected(primitive("a"), order("a", "b"), connection=connection))
     assert calls.in_order(*find_calls(calls, "far start", "b start"))
 
 

@@ -47,7 +47,8 @@ def _await_connections(order: Order, steps: StepIndex) -> Iterator[Edge]:
             hosts.setdefault(strip_instance_number(step.resource.id), []).append(step.node)
     for nodes in hosts.values():
         connections = [node.remote_resource for node in nodes if node.is_remote and node.remote_resource is not None]
-        if len(connections) == len(nodes) and not any(connection.running_on for connection in connections):
+        is_connected = any(connection.running_on and not connection.start_pending for connection in connections)
+        if len(connections) == len(nodes) and not is_connected:
             starts = (start for connection in connections for start in steps.of(connection, "start"))
             for start, step in product(starts, work_of(steps, order.then, order.then_task)):
                 yield Edge(start, PRECEDES, step, optional_order=order)  # The connection may need the dependent.
