@@ -118,6 +118,8 @@ def test_a_dependent_does_not_wait_for_a_connection_if_another_instance_serves()
 
 @pytest.mark.parametrize("options", ["", 'kind="Optional"'])
 def test_a_connection_that_follows_the_dependent_is_still_opened(options):
-    calls = Calls(build_disconnected(primitive("a"), order("a", "b") + order("b", "far", options)))
+    root = build_disconnected(primitive("a"), order("a", "b") + order("b", "far", options))
+    calls = Calls(root)
     connection, dependent = find_calls(calls, "far start", "b start")
-    assert not (calls.in_order(connection, dependent) and calls.in_order(dependent, connection))
+    assert calls.in_order(dependent, connection) and not calls.in_order(connection, dependent)
+    assert "order-waived" not in message_codes(root)

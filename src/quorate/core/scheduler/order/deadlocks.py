@@ -43,6 +43,7 @@ def _find_optional_waits(plan: Plan) -> dict[_Wait, list[Order]]:
     """Return the waits that only optional orders ask for, each with those orders. The last is given up first.
 
     The ranking depends only on the configuration. So a later plan for the rest of the work gives up the same waits.
+    A mandatory order is here for its wait for a provider's connection, which yields to all that the user has written.
     """
     edges = [
         edge for edge in plan.edges if edge.kind is PRECEDES and edge.first in plan.inputs and edge.then in plan.inputs
@@ -50,7 +51,7 @@ def _find_optional_waits(plan: Plan) -> dict[_Wait, list[Order]]:
     firm = {(edge.first, edge.then) for edge in edges if edge.optional_order is None}
     waits = [((edge.first, edge.then), order) for edge in edges if (order := edge.optional_order) is not None]
     optional: dict[_Wait, list[Order]] = {}
-    for wait, order in sorted(waits, key=lambda pair: pair[1].is_inverse):
+    for wait, order in sorted(waits, key=lambda pair: (pair[1].is_mandatory, pair[1].is_inverse)):
         if wait not in firm:
             optional.setdefault(wait, []).append(order)
     return optional
@@ -68,14 +69,14 @@ def _list_endless_waits(plan: Plan, optional: Collection[_Wait], cycles: Sequenc
 
 
 def _give_up(plan: Plan, optional: Mapping[_Wait, Sequence[Order]], waits: Sequence[_Wait]) -> Plan:
-    """Return the plan without these waits, and with one warning for each constraint that asks for any of them."""
+    """Return the plan without these waits, and with one warning for each optional order that asks for any of them."""
     inputs, warnings = dict(plan.inputs), {}
     for then, firsts in index_links((then, first) for first, then in waits).items():
         dropped = set(firsts)
         inputs[then] = [first for first in inputs[then] if first not in dropped]
     for first, then in waits:
         for order in optional[first, then]:
-            if order.id not in warnings:
+            if order.id not in warnings and not order.is_mandatory:
                 text = say("warnings.order-waived", name=order.id, then=then.key, first=first.key)
                 warnings[order.id] = Message("order-waived", text, order.id)
     messages = [*plan.messages, *(warning for warning in warnings.values() if warning not in plan.messages)]
