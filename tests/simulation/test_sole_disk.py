@@ -300,6 +300,19 @@ def test_a_write_that_is_acknowledged_after_the_peers_loss_is_kept_as_a_fork(is_
     )
 
 
+def test_a_write_that_changes_nothing_does_not_displace_the_peers_change():
+    outage = Outage(2)
+    outage.cluster.fence_device.fail_probability = 1.0
+    assert write(outage.cluster, "SYNC") == 0
+    outage.cut("n2")
+    assert write(outage.cluster, "SYNC") == 0
+    assert write(outage.cluster, "ASYNC", "n2") == 0
+    outage.heal()
+    outage.wait(10)
+    assert read(outage.cluster) == "ASYNC"
+    assert not any(node.machine.disk.forks for node in outage.nodes.values())
+
+
 def lose_all_but(survivors, size, policy):
     outage = Outage(size, f"-F configure property no-quorum-policy={policy}")
     outage.cluster.fence_device.fail_probability = 1.0

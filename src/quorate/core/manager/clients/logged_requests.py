@@ -116,9 +116,11 @@ class LoggedRequests:
 
         That is so if the change was applied in a view that could write, but has ended before the commit.
         """
-        state = self._cluster.state
+        state, open_request = self._cluster.state, self._open_requests.get(key)
         if (entry is not None and not _needs_disks(entry)) or state.request_outcomes[key][0]:
             return False
+        if open_request is not None and open_request.has_changed_nothing:
+            return False  # The mark would count as a change, and could outrank a real one of the other partition.
         return not (state.fork_name or state.is_provisional) or not self._cluster.log.is_committed(_fork_mark_id(key))
 
     def _mark_as_fork(self, key: str, open_request: OpenRequest) -> list[ManagerOutput]:
@@ -186,6 +188,7 @@ class LoggedRequests:
             if open_request.is_provisional:
                 entry = msgspec.structs.replace(change, forced=True, is_provisional=True)
         open_request.is_submitted = open_request.was_submitted = True
+        open_request.has_changed_nothing = False
         return [fx.SubmitEntry(entry=entry)]
 
     def _classify(
@@ -226,6 +229,7 @@ class LoggedRequests:
                         self._view(),
                     )
                     open_request.rc, open_request.message = event.rc, event.message
+                    open_request.has_changed_nothing = not event.changed
             case ev.EntryCommitted():
                 open_request.is_committed = True
             case ev.EntryLost():

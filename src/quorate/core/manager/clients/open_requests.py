@@ -56,6 +56,7 @@ class OpenRequest(msgspec.Struct):
     is_provisional: bool = False  # the change was last submitted as a provisional one (`provisional_changes`)
     is_agent_attribute: bool = False  # one disk of a pair is enough for the change (`replication/agent_attributes`)
     lineage_view: ViewId | None = None  # the last view in which a lineage or a fork's mark was requested for it
+    has_changed_nothing: bool = False  # the entry was applied, but the state already had its content
 
 
 def _is_from_root(event: ev.Asked) -> bool:
