@@ -11,6 +11,7 @@ from quorate.campaigns.watching.mutants import BUGS
 from quorate.campaigns.watching.plan import SCENARIOS, SERVER, draw_plan
 from quorate.campaigns.watching.run import Damage, ServiceRun
 from quorate.model.ids import SECOND
+from quorate.simulation.world import Violation
 from tests.simulation.regressions import without_shipped_settings
 
 CATCHING_SEEDS = {
@@ -93,3 +94,17 @@ def test_only_a_service_without_stickiness_returns_to_its_fenced_node(is_sticky,
     run = ServiceRun(81160001, plan, has_events=False)
     run.run()
     assert run.cluster.owners(SERVER) == [owner]
+
+
+def test_an_outage_after_the_failback_is_caught():
+    run = ServiceRun(81160001, replace(draw_plan(81160001), is_sticky=False), has_events=False)
+
+    def cut_power_after_failback():
+        if run.cluster.nodes["n1"].machine.boot_count > 1 and run.cluster.owners(SERVER) == ["n1"]:
+            run.world.after(10 * SECOND, run.cluster.nodes["n1"].power_off)
+        else:
+            run.world.after(SECOND, cut_power_after_failback)
+
+    cut_power_after_failback()
+    with pytest.raises(Violation, match="second-outage"):
+        run.run()

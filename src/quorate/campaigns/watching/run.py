@@ -77,7 +77,7 @@ class ServiceRun(Observer):
         self.damage = Damage.NONE
         self.outage_ns: int | None = None
         self._disturbed_at: int | None = None
-        self._was_fenced = False
+        self._was_fenced = self._has_failed_back = False
         self._duplicate_since: int | None = None
 
     def run(self) -> None:
@@ -94,14 +94,17 @@ class ServiceRun(Observer):
             self._check_owners()
             if self.outage_ns is None and self._find_serving_node() is not None:
                 self.outage_ns = self.world.now - self._disturbed_at
-            if plan.act == "crash-and-failed-start" and self.outage_ns and self._find_serving_node() is None:
-                if not self._may_fail_back():
+            if plan.act == "crash-and-failed-start" and self.outage_ns:
+                serving_node = self._find_serving_node()
+                self._has_failed_back |= self._was_fenced and serving_node == PREFERRED_NODE
+                if serving_node is None and not self._may_fail_back():
                     raise Violation("second-outage", "the service had recovered, and is down again")
         self.damage = self._assess_damage(node)
 
     def _may_fail_back(self) -> bool:
         """Return whether the configuration sends the service back: the reboot of its preferred node erases the failure."""
-        return self.plan.on_fail == "fence" and self._was_fenced and not self.plan.is_sticky
+        is_back = self._was_fenced and self.cluster.nodes[PREFERRED_NODE].manager is not None
+        return self.plan.on_fail == "fence" and not self.plan.is_sticky and is_back and not self._has_failed_back
 
     def _prepare(self) -> str:
         """Bring the cluster to the same state in both runs, and return the node that serves then."""
