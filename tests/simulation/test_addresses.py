@@ -23,6 +23,7 @@ from quorate.campaigns.addresses.scenarios import SCENARIOS
 from quorate.model.ids import SECOND
 from quorate.simulation.addresses.lan import Proxy
 from quorate.simulation.faults.lans import NicDown, NicRemoval
+from quorate.simulation.world import Violation
 
 from . import regressions
 from .address_helpers import assert_undisturbed, crm, formed, inject
@@ -391,3 +392,13 @@ def test_a_yielded_copy_stays_beneath_a_database_only_until_the_lost_nodes_promi
     inject(cluster, "one-way-cut", 25, "n1")
     assert "address-yielded" in cluster.report_codes and 5 * SECOND < cluster.overlap_ns < 8 * SECOND
     assert (cluster.holders, cluster.owners(DATABASE), cluster.outage_ns) == (["n1"], [], 0)
+
+
+def test_a_holder_that_awaits_its_databases_stop_must_not_get_a_rival(monkeypatch):
+    cluster = formed()
+    monkeypatch.setattr(AddressChecker, "_awaits_database_stop", lambda *_: True)
+    checker = AddressChecker(cluster)
+    cluster.wait(2)
+    (rival,) = set(cluster.nodes) - set(cluster.holders)
+    with pytest.raises(Violation, match="taken-from-holder"):
+        checker.on_service_started(rival, ADDRESS)

@@ -25,6 +25,7 @@ class AddressChecker(Observer):
         self._on_lan_since: dict[str, int] = {}  # by node: since when it is on a LAN that loses nothing
         self._holder_since: dict[str, int] = {}  # the same for the holders among them
         self._yielded_nodes: set[str] = set()  # those that have yielded the address, and not stopped it yet
+        self._awaited_stop_at: dict[str, int] = {}  # by node: when it last had to keep its copy for the database
         self._poll()
 
     def _poll(self) -> None:
@@ -34,8 +35,12 @@ class AddressChecker(Observer):
         # A node whose manager hangs can neither show that it serves nor give up its copy.
         nodes = [node for node in nodes if cluster.nodes[node].manager_process.stopped_until <= now]
         self._holder_since = {node: self._holder_since.get(node, now) for node in cluster.holders if node in nodes}
-        self._holder_since |= {node: now for node in self._holder_since if self._awaits_database_stop(node)}
-        old_holders = [node for node, since in self._holder_since.items() if now - since > OVERLAP_NS_MAX]
+        self._awaited_stop_at |= {node: now for node in self._holder_since if self._awaits_database_stop(node)}
+        old_holders = [
+            node
+            for node, since in self._holder_since.items()
+            if now - max(since, self._awaited_stop_at.get(node, 0)) > OVERLAP_NS_MAX
+        ]
         if len(old_holders) > 1:
             raise Violation("two-holders", f"{' and '.join(old_holders)} have both answered for more than 5 s")
         cluster.world.after(POLL_NS, self._poll)
