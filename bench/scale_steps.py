@@ -23,7 +23,7 @@ import msgspec
 from bench.nodes import cpu_times
 from bench.results import format_table
 from bench.turns import STEADY_S, Side, find_dc, wait_until_idle
-from quorate.lab import Laboratory
+from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import ClusterStack, Configuration, QuorateStack, StackError
 from quorate.lab.stacks.configuration import dummy_configuration
@@ -193,12 +193,18 @@ class LargeCluster:
 
     def restart_each(self) -> None:
         for node in self._nodes:
-            self._shut_down(node)
-            self._lab.power_off(node)
-            self._lab.power_on(node)
-            self._wait_until_online()
-            self._wait_until_running(self._resource_count)
-            wait_until_idle(self._lab)
+            try:
+                self._restart(node)
+            except (LaboratoryError, StackError) as error:
+                raise type(error)(f"at the restart of {node}: {error}") from error
+
+    def _restart(self, node: str) -> None:
+        self._shut_down(node)
+        self._lab.power_off(node)
+        self._lab.power_on(node)
+        self._wait_until_online()
+        self._wait_until_running(self._resource_count)
+        wait_until_idle(self._lab)
 
     def _shut_down(self, node: str) -> None:
         """Stop the stack as its units do: Corosync after Pacemaker."""
