@@ -203,3 +203,20 @@ def test_an_expiry_that_is_lost_with_the_log_is_repeated():
     repair_disk(pair)
     reconnect(pair)
     assert take_leader_key(pair, "n2")
+
+
+@pytest.mark.parametrize(("absent_seconds", "ttl_ms"), [(0, 1000 * TTL_SECONDS), (TTL_SECONDS + 2, -1)])
+def test_a_lease_whose_first_key_only_the_peer_has_committed_ends_with_that_key(absent_seconds, ttl_ms):
+    pair = Pair()
+    pair.handle("n2", MAY_FAIL_OVER)
+    lease = pair.await_reply(pair.ask("n1", rq.GrantLeaseRequest(1000 * TTL_SECONDS))).lease
+    pair.nodes_with_failed_disk.add("n1")
+    pair.ask("n1", rq.TransactionRequest(Transaction((), (Put(b"leader", b"n1", lease),))))
+    pair.deliver_all()
+    assert b"leader" in pair.stores["n2"].log.table.rows
+    pair.wait(absent_seconds)
+    repair_disk(pair)
+    pair.start_view(5, has_peer=True)
+    while not pair.stores["n1"].is_renewable:
+        pair.deliver_next()
+    assert renew(pair, lease) == rq.LeaseReply(lease, ttl_ms)
