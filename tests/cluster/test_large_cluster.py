@@ -14,11 +14,9 @@ from bench.scale_steps import PLACES, STEPS, take_steps
 from quorate.lab.stacks.quorate import BIN
 
 from .daily_cluster import SETTINGS
-from .mixed_versions_helpers import unpack_release
+from .mixed_versions_helpers import LAST_RELEASE, unpack_release
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.long, pytest.mark.extended]
-
-LAST_RELEASE = "c1dfdbae3"
 
 
 @pytest.mark.parametrize("old_nodes", ["n1|n3|n5", "n2|n4|n6"])

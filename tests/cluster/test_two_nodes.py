@@ -27,14 +27,13 @@ from quorate.model.settings.options import TOKEN_MS_DEFAULT
 from tests.waiting import until
 
 from .live import SHORT_TOKEN_MS, plan_web_cluster, retrying, start_cluster
-from .mixed_versions_helpers import unpack_release
+from .mixed_versions_helpers import LAST_RELEASE, unpack_release
 from .rounds import cuts, tell
 from .settling import wait_until_recovered
 
 pytestmark = pytest.mark.namespaces
 
 NODES = ("n1", "n2")
-LAST_RELEASE = "c1dfdbae3"
 SWITCH_S = 2.0  # from the request to the confirmation, typical of a BMC
 
 
