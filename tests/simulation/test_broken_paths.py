@@ -1,19 +1,24 @@
 """Test whole nodes with the default token timeout on networks that fail only in part."""
 
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
 from quorate.campaigns.group.paths import run_broken_path
+from quorate.core.membership.configuration import EngineConfiguration
+from quorate.core.messaging.forwarding import Forwarder
 from quorate.model.engine import group
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
 from quorate.simulation.cluster import SimulatedCluster
+from quorate.simulation.engines import heartbeat
 from quorate.simulation.engines.heartbeat import HeartbeatEngines
 from quorate.simulation.world import World
 from tests.build import cib_xml, device
 from tests.simulation.fence_races import LONG_TOKEN_MS
 from tests.simulation.patient_cluster import SERVICE, PatientCluster
+from tests.simulation.regressions import assert_catches
 from tests.simulation.watchdog_cluster import WatchdogCluster
 from tests.unit.tools.served_cluster import format_settings
 
@@ -21,10 +26,10 @@ from tests.unit.tools.served_cluster import format_settings
 class TwoLinkCluster(PatientCluster):
     """The nodes have the links net0 and net1, and a fenced node reboots."""
 
-    def __init__(self, size, active="n1"):
+    def __init__(self, size, active="n1", token_ms=LONG_TOKEN_MS, token_min_ms=0):
         names = tuple(f"n{number}" for number in range(1, size + 1))
         addresses = ", ".join(f'{name} = "127.0.1.{name[1:]}"' for name in names)
-        text = format_settings(Path("/unused"), names, token_ms=LONG_TOKEN_MS)
+        text = f"token_min_ms = {token_min_ms}\n" + format_settings(Path("/unused"), names, token_ms=token_ms)
         text += f'[[links]]\nname = "net1"\nkind = "udp"\naddresses = {{ {addresses} }}\n'
         configuration = cib_xml(
             SERVICE + device("bmc", "fence_sim", pcmk_host_list=" ".join(names)),
@@ -92,7 +97,49 @@ def test_a_broken_path_and_its_repair_cost_nothing(size, paths):
     assert not any(node.engine.forwarder.neighbours for node in site.nodes.values())
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.fixture
+def real_heartbeat_rate(monkeypatch):
+    """The simulator usually sends only four heartbeats in a pace, so that four missing ones are a whole short token."""
+    monkeypatch.setattr(heartbeat, "ReducedHeartbeatConfiguration", EngineConfiguration)
+
+
+@pytest.mark.usefixtures("real_heartbeat_rate")
+@pytest.mark.parametrize("paths", [[(1, 3), (3, 1)], [(3, 1)], [(1, 3)]], ids=str)
+@pytest.mark.parametrize("token_ms", [400, 1000, 1900])
+def test_a_broken_path_costs_nothing_with_a_short_token(token_ms, paths):
+    site = TwoLinkCluster(3, active="n3", token_ms=token_ms)
+    for path in paths:
+        site.cut_one_way(*path)
+    site.wait(4)
+    site.network.heal()
+    site.wait(3)
+    assert (site.harm, site.cluster.owners("web")) == ([], ["n3"])
+    assert not any(node.engine.forwarder.neighbours for node in site.nodes.values())
+
+
+@pytest.mark.long
+def test_a_broken_path_costs_nothing_after_the_token_has_shrunk():
+    site = TwoLinkCluster(3, active="n3", token_ms=1000, token_min_ms=250)
+    site.wait(60)
+    assert site.nodes["n1"].engine.detector.silence_timeout_ns == SECOND // 4
+    site.cut_one_way(3, 1)
+    site.wait(3)
+    assert (site.harm, site.cluster.owners("web")) == ([], ["n3"])
+
+
+@pytest.mark.usefixtures("real_heartbeat_rate")
+@pytest.mark.parametrize("rule", ["is_late", "is_missed_by"])
+def test_a_short_token_needs_the_early_signs_of_a_broken_path(rule):
+    def scenario():
+        site = TwoLinkCluster(3, active="n3", token_ms=1000)
+        site.cut_one_way(3, 1)
+        site.wait(3)
+        assert not site.fenced, "fenced"
+
+    assert_catches(mock.patch.object(Forwarder, rule, lambda *_: False), scenario, "fenced")
+
+
+@pytest.mark.parametrize("seed", range(4))
 def test_messages_and_restarts_pass_a_broken_path(seed):
     assert run_broken_path(seed).violation is None
 

@@ -338,8 +338,8 @@ class GroupChecker:
                     )
 
     def _had_neighbour(self, sender: int, receiver: int, cutoff: int) -> bool:
-        """Return whether a third node could forward between the two after `cutoff`. A short token allows none."""
-        return self._token_timeout_ns >= 2 * SECOND and any(
+        """Return whether a third node could forward between the two after `cutoff`."""
+        return any(
             all(
                 (since := self._network.unreachable_since(*path)) is None or since >= cutoff
                 for path in ((sender, node), (node, receiver))

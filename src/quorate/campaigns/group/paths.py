@@ -12,7 +12,8 @@ from quorate.simulation.world import Violation
 from .cluster import GroupCluster
 from .run import GroupSeedResult
 
-TOKEN_MS = 2400  # This is the shortest default, that of a virtual IP.
+# The first is the shortest default, that of a virtual IP. The others leave no time to wait for a pace of silence.
+TOKENS_MS = (2400, 1500, 1000, 400)
 MESSAGE_BYTES = 20_000
 FAULT_SECONDS = 4  # This outlasts the token.
 
@@ -21,7 +22,7 @@ def run_broken_path(seed: int) -> GroupSeedResult:
     rng = random.Random(f"path {seed}")
     nodes, links = rng.randint(3, 4), rng.choice((("lan",), ("lan", "ring"), ("multicast",)))
     try:
-        _simulate(GroupCluster(f"path/{seed}", nodes, token_ms=TOKEN_MS, links=links), rng)
+        _simulate(GroupCluster(f"path/{seed}", nodes, token_ms=TOKENS_MS[seed % len(TOKENS_MS)], links=links), rng)
     except Violation as violation:
         return GroupSeedResult(seed, nodes, str(violation))
     return GroupSeedResult(seed, nodes, None)

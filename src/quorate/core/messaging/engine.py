@@ -193,7 +193,10 @@ class HeartbeatEngine:
         """Ask for the beats that are overdue, and set a timer if the next request is due before the next beat."""
         request_at = self.pacing.next_request_at()
         if request_at is not None and request_at <= now:
-            self._send_unnumbered_beats(self.pacing.take_overdue_paths(now), wire.FLAG_ANSWER_REQUESTED, now)
+            paths = self.pacing.take_overdue_paths(now)
+            if any(self.forwarder.is_late(self.detector.peers[peer].links[name], now) for peer, name in paths):
+                self._end_calm(now)
+            self._send_unnumbered_beats(paths, wire.FLAG_ANSWER_REQUESTED, now)
             request_at = self.pacing.next_request_at()
         if request_at is not None and request_at < (self._outbox.timer_deadline("beat") or 0):
             self._outbox.set_timer("overdue", request_at)
@@ -331,11 +334,11 @@ class HeartbeatEngine:
         self._advance_changeover(now)
         self.pacing.update_calm(self._is_view_settled, now)
         self._beat_interval = self._choose_beat_interval()
+        if not self.pacing.is_calm and (changes := self.forwarder.update_links(now)):
+            self._on_link_changes(changes, now)
         self._send_beats(now)
         self._outbox.set_timer("beat", now + self._beat_interval)
         self._check_timeouts(now)
-        if not self.pacing.is_calm and (changes := self.forwarder.update_links(now)):
-            self._on_link_changes(changes, now)
         self._prepare_for_timeout(now)
         self._diagnoses.diagnose_links(now)
         for peer in self._delivery.check_unresponsive(now):
@@ -448,7 +451,9 @@ class HeartbeatEngine:
             version_range=self.configuration.protocol_versions,
             settings_epoch=self._changeover.target.epoch,
             token_ms=-(-self.detector.own_silence_timeout_ns // MILLISECOND),
-            unreachable_peers=self.forwarder.list_unreachable_peers(self.pacing.is_calm and not self._has_silent_peer),
+            unreachable_peers=self.forwarder.list_unreachable_peers(
+                self.pacing.is_calm and not self._has_silent_peer, now
+            ),
         )
 
     def _link_flags(self, link: LinkConfiguration, heard_peers: tuple[NodeId, ...]) -> int:
@@ -581,7 +586,8 @@ class HeartbeatEngine:
         link.peer_timestamp, link.peer_timestamp_at = beat.timestamp_us, now
         link.is_heard_by_peer = beat.hears_on_this_link(self._own_id)
         link.peer_loses_large_beats = bool(beat.flags & wire.FLAG_LARGE_LOST)
-        if not (self.pacing.on_beat((peer, link_name), beat.flags, now) and link.is_heard_by_peer):
+        may_stay_calm = self.pacing.on_beat((peer, link_name), beat.flags, now) and link.is_heard_by_peer
+        if not may_stay_calm or self.forwarder.is_missed_by(beat):
             self._end_calm(now)
         elif peer == self._delivery.view_key[1]:
             self._follow_coordinator(beat, now)
