@@ -6,15 +6,21 @@ import asyncio
 import contextlib
 from collections.abc import Iterator
 from pathlib import Path
+from types import SimpleNamespace
+from unittest.mock import MagicMock
 
 import msgspec
 import pytest
 
 from quorate.arbiter_servers.lock_service.sqlite_store import SqliteStore
+from quorate.cli import arbiters_reset
 from quorate.host.arbiters import Surroundings, open_driver, reset
 from quorate.model.arbiters import Arbiter, Operation, Question, Verdict
 from quorate.model.words import LocalizedError
+from quorate.tools.changes.proposal import ChangeOptions
+from quorate.tools.failure import CommandFailed
 from tests.unit.host.arbiters.surroundings import surroundings
+from tests.waiting import until
 
 from .lock_service import LockServiceProcess
 from .witness_service import Service
@@ -119,3 +125,33 @@ def test_a_server_without_the_path_is_named_as_too_old(site: Site):
     site.arbiter = msgspec.structs.replace(site.arbiter, options=options)
     with pytest.raises(LocalizedError, match="upgrade it"):
         site.reset()
+
+
+@pytest.fixture
+def add(site: Site, monkeypatch: pytest.MonkeyPatch):
+    """Return a function that does what `quorate arbiter add` does first, in a cluster that was set up again."""
+    monkeypatch.setattr(arbiters_reset, "node_context", lambda *_: site.node)
+    monkeypatch.setattr(arbiters_reset, "places", MagicMock())
+
+    def run(members=("n1", "n2"), **options) -> None:
+        nodes, cluster = [SimpleNamespace(name=name, synced=name in members) for name in ("n1", "n2")], MagicMock()
+        cluster.settings.nodes = nodes
+        cluster.status.return_value = SimpleNamespace(nodes=nodes, configuration_synced=True, epoch=RESTORED)
+        defaults = {"yes": False, "force": False, "dry_run": False}
+        arbiters_reset.reset_reused_arbiter(cluster, ChangeOptions(**defaults | options), site.arbiter)
+
+    site.ask(Operation.RELEASE, FORMER)
+    return run
+
+
+def test_adding_it_to_a_rebuilt_cluster_resets_it_only_with_consent_and_all_nodes(site: Site, add):
+    until(lambda: site.ask(Operation.LOOK, RESTORED) is Verdict.STALE, "the former lease has ended")
+    add(yes=True, dry_run=True)
+    with pytest.raises(CommandFailed, match="use --yes"):
+        add()
+    with pytest.raises(CommandFailed, match="n2 is offline"):
+        add(members=("n1",), yes=True)
+    assert site.ask(Operation.ACQUIRE, RESTORED) is Verdict.STALE
+    add(yes=True)
+    assert site.ask(Operation.ACQUIRE, RESTORED) is Verdict.GRANTED
+    add()  # There is nothing more to ask.

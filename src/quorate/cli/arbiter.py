@@ -17,6 +17,7 @@ from quorate.tools.changes.cluster import SettingsClient
 from quorate.tools.changes.proposal import ChangeOptions, propose_settings, settings_change_command
 from quorate.tools.failure import Exit
 
+from .arbiters_reset import reset_reused_arbiter
 from .set import parse_pairs
 
 
@@ -31,10 +32,13 @@ def arbiter() -> None:
 @click.argument("values", metavar="[KEY=VALUE...]", nargs=-1)
 @settings_change_command
 def add_arbiter(cluster: SettingsClient, options: ChangeOptions, name: str, kind: str, values: Sequence[str]) -> int:
-    """Add the arbiter NAME. If it votes, the same change removes two_node."""
-    propose_settings(
-        cluster, options, change.add_patient_arbiter(cluster.shared_settings, name, kind, parse_pairs(values))
-    )
+    """Add the arbiter NAME. If it votes, the same change removes two_node.
+
+    A lock service or witness that has served an earlier cluster of this name is first reset, unless that cluster still
+    uses it. That can take a minute."""
+    new_settings = change.add_patient_arbiter(cluster.shared_settings, name, kind, parse_pairs(values))
+    reset_reused_arbiter(cluster, options, next(added for added in new_settings.arbiters if added.name == name))
+    propose_settings(cluster, options, new_settings)
     return Exit.OK
 
 

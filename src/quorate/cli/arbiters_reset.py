@@ -1,6 +1,7 @@
 """`quorate arbiters --reset`: lets the arbiters vote for a cluster that was restored from a backup or set up again.
 
 Such a cluster counts its lineage from the start, and an arbiter that has recorded a higher one refuses its vote.
+`quorate arbiter add` offers the same reset for the arbiter that it adds.
 
 Source: docs/decisions/0120-arbitration.md.
 """
@@ -12,7 +13,7 @@ import asyncio
 import click
 
 from quorate.host import places
-from quorate.host.arbiters.arbiter_client import node_context
+from quorate.host.arbiters.arbiter_client import STALE_PROBLEM, node_context, probe_arbiters
 from quorate.host.arbiters.reset import RESETTABLE_KINDS, reset_arbiter
 from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.sentences import Sentence, say
@@ -20,7 +21,7 @@ from quorate.model.settings import Settings
 from quorate.model.text.escaping import escape_one_line
 from quorate.model.words import LocalizedError, in_words
 from quorate.tools.changes.cluster import SettingsClient
-from quorate.tools.changes.proposal import run_reporting_errors
+from quorate.tools.changes.proposal import ChangeOptions, ask_confirmation, run_reporting_errors
 from quorate.tools.failure import CommandFailed, Exit
 
 from .disk import read_recorded_lineage
@@ -45,6 +46,29 @@ def _reset_all(cluster: SettingsClient) -> int:
             _print_result(arbiter, str(error), is_error=True)
             code = Exit.ERROR
     return code
+
+
+def reset_reused_arbiter(cluster: SettingsClient, options: ChangeOptions, arbiter: Arbiter) -> None:
+    """Reset an arbiter that is about to be added, if it has served an earlier cluster and the user agrees.
+
+    Raises CommandFailed if that cannot be done. All other problems are left to the checks of the change.
+    """
+    if arbiter.kind not in RESETTABLE_KINDS or options.force or options.dry_run:
+        return
+    settings = cluster.settings
+    problems = probe_arbiters(
+        (arbiter,), lambda: node_context(settings, places.places(settings)), cluster.status().epoch
+    )
+    if problems.get(arbiter.name) != STALE_PROBLEM:
+        return
+    lineage = _lineage_of_whole_cluster(cluster)
+    _print_result(arbiter, say("reset.reused"))
+    if not ask_confirmation(options, in_words(say("reset.question"))):
+        raise CommandFailed(Exit.CONFIG, in_words(say("reset.declined")))
+    try:
+        _print_result(arbiter, _reset(settings, arbiter, lineage))
+    except LocalizedError as error:
+        raise CommandFailed(Exit.CONFIG, escape_one_line(f"{arbiter.name} ({arbiter.kind}): {error}")) from None
 
 
 def _lineage_of_whole_cluster(cluster: SettingsClient) -> int:

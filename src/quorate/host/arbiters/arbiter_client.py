@@ -181,6 +181,10 @@ def node_context(settings: Settings, paths: Places) -> Surroundings:
 # `probe_arbiters` skips these kinds. A quorum disk's process answers only while the node runs; `quorate disk check`
 # reads the device directly.
 UNTESTED_KINDS = ("disk",)
+STALE_PROBLEM = (
+    "it knows a newer configuration and refuses its vote; if another cluster uses this lock, take a new one; "
+    "after a restore or a rebuild, run `quorate arbiters --reset`"
+)
 
 
 def probe_arbiters(
@@ -231,8 +235,5 @@ async def _probe(arbiter: Arbiter, driver: Driver, local_node: Surroundings, epo
     if answer.verdict is Verdict.SILENT:
         return answer.detail or "no answer"
     if answer.verdict is Verdict.STALE:
-        return (
-            "it knows a newer configuration and refuses its vote; if another cluster uses this lock, take a new one; "
-            "after a restore or a rebuild, run `quorate arbiters --reset` (a new arbiter is first added with --force)"
-        )
+        return STALE_PROBLEM
     return f"it objects: {answer.detail}" if answer.verdict is Verdict.OBJECTS else ""

@@ -11,6 +11,9 @@ SENTENCES: Mapping[str, str] = {
         "start all nodes first"
     ),
     "not-needed": "it accepts this cluster's configuration, and needs no reset",
+    "reused": "it has served another cluster under this name, and votes for this one only after a reset",
+    "question": "Is that cluster gone for good?",
+    "declined": "nothing was changed; give this cluster a lock of its own with the option name=NEW_NAME",
     "waiting": "waiting {seconds} s to see whether another cluster still uses it",
     "done": "it is reset, and votes for this cluster again",
     "in-use": (
