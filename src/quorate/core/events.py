@@ -356,6 +356,13 @@ class ClusterSituation(msgspec.Struct, frozen=True, kw_only=True):
     # Quorum ends when they leave. The services are stopped before that, while the promises are still renewed.
     is_quorum_ending: bool = False
     cores: tuple[tuple[str, int], ...] = ()  # (member, its CPU cores), for those that have stated them
+    # A decision is pending, and the arbiters that could make it do not answer this node. So the fault may be here.
+    is_cut_off_from_arbiters: bool = False
+
+    @property
+    def is_permission_known(self) -> bool:
+        """Whether `rights.may_fence` is the partition's state, and not merely that of a decision under way."""
+        return self.synced and (not self.rights.is_decision_pending or self.is_cut_off_from_arbiters)
 
 
 class RemoteHeard(msgspec.Struct, frozen=True, kw_only=True):

@@ -63,7 +63,7 @@ class StatedWaitChecker(Observer):
         cluster.world.watch(POLL_NS, self._poll)
 
     def on_situation_changed(self, node: str, situation: ev.ClusterSituation) -> None:
-        if situation.synced and not situation.rights.is_decision_pending:
+        if situation.is_permission_known:
             self._causes.record_right(node, may_fence=situation.rights.may_fence)
         for (dc, target), loss in list(self._losses.items()):
             if dc == node and target in situation.online:

@@ -340,6 +340,8 @@ class Arbitration:
             return []
         pending_request, state.pending_request = state.pending_request, None
         self._answers.process_answer(state, pending_request, answer, now)
+        if answer.verdict is Verdict.SILENT:
+            self._recount(now)
         self._advance(now)
         return self._outputs.take()
 
@@ -450,6 +452,7 @@ class Arbitration:
                     detail="no answer in time",
                 )
                 self._answers.process_answer(state, pending_request, silent_answer, now)
+                self._recount(now)
             if state.pending_request is None and now >= state.next_request_at and facts.synced and not self._has_left:
                 self._requests.send_next_request(state, now)
         self.delays.alert_operators(facts.lost_nodes, now, synced=facts.synced, is_dc=facts.is_dc)

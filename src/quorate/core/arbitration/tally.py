@@ -24,7 +24,7 @@ def combine_verdicts(
     """
     leaving_arbiters = arbiter_set.leaving_arbiters if leaving_arbiters is None else leaving_arbiters
     awaits_handover = False
-    granted_votes = awaited_votes = leaving_votes = incoming_votes = 0
+    granted_votes = awaited_votes = leaving_votes = incoming_votes = silent_votes = 0
     objections: list[str] = []
     unanswered_arbiters: list[str] = []
     for name, state in arbiter_set.states.items():
@@ -49,6 +49,8 @@ def combine_verdicts(
                 )
             elif effective_verdict is None:
                 awaited_votes += votes
+                if state.last_answer is not None and state.last_answer.verdict is Verdict.SILENT:
+                    silent_votes += votes
             elif effective_verdict.verdict is Verdict.HELD and now < state.handover_until:
                 awaited_votes, awaits_handover = awaited_votes + votes, True
         elif effective_verdict is not None and effective_verdict.is_in_force(now):
@@ -64,6 +66,7 @@ def combine_verdicts(
         leaving_votes=leaving_votes,
         incoming_votes=incoming_votes,
         awaited_votes=awaited_votes,
+        are_awaited_voters_silent=in_grace and 0 < silent_votes == awaited_votes,
         objections=tuple(objections),
         unanswered_vetoers=tuple(unanswered_arbiters),
         is_in_grace_period=in_grace or awaits_handover,

@@ -3,7 +3,8 @@
 Fencing every absent node at once would often hit a healthy one that is about to join. `core/lost_nodes` times the waits
 that prevent this, and this module sets the DC's timers for them. A lost node whose fencing waits is *held*.
 
-A leaving node also waits for a node that is just joining, whose vote may have to replace its own.
+A leaving node also waits for a node that is just joining, whose vote may have to replace its own. If the members that
+stay have no majority, it waits a moment for any absent node, because a starting node is not heard at once.
 
 With fencing disabled, no device confirms that a node is off. An absent node is *presumed off* when the DC begins to
 count it as stopped anyway. The DC logs that as a `PeerLeaseExpired` entry. There are three cases:
@@ -18,10 +19,12 @@ from __future__ import annotations
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.lost_nodes import waits
 from quorate.core.lost_nodes.partition_waits import PartitionWaits
 from quorate.core.quorum.conditions import Presence, blocks_failover
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
+from quorate.model.cib.status import get_attribute
 from quorate.model.ids import MILLISECOND
 from quorate.model.options import ClusterOptions
 
@@ -33,6 +36,9 @@ JOIN_TIMER = "controller-join"
 
 class AbsentNodeWaits:
     """The DC's waits for absent nodes, and its decision on when they count as stopped without fencing."""
+
+    # Until when the leaving nodes keep their votes for an absent node, or 0 if no such wait has begun.
+    _votes_kept_until = 0
 
     def __init__(self, token_ms: int, effects: fx.Effects) -> None:
         self.partition_waits = PartitionWaits(token_ms)
@@ -49,7 +55,7 @@ class AbsentNodeWaits:
         if self.partition_waits.started_at is None:
             self.partition_waits.started_at = now
         self._track_joining_nodes(situation, now, state)
-        if situation.synced and not situation.rights.is_decision_pending:
+        if situation.is_permission_known:
             if self.partition_waits.record_permission(now, may_fence=situation.rights.may_fence):
                 self._effects.set_timer(QUORUM_REGAINED_TIMER, self.partition_waits.quorum_regained_until)
             if not any(blocks_failover(state.presence(name)) for name in situation.absent):
@@ -64,11 +70,18 @@ class AbsentNodeWaits:
         new_nodes = [node for node in nodes if self._view_nodes and node not in self._view_nodes]
         deadlines = self._joining_until | dict.fromkeys(new_nodes, now + self.partition_waits.token_ms * MILLISECOND)
         self._joining_until = {node: at for node, at in deadlines.items() if node in nodes and node not in online_ids}
+        if nodes != self._view_nodes:
+            self._votes_kept_until = 0
         self._view_nodes = nodes
 
-    def wait_for_joining_nodes(self, now: int) -> bool:
+    def wait_for_joining_nodes(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> bool:
         """Return whether a node is still expected to come online, and set a timer for the end of that wait."""
         deadline = max(self._joining_until.values(), default=0)
+        if _needs_absent_votes(situation, state):
+            if not self._votes_kept_until:
+                self._votes_kept_until = waits.meeting_until(now)
+                self._effects.report("notice", "votes-kept", nodes=" ".join(situation.absent))
+            deadline = max(deadline, self._votes_kept_until)
         if now < deadline:
             self._effects.set_timer(JOIN_TIMER, deadline)
         return now < deadline
@@ -195,3 +208,15 @@ class AbsentNodeWaits:
     def on_entry_done(self, entry: entries.PeerLeaseExpired) -> None:
         """Stop tracking a `PeerLeaseExpired` entry, because it was applied or lost."""
         self._entries_in_flight.discard((entry.node, entry.boot_id))
+
+
+def _needs_absent_votes(situation: ev.ClusterSituation, state: ReplicatedState) -> bool:
+    """Return whether some members stay, and would be no majority of the nodes without an absent one.
+
+    Weights and arbiters are ignored, because a needless wait only makes a stop a few seconds longer.
+    """
+    if not situation.absent or not situation.rights.quorate or situation.rights.policy == "ignore":
+        return False
+    members = (*situation.online, *situation.nodes_in_grace_period)
+    staying_count = sum(get_attribute(state.cib, name, "shutdown") in (None, "0") for name in members)
+    return 0 < 2 * staying_count <= len(members) + len(situation.absent)

@@ -290,7 +290,7 @@ class ActionDispatcher:
                 return (
                     transition.is_done_on(action.node or "")
                     and not _has_operations_in_flight(action.node or "", state)
-                    and not self._absence.wait_for_joining_nodes(now)
+                    and not self._absence.wait_for_joining_nodes(situation, now, state)
                 )
             if is_fencing(action):
                 target = action.node or ""

@@ -156,7 +156,10 @@ MEETING_NS = 5 * SECOND
 
 
 def meeting_until(started_at: int) -> int:
-    """Return when harmless services stop waiting for the nodes that have not appeared since the cluster started."""
+    """Return when harmless services stop waiting for the nodes that have not appeared since the cluster started.
+
+    A leaving node whose vote is needed waits as long for a node that may be starting.
+    """
     return started_at + MEETING_NS
 
 
@@ -166,6 +169,8 @@ def quorum_regained_until(regained_at: int, token_ms: int, *, have_all_returned:
     When a network split heals, some links recover a moment later than others. Their nodes must not be fenced for that.
     They get a token timeout to be heard, and the time for a link's probation. Once all nodes have been back at the same
     time, no silence is left to outlast, and the membership only gets the time to settle.
+
+    A node that gets the vote of an arbiter which did not answer at first waits too: its own network may be returning.
     """
     silence_ms = pace_ms(token_ms) if have_all_returned else token_ms
     return regained_at + (silence_ms + pace_ms(token_ms)) * MILLISECOND

@@ -56,6 +56,7 @@ def current_situation(
             rights=no_rights,
         )
     accounted_for = are_all_voters_accounted_for(electorate, presences)
+    arbiter_answers = arbitration_inputs.arbiter_verdicts(now)
     granted_rights = compute_rights(
         electorate,
         QuorumFacts(
@@ -65,7 +66,7 @@ def current_situation(
             writable=replica.writable,
             policy=policy,
             is_vetoed_by_engine=replica.view.is_quorum_vetoed,
-            arbiter_answers=arbitration_inputs.arbiter_verdicts(now),
+            arbiter_answers=arbiter_answers,
             do_voting_settings_differ=bool(replica.differing_voting_settings),
             is_searching_engines=is_searching_engines and not accounted_for,
             # A node that has promised to self-fence must not postpone its quorum decision for an engine change.
@@ -104,6 +105,7 @@ def current_situation(
             for name, hello in sorted(replica.hellos.items())
             if isinstance(hello.cores, int) and hello.cores > 0
         ),
+        is_cut_off_from_arbiters=granted_rights.is_decision_pending and arbiter_answers.are_awaited_voters_silent,
         needed_leaving_nodes=leaving_nodes,
         is_quorum_ending=bool(leaving_nodes)
         and policy == "stop"

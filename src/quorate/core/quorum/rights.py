@@ -73,6 +73,8 @@ class ArbiterAnswers(msgspec.Struct, frozen=True, kw_only=True):
     awaited_votes: int = msgspec.field(
         default=0, name="awaited"
     )  # votes of the arbiters that have not answered in this view
+    # There are `awaited_votes`, and this node's last request to each of their arbiters has gone unanswered.
+    are_awaited_voters_silent: bool = False
     objections: tuple[str, ...] = ()  # veto arbiters that object or are silent, as "name:cause"
     # veto arbiters that have not answered in this view, during the arbiter grace period
     unanswered_vetoers: tuple[str, ...] = msgspec.field(default=(), name="unheard")

@@ -230,6 +230,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "departure-late": (
         "The cluster did not approve this node's shutdown within shutdown-escalation: it shuts down anyway",
     ),
+    "votes-kept": ("The nodes that stay may lose quorum, so the shutdown waits a moment in case {nodes} is starting",),
     "departure-waits": ("This node keeps its vote until these nodes can do without it: {nodes}",),
     "no-view": ("No membership for {after_s} s: this node stops its services",),
     "node-removed": (
