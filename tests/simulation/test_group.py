@@ -56,6 +56,7 @@ def test_a_node_that_gets_no_proposal_from_two_candidates_forms_its_own_view(mon
     assert_catches(regressions.shun_one_candidate_at_a_time(), scenario, "no view")
 
 
+@regressions.without_forwarding
 def test_a_cluster_has_not_converged_if_its_paths_recover_just_after_a_loss_was_detected() -> None:
     def scenario() -> None:
         cluster = together(3)
@@ -463,7 +464,7 @@ def test_a_peer_whose_engine_is_killed_again_and_again_costs_the_healthy_nothing
 
 
 def test_newcomers_that_a_member_cannot_hear_displace_nobody() -> None:
-    cluster = GroupCluster("newcomers", 5)
+    cluster = GroupCluster("newcomers", 5, forwards=False)
     cluster.start(1, 2, 3)
     assert settle_ms(cluster) < 1300
     for newcomer in (4, 5):

@@ -47,7 +47,8 @@ def make_calm_cluster(seed: int, nodes: int, links: tuple[str, ...], older_node:
             configuration = FullRateConfiguration(**msgspec.structs.asdict(configuration))
         return HeartbeatEngine(configuration)
 
-    cluster = GroupCluster(f"calm/{seed}", nodes, links=links, make_engine=make_engine)
+    # The requests alone must be enough, because no neighbour helps against a loss on all paths.
+    cluster = GroupCluster(f"calm/{seed}", nodes, links=links, make_engine=make_engine, forwards=False)
     cluster.start()
     if not cluster.run_while(lambda: not cluster.is_converged(), 10):
         raise Violation(f"the cluster does not form: {cluster.checker.format_divergence()}")

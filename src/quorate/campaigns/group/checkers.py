@@ -81,8 +81,9 @@ class _ViewTransition(msgspec.Struct):
 class GroupChecker:
     """An observer of all nodes that raises `Violation` at the first broken invariant."""
 
-    def __init__(self, world: World, network: Network, token_timeout_ns: int) -> None:
+    def __init__(self, world: World, network: Network, token_timeout_ns: int, *, forwards: bool = True) -> None:
         self._world = world
+        self._forwards = forwards
         self._network = network
         self._token_timeout_ns = token_timeout_ns
         self._manager_runs: dict[int, _ManagerRun] = {}
@@ -339,7 +340,7 @@ class GroupChecker:
 
     def _had_neighbour(self, sender: int, receiver: int, cutoff: int) -> bool:
         """Return whether a third node could forward between the two after `cutoff`."""
-        return any(
+        return self._forwards and any(
             all(
                 (since := self._network.unreachable_since(*path)) is None or since >= cutoff
                 for path in ((sender, node), (node, receiver))

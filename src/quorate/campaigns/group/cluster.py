@@ -420,8 +420,27 @@ class StubManager:
         self._checker.on_event(self._node.id, event)
 
 
+class _DisabledForwarder(forwarding.Forwarder):
+    @staticmethod
+    def _allows_forwarding(configuration: EngineConfiguration) -> bool:
+        return False
+
+
+def _disable_forwarding(make_engine: EngineFactory) -> EngineFactory:
+    def make(configuration: EngineConfiguration) -> HeartbeatEngine:
+        engine = make_engine(configuration)
+        engine.forwarder = _DisabledForwarder(configuration, engine.detector)
+        return engine
+
+    return make
+
+
 class GroupCluster:
-    """N engines with stub managers on one network, watched by one checker."""
+    """N engines with stub managers on one network, watched by one checker.
+
+    Without `forwards`, a broken path separates its ends, as beside an older release. Forwarding hides most such faults
+    from the rules that choose the members.
+    """
 
     def __init__(
         self,
@@ -431,15 +450,17 @@ class GroupCluster:
         token_ms: int = 1000,
         links: tuple[str, ...] = ("lan",),
         make_engine: EngineFactory = HeartbeatEngine,
+        forwards: bool = True,
         **shared_settings: int,
     ) -> None:
+        make_engine = make_engine if forwards else _disable_forwarding(make_engine)
         self.world = World(seed)
         self.network = Network(self.world, links)
         for link in links:
             if link.startswith("serial"):
                 self.network.conditions[link].bytes_per_second = 11_500
         self.token_ns = token_ms * MILLISECOND
-        self.checker = GroupChecker(self.world, self.network, self.token_ns)
+        self.checker = GroupChecker(self.world, self.network, self.token_ns, forwards=forwards)
         configurations = [
             engine_configuration(n, nodes, links, token_ms, CURRENT_VERSIONS, **shared_settings)
             for n in range(1, nodes + 1)

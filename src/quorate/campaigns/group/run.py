@@ -17,6 +17,7 @@ import msgspec
 
 from quorate.core.messaging.engine import HeartbeatEngine
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.settings.token_beyond_pace import PACE_MS_MAX
 from quorate.simulation.world import Violation
 
 from .cluster import RELEASE_MIXES, EngineFactory, EngineNode, GroupCluster
@@ -262,7 +263,10 @@ def run_group_seed(
     if make_cluster is not None:
         cluster = make_cluster(name, node_count, token_ms=token_ms, links=links)
     else:
-        cluster = GroupCluster(name, node_count, token_ms=token_ms, links=links, make_engine=make_engine)
+        forwards = token_ms > PACE_MS_MAX or seed % 2 == 1
+        cluster = GroupCluster(
+            name, node_count, token_ms=token_ms, links=links, make_engine=make_engine, forwards=forwards
+        )
     result = GroupSeedResult(seed=seed, node_count=node_count)
     world = cluster.world
     faults = _FaultInjector(cluster, kinds)

@@ -38,13 +38,11 @@ class Forwarder:
     def apply_configuration(self, configuration: EngineConfiguration) -> None:
         self._start_delay_ns = SUSPECT_BEATS * configuration.pace_ns // 10
         self._own_id = configuration.node
+        self._is_enabled = self._allows_forwarding(configuration)
         is_patient = configuration.least_patience_ns >= PATIENT_PACES_MIN * configuration.pace_ns
         # After this silence a link is late, and is replaced. It is None if there is time to wait until it is quiet.
-        self._late_after_ns = None if is_patient else LATE_BEATS * configuration.heartbeat_interval_ns
-        self._is_enabled = (
-            len(configuration.nodes) > 2
-            and configuration.protocol_versions[1] >= wire.LARGE_BLOCKS_MIN_VERSION  # An envelope may need parts.
-            and all(link.number != LINK.number for link in configuration.links)
+        self._late_after_ns = (
+            None if is_patient or not self._is_enabled else LATE_BEATS * configuration.heartbeat_interval_ns
         )
         peers = self._detector.peers
         self._last_beats = {node: beat for node, beat in self._last_beats.items() if node in peers}
@@ -53,6 +51,14 @@ class Forwarder:
             for node, neighbour in self.neighbours.items()
             if node in peers and LINK.name in peers[node].links
         }
+
+    @staticmethod
+    def _allows_forwarding(configuration: EngineConfiguration) -> bool:
+        return (
+            len(configuration.nodes) > 2
+            and configuration.protocol_versions[1] >= wire.LARGE_BLOCKS_MIN_VERSION  # An envelope may need parts.
+            and all(link.number != LINK.number for link in configuration.links)
+        )
 
     def on_beat(self, peer: NodeId, beat: wire.Heartbeat) -> None:
         self._last_beats[peer] = beat
