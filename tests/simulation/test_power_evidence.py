@@ -282,3 +282,11 @@ def test_a_failed_check_is_repeated_once(monkeypatch):
     cluster.answers["power"] = ERROR
     cluster.wait(25)
     assert cluster.queries.count(("n2", "power")) == 2
+
+
+def test_a_guest_whose_engine_has_outlived_its_manager_is_rebooted_once():
+    cluster = Cluster(2, devices=device("power", "fence_virsh", pcmk_host_list=HOSTS))
+    cluster.simulated.boot_delay_range_ns = (30 * SECOND, 30 * SECOND)
+    with mock.patch.object(cluster.nodes["n1"], "_start_manager"):
+        cluster.nodes["n1"].kill_manager()
+        cluster.assert_failover_within(14)

@@ -160,6 +160,7 @@ class FenceExecution:
             deadline=now + (request.timeout_ms + delay_ms) * MILLISECOND,
             delay_ends_at=now + delay_ms * MILLISECOND,
             was_absent=not is_present(state.presence(request.target)),
+            has_left_view=not self._is_in_view(request.target, state),
         )
         self.jobs[request.id] = job
         job.not_before = job.delay_ends_at
@@ -245,8 +246,10 @@ class FenceExecution:
         if situation.synced and state.presence(self.unmet_peer) is not Presence.UNSEEN:
             self.unmet_peer = ""
         for job in self.jobs.values():
+            is_in_view = self._is_in_view(job.request.target, state)
+            job.has_left_view |= not is_in_view
             if (watch := job.power_off_watch).runs:
-                watch.left_at = 0 if self._is_in_view(job.request.target, state) else watch.left_at or now
+                watch.left_at = 0 if is_in_view else watch.left_at or now
         if not situation.synced:
             for job in self.jobs.values():
                 job.virtual_wait_until = 0  # The target may have rejoined in the meantime, so the wait starts over.
@@ -785,7 +788,8 @@ class FenceExecution:
             return
         is_alive = job.is_target_still_sending(self._situation, self._agent_capabilities, state)
         leave_deadline = job.success_reported_at + self._leave_view_ns
-        job.has_returned |= is_alive and job.was_absent and bool(job.listens_until)
+        # A node that is lost only because its manager has exited is in the view all along, and has not returned.
+        job.has_returned |= is_alive and job.was_absent and job.has_left_view and bool(job.listens_until)
         if job.has_returned and not is_alive and job.listening_deadline(leave_deadline, state):
             # It may have been powered off, or resumed and cut off again. So the new loss gets a fencing of its own.
             reason = say("reasons.lost-again", node=job.request.target)

@@ -73,7 +73,8 @@ class FenceJob(msgspec.Struct):
     # After a success that may have resumed the target: until when to listen for it, and the links that hear it.
     listens_until: int = 0
     was_out_of_view: bool = False  # The target was not in the view at that success.
-    has_returned: bool = False  # The lost target has been in the view since that success.
+    has_left_view: bool = False  # The target has been out of the view at some time during the job.
+    has_returned: bool = False  # After that, the lost target has been in the view since that success.
     heard_links: set[str] = msgspec.field(default_factory=set)
     # For a withdrawn job (`withdrawal`): the boot in which the target has rejoined, and until when the command of the
     # killed agent may take effect.
