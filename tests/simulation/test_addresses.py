@@ -389,9 +389,13 @@ def test_a_yielded_copy_stays_beneath_a_database_only_until_the_lost_nodes_promi
     cluster = formed(defence="watchdog", layout="group", database="after", engine="heartbeat")
     assert (cluster.holders, cluster.owners(DATABASE)) == (["n1"], ["n2"])
     inject(cluster, "pause", 3)
-    inject(cluster, "one-way-cut", 25, "n1")
+    cluster.start_measuring()
+    SCENARIOS["one-way-cut"](cluster, "n1", 60 * SECOND).inject(cluster)
+    cluster.wait(25)
     assert "address-yielded" in cluster.report_codes and 5 * SECOND < cluster.overlap_ns < 8 * SECOND
     assert (cluster.holders, cluster.owners(DATABASE), cluster.outage_ns) == (["n1"], [], 0)
+    cluster.wait(20)  # n1 still hears n2, and so needs this long to find itself without quorum.
+    assert cluster.holders == cluster.owners(DATABASE) == ["n2"]
 
 
 def test_a_holder_that_awaits_its_databases_stop_must_not_get_a_rival(monkeypatch):
@@ -402,3 +406,21 @@ def test_a_holder_that_awaits_its_databases_stop_must_not_get_a_rival(monkeypatc
     (rival,) = set(cluster.nodes) - set(cluster.holders)
     with pytest.raises(Violation, match="taken-from-holder"):
         checker.on_service_started(rival, ADDRESS)
+
+
+@pytest.mark.parametrize("relation", ["grouped", "after"])
+def test_a_partition_without_quorum_gives_up_the_address_that_a_database_needs(relation):
+    cluster = formed(defence="watchdog", layout="group", database=relation, node_count=3)
+    assert cluster.holders == ["n1"]
+    cluster.network.partition([1], [2, 3])
+    cluster.on_network_changed()
+    cluster.wait(20)
+    assert cluster.holders in (["n2"], ["n3"]) and cluster.owners(DATABASE) in (["n2"], ["n3"])
+    assert not cluster.reset_nodes
+
+
+@pytest.mark.parametrize(("defence", "relation"), [("watchdog", "independent"), ("device", "grouped")])
+def test_any_other_address_stays_without_quorum(defence, relation):
+    cluster = formed(defence=defence, layout="group", database=relation, node_count=3)
+    holder = inject(cluster, "heartbeat-cut", 20)
+    assert cluster.holders == [holder] and cluster.outage_ns == 0

@@ -16,6 +16,7 @@ from quorate.model.addresses.reports import AddressTrouble
 from quorate.model.values import INFINITY
 
 from .cluster import Cause, Cluster, Node, QuorumPolicy, Reason, Requires, Resource, ResourceVariant, Role
+from .cluster.healing import yields_to_quorum
 from .cluster.queries import lineage_of
 from .constraints import Order, TicketConstraint
 from .outcome import primitives
@@ -122,7 +123,7 @@ def _is_stopped_by(rsc: Resource, ticket: TicketConstraint) -> bool:
 
 
 def _lacks_quorum(cluster: Cluster, rsc: Resource) -> bool:
-    is_exempt = rsc.is_harmless and rsc.requires is Requires.NOTHING
+    is_exempt = rsc.is_harmless and rsc.requires is Requires.NOTHING and not yields_to_quorum(cluster, rsc)
     return not (cluster.has_quorum or cluster.quorum_policy is QuorumPolicy.IGNORE or is_exempt)
 
 

@@ -7,17 +7,33 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.cib.healing import HealingMark, placement_mark
 
 from .queries import fail_count_name
 from .settings import ResourceSettings
-from .terms import ResourceVariant
+from .terms import QuorumPolicy, ResourceVariant
 from .values import Cluster, Node, Resource
 
 
 def is_free_of_data(cluster: Cluster, rsc: Resource) -> bool:
     """Return whether the primitive is harmless, as is everything that groups, orders and colocations tie to it."""
     return rsc.definition.id in cluster.data_free_ids
+
+
+def yields_to_quorum(cluster: Cluster, rsc: Resource) -> bool:
+    """Return whether the primitive is a harmless address that a partition without quorum gives up nevertheless.
+
+    A node that self-fences stops only its services with data, and keeps its power. If it went on answering for their
+    address, the other partition could start neither the address nor those services.
+    """
+    return (
+        rsc.is_harmless
+        and rsc.agent == ADDRESS_AGENT
+        and not is_free_of_data(cluster, rsc)
+        and cluster.quorum_policy in (QuorumPolicy.STOP, QuorumPolicy.DEMOTE)
+        and (not cluster.fencing_enabled or cluster.options.have_watchdog)
+    )
 
 
 def can_heal(cluster: Cluster, rsc: Resource) -> bool:

@@ -11,6 +11,7 @@ import msgspec
 from msgspec.structs import replace
 
 from ..cluster import Cluster, MultipleActive, Node, PendingOperation, QuorumPolicy, Requires, Resource, Role
+from ..cluster.healing import yields_to_quorum
 from ..cluster.queries import current_node
 from ..placement import Placement
 from .connections import is_healthy
@@ -75,9 +76,9 @@ def call_off(cluster: Cluster, rsc: Resource, route: Route) -> Route:
 
 
 def lacks_quorum(cluster: Cluster, rsc: Resource) -> bool:
-    return (
-        not cluster.has_quorum and cluster.quorum_policy is not QuorumPolicy.IGNORE and rsc.requires > Requires.NOTHING
-    )
+    if cluster.has_quorum or cluster.quorum_policy is QuorumPolicy.IGNORE:
+        return False
+    return rsc.requires > Requires.NOTHING or yields_to_quorum(cluster, rsc)
 
 
 def _leave_in_place(cluster: Cluster, rsc: Resource, route: Route) -> Route:
