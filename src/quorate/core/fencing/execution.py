@@ -83,6 +83,7 @@ from .withdrawal import (
     is_unwanted,
     may_undo_unseen_fencing,
     power_on_steps,
+    stranded_supplies,
     yields_to_later_fencing,
 )
 
@@ -265,6 +266,8 @@ class FenceExecution:
             if is_unwanted(job, state):
                 job.rejoined_boot_id = state.boot_ids[job.request.target]
                 self._report("notice", "fencing-withdrawn", job, device=job.running_device)
+                # The `on` comes much later, and is lost if this node resets or never regains the right to fence.
+                self._report_stranded_supplies(job, includes_current=True)
                 self._outputs.append(fx.KillAgent(key=job.agent_key))
             if job.is_irrevocable and job.is_missing_from_state(state):
                 context = {"cause": job.request.cause, "attempt": str(job.request.attempt)}
@@ -406,6 +409,7 @@ class FenceExecution:
             job.levels = self._levels(job.request, state)
             if job.request.attempt > 1 and isinstance(turns := self._turns_of(job), Turns):
                 job.levels = order_after_failure(turns, job.levels, job.request.target, state.cib, now)
+        self._report_stranded_supplies(job)
         job.steps, job.step_index, job.timer_fires_at = [], 0, 0
         off_level, levels = self._off_level(job, now), job.remaining_levels
         job.was_off = off_level is not None
@@ -927,7 +931,12 @@ class FenceExecution:
         self._outputs.log(result)
 
     def _drop_job(self, job: FenceJob) -> None:
+        self._report_stranded_supplies(job)
         self.jobs.pop(job.request.id, None)
+
+    def _report_stranded_supplies(self, job: FenceJob, *, includes_current: bool = False) -> None:
+        for device in stranded_supplies(job, includes_current=includes_current):
+            self._report("warning", "fencing-supply-off", job, device=device)
 
     def _wait(self, job: FenceJob, until: int) -> None:
         job.timer_fires_at = until

@@ -106,3 +106,18 @@ def yields_to_later_fencing(job: FenceJob, state: ReplicatedState) -> bool:
         request.id != job.request.id and request.target == job.request.target and request.action != "on"
         for request in requests
     )
+
+
+def stranded_supplies(job: FenceJob, *, includes_current: bool = False) -> list[str]:
+    """Return the devices that have switched off one of several power supplies, if the level has `off` steps left.
+
+    A node survives that, so nothing else would show that it depends on its other supply from then on.
+    """
+    supply_steps = [
+        (index, step)
+        for index, step in enumerate(job.steps)
+        if step.action == "off" and not step.rival and is_power_device(step.device) and not is_passive(step.device)
+    ]
+    if len(supply_steps) < 2 or supply_steps[-1][0] < job.step_index:
+        return []
+    return [step.device.id for index, step in supply_steps if index < job.step_index + includes_current]

@@ -203,3 +203,35 @@ def test_the_power_on_of_one_of_two_supplies_is_not_repeated_without_quorum():
     rig.agent_exits(rc=1)
     rig.wait(5_000)
     assert commands(rig) == ["off", "on"]
+
+
+def doubted_supplies(rig):
+    return [report.fields["device"] for report in rig.reports if report.code == "fencing-supply-off"]
+
+
+@pytest.mark.parametrize(
+    ("devices", "level", "expected"),
+    [(listed() + listed("g"), "f,g", ["f"]), (listed(), "f", []), (listed() + listed("g", "fence_scsi"), "f,g", [])],
+)
+def test_a_supply_is_named_before_its_executor_can_lose_the_power_on(devices, level, expected):
+    rig = rig_with_waiting_agent(devices, [level])
+    rig.all_online()
+    assert doubted_supplies(rig) == expected
+
+
+@pytest.mark.parametrize("has_quorum", [True, False])
+def test_the_supply_of_an_unfinished_level_is_named(has_quorum):
+    rig = rig_with_waiting_agent(listed() + listed("g", pcmk_off_retries="1"), ["f,g"])
+    set_quorum(rig, has_quorum)
+    rig.agent_exits(rc=0)
+    if has_quorum:
+        rig.agent_exits(rc=1)
+    assert [result.confirmed for result in results(rig)] == [False] and doubted_supplies(rig) == ["f"]
+
+
+@pytest.mark.parametrize(("action", "step_count"), [("reboot", 4), ("off", 2)])
+def test_a_finished_level_names_no_supply(action, step_count):
+    rig = rig_with_waiting_agent(listed() + listed("g"), ["f,g"], action)
+    for _ in range(step_count):
+        rig.agent_exits(rc=0)
+    assert not rig.fencer._execution.jobs and not doubted_supplies(rig)

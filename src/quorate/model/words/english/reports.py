@@ -553,6 +553,10 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "{target} has rejoined, so the agent of {device} is killed. If its command was sent already, {target} may still "
         "lose its power",
     ),
+    "fencing-supply-off": (
+        "Device {device} may have left one power supply of {target} off, because the fencing was not finished. Unless a "
+        "later line says that it has completed on of {target}, check that outlet",
+    ),
     "fencing-void": ("The fencing of {target} ({action}, by {executor}) is cancelled: {reason}",),
     "takeover": (  # The timeline of one failover. "Takeover" means failover throughout.
         "Failover from {node}: [1] {lost}; [2] fencing requested: {sent}; [3] {off}; [4] no access by {node} from here on; "
