@@ -25,7 +25,8 @@ from quorate.model.values import parse_digits
 
 from .agents import AgentLimitation, agent_limitation, can_stop_node, device_limitation, format_device_problem
 from .configuration import LEVEL_INDEX_MAX, fencing_levels, node_attributes, read_devices
-from .devices import DELAY_OPTIONS, FenceDevice, HostCheck
+from .devices import DELAY_OPTIONS, UNKNOWN_AGENT, FenceDevice, HostCheck
+from .outcomes import FenceOutcome, device_outcome, step_action
 
 FENCE_ACTIONS = ("reboot", "off", "on", "list", "monitor", "status")
 # The timeout that applies to an action whose pcmk_ACTION_timeout is invalid, for the message.
@@ -71,6 +72,7 @@ def option_findings(cib: Cib, now: int) -> list[Sentence]:
         findings += _device_option_findings(device)
         findings += _unknown_host_findings(cib, device, nodes)
     findings += (format_device_problem(device, limitation) for device, limitation in ineffective_devices(cib, devices))
+    findings += _mapped_action_findings(cib, devices, options_at(cib, now).stonith_action)
     return [*findings, *_level_findings(cib, {device.id: device for device in devices})]
 
 
@@ -119,6 +121,23 @@ def ineffective_devices(cib: Cib, devices: Sequence[FenceDevice]) -> list[tuple[
             if limitation is not None and not (limitation is AgentLimitation.ONLY_CONFIRMS_CRASH and has_effective_way):
                 by_id.setdefault(device.id, (device, limitation))
     return list(by_id.values())
+
+
+def _mapped_action_findings(cib: Cib, devices: Sequence[FenceDevice], stonith_action: str) -> Iterator[Sentence]:
+    """Yield a finding for each device whose `pcmk_ACTION_action` leaves a way to fence without any effect."""
+    if not any(f"pcmk_{action}_action" in device.options for device in devices for action in ("reboot", "off")):
+        return
+    mapped_actions: dict[tuple[str, str], str] = {}  # by device and option
+    for way in (way for node in _member_names(cib) for way in ways_to_fence(cib, node, devices)):
+        steps = [(device, step_action(device, stonith_action, len(way), UNKNOWN_AGENT)) for device in way]
+        if all(device_outcome(device, step, UNKNOWN_AGENT) is FenceOutcome.NO_EFFECT for device, step in steps):
+            mapped_actions |= {
+                (device.id, f"pcmk_{step}_action"): device.action_name(step)
+                for device, step in steps
+                if agent_limitation(device.agent) is None and device.action_name(step) != step
+            }
+    for (device_id, option), action in mapped_actions.items():
+        yield say("devices.mapped-action", device=device_id, option=option, value=action)
 
 
 def _configured_ways(

@@ -13,6 +13,7 @@ from quorate.model.words import LANGUAGES, can_localize, in_words
 # The codes that the core or the model may produce, and that 0.4.0 has no text for. A test finds any that is missing.
 NEWER_MESSAGES = frozenset(
     {
+        "devices.mapped-action",
         "manager.alive-lapse-after-grant",
         "manager.arbiter-refuses-node",
         "manager.arbiter-silent-to-node",

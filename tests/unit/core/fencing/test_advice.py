@@ -121,3 +121,25 @@ def test_crm_verify_shows_the_warning_without_rejecting_the_configuration() -> N
     errors, warnings, notices = verify_cib(cib.serialize(), 0)
     assert any(has_message(text, "devices.unfenceable", node="n3") for text in notices)
     assert not any("cannot be fenced" in text for text in errors + warnings)
+
+
+@pytest.mark.parametrize(
+    ("mapping", "other_agent", "stonith_action", "option"),
+    [
+        ({"pcmk_reboot_action": "status"}, "", "reboot", "pcmk_reboot_action=status"),
+        ({"pcmk_reboot_action": "diag"}, "", "reboot", "pcmk_reboot_action=diag"),
+        ({"pcmk_off_action": "metadata"}, "", "off", "pcmk_off_action=metadata"),
+        ({"pcmk_off_action": "monitor"}, "fence_heuristics_ping", "reboot", "pcmk_off_action=monitor"),
+        ({"pcmk_off_action": "diag"}, "fence_kdump", "reboot", ""),
+        ({"pcmk_off_action": "diag"}, "", "reboot", ""),
+        ({"pcmk_reboot_action": "off"}, "", "reboot", ""),
+    ],
+)
+def test_a_fencing_that_is_mapped_to_an_action_without_effect_is_named(mapping, other_agent, stonith_action, option):
+    resources = device("f", pcmk_host_list="n3", **mapping) + device("others", pcmk_host_list="n1 n2")
+    if other_agent:
+        resources += device("g", other_agent, pcmk_host_list="n3")
+    topology = LEVEL.format("f,g") if other_agent else ""
+    cib = cib_with(resources=resources, topology=topology, options={"stonith-action": stonith_action})
+    texts = [in_words(finding) for finding in fencing_findings(cib, 0)]
+    assert [option in text for text in texts] == [True] * bool(option)

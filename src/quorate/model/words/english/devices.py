@@ -40,6 +40,10 @@ SENTENCES: Mapping[str, str] = {
         "{agent} only tells OpenStack that a node is off, so it is not used alone; put it in the same fencing "
         "level as a device that powers the node off, after that device"
     ),
+    "mapped-action": (
+        "{device}: {option}={value} does not prove that the node has stopped, but its success counts as a fencing, so "
+        "services could run twice; delete the option, or add a device that confirms the stop to its fencing level"
+    ),
     "only-test": (
         "{agent} is for tests and powers nothing off, so it is not used; use another agent (crm ra list stonith)"
     ),
