@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from unittest import mock
 
+import msgspec
 import pytest
 
 from quorate.analysis.shell import run_crm
 from quorate.core.fencing import power_evidence
+from quorate.model.cib.machine_kinds import PHYSICAL
+from quorate.model.fencing.configuration import nodes_running_device
 from quorate.tools.monitor.headlines import failover_risk_lines
 from tests.build import device
 from tests.unit.tools.served_cluster import status
@@ -59,6 +62,22 @@ def test_a_hypervisor_is_monitored_by_the_other_node_and_never_asked_about_a_sil
     cluster.nodes["n1"].power_off()
     cluster.assert_failover_within(26)
     assert len(cluster.queries) == 1
+
+
+def test_a_passed_monitor_does_not_stand_in_for_the_status_once_the_device_is_trusted():
+    def reload(name, machine_kind):
+        node = cluster.nodes[name]
+        node.manager_configuration = msgspec.structs.replace(node.manager_configuration, machine_kind=machine_kind)
+        node.replace_manager()
+
+    cluster = Cluster(2, device("power", "fence_apc", pcmk_host_list="n1 n2"))
+    (host,) = nodes_running_device(cluster.nodes["n1"].manager.state.cib, "power")
+    reload(host, "")  # Release 0.4.0 does not state its kind.
+    cluster.wait(75)
+    cluster.answers["power"] = OFF
+    reload(host, PHYSICAL)
+    cluster.wait(75)
+    assert f"power REPORTS {host} AS OFF" in warnings(cluster)
 
 
 def test_a_hanging_check_makes_way_for_a_fencing():

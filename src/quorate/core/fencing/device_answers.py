@@ -20,7 +20,8 @@ class DeviceAnswers(msgspec.Struct):
     device: FenceDevice
     boot_id: str
     checked_at: int = 0  # When its last check of this boot ended, or 0.
-    was_on: bool = False  # It has reported this boot as on or, if it is not trusted, has passed its monitor.
+    checked_action: str = "status"  # The action of that check. It changes when the device becomes trusted.
+    was_on: bool = False  # It has reported this boot as on.
     is_wrong: bool = False  # It has reported the running node as off, and not as on since.
     is_in_doubt: bool = False  # A check has not got the answer "on", and asks once more.
     failure: str = ""  # Why its last check has failed, if that got no answer.

@@ -148,7 +148,7 @@ class PowerEvidence:
         if situation and situation.synced and not self._inquiry_by_target and not state.nodes_being_fenced:
             failed_checks = []
             for inquiry, device, action in self._checks(situation, context):
-                if _is_check_due(device, inquiry, context):
+                if _is_check_due(device, action, inquiry, context):
                     self._ask(device, inquiry, now, context, action)
                     return
                 answers = context.execution.device_answers.get(device, inquiry.target, inquiry.boot_id)
@@ -321,10 +321,10 @@ class PowerEvidence:
             if answers.is_in_doubt:  # A node that has just lost its power is still heard for a moment.
                 self._schedule_checks(now + (POLL_NS if is_off else CHECKS_INTERVAL_NS))
                 return
-            answers.checked_at = now
+            answers.checked_at, answers.checked_action = now, query.action
             failure = "" if rc == 0 or is_off else in_words(agent_failure_message(event))
             answers.failure = shorten(failure, REASON_CHARS_MAX)
-        if rc == 0:
+        if rc == 0 and query.action == "status":
             answers.was_on, answers.is_wrong = True, False
         elif is_off and inquiry.is_check:
             answers.was_on, answers.is_wrong = False, True
@@ -343,13 +343,14 @@ def _is_believed(level: FenceLevel, inquiry: Inquiry, context: EvidenceContext) 
     return any(not registry.get(device, inquiry.target, inquiry.boot_id).is_wrong for device in level.trusted_devices)
 
 
-def _is_check_due(device: FenceDevice, inquiry: Inquiry, context: EvidenceContext) -> bool:
+def _is_check_due(device: FenceDevice, action: str, inquiry: Inquiry, context: EvidenceContext) -> bool:
     """Return whether to check the device. One whose only session another node may need passes once for each boot."""
     answers = context.execution.device_answers.get(device, inquiry.target, inquiry.boot_id)
-    if answers.checked_at and context.moment.now < answers.checked_at + RECHECK_NS:
+    is_checked = bool(answers.checked_at) and answers.checked_action == action
+    if is_checked and context.moment.now < answers.checked_at + RECHECK_NS:
         return False
     is_spared = (
-        answers.was_on
+        (answers.was_on if action == "status" else is_checked)
         and not answers.failure
         and not allows_many_sessions(device)
         and _is_shared(device, inquiry, context)
