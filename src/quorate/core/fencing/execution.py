@@ -17,11 +17,15 @@ In a *fence race*, both partitions may fence each other. An agent then starts on
 
 A device runs at most `pcmk_action_limit` actions at once; further ones are queued here. The device's own monitor is not
 counted, because a hung monitor must not hold up a fencing; `host/agents/fence_sessions` keeps the two apart.
+
+This module orders the steps. `job_turns` fits them into the turns, `reported_success` judges a device's success, and
+`job_results` builds the result.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import assert_never
 
 import msgspec
 
@@ -31,7 +35,6 @@ from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.refuted import distrusted_devices_for
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
-from quorate.model.agents.error_output import shorten
 from quorate.model.cib import options_at
 from quorate.model.cib.machine_kinds import PHYSICAL, VIRTUAL, machine_kind_of
 from quorate.model.fencing.configuration import read_devices
@@ -41,7 +44,6 @@ from quorate.model.fencing.devices import (
     UNKNOWN_AGENT,
     AgentCapabilities,
     FenceDevice,
-    timeout_message,
 )
 from quorate.model.fencing.stored_times import StoredFenceTime
 from quorate.model.ids import MILLISECOND, SECOND
@@ -54,10 +56,11 @@ from .device_answers import AnswerRegistry
 from .device_times import is_passive
 from .host_checks import CheckOutcome, HostChecks
 from .host_lists import HostLists
+from .job_results import JobEnd, explain_lack_of_levels, explain_step_failure, explain_stop, make_result
+from .job_turns import find_delay_end, find_run_window, fits_retry
 from .jobs import CONTROLLER_CLIENT, FenceJob
 from .observations import PowerOffWatch
 from .plan import (
-    REASON_CHARS_MAX,
     WAIT_MARGIN_MS,
     FenceLevel,
     FenceStep,
@@ -65,17 +68,16 @@ from .plan import (
     join_reasons,
     levels_for,
     may_self_fence,
-    no_device_reason,
     steps_of,
-    truncate_reason,
 )
 from .race import node_id, yields_to_earlier_request
-from .race_delays import AnyTurns, first_active_devices, has_room_for_retry, order_after_failure
+from .race_delays import AnyTurns, order_after_failure
 from .reboots import choose_reboot_split, mark_resuming_steps, resumption_notice_ms
-from .turns import AgentRun, Turns
+from .reported_success import TargetFate, judge_success
+from .turns import Turns
 from .unfencing import is_followed_by_off, refencing_steps, unfencing_obstacle
 from .wall import WallTime
-from .watchdog_fencing import RESET_ORDER, SelfFenceWaits, no_reset_reason, self_fence_waits
+from .watchdog_fencing import RESET_ORDER, SelfFenceWaits, self_fence_waits
 from .withdrawal import (
     REQUEST_WAIT_NS,
     command_lifetime_ns,
@@ -88,7 +90,6 @@ from .withdrawal import (
 )
 
 JOB_TIMER = "fencing-job:"
-_STEP_MESSAGES = {"off": "reasons.step-off", "on": "reasons.step-on", "reboot": "reasons.step-reboot"}
 # A node that was really powered off drops out of the view within this many token timeouts plus this time.
 LEAVE_VIEW_TOKENS, LEAVE_VIEW_NS = 5, 5 * SECOND
 OFF_VALID_NS = 30 * SECOND  # An answer that a node is off counts for this long, unless a later one differs.
@@ -391,7 +392,7 @@ class FenceExecution:
                 self._wait(job, job.command_expires_at)
                 return
             reason = say("reasons.withdrawn", node=job.request.target)
-            self._submit_result(job, now, confirmed=False, device="", reason=reason, is_obsolete=True)
+            self._submit_result(job, now, JobEnd(reason=reason, is_obsolete=True))
         noticed_at = job.command_expires_at + self._notice_ns + REQUEST_WAIT_NS
         is_synced = self._situation is not None and self._situation.synced
         if now < noticed_at or not is_synced or may_undo_unseen_fencing(job, self._situation):
@@ -428,9 +429,9 @@ class FenceExecution:
             return
         job.level_index += 1
         if job.level_index >= len(job.levels):
-            self._fail_job(
-                job, now, reason=join_reasons(job.level_failure_reasons) or self._no_level_reason(job.request, state)
-            )
+            options = options_at(state.cib, self._wall.local_time)
+            reason = join_reasons(job.level_failure_reasons) or explain_lack_of_levels(job.request, state, options)
+            self._fail_job(job, now, reason=reason)
             return
         request = job.request
         default_ms = self._step_timeout_ms(state, request)
@@ -454,41 +455,18 @@ class FenceExecution:
         device, request = job.levels[job.level_index].devices[0], job.request
         return self._requires_off(job) or self.device_answers.get(device, request.target, request.boot_id).was_on
 
-    def _no_level_reason(self, request: entries.FenceRequest, state: ReplicatedState) -> LocalizedText:
-        """Return why there was nothing to try for the request."""
-        options = options_at(state.cib, self._wall.local_time)
-        has_only_watchdogs = options.have_watchdog and options.stonith_enabled and not read_devices(state.cib)
-        if has_only_watchdogs and request.action != "on" and node_id(state, request.target):
-            return no_reset_reason(state.presence(request.target), request.target)
-        return no_device_reason(state, request.target)
-
     def _may_retry_in_turn(self, job: FenceJob, now: int, state: ReplicatedState) -> bool:
-        """Return whether this turn has room to repeat the failed step, and for the next level if it fails again."""
         turns = self._turns_of(job)
-        if turns is None:
-            return True
-        return has_room_for_retry(
-            turns,
-            job.steps[job.step_index].device,
-            first_active_devices(job.levels[job.level_index + 1 :]),
-            job.request.target,
-            state.cib,
-            now=now,
-            try_ns=(now - job.step_began_at) // job.step_tries,
-        )
+        return turns is None or fits_retry(job, turns, state.cib, now)
 
     def _turns_of(self, job: FenceJob) -> AnyTurns | None:
         is_race = job.is_for_lost_node and not job.was_off
         return self.turns_against(job.request.target, job.request.boot_id) if is_race else None
 
     def next_command_at(self, job: FenceJob, now: int, state: ReplicatedState) -> int:
-        """Return when a job's delay ends. That includes the wait for a later turn, if the first is over by then."""
-        turns, levels = self._turns_of(job), job.remaining_levels
-        if turns is None or job.level_index >= 0 or not levels or now >= job.delay_ends_at:
-            return job.delay_ends_at
-        is_first_try = job.request.attempt == 1 or not isinstance(turns, Turns)
-        run = AgentRun(device=levels[0].devices[0], is_first_try=is_first_try)
-        return turns.window(run, state.cib, job.delay_ends_at)[0]
+        """Return when a job's delay ends, including the wait for a turn."""
+        turns = self._turns_of(job)
+        return job.delay_ends_at if turns is None else find_delay_end(job, turns, state.cib, now)
 
     def _await_turn(self, job: FenceJob, opens_at: int, now: int) -> None:
         """Put off the agent run that the job has just prepared, because it is not this partition's turn."""
@@ -638,13 +616,7 @@ class FenceExecution:
             return
         turns, start_by, is_check = self._turns_of(job), 0, job.checked_device is not None
         if turns is not None and not job.is_powering_on:
-            is_first_try = job.step_tries <= 1 and not first_active_devices(job.levels[: job.level_index])
-            if isinstance(turns, Turns):
-                is_first_try = is_first_try and job.request.attempt == 1
-            else:
-                is_first_try = is_first_try and not job.level_index
-            run = AgentRun(device=device, is_host_check=is_check, begins_try=job.begins_try, is_first_try=is_first_try)
-            opens_at, start_by = turns.window(run, state.cib, now)
+            opens_at, start_by = find_run_window(job, turns, device, state.cib, now)
             if opens_at > now:
                 self._await_turn(job, opens_at, now)
                 return
@@ -714,11 +686,7 @@ class FenceExecution:
             self._report("info", "fencing-step", job, device=step.device.id, step=step.action)
             self._on_step_done(job, now, state)
             return
-        output = event.reason or event.errors
-        cause = (
-            timeout_message(step.action, step.timeout_ms, output) if event.timed_out else agent_failure_message(event)
-        )
-        reason = say(_STEP_MESSAGES[step.action], device=step.device.id, why=cause)
+        reason = explain_step_failure(step, event)
         self._report("warning", "fencing-step-failed", job, device=step.device.id, step=step.action, reason=reason)
         if self._pause_before_retry(job, event, now):
             return
@@ -775,14 +743,7 @@ class FenceExecution:
         self._run_step(job, now, state)
 
     def _verify_success(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
-        """Submit the result after a device has reported success, once the target has had time to leave the view.
-
-        A node that is off drops out of the view. If the target stays in it, the device has reported a false success.
-        What follows depends on whether the target reads the replicated log:
-        - An online target does, and self-fences when it reads that it was fenced. The success is submitted anyway.
-        - A lost guest that the reboot may have resumed keeps its services instead, because none has failed over yet.
-        - A target that is in the view but not online would never read the result, so the level fails.
-        """
+        """Submit the result after a device has reported success, once `reported_success` knows the target's fate."""
         fence = state.fences.get(job.request.id)
         if job.is_missing_from_state(state) and now < job.deadline:
             self._wait(job, now + SECOND)  # The request is being resubmitted.
@@ -790,52 +751,43 @@ class FenceExecution:
         if fence is None or not fence.is_open:
             self._restore_power(job, now, state)
             return
-        is_alive = job.is_target_still_sending(self._situation, self._agent_capabilities, state)
-        leave_deadline = job.success_reported_at + self._leave_view_ns
-        # A node that is lost only because its manager has exited is in the view all along, and has not returned.
-        job.has_returned |= is_alive and job.was_absent and job.has_left_view and bool(job.listens_until)
-        if job.has_returned and not is_alive and job.listening_deadline(leave_deadline, state):
-            # It may have been powered off, or resumed and cut off again. So the new loss gets a fencing of its own.
-            reason = say("reasons.lost-again", node=job.request.target)
-            self._submit_result(job, now, confirmed=False, device="", reason=reason, is_obsolete=True)
-            self._restore_power(job, now, state)
-            return
-        if not is_alive and now < job.listening_deadline(leave_deadline, state):
-            self._wait(job, max(job.listens_until, now + SECOND) if job.heard_links else job.listens_until)
-            return
-        is_online = is_alive and state.presence(job.request.target) is Presence.ONLINE
-        has_resumed = is_online and bool(job.listens_until) and job.is_for_lost_node
-        if (
-            has_resumed and self._engine != "corosync"
-        ):  # Until then, the status does not say that the device is in doubt.
-            leave_deadline = job.success_reported_at + self._notice_ns + LEAVE_VIEW_NS
-        is_certain = now >= leave_deadline or (has_resumed and job.was_out_of_view)
-        if is_alive and not (is_certain and self._situation is not None and self._situation.synced):
-            self._wait(job, max(leave_deadline, now + SECOND))
+        fate = judge_success(
+            job,
+            self._situation,
+            self._agent_capabilities,
+            state,
+            now,
+            leave_view_ns=self._leave_view_ns,
+            resumed_leave_view_ns=self._leave_view_ns
+            if self._engine == "corosync"
+            else self._notice_ns + LEAVE_VIEW_NS,
+        )
+        if not isinstance(fate, TargetFate):
+            self._wait(job, fate)
             return
         device, job.successful_device = job.successful_device, ""
-        if has_resumed:
-            self._submit_result(
-                job, now, confirmed=False, device=device, reason=say("reasons.ran-on"), is_obsolete=True
-            )
-            self._restore_power(job, now, state)
-            return
-        if is_alive and not is_online:
-            self._fail_level(job, say("reasons.ran-on-device", device=device), now, state)
-            return
+        match fate:
+            case TargetFate.RUNS_ON:
+                self._fail_level(job, say("reasons.ran-on-device", device=device), now, state)
+                return
+            case TargetFate.LOST_AGAIN:
+                reason = say("reasons.lost-again", node=job.request.target)
+                self._submit_result(job, now, JobEnd(reason=reason, is_obsolete=True))
+            case TargetFate.RESUMED:
+                self._submit_result(job, now, JobEnd(reason=say("reasons.ran-on"), is_obsolete=True, device=device))
+            case TargetFate.GONE | TargetFate.SELF_FENCES:
+                self._confirm(job, device, say("reasons.ran-on") if fate is TargetFate.SELF_FENCES else "")
+            case _:
+                assert_never(fate)
+        self._restore_power(job, now, state)
+
+    def _confirm(self, job: FenceJob, device: str, reason: LocalizedText) -> None:
         self.observed_times |= job.power_off_watch.observed_times(job.success_reported_at, self._notice_ns)
         device_ms = max(1, (job.success_reported_at - job.delay_ends_at) // MILLISECOND)
         self.device_ms_by_request[job.request.id] = device_ms
-        self._submit_result(
-            job,
-            job.success_reported_at,
-            confirmed=True,
-            device=device,
-            reason=say("reasons.ran-on") if is_alive else "",
-            took_ms=0 if job.was_off else device_ms,
-            outcome=job.outcome(self._agent_capabilities),
-        )
-        self._restore_power(job, now, state)
+        took_ms, outcome = 0 if job.was_off else device_ms, job.outcome(self._agent_capabilities)
+        end = JobEnd(reason=reason, is_confirmed=True, device=device, took_ms=took_ms, outcome=outcome)
+        self._submit_result(job, job.success_reported_at, end)
 
     def _restore_power(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
         """Run the `on` steps of a reboot, whichever result has ended the request."""
@@ -867,67 +819,25 @@ class FenceExecution:
         if self._situation.rights.is_decision_pending and not job.was_absent and job.must_restart_wait():
             job.is_paused = True
             return True
-        stop_reason = job.stop_reason(self._situation, now, state)
-        match stop_reason:
-            case "":
-                return False
-            case "settled":
-                self._drop_job(job)
-            case "booted" if job.awaits_ordered_reset(state):
-                reason = say("reasons.booted-since", node=job.request.target)
-                self._submit_result(job, now, confirmed=True, device=NEW_BOOT_DEVICE, reason=reason)
-                self._drop_job(job)
-            case "booted":
-                self._fail_job(job, now, reason=say("reasons.booted-since", node=job.request.target), is_obsolete=True)
-            case "back":
-                self._fail_job(job, now, reason=say("reasons.member-again", node=job.request.target), is_obsolete=True)
-            case "postponed":
-                self._fail_job(job, now, reason=say("reasons.postponed", node=job.request.target), is_obsolete=True)
-            case "fenced":
-                self._fail_job(job, now, reason=say("reasons.stays-fenced", node=job.request.target))
-            case "no-right" if job.awaits_ordered_reset(state):
-                self._fail_job(job, now, reason=say("reasons.reset-unconfirmed", node=job.request.target))
-            case "no-right":
-                self._fail_job(job, now, reason=say("reasons.right-lost"))
-            case _:
-                self._fail_job(job, now, reason=join_reasons(job.level_failure_reasons) or say("reasons.time-used"))
+        if not (stop_reason := job.stop_reason(self._situation, now, state)):
+            return False
+        if stop_reason == "booted" and job.awaits_ordered_reset(state):
+            reason = say("reasons.booted-since", node=job.request.target)
+            self._submit_result(job, now, JobEnd(reason=reason, is_confirmed=True, device=NEW_BOOT_DEVICE))
+        elif stop_reason != "settled":
+            self._submit_result(job, now, explain_stop(job, stop_reason, state))
+        self._drop_job(job)
         return True
 
     def _fail_job(self, job: FenceJob, now: int, *, reason: LocalizedText, is_obsolete: bool = False) -> None:
         """End the job without success. `is_obsolete` marks the request as obsolete instead of failed."""
-        self._submit_result(job, now, confirmed=False, device="", reason=reason, is_obsolete=is_obsolete)
+        self._submit_result(job, now, JobEnd(reason=reason, is_obsolete=is_obsolete))
         self._drop_job(job)
 
-    def _submit_result(
-        self,
-        job: FenceJob,
-        now: int,
-        *,
-        confirmed: bool,
-        device: str,
-        reason: LocalizedText = "",
-        is_obsolete: bool = False,
-        took_ms: int = 0,
-        outcome: str = "",
-    ) -> None:
-        request = job.request
-        result = entries.FenceResult(
-            id=request.id,
-            target=request.target,
-            boot_id=request.boot_id,
-            action=request.action,
-            executor=self.node,
-            device=device,
-            confirmed=confirmed,
-            reason=shorten(in_words(reason), REASON_CHARS_MAX),
-            at=self._wall.seconds(now),
-            is_obsolete=is_obsolete,
-            took_ms=took_ms or msgspec.UNSET,
-            outcome=outcome or msgspec.UNSET,
-            localized_reason=entries.localized_field(truncate_reason(reason)),  # The reason as a localized message.
-        )
+    def _submit_result(self, job: FenceJob, now: int, end: JobEnd) -> None:
+        result = make_result(job.request, end, self.node, self._wall.seconds(now))
         job.is_result_submitted = True
-        self.unapplied_results[request.id] = result
+        self.unapplied_results[result.id] = result
         self._outputs.log(result)
 
     def _drop_job(self, job: FenceJob) -> None:
