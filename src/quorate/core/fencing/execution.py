@@ -52,6 +52,7 @@ from quorate.model.settings.token_beyond_pace import pace_ms
 from quorate.model.state.fencings import NEW_BOOT_DEVICE
 from quorate.model.words import in_words
 
+from . import reported_success
 from .device_answers import AnswerRegistry
 from .device_times import is_passive
 from .host_checks import CheckOutcome, HostChecks
@@ -73,7 +74,6 @@ from .plan import (
 from .race import node_id, yields_to_earlier_request
 from .race_delays import AnyTurns, order_after_failure
 from .reboots import choose_reboot_split, mark_resuming_steps, resumption_notice_ms
-from .reported_success import TargetFate, judge_success
 from .turns import Turns
 from .unfencing import is_followed_by_off, refencing_steps, unfencing_obstacle
 from .wall import WallTime
@@ -751,7 +751,7 @@ class FenceExecution:
         if fence is None or not fence.is_open:
             self._restore_power(job, now, state)
             return
-        fate = judge_success(
+        fate = reported_success.judge_success(
             job,
             self._situation,
             self._agent_capabilities,
@@ -762,21 +762,23 @@ class FenceExecution:
             if self._engine == "corosync"
             else self._notice_ns + LEAVE_VIEW_NS,
         )
-        if not isinstance(fate, TargetFate):
+        if not isinstance(fate, reported_success.TargetFate):
             self._wait(job, fate)
             return
         device, job.successful_device = job.successful_device, ""
         match fate:
-            case TargetFate.RUNS_ON:
+            case reported_success.TargetFate.RUNS_ON:
                 self._fail_level(job, say("reasons.ran-on-device", device=device), now, state)
                 return
-            case TargetFate.LOST_AGAIN:
+            case reported_success.TargetFate.LOST_AGAIN:
                 reason = say("reasons.lost-again", node=job.request.target)
                 self._submit_result(job, now, JobEnd(reason=reason, is_obsolete=True))
-            case TargetFate.RESUMED:
+            case reported_success.TargetFate.RESUMED:
                 self._submit_result(job, now, JobEnd(reason=say("reasons.ran-on"), is_obsolete=True, device=device))
-            case TargetFate.GONE | TargetFate.SELF_FENCES:
-                self._confirm(job, device, say("reasons.ran-on") if fate is TargetFate.SELF_FENCES else "")
+            case reported_success.TargetFate.GONE | reported_success.TargetFate.SELF_FENCES:
+                self._confirm(
+                    job, device, say("reasons.ran-on") if fate is reported_success.TargetFate.SELF_FENCES else ""
+                )
             case _:
                 assert_never(fate)
         self._restore_power(job, now, state)
