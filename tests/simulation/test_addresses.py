@@ -327,7 +327,7 @@ CATCHING_SEEDS = {
     "kernel-believed": (3, "left-on-hung-node"),
     "software-unheard": (3, "taken-from-holder"),
     "early-removal": (12, "removed-too-early"),
-    "nobody-yields": (13, "two-holders"),
+    "nobody-yields": (12, "two-holders"),
     "both-restarted": (1, "holder-displaced"),
     "no-reannouncement": (25, "not-served"),
     "carrier-ignored": (1, "long-outage"),
