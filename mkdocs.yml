@@ -28,6 +28,11 @@ nav:
       - start/try-it.md
       - start/tutorial.md
       - start/tutorial.zh-CN.md
+  - Safety:
+      - safety/two-owners.md
+      - safety/stays-down.md
+      - safety/healthy-node-fenced.md
+      - safety/lost-data.md
   - Recipes:
       - recipes/keepalived.md
       - recipes/keepalived-import.md
@@ -63,7 +68,6 @@ nav:
       - operate/changes.md
       - operate/patching.md
       - operate/upgrade.md
-      - operate/upgrade-0.1.md
       - operate/backup.md
       - operate/history.md
       - operate/prove.md
