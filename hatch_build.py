@@ -3,7 +3,7 @@
 The version is RELEASE+TIME.gCOMMIT, where TIME is the time of the commit in UTC. pip skips a version that is installed
 already, so two builds of one release need different versions. Without git information, the version is the release.
 
-A wheel also gets the forwarding pages of the manual.
+A wheel also gets the manual with its forwarding pages, but without the developers' pages. All packages take it from there.
 """
 
 from __future__ import annotations
@@ -23,6 +23,8 @@ _PACKAGE_DIR = _TOP / "src/quorate"
 _COMMIT_MODULE = runpy.run_path(str(_PACKAGE_DIR / "_commit.py"))
 _COMMIT: str = _COMMIT_MODULE["read_commit"](str(_PACKAGE_DIR))
 _COMMIT_FILE: str = _COMMIT_MODULE["COMMIT_FILE"]
+_MANUAL_DIR = "share/doc/quorate"
+_DEVELOPER_PARTS = ("dev", "decisions")
 
 
 def distribution_version() -> str:
@@ -44,7 +46,7 @@ def _commit_time_prefix() -> str:
 
 
 class GeneratedFilesHook(BuildHookInterface):
-    """Adds the generated files to the archive, without writing into the source tree."""
+    """Adds the manual and the generated files to the archive, without writing into the source tree."""
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         self._directory = tempfile.TemporaryDirectory()
@@ -52,12 +54,18 @@ class GeneratedFilesHook(BuildHookInterface):
             return
         self._add_commit(build_data)
         if self.target_name == "wheel":
+            self._add_manual(build_data)
             self._add_forwarding_pages(build_data)
+
+    def _add_manual(self, build_data: dict[str, Any]) -> None:
+        for part in sorted(_TOP.glob("docs/*")):
+            if part.name not in _DEVELOPER_PARTS:
+                build_data["shared_data"][str(part)] = f"{_MANUAL_DIR}/{part.name}"
 
     def _add_forwarding_pages(self, build_data: dict[str, Any]) -> None:
         pages = runpy.run_path(str(_TOP / "packages/forwarding_pages.py"))["format_pages"]()
         for name, text in pages.items():
-            build_data["shared_data"][self._write_file(name, text)] = f"share/doc/quorate/{name}"
+            build_data["shared_data"][self._write_file(name, text)] = f"{_MANUAL_DIR}/{name}"
 
     def _add_commit(self, build_data: dict[str, Any]) -> None:
         if not _COMMIT or (_PACKAGE_DIR / _COMMIT_FILE).exists():  # An unpacked sdist has the file already.
@@ -68,6 +76,7 @@ class GeneratedFilesHook(BuildHookInterface):
     def _write_file(self, name: str, text: str) -> str:
         """Write a temporary file, and return its path."""
         file = Path(self._directory.name, name)
+        file.parent.mkdir(exist_ok=True)
         file.write_text(text, "utf-8")
         file.chmod(0o644)
         return str(file)

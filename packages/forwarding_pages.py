@@ -1,4 +1,4 @@
-"""Generates the pages that forward from the manual's former paths, which released programs still print.
+"""Generates the pages that forward from the manual's former paths, which released programs and changelogs still name.
 
 `hatch_build.py` puts them into the wheel, from which all packages take the manual. For the site, this file is a hook of
 MkDocs. Both load it by its path, so it imports nothing of the project.
@@ -6,13 +6,14 @@ MkDocs. Both load it by its path, so it imports nothing of the project.
 
 from __future__ import annotations
 
+import posixpath
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from mkdocs.config.defaults import MkDocsConfig
     from mkdocs.structure.files import Files
 
-# For each former page at the top of the manual, these are the paths and titles of the pages that replace it.
+# For each former page, these are the paths and titles of the pages that replace it. All paths begin at the manual's top.
 MOVED_PAGES = {
     "SECURITY.md": {"concepts/security.md": "Security, and how to report a vulnerability"},
     "access.md": {"operate/access.md": "Users and ACLs"},
@@ -36,6 +37,7 @@ MOVED_PAGES = {
     "keepalived.md": {"recipes/keepalived.md": "Instead of keepalived"},
     "lock-service.md": {"setup/lock-service.md": "Lock service"},
     "migration.md": {"recipes/pacemaker.md": "From Pacemaker and back"},
+    "operate/upgrade-0.1.md": {"operate/upgrade.md": "Upgrade quorate"},
     "operations.md": {
         "operate/changes.md": "Change nodes, links, timeouts and the key",
         "operate/maintenance.md": "Stop and start",
@@ -57,17 +59,20 @@ MOVED_PAGES = {
 
 
 def format_pages() -> dict[str, str]:
-    """Return the Markdown of each forwarding page by its file name."""
-    return {
-        name: "# This page has moved\n\n" + "".join(f"- [{title}]({path})\n" for path, title in targets.items())
-        for name, targets in MOVED_PAGES.items()
-    }
+    """Return the Markdown of each forwarding page by its path."""
+    return {name: _format_page(name, targets) for name, targets in MOVED_PAGES.items()}
+
+
+def _format_page(name: str, targets: dict[str, str]) -> str:
+    directory = posixpath.dirname(f"/{name}")
+    links = [f"- [{title}]({posixpath.relpath(f'/{path}', directory)})\n" for path, title in targets.items()]
+    return "# This page has moved\n\n" + "".join(links)
 
 
 def on_files(files: Files, config: MkDocsConfig) -> Files:
     """Add the pages to the site."""
-    from mkdocs.structure.files import File  # A wheel is built without MkDocs.
+    from mkdocs.structure.files import File, InclusionLevel  # A wheel is built without MkDocs.
 
     for name, text in format_pages().items():
-        files.append(File.generated(config, name, content=text))
+        files.append(File.generated(config, name, content=text, inclusion=InclusionLevel.NOT_IN_NAV))
     return files

@@ -13,7 +13,9 @@ from quorate import _build
 
 from .locations import PACKAGE_PREFIX, installation_prefixes
 
-_PAGE_PATTERN = r"(?<![\w/.-])docs/((?:start|recipes|setup|operate|troubleshoot|concepts|reference|dev)/[\w.-]+\.md)\b"
+_PAGE_PATTERN = (
+    r"(?<![\w/.-])docs/((?:start|safety|recipes|setup|operate|troubleshoot|concepts|reference)/[\w.-]+\.md)\b"
+)
 _PACKAGE_MANUAL = "/usr/share/doc/quorate"
 
 

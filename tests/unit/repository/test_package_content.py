@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gzip
 import io
+import re
 import shutil
 import site
 import subprocess
@@ -12,6 +13,7 @@ import tarfile
 from collections.abc import Iterator
 from pathlib import Path
 
+import markdown
 import pytest
 
 from packages import content, forwarding_pages, metadata
@@ -41,12 +43,33 @@ def files_below(directory: Path) -> dict[Path, bytes]:
     return {file.relative_to(directory): file.read_bytes() for file in directory.rglob("*") if file.is_file()}
 
 
-def test_the_manual_is_there_once_and_unchanged(root: Path) -> None:
+def test_the_manual_is_there_once_and_unchanged_without_the_developers_pages(root: Path) -> None:
     generated_pages = {Path(name): text.encode() for name, text in forwarding_pages.format_pages().items()}
-    assert files_below(root / "usr/share/doc/quorate") == files_below(REPO_ROOT / "docs") | generated_pages
+    pages = {
+        path: text
+        for path, text in files_below(REPO_ROOT / "docs").items()
+        if path.parts[0] not in ("dev", "decisions")
+    }
+    assert files_below(root / "usr/share/doc/quorate") == pages | generated_pages
     assert '%doc "/usr/share/doc/quorate/fencing.md"' in rpm_build.files_section(root)
     assert not (root / "usr/lib/quorate/share/doc").exists()
     assert '%doc "/usr/share/doc/quorate/setup/fencing.md"' in rpm_build.files_section(root)
+
+
+def find_linked_files(page: Path) -> set[Path]:
+    html = markdown.markdown(page.read_text(), extensions=["fenced_code", "tables"])
+    return {
+        (page.parent / path).resolve() for path in re.findall(r'<(?:a|img) [^>]*?(?:href|src)="(?!\w+:)([^"#]+)', html)
+    }
+
+
+def test_a_shipped_page_links_only_to_shipped_files(root: Path) -> None:
+    manual = (root / "usr/share/doc/quorate").resolve()
+    links = {(page, target) for page in manual.rglob("*.md") for target in find_linked_files(page)}
+    assert (manual / "operate/upgrade-0.1.md", manual / "operate/upgrade.md") in links
+    shipped_files = set(manual.rglob("*"))
+    broken = sorted(f"{page.relative_to(manual)} -> {target}" for page, target in links if target not in shipped_files)
+    assert not broken, "\n".join(broken)
 
 
 def test_every_command_and_the_configuration_file_have_a_man_page(root: Path, tmp_path: Path) -> None:
