@@ -1,4 +1,4 @@
-"""Each commit that the upgrade pages, the stored formats or the changelog name is part of this repository's history."""
+"""Each commit that the upgrade page, the stored formats or the changelog name is part of this repository's history."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def test_named_commits_are_ancestors_of_head() -> None:
         pytest.skip("there is no git history here, as in a tarball")
     if git("rev-parse", "--is-shallow-repository").stdout.strip() == "true":
         pytest.skip("a shallow clone lacks the old commits")
-    pages = (*UPGRADE_PAGE.parent.glob("upgrade*.md"), FORMATS_PAGE, REPO_ROOT / "CHANGELOG.md")
+    pages = (UPGRADE_PAGE, FORMATS_PAGE, REPO_ROOT / "CHANGELOG.md")
     commits = sorted({commit for page in pages for commit in COMMIT.findall(page.read_text())})
     assert "b1b848a" in commits
     assert [commit for commit in commits if git("merge-base", "--is-ancestor", commit, "HEAD").returncode] == []

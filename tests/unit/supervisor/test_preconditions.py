@@ -215,15 +215,17 @@ CASES = {
 
 
 @pytest.mark.parametrize(
-    ("page", "heading", "checks"),
+    ("heading", "checks"),
     [
-        ("upgrade.md", "Upgrade from 0.2.0", table.FROM_0_2),
-        ("upgrade-0.1.md", "From f90bde2e or later", table.FROM_0_1),
-        ("upgrade-0.1.md", "From 8512d10f", table.FROM_EARLY_0_1),
+        ("Upgrade from 0.2.0", table.FROM_0_2),
+        ("Upgrade from 0.1.0", table.FROM_0_1),
+        ("Upgrade from 8512d10f", table.FROM_EARLY_0_1),
     ],
 )
-def test_the_page_lists_the_checks_and_which_refuse(page: str, heading: str, checks: table.Checks) -> None:
-    section = (REPO_ROOT / "docs/operate" / page).read_text().partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
+def test_the_page_lists_the_checks_and_which_refuse(heading: str, checks: table.Checks) -> None:
+    section = (
+        (REPO_ROOT / "docs/operate/upgrade.md").read_text().partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
+    )
     rows = re.findall(r"^\|([^|]*)\|.*\|(.*)\|$", section, re.MULTILINE)[2:]
     assert {name.strip(" `"): bool(refusal.strip()) for name, refusal in rows} == {
         name: any(outcome == REFUSED for outcome, _ in CASES[name]) for name in checks

@@ -1,4 +1,4 @@
-"""The preconditions of an upgrade, by the names that they have in docs/operate/upgrade.md and upgrade-0.1.md."""
+"""The preconditions of an upgrade, by the names that they have in docs/operate/upgrade.md."""
 
 from __future__ import annotations
 
