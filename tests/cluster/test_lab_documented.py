@@ -51,7 +51,7 @@ class Reader:
         """Run a line. If its comment says where `web` runs, repeat it until that is true."""
         if promised := RUNS.search(line):
             until(
-                lambda: set(re.findall(r"ocf:heartbeat:\w+\):\s+(.*)", self.types(line))) == {f"Started {promised[1]}"},
+                lambda: set(re.findall(r"ocf:\w+:\w+\):\s+(.*)", self.types(line))) == {f"Started {promised[1]}"},
                 line,
                 pause=0.2,
             )
