@@ -12,7 +12,7 @@ from tests import REPO_ROOT
 from tests.machines.nemesis.recipes import documented_outcomes
 
 DOCS = REPO_ROOT / "docs"
-USER_PARTS = ("start", "recipes", "setup", "operate", "troubleshoot", "concepts", "reference")
+USER_PARTS = ("start", "safety", "recipes", "setup", "operate", "troubleshoot", "concepts", "reference")
 USER_PAGES = sorted(page for part in USER_PARTS for page in (DOCS / part).glob("*.md"))
 FRONT_PAGES = [REPO_ROOT / name for name in ("README.md", "README.zh-CN.md", "CHANGELOG.md", "docs/README.md")]
 CHINESE_PAGES = [page for page in (*FRONT_PAGES, *USER_PAGES) if page.name.endswith(".zh-CN.md")]
