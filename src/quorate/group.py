@@ -18,7 +18,7 @@ ordered messages.
 
 The API is the same whichever messaging layer (the "engine") the cluster uses, quorate's own or Corosync. A program
 needs a running node (`quorate run`), and must run as root or as a member of the Unix group haclient. The guarantees and
-their limits are in docs/dev/group-api.md. In short:
+their limits are in docs/reference/group-api.md. In short:
 
 * The first event is a `View` that includes this node. Each later event belongs to the view before it.
 * All members receive the same messages in the same order. A member's messages arrive in the order in which it sent

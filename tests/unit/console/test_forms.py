@@ -182,7 +182,7 @@ def test_the_limit_of_values_is_not_shared_by_the_edits_of_a_request(site: Site)
 
 
 def test_the_example_of_the_manual(site: Site) -> None:
-    example = (REPO_ROOT / "docs/dev/console-api.md").read_text().partition("```json\n")[2].partition("```")[0]
+    example = (REPO_ROOT / "docs/reference/console-api.md").read_text().partition("```json\n")[2].partition("```")[0]
     site.commit(site.edit(*json.loads(example)["edits"]))
     assert value(site, "web", "resource-stickiness") == ["100"] and site.stored("//rsc_location/@node") == ["n1"]
 
