@@ -6,34 +6,27 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Iterable
 from pathlib import Path
 
-from .main import COMMAND_GROUPS, DAILY_COMMANDS
+from .main import COMMAND_GROUPS
 from .man_pages import all_command_docs
 
-_FIRST_HEADING = "## Daily commands\n"
+_FIRST_HEADING = "## All commands\n"
 _NEXT_HEADING = "## Exit codes\n"
-_EXAMPLES_NOTE = "`COMMAND --help` and the man page of each have examples."
-_TABLE_HEAD = ("| Command | Purpose |", "|---|---|")
 
 
 def format_command_list() -> str:
-    """Return the sections that list the daily commands, and then all commands, grouped as in `quorate help`."""
-    docs = {doc.name: doc for doc in all_command_docs()}
-    program = docs.pop("quorate")
-    subcommands = {**program.nested_subcommands, "takeover": ("now", "no")}  # Its decision is an argument.
-    lines = [_FIRST_HEADING, *_TABLE_HEAD]
-    lines += [f"| `{line}` | {purpose} |" for line, purpose in DAILY_COMMANDS.items()]
-    lines += ["", "## quorate", ""]
-    for title, commands in COMMAND_GROUPS.items():
-        lines += [f"### {title}", "", *_TABLE_HEAD]
-        for name, (_, _, summary) in commands.items():
-            choices = f" [{', '.join(subcommands[name])}]" if name in subcommands else ""
-            lines.append(f"| `{program.name} {name}{choices}` | {summary} |")
-        lines.append("")
-    lines += ["## Pacemaker's and Corosync's commands", "", _EXAMPLES_NOTE, "", *_TABLE_HEAD]
-    lines += [f"| `{name}` | {doc.summary}. |" for name, doc in docs.items()]
+    """Return the section that names all commands, with those of `quorate` grouped as in `quorate help`."""
+    lines = [_FIRST_HEADING, "| Purpose | Subcommands of `quorate` |", "|---|---|"]
+    lines += [f"| {title} | {_format_names(names)} |" for title, names in COMMAND_GROUPS.items()]
+    others = [doc.name for doc in all_command_docs() if doc.name != "quorate"]
+    lines += ["", f"These keep the names that they have in Pacemaker, crmsh and Corosync: {_format_names(others)}."]
     return "\n".join(lines) + "\n\n"
+
+
+def _format_names(names: Iterable[str]) -> str:
+    return ", ".join(f"`{name}`" for name in names)
 
 
 def update_page(page: str) -> str:

@@ -17,8 +17,8 @@ def test_every_command_is_documented() -> None:
 
 
 def test_the_subcommands_of_quorate_are_listed_in_the_order_of_the_help() -> None:
-    section = PAGE.partition("## quorate\n")[2].partition("## Exit codes")[0]
-    assert re.findall(r"^\| `quorate ([\w-]+)", section, re.MULTILINE) == list(SUBCOMMANDS)
+    rows = re.findall(r"^\| .* \| (`.*`) \|$", PAGE.partition("## Exit codes")[0], re.MULTILINE)
+    assert re.findall(r"`([\w-]+)`", " ".join(rows)) == list(SUBCOMMANDS)
 
 
 def test_the_page_is_current() -> None:

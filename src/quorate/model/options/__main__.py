@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from .cluster import CLUSTER_OPTIONS, NO_EFFECT_REASONS
 from .option import Option, ValueKind
-from .resource import FENCING_OPTIONS, OPERATION_OPTIONS, RESOURCE_OPTIONS
+from .resource import FENCE_ACTION_OPTIONS, FENCING_OPTIONS, OPERATION_OPTIONS, RESOURCE_OPTIONS
 
 _INTRODUCTION = """# Options
 
-This page lists every option of the cluster configuration (CIB), with its default and its effect.
+This page lists the options of the cluster configuration (CIB).
 
 | Type | How it is written |
 |---|---|
@@ -25,6 +25,18 @@ quorate accepts these options of Pacemaker, but they have no effect. A command t
 
 | Option | Why, or what to use |
 |---|---|
+"""
+
+_FENCE_ACTIONS = """
+Each of the actions `reboot`, `off`, `on`, `list`, `monitor` and `status` has three more options, such as `pcmk_reboot_timeout`:
+
+| Option | Type | Default | What it does |
+|---|---|---|---|
+| `pcmk_ACTION_action` | string | the action's name | The agent's name for this action, if it uses another. |
+| `pcmk_ACTION_timeout` | time | `60s` | How long the action may take. Replaces stonith-timeout. |
+| `pcmk_ACTION_retries` | integer | `2` | How many times the action is tried at most within its timeout. |
+
+The default of `pcmk_monitor_timeout` is the timeout of the device's monitor operation.
 """
 
 _SECTIONS = (
@@ -58,14 +70,14 @@ def reference_page() -> str:
         parts.append(
             f"\n## {title}\n\n{introduction}\n\n| Option | Type | Default | What it does |\n|---|---|---|---|\n"
         )
-        parts += [_format_row(option) for option in options]
+        parts += [_format_row(option) for option in options if option not in FENCE_ACTION_OPTIONS]
         if options is CLUSTER_OPTIONS:
             parts.append(_NO_EFFECT_INTRODUCTION)
             parts += [
                 f"| `{name}` | {explanation[0].upper()}{explanation[1:]}. |\n"
                 for name, explanation in NO_EFFECT_REASONS.items()
             ]
-    return "".join(parts)
+    return "".join([*parts, _FENCE_ACTIONS])
 
 
 def _format_row(option: Option) -> str:
@@ -79,8 +91,6 @@ def _format_row(option: Option) -> str:
         notes.append("also named " + ", ".join(f"`{name}`" for name in (*option.newer_names, *option.older_names)))
     if option.generated:
         notes.append("written by the cluster")
-    if option.advanced:
-        notes.append("advanced")
     if option.deprecated:
         notes.append("deprecated")
     suffix = f" ({'; '.join(notes)})" if notes else ""

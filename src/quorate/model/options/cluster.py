@@ -244,7 +244,9 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         older_names=("stonith_enabled",),
         advanced=True,
         summary="Whether failed nodes are fenced",
-        description="If false, the cluster assumes that no resources run on a lost node any more. If this is wrong, data may be damaged.",
+        description="If false, nothing confirms that a lost node is off, so its services can run twice and damage their data. With a "
+        "watchdog or an arbiter, they wait for that node to self-fence (failover-time). Otherwise they fail over at once, unless "
+        "`two-nodes-without-defence` is refused.",
     ),
     Option(
         name=TWO_NODE_DEFENCE_OPTION,

@@ -345,6 +345,14 @@ def _action_options(
     )
 
 
+FENCE_ACTION_OPTIONS: tuple[Option, ...] = (
+    *_action_options("reboot"),
+    *_action_options("off"),
+    *_action_options("on"),
+    *_action_options("list"),
+    *_action_options("monitor", None, "The default is the timeout of the device's monitor operation."),
+    *_action_options("status"),
+)
 FENCING_OPTIONS: tuple[Option, ...] = (
     Option(
         name="pcmk_host_map",
@@ -412,10 +420,5 @@ FENCING_OPTIONS: tuple[Option, ...] = (
         summary="If set to unfencing, this device must unfence a node (action `on`) before the node runs resources",
         description="The cluster reads this from the agent's metadata. The option exists only for old configurations.",
     ),
-    *_action_options("reboot"),
-    *_action_options("off"),
-    *_action_options("on"),
-    *_action_options("list"),
-    *_action_options("monitor", None, "The default is the timeout of the device's monitor operation."),
-    *_action_options("status"),
+    *FENCE_ACTION_OPTIONS,
 )

@@ -64,8 +64,9 @@ _PAGE_END = r"""
 All nodes must agree on the cluster name, `engine`, {settable}, `[quorum]`, nodes, links, arbiters and the watchdog's `timeout_ms`.
 Before the first start, compare the `digest` that `quorate check` prints on each node.
 
-**Editing these settings does not change a running cluster.** Use [commands](../operate/changes.md) such as `quorate set`,
-which update every node's file. `quorate settings diff` shows edits that are not in effect.
+**Editing these settings does not change a running cluster,** because nodes that count different votes could each find a majority.
+Use [commands](../operate/changes.md) such as `quorate set`, which update every node's file.
+`quorate settings diff` shows edits that are not in effect.
 
 | Edit | Takes effect |
 |---|---|
@@ -77,19 +78,19 @@ which update every node's file. `quorate settings diff` shows edits that are not
 
 If the cluster name, nodes, votes, `[quorum]` or arbiters differ at the first start, the status shows `THE FILES DIFFER`, and
 nothing is started or fenced, although running services continue. Fix the file and restart that node.
-If the other node is permanently off, run `stonith_admin --confirm NODE`.
+If you have verified that the other node is off for good, run `stonith_admin --confirm NODE`.
 
 ## The key file
 
 `quorate keygen` creates the cluster key. The file must be identical on all nodes, owned by root, with mode 0600.
-`--force` overwrites an existing key; to rotate it in a running cluster, see [Change the cluster key](../operate/changes.md).
+`--force` overwrites an existing key, so in a running cluster [rotate it](../operate/changes.md#change-the-cluster-key) instead.
 
 ### A new node gets its files
 
 `quorate invite` and `quorate node add` print a one-time code for each new node, and listen on TCP port 5405.
 They give up after 10 minutes (exit code 124) or five wrong codes (4).
 Run `quorate join ADDRESS` on the new node, which must have one of its configured addresses, and enter the code.
-In scripts, pass the code on standard input: arguments are visible to other users.
+In scripts, pass the code on standard input, because arguments are visible to other users.
 
 The node receives quorate.toml, the key and any Corosync files, encrypted. Copy certificates and arbiter tokens yourself.
 Only `--force` replaces another cluster's files, and keeps them as `*.old`.
@@ -102,9 +103,8 @@ Arbiters must have fewer votes in total than the nodes. A voting arbiter exclude
 
 ## Links
 
-Use at least two links, over different NICs and switches. Every pair of nodes needs a link, so three nodes without a network
-need three serial cables.
-A link that delivers in only one direction is reported as `one-way`. Link-local addresses are not allowed.
+Use at least two links, over different NICs and switches, so that one failure cannot split the cluster. Every pair of nodes needs a link,
+so three nodes without a network need three serial cables. Link-local addresses are not allowed.
 
 For multicast and broadcast, open the port for both the shared address and the nodes' addresses, and give each cluster its
 own group or port.

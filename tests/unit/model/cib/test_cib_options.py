@@ -4,6 +4,7 @@ exit codes.
 
 from __future__ import annotations
 
+import re
 import shutil
 import subprocess
 
@@ -25,6 +26,7 @@ from quorate.model.options import (
     option_value,
 )
 from quorate.model.options.__main__ import reference_page
+from quorate.model.options.resource import FENCE_ACTION_OPTIONS
 from quorate.model.reports import EXIT_DESCRIPTIONS, Diagnostic, ExitCode, Location, exit_description, exit_name
 from tests import REPO_ROOT
 from tests.messages import has_message
@@ -99,6 +101,19 @@ def test_refused_values_name_the_option(name: str, text: str) -> None:
 def test_the_reference_page_is_current() -> None:
     page = REPO_ROOT / "docs" / "reference" / "options.md"
     assert page.read_text() == reference_page(), "run `python -m quorate.model.options > docs/reference/options.md`"
+
+
+def test_the_pattern_on_the_reference_page_stands_for_the_options_of_each_fence_action() -> None:
+    section = reference_page().partition("Each of the actions")[2]
+    actions = re.findall(r"`([a-z]+)`", section.partition("has three")[0])
+    rows = re.findall(r"(?m)^\| `(pcmk_ACTION_\w+)` \| (\w+) \| `?(.*?)`? \|", section)
+    documented = {
+        name.replace("ACTION", action): (kind, default.replace("the action's name", action))
+        for action in actions
+        for name, kind, default in rows
+    }
+    documented["pcmk_monitor_timeout"] = ("time", None)  # The page names this exception in words.
+    assert documented == {option.name: (option.kind.value, option.default) for option in FENCE_ACTION_OPTIONS}
 
 
 def test_reports_read_well() -> None:
