@@ -134,10 +134,10 @@ class Committer:
         """Return the IDs of the leases with which a client may have seen its key written.
 
         An uncommitted entry counts unless this process has logged it: another process or node may have committed it.
-        Such an entry counts too once its lease has expired, because the other node may have committed and ended it.
+        Every overdue lease counts: the other node may have committed a key that this one never logged, and ended it.
         """
-        unseen_ids = self._clients.logged_lease_ids() - {*self._leases.expired_leases()}
-        return {*self._log.table.leases, *(self._log.uncommitted_lease_ids() - unseen_ids)}
+        uncommitted_ids = self._log.uncommitted_lease_ids() - self._clients.logged_lease_ids()
+        return {*self._log.table.leases, *uncommitted_ids, *self._leases.overdue_leases()}
 
     def on_state_replaced(self, commit_count: int, old_replica_set: ReplicaSet, old_lease_ids: set[int]) -> None:
         """Update clients, commit position and leases after the source's state has replaced this node's."""

@@ -23,6 +23,7 @@ class TrackedLease(msgspec.Struct):
 
     lease: Lease
     renewed_at: int  # A value of `LeaseTracker.clock_ns`.
+    renewed_at_boottime: int  # The same moment, on a clock that counts stalls.
     is_ending: bool = False  # This node has requested the end of the lease.
     is_in_doubt: bool = False  # That request has been proposed, so the other node may have logged it.
     has_ended: bool = False  # The entry that ends the lease has been logged.
@@ -44,12 +45,12 @@ class LeaseTracker:
 
     def add(self, lease: Lease) -> None:
         if lease.number not in self.tracked_by_id:
-            self.tracked_by_id[lease.number] = TrackedLease(lease, self.clock_ns)
+            self.tracked_by_id[lease.number] = TrackedLease(lease, self.clock_ns, self._clock_advanced_at)
 
     def renew(self, lease_id: int) -> TrackedLease | None:
         tracked_lease = self.tracked_by_id.get(lease_id)
         if tracked_lease is not None and not tracked_lease.is_ending:
-            tracked_lease.renewed_at = self.clock_ns
+            tracked_lease.renewed_at, tracked_lease.renewed_at_boottime = self.clock_ns, self._clock_advanced_at
         return tracked_lease
 
     def expired_leases(self) -> list[int]:
@@ -59,6 +60,16 @@ class LeaseTracker:
             if tracked_lease.lease.ttl_ms
             and not tracked_lease.is_ending
             and self.clock_ns - tracked_lease.renewed_at >= tracked_lease.lease.ttl_ms * MILLISECOND
+        ]
+
+    def overdue_leases(self) -> list[int]:
+        """Return the leases whose TTL has passed if stalls count, as they do for a peer that continues alone."""
+        return [
+            number
+            for number, tracked_lease in self.tracked_by_id.items()
+            if 0
+            < tracked_lease.lease.ttl_ms * MILLISECOND
+            <= self._clock_advanced_at - tracked_lease.renewed_at_boottime
         ]
 
     def mark_ending(self, lease_id: int) -> None:

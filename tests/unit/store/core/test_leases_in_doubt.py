@@ -9,7 +9,7 @@ from quorate.model.store.entries import Compare, ContinuityMarker, Put, Transact
 from quorate.store.core import events as ev
 from quorate.store.core.claims import claim_key
 from quorate.store.core.replica import StoreMode
-from tests.unit.store.core.pair import CLAIM, Pair
+from tests.unit.store.core.pair import CLAIM, NODES, Pair
 
 TTL_SECONDS = 10
 MAY_FAIL_OVER = ev.ManagerReport(boot="boot-n1", may_fail_over=True)
@@ -206,15 +206,22 @@ def test_an_expiry_that_is_lost_with_the_log_is_repeated():
 
 
 @pytest.mark.parametrize(("absent_seconds", "ttl_ms"), [(0, 1000 * TTL_SECONDS), (TTL_SECONDS + 2, -1)])
-def test_a_lease_whose_first_key_only_the_peer_has_committed_ends_with_that_key(absent_seconds, ttl_ms):
+@pytest.mark.parametrize("trouble", ["not saved", "not logged", "stalled"])
+def test_a_lease_whose_first_key_only_the_peer_has_committed_ends_with_that_key(trouble, absent_seconds, ttl_ms):
     pair = Pair()
     pair.handle("n2", MAY_FAIL_OVER)
     lease = pair.await_reply(pair.ask("n1", rq.GrantLeaseRequest(1000 * TTL_SECONDS))).lease
     pair.nodes_with_failed_disk.add("n1")
     pair.ask("n1", rq.TransactionRequest(Transaction((), (Put(b"leader", b"n1", lease),))))
+    if trouble == "not logged":
+        pair.deliver_next(("n2",))
+        pair.start_view(2, has_peer=True)
     pair.deliver_all()
     assert b"leader" in pair.stores["n2"].log.table.rows
-    pair.wait(absent_seconds)
+    for _ in range(absent_seconds):
+        pair.now += SECOND
+        for node in ("n2",) if trouble == "stalled" else NODES:
+            pair.handle(node, ev.Tick())
     repair_disk(pair)
     pair.start_view(5, has_peer=True)
     while not pair.stores["n1"].is_renewable:
