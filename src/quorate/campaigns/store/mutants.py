@@ -477,6 +477,18 @@ def renews_what_the_peer_ended() -> list[Any]:
     return [mock.patch.object(Committer, "lease_ids_in_use", lambda self: set())]
 
 
+@bug("a node that rejoins answers from a table that lacks the source's journal", "old-image")
+def answers_from_an_old_image() -> list[Any]:
+    original = Committer.on_state_replaced
+
+    def on_state_replaced(self: Committer, *args: Any) -> None:
+        knew_position = self._replica.knows_commit_position
+        original(self, *args)
+        self._replica.knows_commit_position = knew_position
+
+    return [mock.patch.object(Committer, "on_state_replaced", on_state_replaced)]
+
+
 @bug("a change is accepted while the other joins", "process flap power")
 def accepts_change_while_joining() -> list[Any]:
     original = Store._do_pending_work

@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.store.core import data_loss
 from quorate.store.core.events import DataLossAccepted, LeaveRequested
+from quorate.store.core.log import JOURNAL_BYTES_MAX
 from quorate.store.core.replica import StoreMode
 
 from . import standby
@@ -462,6 +463,31 @@ def release_in_doubt(pair: StorePair, node: Node) -> str:
     return "releases a claim while the cable is cut, and claims it again while the two meet"
 
 
+def old_image(pair: StorePair, node: Node) -> str:
+    """Pass a claim from a node to its peer, whose journal alone records that. The node's disk hangs, and the peer's store
+    restarts when it works again. The node asks for the claim as soon as it has rejoined.
+    """
+    client, peer_client = pair.clients[node.name], pair.clients[node.peer.name]
+    peer_client.release("job")
+    client.claim("job")
+    client.keep_claims(2 * SECOND)
+    peer_client.write_burst(30)  # The journal is compacted.
+    _run_for_seconds(pair, 1)
+    if node.peer.store is not None:
+        node.peer.store.log.journal_bytes_max = JOURNAL_BYTES_MAX
+    client.release("job")
+    pair.world.run_until(pair.world.now + 100 * MILLISECOND)
+    peer_client.claim("job")
+    peer_client.keep_claims(20 * SECOND)
+    summary = hang(pair, node, 7)
+    _run_for_seconds(pair, 7)
+    _await(pair, lambda: node.store is not None and not node.store.has_withdrawn, 8000)
+    node.peer.restart_process()
+    if _await(pair, lambda: node.store is not None and node.store.is_renewable, 3000):
+        client.claim("job")
+    return f"passes a claim on; {summary}, and it asks for the claim while it adopts the state of a restarted store"
+
+
 def expiry_in_doubt(pair: StorePair, node: Node) -> str:
     """Cut the cable and restart a node's store just after it has proposed an expiry. A client renews that lease."""
     client = pair.clients[node.name]
@@ -581,6 +607,7 @@ SCENARIOS: dict[str, Scenario] = {
         release_in_doubt,
         expiry_in_doubt,
         late_renewal,
+        old_image,
         *standby.SCENARIOS,
     )
 }
@@ -600,5 +627,6 @@ SINGLE_FAULTS = frozenset(SCENARIOS) - {
     "leave-meeting",
     "release-in-doubt",
     "expiry-in-doubt",
+    "old-image",
     "dead-standby",
 }

@@ -146,6 +146,8 @@ class Committer:
         if old_replica_set == log.replica_set:  # Whatever was committed here is also committed at the source.
             self.commit(min(commit_count, log.length))
         else:  # The source may have continued alone, and ended this node's leases.
+            # If the source has just restarted, its table is older than what clients have seen.
+            self._replica.knows_commit_position &= log.committed_count == log.length
             for number in old_lease_ids - log.table.leases.keys() - log.uncommitted_lease_ids():
                 # The lease of the claims is never renewed, and may simply have no key.
                 if (tracked_lease := self._leases.tracked_by_id.get(number)) and tracked_lease.lease.ttl_ms:

@@ -5,6 +5,7 @@ import pytest
 from quorate.model.store import requests as rq
 from quorate.model.store.entries import Put, Transaction
 from quorate.model.store.peer_messages import JoinerReady
+from quorate.store.core.events import ManagerReport
 from tests.unit.store.core.pair import CLAIM, NODES, Pair
 
 ENDINGS = pytest.mark.parametrize(
@@ -43,3 +44,26 @@ def test_a_claim_that_is_not_in_doubt_is_confirmed_without_the_peer():
     pair.ask("n1", rq.ReleaseClaimRequest("another"))
     pair.cut_cable()
     assert pair.is_granted(pair.ask("n1", CLAIM))
+
+
+@pytest.mark.parametrize("is_cut_again", [False, True])
+def test_a_node_that_rejoins_confirms_no_claim_from_the_old_part_of_the_adopted_state(is_cut_again):
+    pair = Pair()
+    pair.write("n2", pair.stores["n2"].log.rewrite(pair.now))  # In this image, n1 has the claim.
+    pair.await_reply(pair.ask("n1", rq.ReleaseClaimRequest("job")))
+    assert pair.is_granted(pair.ask("n2", CLAIM))
+    pair.handle("n2", ManagerReport(boot="boot-n1", may_fail_over=True))
+    pair.nodes_with_failed_disk.add("n1")
+    pair.await_reply(pair.ask("n2", rq.TransactionRequest(Transaction((), (Put(b"key", b"value"),)))))
+    pair.nodes_with_failed_disk.clear()
+    pair.wait(6)
+    pair.restart("n2")  # Its whole journal counts as uncommitted, and n1 adopts that.
+    pair.start_view(5, has_peer=True)
+    while not pair.stores["n1"].is_renewable:
+        pair.deliver_next()
+    claim = pair.ask("n1", CLAIM)
+    if is_cut_again:
+        pair.cut_cable()
+    assert pair.await_reply(claim) == (
+        rq.UnavailableReply("not-off") if is_cut_again else rq.ClaimStatus("job", "n2", is_held_by_requester=False)
+    )
