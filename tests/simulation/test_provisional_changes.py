@@ -15,8 +15,10 @@ from quorate.core.replication.entry_log import EntryLog
 from quorate.core.replication.state import ReplicatedState
 from quorate.diagnosis.doctor import objection_to_reload
 from quorate.model import entries
+from quorate.model.messages.protocol import AttributeSet
 from quorate.model.messages.settings import SettingsChange, SettingsReply
 from quorate.model.settings.agreed import agreed_settings
+from quorate.model.store import notes
 
 from .outages import WATCHDOG, Outage
 from .regressions import assert_catches
@@ -133,6 +135,19 @@ def test_only_a_cluster_without_data_needs_no_confirmation(data):
         SimulatedConnection(front.cluster, "n1").ask(request, SettingsReply, timeout=120).rc,
     )
     assert [bool(refusal) for refusal in refusals] == [data != "none"] * 3
+
+
+@pytest.mark.parametrize("other_node", ["n2", ""], ids=["running", "disabled again"])
+def test_a_store_that_was_enabled_after_the_start_counts_as_data(other_node):
+    front = Front(2)
+    serial, request = front.cluster.new_request("store")
+    value = notes.format_attribute(notes.StoreNotes(other_node=other_node))
+    front.cluster.ask(
+        "n1", AttributeSet(serial=serial, request=request, name=notes.ATTRIBUTE, value=value, private=True)
+    )
+    front.wait(1)
+    front.power_off("n2")
+    assert bool(front.crm("resource stop web")[0]) == bool(other_node)
 
 
 @pytest.mark.parametrize("size", [2, 3])

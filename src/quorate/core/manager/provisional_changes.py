@@ -8,7 +8,9 @@ from __future__ import annotations
 from quorate.core.quorum.conditions import Presence, blocks_failover
 from quorate.model import entries
 from quorate.model.cib.fencing_needs import fencing_needs, is_free_of_data
+from quorate.model.cib.private import get_any_attribute
 from quorate.model.sentences import LocalizedText, say
+from quorate.model.store import notes
 
 from .cluster import ClusterView
 
@@ -21,10 +23,16 @@ def is_cluster_without_data(cluster: ClusterView) -> bool:
     state = cluster.state
     return (
         (fencing_needs(state.cib).are_all_exempt or state.is_provisional)
-        and not cluster.configuration.has_store
+        and not _has_store(cluster)
         and is_free_of_data(state.cib)
         and not cluster.log.members_older_than(entries.HEALING)
     )
+
+
+def _has_store(cluster: ClusterView) -> bool:
+    """Return whether the cluster has a store. One that was enabled after this manager's start shows by its notes."""
+    texts = (get_any_attribute(cluster.state.cib, name, notes.ATTRIBUTE) for name in cluster.state.nodes)
+    return cluster.configuration.has_store or any(notes.parse_attribute(text).other_node for text in texts if text)
 
 
 def may_write_provisionally(cluster: ClusterView) -> bool:
