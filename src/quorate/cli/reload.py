@@ -80,7 +80,7 @@ def reload(config: str | None, timeout_s: int, force: bool) -> int:
             set_step("Waiting for this node to run the installed version")
             problems = _request_reload(run_dir, reload_status.pid)
             set_step("Waiting for the probes of the services")
-            reload_lock.wait_for_probes()
+            reload_lock.wait_for_probes(is_forced=force)
         finally:
             reload_lock.release()
     except (places.PlaceError, settings.SettingsError, trial.TrialError) as error:

@@ -72,11 +72,18 @@ class ReloadLock:
         """Set this node's claim, regardless of other nodes."""
         self._set_claim(str(clock.wall()))
 
-    def wait_for_probes(self) -> None:
-        """Wait until the cluster has probed this node's resources, as it does after every manager start."""
+    def wait_for_probes(self, *, is_forced: bool) -> None:
+        """Wait until the cluster has probed this node's resources, as it does after every manager start.
+
+        A forced reload may happen beside a lost node. The cluster then stays busy until that node is fenced.
+        """
         deadline = clock.now() + _MANAGER_RESTART_NS
-        while self._busy_reason() and clock.now() < deadline:
+        while self._busy_reason() and clock.now() < deadline and not (is_forced and self._has_lost_node()):
             time.sleep(_RETRY_SECONDS)
+
+    def _has_lost_node(self) -> bool:
+        status = self._send_request(protocol.StatusQuery(serial=1, cib=False))
+        return isinstance(status, protocol.StatusReply) and any(node.presence == "lost" for node in status.nodes)
 
     def release(self) -> None:
         """Delete this node's claim. If that keeps failing, report the command that deletes it manually."""

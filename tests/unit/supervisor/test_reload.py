@@ -109,7 +109,7 @@ def test_preconditions_are_checked_before_anything_changes(
 
     monkeypatch.setattr("quorate.supervisor.preconditions.gathering.ask", lambda *_: next(replies))
     monkeypatch.setattr("quorate.cli.reload._request_reload", record("reload"))
-    monkeypatch.setattr("quorate.cli.reload_lock.ReloadLock.wait_for_probes", lambda _: None)
+    monkeypatch.setattr("quorate.cli.reload_lock.ReloadLock.wait_for_probes", lambda _, is_forced: None)
     for method in ("acquire", "force_claim", "release"):
         monkeypatch.setattr(f"quorate.cli.reload_lock.ReloadLock.{method}", record(method))
     result = CliRunner().invoke(reload, ["--config", str(config), *options], standalone_mode=False)
