@@ -131,12 +131,11 @@ def _services_to_compare(gathered: GatheredFacts, cib: Cib, recent_verdict: Stor
 
 
 def _skipped_checks(result: ReadinessCheckResult) -> Iterator[SkippedCheck]:
-    """Yield what was left unchecked. Each line begins with its node, and with its primitives if it is about some."""
+    """Yield what was left unchecked on the nodes that have answered."""
     all_ids = tuple(name for service in result.services for name in service.primitive_ids)
-    for line in result.unchecked:
-        node, *names = line.partition(": ")[0].split(", ")
-        if node in result.nodes:
-            yield SkippedCheck(node=node, services=tuple(names) or all_ids, text=line)
+    for omission in result.omissions:
+        if omission.node in result.nodes:
+            yield SkippedCheck(node=omission.node, services=omission.primitive_ids or all_ids, text=omission.text)
 
 
 def _find_managed_storage(cib: Cib, now: int) -> str:

@@ -36,6 +36,18 @@ def _now() -> float:
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
+class Omission(msgspec.Struct, frozen=True):
+    """Something that a comparison could not inspect on one node."""
+
+    node: str
+    reason: str
+    primitive_ids: tuple[str, ...] = ()  # empty if it concerns all of them
+
+    @property
+    def text(self) -> str:
+        return f"{', '.join((self.node, *self.primitive_ids))}: {self.reason}"
+
+
 class ReadinessCheckResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of a readiness check."""
 
@@ -49,6 +61,7 @@ class ReadinessCheckResult(msgspec.Struct, frozen=True, kw_only=True):
     notes: tuple[str, ...] = ()  # things that cannot be compared, because their disk is in use on another node
     ports: tuple[int, ...] = ()  # the TCP ports on which the services listen
     outages: tuple[str, ...] = ()  # a description of each current outage of these services
+    omissions: tuple[Omission, ...] = ()  # the comparison's own part of `unchecked`
 
     @property
     def nodes_differ(self) -> bool:
@@ -85,12 +98,12 @@ def compare_nodes(
     services = find_services(cib, now, service_names)
     # the nodes whose cluster daemon runs (`has_manager`) and has the cluster's replicated state (`synced`)
     online_nodes = [node for node in status.nodes if node.has_manager and node.synced]
-    unchecked = [
-        f"{node.name}: its release is too old to answer; upgrade it"
+    omissions = [
+        Omission(node.name, "its release is too old to answer; upgrade it")
         for node in online_nodes
         if not node.supports_drills
     ]
-    unchecked += [f"{node.name}: it is not in the cluster" for node in status.nodes if node not in online_nodes]
+    omissions += [Omission(node.name, "it is not in the cluster") for node in status.nodes if node not in online_nodes]
     nodes = tuple(node.name for node in online_nodes if node.supports_drills)
     primitive_ids = tuple(dict.fromkeys(primitive_id for service in services for primitive_id in service.primitive_ids))
     salt = os.urandom(32)  # random; the nodes use it for the digests in their replies
@@ -99,7 +112,7 @@ def compare_nodes(
             environ,
             {node: CouldStart(services=primitive_ids, salt=salt, with_agents=with_tests) for node in nodes},
             timeout_s,
-            unchecked,
+            omissions,
         )
         if primitive_ids
         else {}
@@ -109,15 +122,18 @@ def compare_nodes(
     follow_ups = {
         node: CouldStart(services=(), salt=salt, also=paths) for node, paths in follow_up_requests(answers).items()
     }
-    follow_up_answers = _ask_nodes(environ, follow_ups, min(timeout_s, FOLLOW_UP_TIMEOUT_S), unchecked)
+    follow_up_answers = _ask_nodes(environ, follow_ups, min(timeout_s, FOLLOW_UP_TIMEOUT_S), omissions)
     notes: list[str] = []
     for node, answer in answers.items():
         for message in dict.fromkeys(
             message for report in answer.services.values() for message in report.not_inspected
         ):
-            names = ", ".join(name for name, report in answer.services.items() if message in report.not_inspected)
-            is_elsewhere = isinstance(message, Sentence) and message.code == ON_OTHER_NODE_CODE
-            (notes if is_elsewhere else unchecked).append(f"{node}, {names}: {in_words(message)}")
+            names = tuple(name for name, report in answer.services.items() if message in report.not_inspected)
+            omission = Omission(node, in_words(message), names)
+            if isinstance(message, Sentence) and message.code == ON_OTHER_NODE_CODE:
+                notes.append(omission.text)
+            else:
+                omissions.append(omission)
     problems = []
     for problem in _without_guessed_units(find_problems(answers, follow_up_answers, now), cib):
         if device := _inactive_device(problem, cib):
@@ -129,7 +145,8 @@ def compare_nodes(
         services=services,
         nodes=tuple(answers),
         problems=tuple(problems),
-        unchecked=tuple(unchecked),
+        unchecked=tuple(omission.text for omission in omissions),
+        omissions=tuple(omissions),
         at=now,
         took_s=_now() - started_at,
         ports=tuple(dict.fromkeys(_listening_ports(answers))),
@@ -179,10 +196,10 @@ def _without_banned_services(answer: Readiness, services: tuple[DrilledService, 
 
 
 def _ask_nodes(
-    environ: Mapping[str, str], requests: Mapping[str, CouldStart], timeout_s: float, unchecked: list[str]
+    environ: Mapping[str, str], requests: Mapping[str, CouldStart], timeout_s: float, omissions: list[Omission]
 ) -> dict[str, Readiness]:
     """Send each node its request and return the replies. Identical requests are sent only once. Failures are appended
-    to `unchecked`.
+    to `omissions`.
     """
     replies: dict[str, Readiness] = {}
     groups: list[tuple[CouldStart, list[str]]] = []
@@ -198,10 +215,10 @@ def _ask_nodes(
         )
         for node, answer in outcome.answers.items():
             if answer.problem:
-                unchecked.append(f"{node}: {answer.problem}")
+                omissions.append(Omission(node, answer.problem))
                 continue
             try:
                 replies[node] = decode_readiness(answer.data)
             except msgspec.MsgspecError:
-                unchecked.append(f"{node}: its reply comes from a different release")
+                omissions.append(Omission(node, "its reply comes from a different release"))
     return replies
