@@ -14,8 +14,8 @@ import msgspec
 
 from quorate.core.lost_nodes.forecast import StepKind
 from quorate.core.scheduler import unpack
-from quorate.core.scheduler.cluster import Node, Requires, Resource, ResourceVariant, Role
-from quorate.core.scheduler.cluster.queries import is_ordered
+from quorate.core.scheduler.cluster import Node, OnFail, Requires, Resource, ResourceVariant, Role
+from quorate.core.scheduler.cluster.queries import is_ordered, operation_settings
 from quorate.diagnosis.prediction import leader_keys, resources_following
 from quorate.model.agents.kinds import holds_data
 from quorate.model.cib.off_hours import OffHours
@@ -35,6 +35,7 @@ from .verdict_gaps import Effect, Gap, GapFinder
 
 UNCHECKED_CODE = "not-checked"  # The code of a gap that is no finding, but something that the doctor could not check.
 _NO_WAIT_CODE = "starts-before-fencing"
+_IGNORED_STOP_CODE = "failed-stop-ignored"
 _FUTURE_PROBLEM_CODES = ("drill.certificate-ends",)  # They do not affect a failover now.
 
 
@@ -178,6 +179,8 @@ class _Judge:
                 gaps.append(
                     _own_gap(Effect.TWICE, problem, "crm configure edit", code=_NO_WAIT_CODE, remedy="verdict.wait")
                 )
+        if not _runs_several_copies(rsc):
+            gaps += _ignored_stop_gaps(rsc)
         return gaps
 
     def _readiness_gaps(self, needed_ids: Collection[str], takeover: Takeover) -> Iterator[Gap]:
@@ -265,6 +268,17 @@ def _find_unfenced_start(rsc: Resource) -> Resource | None:
         if part.requires < Requires.FENCING and not part.is_harmless:
             return part
     return None
+
+
+def _ignored_stop_gaps(rsc: Resource) -> Iterator[Gap]:
+    """Yield a gap for each primitive that counts as stopped or demoted although that action has failed."""
+    for part in _enabled_parts(rsc):
+        for action in ("stop", "demote") if rsc.promotable else ("stop",):
+            if not part.is_harmless and operation_settings(part, None, action).on_fail is OnFail.IGNORE:
+                problem = say("verdict.failure-ignored", name=part.id.partition(":")[0], action=action)
+                yield _own_gap(
+                    Effect.TWICE, problem, "crm configure edit", code=_IGNORED_STOP_CODE, remedy="verdict.heed-failure"
+                )
 
 
 def _guests_of(rsc: Resource) -> list[Resource]:

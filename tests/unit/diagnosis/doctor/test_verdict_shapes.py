@@ -49,6 +49,12 @@ def group(*members):
     return f'<group id="app">{"".join(members)}</group>' + POWER
 
 
+def with_stop(name, on_fail, **meta):
+    return resource(name, **meta).replace(
+        "</operations>", f'<op id="{name}-stop" name="stop" interval="0" on-fail="{on_fail}"/></operations>'
+    )
+
+
 def clone(*histories, **options):
     return pair(*histories, resources=build.clone("app", resource("part"), **options) + POWER)
 
@@ -94,6 +100,19 @@ CASES = {
         facts_of(pair(up("power", "a", "b"), resources=group(resource("a"), resource("b", requires="nothing")))),
         "ready prevented",
     ),
+    "a failed stop is ignored": (
+        facts_of(pair(resources=with_stop("app", "ignore") + POWER)),
+        "ready possible failed-stop-ignored",
+    ),
+    "that of a member is ignored": (
+        facts_of(pair(up("power", "a", "b"), resources=group(resource("a"), with_stop("b", "ignore")))),
+        "ready possible failed-stop-ignored",
+    ),
+    "a failed stop of a harmless service is ignored": (
+        facts_of(pair(resources=with_stop("app", "ignore", overlap="harmless") + POWER)),
+        "ready harmless",
+    ),
+    "a failed stop blocks": (facts_of(pair(resources=with_stop("app", "block") + POWER)), "ready prevented"),
     "a disabled member could not start": (
         facts_of(
             pair(up("power", "a"), resources=group(resource("a"), resource("b", target_role="Stopped"))),

@@ -46,6 +46,8 @@ SENTENCES: Mapping[str, str] = {
     "overlap-prevented": "它受到保护，不会同时运行两份",
     "no-wait": "由于 `requires` 的设置，失联节点尚未被隔离，{name} 就会在其他节点启动",
     "wait": "请删除 `requires`；如果同时运行两份无害，请设置 `overlap=harmless`",
+    "failure-ignored": "由于 `on-fail=ignore`，即使 {name} 的 {action} 操作失败，其他节点也会接管它",
+    "heed-failure": "请删除该 `on-fail`；如果同时运行两份无害，请设置 `overlap=harmless`",
     "not-running": "{name} 现在没有运行",
     "no-cause": "{name} 或它所依赖的服务的约束使它没有其他可用节点",
     "unsettled": "对这次故障切换的预测没有得出结果",

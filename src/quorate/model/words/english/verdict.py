@@ -51,6 +51,8 @@ SENTENCES: Mapping[str, str] = {
     "overlap-prevented": "It is protected against running twice",
     "no-wait": "Because of its `requires`, {name} starts elsewhere before a lost node has been fenced",
     "wait": "Remove `requires`, or set `overlap=harmless` if two copies do no harm",
+    "failure-ignored": "Because of `on-fail=ignore`, another node takes over {name} even if its {action} fails",
+    "heed-failure": "Remove that `on-fail`, or set `overlap=harmless` if two copies do no harm",
     "not-running": "{name} does not run now",
     "no-cause": "Its constraints, or those of what it needs, leave {name} no other node",
     "unsettled": "The prediction of this failover did not come to an end",
