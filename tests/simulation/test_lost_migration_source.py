@@ -110,3 +110,39 @@ def test_the_result_of_a_migration_ends_the_plan_that_has_given_it_up(new_target
     assert cluster.owners("vm") == [new_target] and ("n1", "migrate_from") not in calls
     assert calls.index(("n3", "migrate_to")) < calls.index(("n1", "stop")) < calls.index((new_target, "start"))
     cluster.service_checker.check_plans()
+
+
+def without_probes_after_splits():
+    return mock.patch.object(establish, "probe_split_migrations", lambda *_: None)
+
+
+def fail_the_switch(cluster, duration_ns=5 * SECOND):
+    """Each end stops the guest for lack of quorum, but the transfer ends after the target's stop."""
+    Partition(node_groups=(("n1",), ("n2",), ("n3",)), duration_ns=duration_ns).inject(cluster)
+    cluster.wait(duration_ns)
+
+
+def test_a_guest_that_has_arrived_during_a_split_is_not_restarted():
+    def scenario():
+        cluster = begin_migration("watchdog-timeout", "n1", "n3")
+        fail_the_switch(cluster)
+        assert cluster.owners("vm") == ["n3"]
+        cluster.wait(3 * SECOND)
+        assert cluster.owners("vm") == ["n3"]
+        assert sum("n3 begins vm stop" in line for line in cluster.world.trace) == 1
+
+    assert_catches(without_probes_after_splits(), scenario, "stopped-in-vain")
+
+
+@pytest.mark.parametrize("stop_ns", [SECOND // 20, 3 * SECOND], ids=["source has stopped", "source is stopping"])
+def test_a_guest_that_has_arrived_during_a_split_does_not_start_elsewhere_too(stop_ns):
+    def scenario():
+        cluster = begin_migration("watchdog-timeout", "n3", "n1")
+        durations = {("n3", "stop"): stop_ns}
+        cluster.agents.duration_override = lambda node, effect: durations.get((node, effect.operation), SECOND // 20)
+        assert cluster.crm("configure location last vm 8000: n2")
+        fail_the_switch(cluster)
+        cluster.wait(8 * SECOND)
+        assert cluster.owners("vm") == ["n2"]
+
+    assert_catches(without_probes_after_splits(), scenario, "two-owners")

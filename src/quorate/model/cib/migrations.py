@@ -11,7 +11,7 @@ replicated log.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Iterable, Mapping
 
 from quorate.model.entries import ActionResult
 from quorate.model.return_codes import OCF_REFUSED, OP_STATUS_COMPLETE, OP_STATUS_PENDING
@@ -139,7 +139,7 @@ def assume_migrations_arrived(cib: Cib, node: str) -> None:
         resource, source = history.get("id", ""), history.get(ARRIVING_FROM_ATTRIBUTE, "")
         departure = _migration_record(find_history(cib, source, resource), "migrate_to", node)
         del history.attrib[ARRIVING_FROM_ATTRIBUTE]
-        if departure is None or any(record.get("op-status") == str(OP_STATUS_PENDING) for record in history):
+        if departure is None or _has_pending(history):
             continue  # There is no `migrate_to` record to copy, or a pending operation already shows possible activity.
         for old_record in history.findall("lrm_rsc_op[@operation='migrate_from']"):
             history.remove(old_record)
@@ -159,6 +159,31 @@ def assume_migrations_arrived(cib: Cib, node: str) -> None:
         history.append(history.makeelement("lrm_rsc_op", values))
 
 
+def probe_split_migrations(cib: Cib, members: Collection[str], returned_nodes: Collection[str]) -> None:
+    """Probe a guest on its target if its `migrate_to` may have ended while the two ends were in different partitions.
+
+    The guest may have arrived after the target stopped it for lack of quorum. No common log orders the two, and neither
+    clocks nor transition numbers can. `returned_nodes` are those members whose histories come from another partition.
+    """
+    for departure in _departures(cib.status):
+        source, target = departure.get("migrate_source", ""), departure.get("migrate_target", "")
+        was_split = target in members and (source in returned_nodes or target in returned_nodes)
+        history = departure.getparent()
+        target_history = None if history is None else find_history(cib, target, history.get("id", ""))
+        if history is None or target_history is None or not was_split or _has_pending([departure, *target_history]):
+            continue
+        has_left = (departure.get("rc-code"), departure.get("op-status")) == ("0", str(OP_STATUS_COMPLETE))
+        is_abandoned = has_left and not may_be_running(history)  # No `migrate_from` is going to follow.
+        if not may_be_running(target_history) or (is_abandoned and ARRIVING_FROM_ATTRIBUTE in target_history.attrib):
+            mark_awaiting_probe(target_history)
+            if is_abandoned:
+                history.remove(departure)
+
+
+def _has_pending(records: Iterable[Element]) -> bool:
+    return any(record.get("op-status") == str(OP_STATUS_PENDING) for record in records)
+
+
 def probe_unconfirmed_arrivals(cib: Cib) -> None:
     """Mark a resource for probing on its migration target if the source's record of the migration is gone.
 
@@ -175,7 +200,5 @@ def probe_unconfirmed_arrivals(cib: Cib) -> None:
                 )
                 is not None
             )
-            if not has_source_record and not any(
-                record.get("op-status") == str(OP_STATUS_PENDING) for record in history
-            ):
+            if not has_source_record and not _has_pending(history):
                 mark_awaiting_probe(history)  # The resource may run there and must be probed.
