@@ -155,11 +155,8 @@ def is_active_now(rsc: Resource) -> bool:
 
 
 def is_surely_promoted(rsc: Resource) -> bool:
-    """Return whether the primitive is promoted and sound.
-
-    A start in flight hides the record of the last stop, so an older monitor may show a role that has ended.
-    """
-    return rsc.role is Role.PROMOTED and not (rsc.failed or rsc.start_pending)
+    """Return whether the primitive is promoted and sound."""
+    return rsc.role is Role.PROMOTED and not rsc.failed
 
 
 def is_blocked(rsc: Resource) -> bool:

@@ -56,7 +56,8 @@ _LOWEST = Effect(None)
 
 SUCCEEDED, FAILED, PENDING, IN_FLIGHT = range(4)  # The columns of the table.
 _EFFECTS = {
-    "start": (Effect(Role.STARTED, closes=_IN_PLACE), ACTIVE, _LOWEST, Effect(None, keeps=_ACTIVE_ROLES, closes=_ALL)),
+    # A start in flight hides the record of the last stop, so an older monitor may show a role that has ended.
+    "start": (Effect(Role.STARTED, closes=_IN_PLACE), ACTIVE, _LOWEST, Effect(None, closes=_ALL)),
     "stop": (Effect(Role.STOPPED, closes=_IN_PLACE), ACTIVE, UNCHANGED, _LOWEST),
     "promote": (Effect(Role.PROMOTED, closes=_IN_PLACE), PROMOTED, PROMOTED, Effect(Role.PROMOTED, closes=_ALL)),
     "demote": (
