@@ -14,7 +14,7 @@ import msgspec
 from quorate.model.sentences import say
 from quorate.model.values import is_true, parse_score
 
-from ..cluster import Resource
+from ..cluster import GROUP, Resource
 from .references import ConstraintReader
 
 if TYPE_CHECKING:
@@ -101,6 +101,8 @@ def _relate(terms: _Terms, earlier: _Side, later: _Side, element: etree._Element
     for then in () if earlier.requires_all or not lasts else later.members:
         yield Order(name, earlier.members, earlier.task, then, later.task, kind, is_symmetric, firsts_min=1)
     for first, then in product(lasts, heads):
+        if first.kind is GROUP and then.parent is first and earlier.task == later.task:
+            continue  # The member's step is part of the group's. Pacemaker starts such a group too.
         if earlier.requires_all:
             count = 0 if element is None else _instances_min(element, first)
             firsts = first.children if count else (first,)
