@@ -144,8 +144,15 @@ DIFFERENCES = (
     ),
     Difference(
         "needless-wait",
-        "Pacemaker lets dependents wait for the providers of an instance that has no node.",
+        "Pacemaker lets dependents wait for the start of an instance that has no node, or for its providers.",
         predicates.is_needless_wait,
+        restatements.finish_starts_on_lost_nodes,
+        is_live_only=False,
+    ),
+    Difference(
+        "certain-stop",
+        "A service leaves a node in standby whatever the probe of its provider finds elsewhere.",
+        predicates.is_certain_stop,
         is_live_only=False,
     ),
     Difference(

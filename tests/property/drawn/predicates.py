@@ -312,8 +312,14 @@ def is_empty_notification(case: Case, deviation: Deviation) -> bool:
 
 
 def is_needless_wait(case: Case, deviation: Deviation) -> bool:
-    """Accept that a step does not wait for a start on another node, which only an unplaced instance above it needs."""
+    """Accept that a step does not wait for a start on another node, which only an unplaced instance above it needs.
+
+    The same goes for the notifications about such starts.
+    """
     step, first = deviation.step, deviation.first
+    if first is not None and first.detail == "post running":
+        starts = _list_subjects(case, case.theirs, first)
+        return bool(starts) and all(is_needless_wait(case, deviation._replace(first=start)) for start in starts)
     if first is None or first.task != "start" or first.node == step.node:
         return False
     orderings = read_configuration(case.cluster.cib, case.cluster.now).constraints.orderings
@@ -324,6 +330,16 @@ def is_needless_wait(case: Case, deviation: Deviation) -> bool:
         if any(case.assigned_node(rsc) is None for rsc in _list_instances(case, first._replace(resource=name)))
         for need in _list_needs(case, name)
     )
+
+
+def is_certain_stop(case: Case, deviation: Deviation) -> bool:
+    """Accept that a stop on a node in standby does not wait for the probe of a provider on another node."""
+    step, first = deviation.step, deviation.first
+    if first is None or (first.task, step.task) != ("probe", "stop") or first.node == step.node:
+        return False
+    is_provider = first.resource != step.resource and first.resource in _list_providers(case, [step.resource])
+    node = case.cluster.node_by_name[step.node]
+    return is_provider and node.standby and not node.pending
 
 
 def is_stop_without_promotion(case: Case, deviation: Deviation) -> bool:

@@ -220,6 +220,15 @@ def show_arrivals_as_starts(case: Case, cib: etree._Element) -> None:
             history[:] = [record]
 
 
+def finish_starts_on_lost_nodes(case: Case, cib: etree._Element) -> None:
+    """Show an instance as started if it was starting on a lost node. The fencing stops it either way."""
+    for record in cib.xpath("status//lrm_rsc_op[@operation='start'][@op-status='-1']"):
+        node = case.cluster.node_by_name[record.xpath("string(ancestor::node_state/@uname)")]
+        instances = (rsc for rsc in node.running_resources if rsc.history_id == record.getparent().get("id"))
+        if node.unclean and any(rsc.top.clone and case.assigned_node(rsc) is None for rsc in instances):
+            _record_success(record, "start")
+
+
 def ignore_blocked_rivals(case: Case, cib: etree._Element) -> None:
     for colocation in cib.xpath("configuration/constraints/rsc_colocation[@rsc][starts-with(@score, '-')]"):
         if any(rsc.id == colocation.get("rsc") and rsc.blocked for rsc in case.cluster.all_resources):

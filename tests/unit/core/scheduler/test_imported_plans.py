@@ -101,3 +101,15 @@ def test_the_probe_of_one_member_does_not_validate_the_promotion_score_of_anothe
     )
     root = build_imported(resources, n1=ran("a", STARTED), n2=ran("b", ABSENT), n3=ran("a", ABSENT))
     assert "a promote n2" not in Calls(add_attributes(root, "n2", {"master-a": "5"}))
+
+
+def test_a_guest_does_not_migrate_if_an_instance_beneath_it_was_to_move_to_a_node_without_its_provider():
+    resources = "".join(
+        clone(f"{name}-clone", primitive(name), interleave="true", clone_max="2") for name in ("locks", "fs")
+    )
+    guest = primitive("vm", meta("vm", allow_migrate="true"))
+    constraints = ordered("locks-clone", "fs-clone") + ordered("fs-clone", "vm")
+    constraints += banned("locks-clone", "n2") + banned("fs-clone", "n1") + banned("vm", "n3")
+    both = ran("locks", STARTED) + ran("fs", STARTED)
+    root = build_imported(resources + guest, constraints, n1=both, n2="", n3=both + ran("vm", STARTED))
+    assert {call.split()[1] for call in Calls(root).changes if call.startswith("vm ")} == {"stop", "start"}

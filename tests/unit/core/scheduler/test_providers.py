@@ -337,3 +337,42 @@ def test_a_stop_on_a_guest_node_waits_for_a_connection_that_is_starting():
     cluster.run(until="begin inner start n1")
     cluster.add("primitive[@id='app']", parameters("app", port="81"))
     assert cluster.run() == ["inner start n1", "app stop inner", "app start inner"]
+
+
+def test_a_clone_that_is_kept_beneath_a_blocked_service_passes_on_no_restart_from_another_node():
+    resources = clone("locks-clone", primitive("locks")) + clone("fs-clone", primitive("fs"))
+    constraints = on_top_of("locks-clone", "fs-clone") + "".join(
+        on_top_of("fs-clone", name) + location(name, "n1", 50) for name in ("stuck", "app")
+    )
+    cluster = SteppedCluster(resources + primitive("stuck") + primitive("app"), constraints)
+    cluster.run()
+    cluster.add("primitive[@id='stuck']", meta("stuck", target_role="Stopped"))
+    cluster.fail("stuck_stop_0", "n1")
+    cluster.add("primitive[@id='locks']", parameters("locks", mode="new"))
+    calls = cluster.run()
+    assert on_node(calls, "n2") == ["fs stop", "locks stop", "locks start", "fs start"]
+    assert on_node(calls, "n1") == []
+
+
+def test_the_monitor_of_an_earlier_promotion_does_not_demote_the_present_primary():
+    monitor = operations(op("db", "monitor", "9s", role="Promoted"))
+    cluster = SteppedCluster(clone("db-clone", primitive("db", monitor), promotable="true"))
+    cluster.set_on_node("n1", "master-db", 10)
+    cluster.run()
+    record = cluster.find("node_state[@uname='n1']//lrm_rsc_op[@id='db_monitor_9000']")
+    history = record.getparent()
+    cluster.set_on_node("n2", "master-db", 10)
+    cluster.set_on_node("n1", "standby", "on")
+    assert "db promote n2" in cluster.run()
+    history.append(record)  # A node that stops everything by itself deletes no record.
+    cluster.remove("instance_attributes[@id='n1-standby']")
+    cluster.run(until="begin db start n1")
+    assert cluster.run() == ["db start n1"]
+
+
+@pytest.mark.parametrize("member", ["a", "b"])
+def test_an_order_from_a_group_to_its_own_member_holds_nothing_up(member):
+    cluster = SteppedCluster(f'<group id="g">{primitive("a")}{primitive("b")}</group>', order("g", member))
+    assert cluster.run() == ["a start n1", "b start n1"]
+    cluster.set_on_node("n1", "standby", "on")
+    assert cluster.run() == ["b stop n1", "a stop n1", "a start n2", "b start n2"]

@@ -48,7 +48,7 @@ def find_stale_digests(
     pairs = operation_parameters(rsc, node, entry.task, entry.interval_ms, host)
     stale = _compare_digests(rsc, entry, pairs)
     if stale and not entry.interval_ms:
-        # Releases up to 0.3.0 let the resource's parameters override the operation's. An upgrade restarts nothing.
+        # Releases up to 0.4.0 let the resource's parameters override the operation's. An upgrade restarts nothing.
         values, names = parameters(rsc, node), _own_parameters(rsc, entry.task, 0)
         if overridden := {name: values[name] for name in names if name in values and name in pairs}:
             stale &= _compare_digests(rsc, entry, pairs | overridden)

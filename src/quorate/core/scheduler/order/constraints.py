@@ -91,6 +91,10 @@ def _is_guest_fencing(step: Step) -> bool:
     return step.task == "stop" and rsc is not None and rsc.failed and guest_connection_in(rsc) is not None
 
 
+def _is_serving(step: Step) -> bool:
+    return step.resource is not None and step.resource.serves_while_blocked
+
+
 def _is_staying(stop: Step) -> bool:
     """Return whether neither the placement nor a fencing asks for this stop."""
     return stop.is_latent and not stop.is_pseudo
@@ -202,8 +206,19 @@ class _Expansion:
         if first.kind < CLONE and task in ASCENTS:
             yield from link(confirmations_of(self._steps, first, task), repeated, FORCES)
             return
-        renewals = self._renewals.setdefault((first, task), {})
         node = sole_node(self._placement.nodes_of(then)) if then.kind < CLONE <= first.kind else None
+        held = [step for step in repeated if _is_serving(step)] if min(first.kind, then.kind) >= CLONE else []
+        for step in held:  # It cannot restart, so it passes on to its own dependents only what happens on its node.
+            yield from self._force_by_phase(first, task, step.node, [step])
+        if held:
+            repeated = [*(step for step in repeated if step not in held), *ends_of(self._steps, then, held[0].task)]
+        yield from self._force_by_phase(first, task, node, repeated)
+
+    def _force_by_phase(
+        self, first: Resource, task: str, node: Node | None, repeated: Sequence[Step]
+    ) -> Iterator[Edge]:
+        """Let the work of this phase force the steps. With a node, only the work there counts."""
+        renewals = self._renewals.setdefault((first, task), {})
         if node not in renewals:
             renewals[node] = milestone(first, PHASE_ENDS.get(task, task))
             causes = [step for step in self._work_of(first, task) if node is None or step.node is node]

@@ -13,7 +13,7 @@ from ..constraints.orders import Order
 from ..cycles import find_cycles, list_reachable
 from ..policy import Policy
 from ..steps.connections import container_of
-from ..steps.routes import Routes
+from ..steps.routes import Route, Routes
 from ..steps.terms import Step, confirmation_task
 from .edges import PRECEDES, Addition, link
 from .phases import work_of
@@ -36,7 +36,7 @@ def find_cold_moves(
     """Return the migrating guests that have to stop and start instead."""
     cold = [rsc for rsc in guests for step in plan.steps.of(rsc) if step in plan.impossible and step.task != "monitor"]
     is_interrupted, find_shift = (
-        cache(partial(_is_interrupted, routes, plan)),
+        cache(partial(_is_interrupted, policy, routes, plan)),
         cache(partial(_find_shift, policy, plan)),
     )
     cold += [order.first for order in orders if order.first in guests and _loses_promotion(plan, order)]
@@ -122,11 +122,19 @@ def _list_outside_inputs(plan: Plan, guest: Resource, task: str) -> Iterator[Ste
                 yield first
 
 
-def _is_interrupted(routes: Routes, plan: Plan, provider: Resource) -> bool:
+def _is_interrupted(policy: Policy, routes: Routes, plan: Plan, provider: Resource) -> bool:
     """Return whether the provider stops. A clone does if one of its instances moves or recovers."""
-    if provider.kind is CLONE:
-        return any(routes[part].is_interrupted and plan.taken(part, "start") for part in primitives_below(provider))
-    return any(step in plan.needed for step in plan.steps.of(provider, "stop"))
+    if provider.kind is not CLONE:
+        return any(step in plan.needed for step in plan.steps.of(provider, "stop"))
+    return any(
+        routes[part].is_interrupted and (plan.taken(part, "start") or _seems_to_move(policy, routes[part]))
+        for part in primitives_below(provider)
+    )
+
+
+def _seems_to_move(policy: Policy, route: Route) -> bool:
+    """Return whether an instance counts as moving, although its new node lacks its interleaved provider."""
+    return not policy.unplaced_instance and route.lost_node is not None and route.lost_node not in route.sources
 
 
 def _loses_promotion(plan: Plan, order: Order) -> bool:
