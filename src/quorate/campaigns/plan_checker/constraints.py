@@ -201,6 +201,9 @@ class Constraints:
         self, constraint: Element, firsts: list[Subject], first_action: str, then: Subject, then_action: str
     ) -> None:
         """Order `then` after any one of `firsts`, and add the reverse order if the constraint is symmetrical."""
+        if first_action == then_action and len(firsts) == 1 and set(then.ids()) < set(firsts[0].ids()):
+            self.invalid_count += 1  # No member can wait for the whole of its own group.
+            return
         kind = constraint.get("kind") or ("Optional" if parse_score(constraint.get("score"), 1) == 0 else "Mandatory")
         is_symmetrical = kind != "Serialize" and is_true(constraint.get("symmetrical"), True)
         directions = [(firsts, first_action, then, then_action)]

@@ -96,3 +96,9 @@ def test_a_migration_may_stay_unfinished_while_the_guest_is_on_a_target_in_maint
     lost = build_cib(guest, ban, history, n2=MAINTENANCE)
     lost.find("status/node_state[@uname='n2']").attrib.update({"in_ccm": "false", "crmd": "offline", "join": "down"})
     assert broken(lost, "stonith:@n2") == {"PROGRESS vm"}
+
+
+def test_a_member_does_not_wait_for_its_own_group() -> None:
+    cib = build_cib(f'<group id="g">{A}{B}</group>', '<rsc_order id="own" first="g" then="b"/>', options=NO_FENCING)
+    assert not broken(cib, "start:a@n1 start:b@n1")
+    assert broken(cib, "start:a@n1") == {"PROGRESS b"}
