@@ -68,9 +68,12 @@ def _find_way_back(successors: _Successors, origin: str) -> tuple[str, ...]:
 def _read_successors(cib: Cib, action: str) -> _Successors:
     """Return the orders that apply to "start" or to "stop"."""
     successors: _Successors = {}
+    members = _members_by_group(cib)
     for order in cib.configuration.iterfind("constraints/rsc_order"):
         is_symmetrical = is_true(order.get("symmetrical"), order.get("kind") != "Serialize")
         for first, then, own_action in _ordered_pairs(order):
+            if then in members.get(first, ()):
+                continue  # The scheduler ignores an order from a group to its own member.
             if own_action == action or (own_action in ("start", "stop") and is_symmetrical):
                 earlier, later = (first, then) if own_action == "start" else (then, first)
                 for name, successor in product(_primitives_of(cib, earlier), _primitives_of(cib, later)):

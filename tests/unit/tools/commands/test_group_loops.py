@@ -36,7 +36,7 @@ def simulate(shell: Shell, *events: str) -> set[str]:
         ("order o Mandatory: a x; order p Mandatory: x b", SWAP, "o p"),
         ("tag t a x; order o Mandatory: t b", SWAP, "o"),
         ("order o Mandatory: x h", "modgroup h add x before a", "o"),
-        ("order o Mandatory: h x", "modgroup h add x", "o"),
+        ("order o Mandatory: h x", "modgroup h add x", ""),
         ("order o Mandatory: a b", f"{SWAP}; delete o", ""),
         ("order o Mandatory: a b", "modgroup h add x after a", ""),
         ("order o Mandatory: x h", SWAP, ""),
