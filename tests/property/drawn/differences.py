@@ -108,7 +108,7 @@ DIFFERENCES = (
         "blocked-dependent",
         "A resource whose stop has failed may still use what is beneath it.",
         _any_of(
-            predicates.is_beneath_blocked, predicates.is_start_on_kept_provider, predicates.is_start_beyond_node_limit
+            predicates.is_beneath_blocked, predicates.is_start_on_kept_provider, predicates.is_start_in_freed_room, predicates.is_start_beyond_node_limit
         ),
         restatements.block_held_instances,
     ),
@@ -151,7 +151,7 @@ DIFFERENCES = (
     ),
     Difference(
         "certain-stop",
-        "A service leaves a node in standby whatever the probe of its provider finds elsewhere.",
+        "A standby or a lost quorum stops a service whatever the probe of its provider finds elsewhere.",
         predicates.is_certain_stop,
         is_live_only=False,
     ),

@@ -148,6 +148,19 @@ def is_start_on_kept_provider(case: Case, deviation: Deviation) -> bool:
     return any(rsc.history_id in providers and node.name == step.node for rsc in kept for node in rsc.running_on)
 
 
+def is_start_in_freed_room(case: Case, deviation: Deviation) -> bool:
+    """Accept a start in the room that Pacemaker gives to a guest which quorate starts on a kept provider instead."""
+    step = deviation.step
+    if deviation.kind != "extra" or step.task not in ("start", "monitor"):
+        return False
+    guests = [rsc.id for rsc in case.cluster.resources if rsc.utilization]
+    return step.resource in guests and any(
+        other._replace(node=step.node) in case.theirs and is_start_on_kept_provider(case, Deviation("extra", other))
+        for other in case.ours
+        if other.task == "start" and other.resource in guests and other.node != step.node
+    )
+
+
 def is_rest_of_migration(case: Case, deviation: Deviation) -> bool:
     step = deviation.step
     migration = case.cluster.begun_migrations.get(step.resource)
@@ -333,13 +346,14 @@ def is_needless_wait(case: Case, deviation: Deviation) -> bool:
 
 
 def is_certain_stop(case: Case, deviation: Deviation) -> bool:
-    """Accept that a stop on a node in standby does not wait for the probe of a provider on another node."""
+    """Accept that a stop for a standby or a lost quorum does not wait for the probe of a provider on another node."""
     step, first = deviation.step, deviation.first
     if first is None or (first.task, step.task) != ("probe", "stop") or first.node == step.node:
         return False
     is_provider = first.resource != step.resource and first.resource in _list_providers(case, [step.resource])
     node = case.cluster.node_by_name[step.node]
-    return is_provider and node.standby and not node.pending
+    lacks_quorum = not case.cluster.has_quorum and case.cluster.quorum_policy is QuorumPolicy.STOP
+    return is_provider and (lacks_quorum or (node.standby and not node.pending))
 
 
 def is_stop_without_promotion(case: Case, deviation: Deviation) -> bool:
