@@ -7,6 +7,7 @@ import pytest
 from quorate.analysis.shell import run_crm
 from quorate.campaigns.crossed.campaign import run_seed
 from quorate.core.controller import run_requests
+from quorate.core.scheduler.order import monitors
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation import node as simulated_node
 from tests.simulation.crossed_cluster import form_cluster
@@ -34,3 +35,9 @@ def test_a_guest_is_recovered_if_its_target_has_rebooted_before_it_reported_the_
     """In this seed, no other event leads to a new plan after the target's probe."""
     mutant = mock.patch.object(run_requests, "unreported_arrivals", lambda cib: set())
     assert_catches(mutant, lambda: run_seed(77400809, run_crm, ("views",)).violation, "active on no node")
+
+
+def test_no_monitor_starts_on_the_source_while_a_refreshed_target_awaits_its_probe():
+    """The move is cleared meanwhile. A monitor on the source would fail, and have the healthy guest restarted."""
+    mutant = mock.patch.object(monitors, "_has_left", lambda *_: False)
+    assert_catches(mutant, lambda: run_seed(93400023, run_crm, ("guest", "moving")).violation, "stopped-in-vain")

@@ -108,7 +108,10 @@ DIFFERENCES = (
         "blocked-dependent",
         "A resource whose stop has failed may still use what is beneath it.",
         _any_of(
-            predicates.is_beneath_blocked, predicates.is_start_on_kept_provider, predicates.is_start_in_freed_room, predicates.is_start_beyond_node_limit
+            predicates.is_beneath_blocked,
+            predicates.is_start_on_kept_provider,
+            predicates.is_start_in_freed_room,
+            predicates.is_start_beyond_node_limit,
         ),
         restatements.block_held_instances,
     ),

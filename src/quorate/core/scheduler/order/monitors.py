@@ -57,6 +57,8 @@ def add_monitors(cluster: Cluster, placement: Placement, outlook: Outlook, chang
         if recurring := [op for op, fault in faults.items() if op.enabled and fault is None]:
             reloads = [remedy.step for remedy in remedies if remedy.step.task == "reload-agent"]
             for node, role in _find_watched_roles(cluster, rsc, wanted, recurring).items():
+                if cluster.policy.begun_migration and role > Role.STOPPED and _has_left(plan, rsc, node):
+                    continue
                 if not node.maintenance and outlook.obstacle("monitor", node) is None:
                     route = [*_list_steps_to_role(plan, rsc, node, role, wanted.managed), *reloads]
                     insertions += _adjust_monitors(plan, rsc, node, role, recurring, drifts, route)
@@ -90,6 +92,14 @@ def _find_watched_roles(
     if wanted.node is not None:
         roles[wanted.node] = wanted.role
     return roles
+
+
+def _has_left(plan: Plan, rsc: Resource, node: Node) -> bool:
+    """Return whether a guest has migrated away, and counts as active here only until its target has been probed."""
+    if not rsc.migratable or rsc.is_remote_connection or plan.taken(rsc, "start", node):
+        return False
+    calls = [op for op in rsc.operations if op.node is node and not op.interval_ms]
+    return bool(calls) and calls[-1].task == "migrate_to" and not (calls[-1].failed or calls[-1].is_pending)
 
 
 def _adjust_monitors(
