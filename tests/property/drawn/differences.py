@@ -98,6 +98,7 @@ DIFFERENCES = (
         "Pacemaker's graph has a cycle if a guest migrates while a clone beneath it restarts.",
         predicates.is_migration_deadlock,
         restatements.forbid_deadlocked_migrations,
+        is_live_only=False,
     ),
     Difference(
         "fencing-deadlock",

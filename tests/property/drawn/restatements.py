@@ -159,8 +159,11 @@ def separate_clones(case: Case, cib: etree._Element) -> None:
 
 def forbid_deadlocked_migrations(case: Case, cib: etree._Element) -> None:
     """Forbid the migration of a guest that starts after a clone's restart, if that is on its node, is
-    everywhere, or has begun.
+    everywhere, or has begun. For Pacemaker's own CIB, that needs a cycle in its plan.
     """
+    is_stuck = any(step.task == "migrate_to" and step in earlier_steps for step, earlier_steps in case.theirs.items())
+    if not (case.cluster.policy.migration_deadlock or is_stuck):
+        return
     stopping = {step.resource for step in case.ours if step.task == "stop"}
     stopping |= {rsc.history_id for node in case.cluster.nodes if node.unclean for rsc in node.running_resources}
     stopping &= set(cib.xpath("configuration//clone//primitive/@id"))
