@@ -5,6 +5,8 @@ from unittest import mock
 
 import pytest
 
+from quorate.analysis.shell import run_crm
+from quorate.campaigns.crossed.campaign import run_seed
 from quorate.core.replication import apply, establish
 from quorate.model.ids import SECOND
 from quorate.simulation.faults.nodes import PowerCut
@@ -146,3 +148,9 @@ def test_a_guest_that_has_arrived_during_a_split_does_not_start_elsewhere_too(st
         assert cluster.owners("vm") == ["n2"]
 
     assert_catches(without_probes_after_splits(), scenario, "two-owners")
+
+
+@pytest.mark.parametrize("seed", [93410047, 93410002], ids=["found in the other partition", "target has rebooted"])
+def test_the_record_of_an_abandoned_migration_does_not_restart_a_guest_that_a_probe_has_found(seed):
+    values = ("guest", "moving", "move", "refresh", "no-command", "switch-down", "split", "isolation")
+    assert_catches(without_probes_after_splits(), lambda: run_seed(seed, run_crm, values).violation, "stopped-in-vain")

@@ -167,17 +167,21 @@ def probe_split_migrations(cib: Cib, members: Collection[str], returned_nodes: C
     """
     for departure in _departures(cib.status):
         source, target = departure.get("migrate_source", ""), departure.get("migrate_target", "")
-        was_split = target in members and (source in returned_nodes or target in returned_nodes)
         history = departure.getparent()
-        target_history = None if history is None else find_history(cib, target, history.get("id", ""))
-        if history is None or target_history is None or not was_split or _has_pending([departure, *target_history]):
+        if history is None or target not in members:
             continue
+        resource, was_split = history.get("id", ""), source in returned_nodes or target in returned_nodes
         has_left = (departure.get("rc-code"), departure.get("op-status")) == ("0", str(OP_STATUS_COMPLETE))
         is_abandoned = has_left and not may_be_running(history)  # No `migrate_from` is going to follow.
-        if not may_be_running(target_history) or (is_abandoned and ARRIVING_FROM_ATTRIBUTE in target_history.attrib):
-            mark_awaiting_probe(target_history)
-            if is_abandoned:
-                history.remove(departure)
+        target_history = find_history(cib, target, resource)
+        if was_split and target_history is not None:
+            if _has_pending([departure, *target_history]):
+                continue
+            is_unreported = is_abandoned and ARRIVING_FROM_ATTRIBUTE in target_history.attrib
+            if is_unreported or not may_be_running(target_history):
+                mark_awaiting_probe(target_history)
+        if is_abandoned and (was_split or target_history is None):
+            _finish_migration(cib, resource, source, target)  # The record would restart a guest that a probe finds.
 
 
 def _has_pending(records: Iterable[Element]) -> bool:
