@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_PROMOTED, OP_STATUS_CANCELLED
+from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_OK, OCF_PROMOTED, OP_STATUS_CANCELLED, OP_STATUS_COMPLETE
 from quorate.model.sentences import say
 
 from ..cluster import Cluster, ConfiguredOperation, Message, Node, Operation, Resource, Role
@@ -99,7 +99,11 @@ def _has_left(plan: Plan, rsc: Resource, node: Node) -> bool:
     if not rsc.migratable or rsc.is_remote_connection or plan.taken(rsc, "start", node):
         return False
     calls = [op for op in rsc.operations if op.node is node and not op.interval_ms]
-    return bool(calls) and calls[-1].task == "migrate_to" and not (calls[-1].failed or calls[-1].is_pending)
+    return bool(calls) and (calls[-1].task, calls[-1].rc, calls[-1].status) == (
+        "migrate_to",
+        OCF_OK,
+        OP_STATUS_COMPLETE,
+    )
 
 
 def _adjust_monitors(
