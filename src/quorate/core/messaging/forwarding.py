@@ -75,7 +75,7 @@ class Forwarder:
         """Return the heard peers to which this node cannot forward, or None if it forwards nothing."""
         if not self._is_enabled:
             return None
-        if do_all_links_work and self._late_after_ns is None:  # An idle cluster need not examine them for each beat.
+        if do_all_links_work:  # An idle cluster need not examine them for each beat.
             return tuple(node for node, beat in self._last_beats.items() if beat.unreachable_peers is None)
         return tuple(node for node in self._detector.heard_peers if not self._takes_envelopes(node, now))
 
