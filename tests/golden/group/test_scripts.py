@@ -3,6 +3,7 @@
 A script is a text file in this folder. Lines that begin with a command run it; indented lines are the expected
 outcome. `make generate` writes the outcomes anew; read the diff before you commit it.
 
+    no-forwarding             before `nodes`: a broken path separates its ends, as beside an older release
     nodes 3 lan,ring 1000     three nodes, two links, token 1000 ms (links and token may be left out)
     start 1 2 | crash 1 | stop 1 | pause 1 | resume 1 | join 1 | leave 1 | kill-manager 1
     submit 1 200 | cut 1 2 [link] | mend 1 2 [link] | partition 1,2 3 | heal | run 2.5
@@ -28,6 +29,7 @@ class Script:
         self._name = name
         self._cluster: GroupCluster | None = None
         self._shown = 0
+        self._forwards = True
 
     @property
     def cluster(self) -> GroupCluster:
@@ -36,9 +38,14 @@ class Script:
 
     def do(self, line: str) -> list[str]:
         command, *words = line.split()
+        if command == "no-forwarding":
+            self._forwards = False
+            return []
         if command == "nodes":
             count, links, token = (*words, *("3", "lan", "1000")[len(words) :])
-            self._cluster = GroupCluster(self._name, int(count), links=tuple(links.split(",")), token_ms=int(token))
+            self._cluster = GroupCluster(
+                self._name, int(count), links=tuple(links.split(",")), token_ms=int(token), forwards=self._forwards
+            )
             return []
         began = self.cluster.world.now
         self.cluster.world.trace.clear()
