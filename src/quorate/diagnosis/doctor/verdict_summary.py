@@ -11,12 +11,14 @@ from collections.abc import Sequence
 
 import msgspec
 
+from quorate.core.scheduler import unpack
+from quorate.core.scheduler.constraints import read_constraints
 from quorate.model.cib import Cib
 from quorate.model.fencing.trust import DOUBTED_DEVICE_MESSAGES
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.failover_verdict import FailoverAnswer, StoredServiceVerdict
-from quorate.model.values import boolean
+from quorate.model.values import INFINITY, boolean
 
 from .findings import HealthStatement, VerdictRank
 from .service_list import list_services
@@ -52,6 +54,7 @@ def digest_state(cib: Cib, now: int, reply: StatusReply, points: Sequence[Health
             (point.code, point.services) for point in points if point.rank is VerdictRank.RISK or point.is_service_down
         ),
         _list_placement_marks(cib),
+        _list_rule_results(cib, now),
         sorted(fence.id for fence in reply.fences if fence.state == "failed"),
         sorted(message.code for message in reply.banner_messages if message.code in DOUBTED_DEVICE_MESSAGES),
     )
@@ -67,6 +70,24 @@ def _list_placement_marks(cib: Cib) -> list[tuple[str, str]]:
         if (name := pair.get("name", "")).startswith("fail-count-")
         or (name in ("standby", "maintenance") and boolean(pair.get("value")))
         or (name.startswith("#health") and pair.get("value") == "red")
+        or (name == "shutdown" and pair.get("value", "0") != "0")
+    )
+
+
+def _list_rule_results(cib: Cib, now: int) -> list[tuple[str, str, str, bool, bool]]:
+    """Return the nodes that each location with a rule bans, prefers or avoids. An attribute or the time can change them.
+
+    The scores themselves are left out, because one that comes from an attribute may change all the time.
+    """
+    ids = {element.get("id", "") for element in cib.root.iterfind("configuration/constraints/rsc_location[rule]")}
+    locations = read_constraints(unpack(cib.root, now)).locations if ids else {}
+    return sorted(
+        (location.id, rsc.id, node.name, score > 0, score <= -INFINITY)
+        for rsc, own_locations in locations.items()
+        for location in own_locations
+        if location.id in ids
+        for node, score in location.scores.items()
+        if score
     )
 
 

@@ -20,7 +20,7 @@ from tests import build
 
 from . import clusters
 from .failover_helpers import THREE, answer, facts_of, judge, lack, pair, with_problem
-from .states import APP, NOW, PING, POWER, cluster, fence, resource, up
+from .states import APP, DB, NOW, PING, POWER, cluster, fence, promoted, resource, up
 
 # Each finding is either in a table of `verdict_gaps`, or here with the reason why it is not.
 UNRELATED = {
@@ -233,6 +233,7 @@ def test_an_arbiter_on_a_node_is_a_doubt_if_its_vote_is_needed():
         ({"fails": {"app": (2,)}}, {}, False),
         ({"fails": {"power": (2, 3)}}, {}, False),
         ({"attributes": {2: {"standby": "on"}}}, {}, False),
+        ({"attributes": {2: {"shutdown": "1700000000"}}}, {}, False),
         ({"attributes": {2: {"#health-disk": "red"}}}, {}, False),
         ({}, {"fences": [fence("n1", "failed")]}, False),
     ],
@@ -243,6 +244,25 @@ def test_a_verdict_ends_when_the_next_node_or_the_fencing_fails(changes, more, i
     reply = state.reply(failover_verdict=condense_verdict(facts, judge(facts)), **more)
     cib = Cib.parse(reply.cib)
     assert summarize_verdict(cib, NOW, reply, summarize_health(cib, NOW, reply)).is_current == is_current
+
+
+@pytest.mark.parametrize(("subject", "role"), [("db-clone", 'role="Promoted"'), ("power", "")])
+@pytest.mark.parametrize(("pingd", "expected"), [("2", "ready"), ("0", "unknown")])
+def test_a_verdict_ends_when_a_rule_bans_the_next_node(subject, role, pingd, expected):
+    def with_pingd(value):
+        return pair(
+            up("power") + promoted("db"),
+            up("db"),
+            resources=DB + POWER,
+            constraints=f'<rsc_location id="l" rsc="{subject}"><rule id="r" {role} score="-INFINITY">'
+            '<expression id="e" attribute="pingd" operation="lt" value="1" type="number"/></rule></rsc_location>',
+            attributes={1: {"master-db": "9", "pingd": "1"}, 2: {"master-db": "5", "pingd": value}},
+        )
+
+    facts = facts_of(with_pingd("1"))
+    reply = with_pingd(pingd).reply(failover_verdict=condense_verdict(facts, judge(facts)))
+    cib = Cib.parse(reply.cib)
+    assert summarize_verdict(cib, NOW, reply, summarize_health(cib, NOW, reply)).answer.value == expected
 
 
 def test_a_new_verdict_replaces_one_from_a_clock_that_is_ahead():
