@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 
 import msgspec
 
 from quorate.core.readiness import find_problems, follow_up_requests
+from quorate.diagnosis.doctor.dependencies import prerequisite_finder
 from quorate.model.boot import UNIT_CLASSES
 from quorate.model.cib import Cib
 from quorate.model.cib.resolved import resolved
@@ -30,6 +31,7 @@ INSPECT_TIMEOUT_S = 300.0
 FOLLOW_UP_TIMEOUT_S = 60.0
 _MARGIN_S_MAX = 10.0  # for the local peer RPC service to say which nodes have not answered
 ON_OTHER_NODE_CODE = "drill.on-other-node"  # the message code for something that is on another node's disk
+_PATH_CREATING_AGENTS = ("symlink", "Filesystem")
 
 
 def _now() -> float:
@@ -106,6 +108,7 @@ def compare_nodes(
     omissions += [Omission(node.name, "it is not in the cluster") for node in status.nodes if node not in online_nodes]
     nodes = tuple(node.name for node in online_nodes if node.supports_drills)
     primitive_ids = tuple(dict.fromkeys(primitive_id for service in services for primitive_id in service.primitive_ids))
+    primitive_ids += _find_path_creators(cib, primitive_ids)
     salt = os.urandom(32)  # random; the nodes use it for the digests in their replies
     answers = (
         _ask_nodes(
@@ -154,6 +157,20 @@ def compare_nodes(
     )
 
 
+def _find_path_creators(cib: Cib, primitive_ids: Collection[str]) -> tuple[str, ...]:
+    """Return the other primitives that create a link or a mount point before these start.
+
+    A node that is not asked about them would report such a path as missing. Their own reports are not compared.
+    """
+    creator_ids = [
+        resource.id
+        for resource in resolved(cib).primitives()
+        if resource.agent_type in _PATH_CREATING_AGENTS and resource.id not in primitive_ids
+    ]
+    needed_ids = set[str]().union(*map(prerequisite_finder(cib), primitive_ids)) if creator_ids else set()
+    return tuple(name for name in creator_ids if name in needed_ids)
+
+
 def _without_guessed_units(problems: tuple[ReadinessProblem, ...], cib: Cib) -> Iterator[ReadinessProblem]:
     """Yield the problems, without units that merely share a program with a resource that names its own unit."""
     unit_ids = {resource.id for resource in resolved(cib).primitives() if resource.agent_class in UNIT_CLASSES}
@@ -183,7 +200,7 @@ def _listening_ports(answers: Mapping[str, Readiness]) -> Iterator[int]:
 
 
 def _without_banned_services(answer: Readiness, services: tuple[DrilledService, ...]) -> Readiness:
-    """Return a node's reply without the services that may not run on that node."""
+    """Return a node's reply without the services that may not run on that node, or are not among `services`."""
     allowed_primitive_ids = {
         primitive_id
         for service in services

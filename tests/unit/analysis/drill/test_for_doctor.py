@@ -6,8 +6,10 @@ import pytest
 from msgspec.structs import replace
 
 from quorate.analysis.drill import check, for_doctor
+from quorate.core.readiness import special
 from quorate.diagnosis.doctor.facts import SkippedCheck
-from quorate.model.readiness import PrimitiveReport, Readiness, ReadinessFact
+from quorate.host.readiness import look, paths
+from quorate.model.readiness import Candidate, Look, PrimitiveReport, Readiness, ReadinessFact
 from quorate.model.sentences import say
 from quorate.model.state.drills import DrillRecord
 from quorate.model.words import in_words
@@ -128,3 +130,34 @@ def test_what_a_node_could_not_inspect_is_a_doubt(nodes):
     assert nodes.run_doctor(is_polled=True) == "unknown"
     text = f"n2, app, other: {in_words(nodes.not_inspected[0])}"
     assert nodes.comparison.skipped_checks == (SkippedCheck(node="n2", services=SERVICES, text=text),)
+
+
+def test_a_service_that_is_compared_alone_may_use_the_link_of_another(nodes, monkeypatch, tmp_path):
+    link, target = tmp_path / "app.conf", tmp_path / "shared.conf"
+    target.touch()
+    agents = {"app": ("Dummy", {"config": str(link)}), "other": ("symlink", {"link": str(link), "target": str(target)})}
+
+    def inspect(node, name, request):
+        link.unlink(missing_ok=True)
+        if node == "n1":
+            link.symlink_to(target)
+        candidates = tuple(
+            Candidate(id=id, standard="", agent=agents[id][0], parameters=agents[id][1], is_active=node == "n1")
+            for id in request.services
+        )
+        plan = Look(node=node, candidates=candidates, salt=request.salt, with_agents=False)
+        return look.collect_readiness(plan).services[name]
+
+    monkeypatch.setattr(nodes, "_report", inspect)
+    monkeypatch.setattr(paths, "_IGNORED_DIRECTORIES", ())
+    monkeypatch.setattr(special, "_RUNTIME_DIRECTORIES", ())
+    state = pair(
+        up("power", "app") + up("other").replace("Dummy", "symlink"),
+        resources=APP + resource("other", "ocf:pacemaker:symlink") + POWER,
+        constraints='<rsc_order id="o" first="other" then="app"/>',
+    )
+    assert nodes.run_doctor(is_polled=True, state=state) == "ready"
+    services = tuple(replace(entry, is_compared=entry.service != "app") for entry in nodes.verdict.services)
+    nodes.verdict = replace(nodes.verdict, services=services)
+    assert nodes.run_doctor(is_polled=True, state=state) == "ready"
+    assert nodes.requests == {(SERVICES, False)}
