@@ -235,6 +235,11 @@ def decompress_bzip2(data: bytes, name: str) -> bytes:
     return text
 
 
+def local_now(environ: Mapping[str, str]) -> LocalTime:
+    """Return what `Invocation.now` does, for code that has only the caller's environment."""
+    return LocalTime(time.time(), find_zone(environ.get("TZ"), _read_zone))
+
+
 def _read_zone(path: str) -> bytes:
     with open(path, "rb") as file:
         return file.read()

@@ -24,6 +24,7 @@ from quorate.model.state.drills import ReadinessProblem
 from quorate.model.words import in_words
 
 from ..cluster.peer_requests import ask_peers
+from ..invocation import local_now
 from .activated_devices import is_activated_by_cluster
 from .service_list import DrilledService, find_services
 
@@ -97,7 +98,7 @@ def compare_nodes(
     `with_tests` includes the services' own tests, which need a sandbox.
     """
     started_at, now = _now(), int(time.time())
-    services = find_services(cib, now, service_names)
+    services = find_services(cib, local_now(environ), service_names)
     # the nodes whose cluster daemon runs (`has_manager`) and has the cluster's replicated state (`synced`)
     online_nodes = [node for node in status.nodes if node.has_manager and node.synced]
     omissions = [

@@ -27,7 +27,7 @@ def build_report(
     diagnosis: DoctorDiagnosis, gathered: GatheredFacts, failover: FailoverVerdict = NO_VERDICT
 ) -> DoctorReport:
     return DoctorReport(
-        at=gathered.facts.now,
+        at=int(gathered.facts.now),
         findings=tuple(map(_reported_finding, diagnosis.findings)),
         accepted=tuple((finding.code, mask_secrets(reason)) for finding, reason in diagnosis.accepted_findings),
         uninspected=tuple(map(mask_secrets, gathered.uninspected)),

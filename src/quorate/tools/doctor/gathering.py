@@ -49,6 +49,7 @@ from ..cluster.peer_requests import ask_peers
 from ..commands import agents
 from ..confinement import problems as confinement
 from ..failure import CommandFailed
+from ..invocation import local_now
 from ..node.boot_units import read_boot_facts
 from ..node.node_files import is_manager_running, read_settings
 from ..setup.check import examine_machine, relax_for_startup
@@ -103,7 +104,7 @@ def gather_facts(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> G
     facts = DoctorFacts(
         settings=settings,
         cib=cib,
-        now=int(time.time()),
+        now=local_now(environ),
         machine=MachineFacts(
             problems=problems,
             interfaces=interfaces,

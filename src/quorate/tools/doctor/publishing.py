@@ -24,9 +24,9 @@ def condense_verdict(facts: DoctorFacts, verdict: FailoverVerdict) -> StoredVerd
     if status is None or facts.cib is None:
         return None
     return StoredVerdict(
-        checked_at=facts.comparison.at or facts.now,
+        checked_at=int(facts.comparison.at or facts.now),
         # The latest verdict counts, so this one must follow the last even if another node's clock is ahead.
-        stored_at=max(facts.now, status.failover_verdict.stored_at + 1 if status.failover_verdict else 0),
+        stored_at=max(int(facts.now), status.failover_verdict.stored_at + 1 if status.failover_verdict else 0),
         state_digest=digest_state(facts.cib, facts.now, status, summarize_health(facts.cib, facts.now, status)),
         services=tuple(
             StoredServiceVerdict(

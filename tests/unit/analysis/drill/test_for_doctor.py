@@ -9,9 +9,11 @@ from quorate.analysis.drill import check, for_doctor
 from quorate.core.readiness import special
 from quorate.diagnosis.doctor.facts import SkippedCheck
 from quorate.host.readiness import look, paths
+from quorate.model.dates.zones import LocalTime
 from quorate.model.readiness import Candidate, Look, PrimitiveReport, Readiness, ReadinessFact
 from quorate.model.sentences import say
 from quorate.model.state.drills import DrillRecord
+from quorate.model.state.failover_verdict import format_verdict, parse_verdict
 from quorate.model.words import in_words
 from quorate.tools.commands import node_comparison
 from quorate.tools.doctor.gathering import GatheredFacts
@@ -56,12 +58,13 @@ class Nodes:
         facts = facts_of(
             state,
             {"nodes": nodes, "failover_verdict": self.verdict},
-            now=NOW + after_s,
+            now=LocalTime(NOW + after_s),
             drills=DrillRecord(checks=tuple(self.checks.values())),
         )
         gathered = for_doctor.with_node_comparison(GatheredFacts(facts=facts, sources=""), {}, is_polled=is_polled)
         self.comparison = gathered.facts.comparison
-        self.verdict = condense_verdict(gathered.facts, judge(gathered.facts, gathered.uninspected))
+        verdict = condense_verdict(gathered.facts, judge(gathered.facts, gathered.uninspected))
+        self.verdict = parse_verdict(format_verdict(verdict))
         return next(entry.answer.value for entry in self.verdict.services if entry.service == "app")
 
 

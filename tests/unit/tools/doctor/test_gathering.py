@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import json
 import os
+import time
 from collections.abc import Callable
 from pathlib import Path
 
 import pytest
+from lxml import etree
 
 from quorate.diagnosis.doctor import MachineProblem, NetworkInterface
 from quorate.host.manager.storage import StateStorage
@@ -139,6 +141,24 @@ def test_a_given_configuration_is_judged(home: Path, quorate: Run) -> None:
     code, out, err = quorate("doctor", "--cib", str(home / "bad.xml"))
     assert code == 3 and "bad.xml" in err and out.startswith("UNKNOWN")
     assert quorate("doctor", "--cib", str(home / "none.xml"))[0] == 3
+
+
+@pytest.mark.parametrize(("zone", "is_unfenced"), [("UTC", False), ("<+08>-8", True)])
+def test_date_rules_are_read_in_local_time(
+    home: Path, quorate: Run, monkeypatch: pytest.MonkeyPatch, zone: str, is_unfenced: bool
+) -> None:
+    cib = pair_cib(POWER, WEB)
+    by_day = (
+        '<cluster_property_set id="day"><rule id="r"><date_expression id="e" operation="date_spec">'
+        '<date_spec id="s" hours="9-16"/></date_expression></rule>'
+        '<nvpair id="p" name="stonith-enabled" value="false"/></cluster_property_set>'
+    )
+    cib.root.find("configuration/crm_config").append(etree.fromstring(by_day))
+    (home / "cib.xml").write_bytes(cib.serialize())
+    monkeypatch.setenv("TZ", zone)
+    monkeypatch.setattr(time, "time", lambda: 20_000 * 86_400 + 2 * 3600)  # It is 02:00 UTC.
+    _, out, _ = quorate("doctor", "--for-console", "--cib", str(home / "cib.xml"))
+    assert ("fencing-disabled" in {finding["code"] for finding in json.loads(out)["findings"]}) == is_unfenced
 
 
 def test_an_oversized_configuration_is_not_read(home: Path, quorate: Run, monkeypatch: pytest.MonkeyPatch) -> None:
