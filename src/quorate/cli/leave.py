@@ -10,7 +10,6 @@ command can only confirm that the local node has stopped.
 from __future__ import annotations
 
 import os
-import time
 from pathlib import Path
 
 import click
@@ -30,6 +29,7 @@ from quorate.tools.changes.fitness import client_environment
 from quorate.tools.changes.proposal import ChangeOptions, ask_confirmation, propose_settings, settings_change_command
 from quorate.tools.cluster.peer_requests import ask_peers
 from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.invocation import local_now
 from quorate.tools.node.node_files import LEAVE_TIMEOUT_S, has_stack_exited, wait_for_nodes_to_leave
 
 _LEFT_SUFFIX = ".left"  # appended to the names of quorate.toml and the key file after leaving
@@ -76,7 +76,7 @@ def _check_impact(cluster: SettingsClient, local_node: str, force: bool) -> None
     """
     status = cluster.status()
     cib = Cib.parse(status.cib or b"")
-    impact = impact_of_leaving(cib, status, cluster.settings, [local_node], int(time.time()))
+    impact = impact_of_leaving(cib, status, cluster.settings, [local_node], local_now(os.environ))
     is_unsafe = bool(impact.lost_services or impact.demoted_primaries or impact.failure)
     if is_unsafe and not force:
         raise CommandFailed(Exit.UNSAFE, f"{in_words(impact.message)}; nothing was done; use --force to leave anyway")

@@ -35,6 +35,7 @@ from quorate.model.words import in_words
 from quorate.tools.command_line.progress import set_step
 from quorate.tools.command_line.staging import ask_confirmation
 from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.invocation import local_now
 
 if TYPE_CHECKING:
     from quorate.analysis.update.plan import UpdatePlan
@@ -321,7 +322,7 @@ def _make_and_show_plan(cluster: UpdateClient, run_id: str, is_verbose: bool, is
     if missing_nodes := [turn.node for turn in run.node_turns if turn.node not in surveys]:
         return _refuse([f"{' and '.join(missing_nodes)} has left the cluster meanwhile; begin again"])
     status, cib = cluster.status_and_cib()
-    plan = make_plan(run, surveys, status, cib, cluster.settings(), int(time.time()))
+    plan = make_plan(run, surveys, status, cib, cluster.settings(), local_now(cluster.environ))
     objections = list(plan.objections)
     if plan.turns_with_work and not objections and run.options.checks_readiness:
         announce_step("Asking them whether they could start the services ...")
@@ -508,7 +509,13 @@ def look(cluster: UpdateClient, what: str, node: str) -> int:
         deadline = clock.now() + (options.timeout_s // 2 * SECOND if may_be_catching_up else 0)
         while problem := in_words(
             objection_to_leaving(
-                cib, reply, settings, node, int(time.time()), options.stoppable_primitives, unavailable_arbiters
+                cib,
+                reply,
+                settings,
+                node,
+                local_now(cluster.environ),
+                options.stoppable_primitives,
+                unavailable_arbiters,
             )
         ):
             if clock.now() >= deadline:
