@@ -260,3 +260,62 @@ def test_a_second_copy_of_the_address_waits_for_the_probe_of_its_dependent():
     assert steps(root) == {"monitor server n2", "stop vip n2"}
     (stop,) = (synapse for synapse in schedule(root, NOW).graph.synapses if synapse.actions[0].resource == "vip")
     assert stop.inputs
+
+
+def order(first, then, terms=""):
+    return f'<rsc_order id="{first}-{then}" first="{first}" then="{then}" {terms}/>'
+
+
+def colocation(dependent, primary, score="INFINITY"):
+    return f'<rsc_colocation id="{dependent}-with-{primary}" rsc="{dependent}" with-rsc="{primary}" score="{score}"/>'
+
+
+def order_of_sets(terms=""):
+    members = '<resource_ref id="vip"/><resource_ref id="db"/>'
+    return f'<rsc_order id="sets" {terms}><resource_set id="set">{members}</resource_set></rsc_order>'
+
+
+def is_address_stopped_without_quorum(constraints, web=WEB, database=None):
+    others = (database or primitive("db")) + primitive("proxy", meta("proxy", overlap="harmless"))
+    root = pair(web + others, "vip server db proxy", "", constraints, fencing=False)
+    root.set("have-quorum", "0")
+    return "stop vip n1" in steps(root)
+
+
+@pytest.mark.parametrize(
+    "constraints",
+    [
+        order("vip", "db"),
+        order("web", "db", 'kind="Mandatory" score="0"'),
+        order("db", "web", 'symmetrical="false"'),
+        colocation("db", "web"),
+        colocation("proxy", "vip") + order("proxy", "db"),
+        order_of_sets(),
+    ],
+)
+def test_without_quorum_an_address_stops_if_it_needs_a_database_or_a_database_needs_it(constraints):
+    assert is_address_stopped_without_quorum(constraints)
+
+
+@pytest.mark.parametrize(
+    "constraints",
+    [
+        "",
+        order("vip", "db", 'kind="Optional"'),
+        order("vip", "db", 'kind="Serialize"'),
+        order("vip", "db", 'score="0"'),
+        order_of_sets('kind="Optional"'),
+        colocation("db", "web", "100"),
+        colocation("db", "web", "-INFINITY"),
+        colocation("db", "proxy") + colocation("web", "proxy"),
+    ],
+)
+def test_without_quorum_an_address_stays_if_a_database_can_fail_over_without_it(constraints):
+    assert not is_address_stopped_without_quorum(constraints)
+
+
+def test_without_quorum_requires_nothing_keeps_a_needed_address():
+    database = primitive("db", meta("db", requires="nothing"))
+    assert not is_address_stopped_without_quorum(colocation("db", "web"), database=database)
+    web = WEB.replace(HARMLESS, meta("web", overlap="harmless", requires="nothing"))
+    assert not is_address_stopped_without_quorum(colocation("db", "web"), web=web)

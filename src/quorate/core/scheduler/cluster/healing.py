@@ -25,12 +25,12 @@ def yields_to_quorum(cluster: Cluster, rsc: Resource) -> bool:
     """Return whether the primitive is a harmless address that a partition without quorum gives up nevertheless.
 
     A node that self-fences stops only its services with data, and keeps its power. If it went on answering for their
-    address, the other partition could start neither the address nor those services.
+    address, the other partition could start neither the address nor those services. An explicit `requires` decides instead.
     """
     return (
-        rsc.is_harmless
+        rsc.definition.id in cluster.quorum_bound_ids
         and rsc.agent == ADDRESS_AGENT
-        and not is_free_of_data(cluster, rsc)
+        and "requires" not in rsc.meta
         and cluster.quorum_policy in (QuorumPolicy.STOP, QuorumPolicy.DEMOTE)
         and (not cluster.fencing_enabled or cluster.options.have_watchdog)
     )

@@ -354,6 +354,7 @@ class Cluster(ClusterSettings, frozen=True, eq=False, kw_only=True):
     begun_migrations: Mapping[str, BegunMigration]  # By resource ID.
     unseen: Sequence[UnseenResource]
     data_free_ids: frozenset[str]  # The harmless primitives that nothing ties to a resource that is not harmless.
+    quorum_bound_ids: frozenset[str]  # See `configuration/ties.find_quorum_bound_ids`.
 
     messages: Sequence[Message]
     recheck_at: int | None  # The wall-clock second at which the same CIB may mean something else.

@@ -124,6 +124,7 @@ class Assembly:
                 for rsc, node, history, is_served, was_managed in tallies.unseen
             ],
             data_free_ids=tallies.data_free_ids,
+            quorum_bound_ids=tallies.quorum_bound_ids,
             messages=tuple(tallies.reader.messages),
             recheck_at=tallies.reader.recheck_at,
         )

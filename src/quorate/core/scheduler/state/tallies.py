@@ -33,7 +33,7 @@ from ..cluster import (
     Role,
 )
 from ..configuration.resources import Inventory, Slot
-from ..configuration.ties import find_data_free_ids
+from ..configuration.ties import find_data_free_ids, find_quorum_bound_ids
 from .entries import History, read_history
 from .findings import FenceDemand, Hold, Link, Migration
 from .membership import Membership, is_leaving
@@ -347,6 +347,7 @@ class Tallies:
         self.begun_migrations: dict[ResourceTally, tuple[NodeTally, NodeTally, str]] = {}
         self.departures: list[tuple[Record, NodeTally]] = []  # Each unconfirmed `migrate_to`, with its target.
         self.data_free_ids = find_data_free_ids(inventory)
+        self.quorum_bound_ids = find_quorum_bound_ids(inventory)
         self.follow_inventory()
         for replica in (replica for _, replicas in inventory.bundles.values() for replica in replicas):
             if replica.child is not None:  # What runs in a container uses the capacity of the container's node.
