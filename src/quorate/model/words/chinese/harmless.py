@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    "exception": "{problem}。设置了 overlap=harmless 的服务例外：它们不需要等待",
-    "exception-and-remedy": ("{problem}。设置了 overlap=harmless 的服务例外：它们不需要等待。\n{step}"),
+    "exception": "{problem}。设置了 overlap=harmless 的服务不需要等待，除非它们与有数据的服务相关联",
+    "exception-and-remedy": (
+        "{problem}。设置了 overlap=harmless 的服务不需要等待，除非它们与有数据的服务相关联。\n{step}"
+    ),
     "consequences": "{moved}{pending}{frozen}",
     "moved": "。以下服务已完成故障转移：{services}",
     "pending": "。以下服务无需等待隔离即可故障转移：{services}",
@@ -27,7 +29,7 @@ SENTENCES: Mapping[str, str] = {
         "所以这里只启动设置了 overlap=harmless 的服务。\n请启动它；如果确定它已断电，请确认："
         "`{command}`"
     ),
-    "keep-running": "设置了 overlap=harmless 的服务例外：它们继续运行",
+    "keep-running": "设置了 overlap=harmless 的服务继续运行，除非它们与有数据的服务相关联",
     "no-carrier": "{node} 的网卡 {nic} 没有载波",
     "no-interface": "{node} 没有网卡位于 {ip} 所在的网络",
     "cannot-ask": "{why}，因此无法探测缺席的节点是否仍持有 {ip}",

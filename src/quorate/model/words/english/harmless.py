@@ -6,8 +6,10 @@ from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
     # The waits of a cluster with harmless services. {effects} is "consequences", and {look} is a hint about fencing.
-    "exception": "{problem}. Services with overlap=harmless are an exception: they do not wait",
-    "exception-and-remedy": ("{problem}. Services with overlap=harmless are an exception: they do not wait. \n{step}"),
+    "exception": "{problem}. Services with overlap=harmless do not wait, unless they are tied to a service with data",
+    "exception-and-remedy": (
+        "{problem}. Services with overlap=harmless do not wait, unless they are tied to a service with data. \n{step}"
+    ),
     "consequences": "{moved}{pending}{frozen}",
     "moved": ". These have failed over: {services}",
     "pending": ". These fail over without waiting for fencing: {services}",
@@ -35,7 +37,7 @@ SENTENCES: Mapping[str, str] = {
         "only services with overlap=harmless are started here. \nStart it; or, if it is definitely powered off, "
         "confirm that: {command}"
     ),
-    "keep-running": "Services with overlap=harmless are an exception: they keep running",
+    "keep-running": "Services with overlap=harmless keep running, unless they are tied to a service with data",
     # Why a node cannot serve a virtual IP.
     "no-carrier": "the interface {nic} of {node} has no carrier",
     "no-interface": "no interface of {node} is on the network of {ip}",
