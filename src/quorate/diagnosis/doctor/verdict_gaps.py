@@ -139,7 +139,7 @@ class GapFinder:
                 continue
             is_about_lock = finding.code.startswith("lock-")  # It names the lock, and not what that protects.
             is_concerned = finding.code in _TWICE_BY_RESOURCE and (is_about_lock or scope.concerns(own_ids))
-            if is_concerned or finding.code in _TWICE_FOR_ALL:
+            if is_concerned or finding.code in _TWICE_FOR_ALL or _is_fencing_without_effect(finding):
                 yield Gap(Effect.TWICE, finding)
 
     def find_gaps(self, needed_ids: Collection[str], takeover: Takeover | None, *, uses_store: bool) -> Iterator[Gap]:
@@ -228,6 +228,12 @@ def _unreachable_target(finding: Finding) -> str:
     if isinstance(problem, Sentence) and problem.code.startswith("manager.device-unreachable"):
         return str(problem.fields["target"])
     return ""
+
+
+def _is_fencing_without_effect(finding: Finding) -> bool:
+    """Return whether the finding says that a device's success counts as a fencing, although it stops no node."""
+    advice = finding.problem.fields.get("text") if isinstance(finding.problem, Sentence) else None
+    return isinstance(advice, Sentence) and advice.code == "devices.mapped-action"
 
 
 def _names_in(field: Field) -> frozenset[str]:
