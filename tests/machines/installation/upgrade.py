@@ -18,7 +18,7 @@ from .pair import Pair
 from .releases import build_release_package
 from .upgrade_address import AddressUpgrade, MaintenanceUpgrade, MixedPairFaults
 from .upgrade_case import LOGS, UpgradeCase
-from .upgrade_fenced import RefusedUpgrade, RemoteNodeUpgrade
+from .upgrade_fenced import RefusedUpgrade, RemoteNodeUpgrade, StoreUpgrade, UncopiedUpgrade
 
 # Each name begins with the commit of its release.
 CASES: dict[str, type[UpgradeCase]] = {
@@ -30,6 +30,9 @@ CASES: dict[str, type[UpgradeCase]] = {
     "25be449b0-address": AddressUpgrade,
     "25be449b0-maintenance": MaintenanceUpgrade,
     "25be449b0-mixed": MixedPairFaults,
+    "c1dfdbae3-store": StoreUpgrade,
+    "c1dfdbae3-uncopied": UncopiedUpgrade,
+    "c1dfdbae3-remote": RemoteNodeUpgrade,
 }
 
 

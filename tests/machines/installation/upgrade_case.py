@@ -10,7 +10,7 @@ from tests.machines.storage.machines import CONTROLLERS, TOP, Trouble
 
 from .pair import Pair
 
-RELEASES = {"f90bde2e": "0.1.0", "cea87e147": "0.2.0", "25be449b0": "0.3.0"}
+RELEASES = {"f90bde2e": "0.1.0", "cea87e147": "0.2.0", "25be449b0": "0.3.0", "c1dfdbae3": "0.4.0"}
 FIRST, SECOND = CONTROLLERS
 LOGS = TOP / "build/upgrade"
 WAIT_SECONDS = 120

@@ -80,6 +80,24 @@ mkdir /run/systemd/system/quorate-remote.service.d
 printf '[Service]\\nExecStartPre=sleep 25\\n' >/run/systemd/system/quorate-remote.service.d/slow.conf
 systemctl daemon-reload
 """
+# A user's program, which keeps the old release's library in memory through the upgrade. A job of the other node holds `long`.
+_START_CLAIMING = """
+cat >claiming.py <<'END'
+import time
+from quorate import claims
+
+while True:
+    for name in ("long", "free"):
+        try:
+            with claims.claim(name) as is_held:
+                print(name, is_held, flush=True)
+        except claims.ClaimError as error:
+            print("undecided:", error, flush=True)
+    time.sleep(2)
+END
+systemd-run --unit claiming --property StandardOutput=append:/var/log/claims /usr/lib/quorate/bin/python3 /root/claiming.py
+"""
+_COPIES = "/usr/lib/quorate/lib/python3/site-packages/.quorate-builds"
 # For each kind of stored data, a command that opens it and a part of its output.
 _STORED = {
     "CIB": ("crm_attribute --name stored-property --query", "stored-value"),
@@ -112,6 +130,7 @@ class FencedUpgrade(UpgradeCase):
     members: tuple[str, ...] = CONTROLLERS
     # Each of these machines runs a logged service at a virtual IP.
     addresses_by_owner: ClassVar[Mapping[str, str]] = {FIRST: ADDRESS}
+    start_script = "systemctl enable --now quorate"
 
     def run(self) -> str:
         self._install_release()
@@ -149,7 +168,7 @@ class FencedUpgrade(UpgradeCase):
         self._run(FIRST, "quorate --version", RELEASES[self._commit])
         key = self._run(FIRST, "quorate keygen >/dev/null 2>&1 && base64 -w0 /etc/quorate/authkey")
         pair.run_on(self.members[1:], f"umask 077; echo {key} | base64 -d >/etc/quorate/authkey")
-        pair.run_on(self.members, "systemctl enable --now quorate")
+        pair.run_on(self.members, self.start_script)
         until("all nodes are online", lambda: pair.are_online(self.members), WAIT_SECONDS)
         self._run(FIRST, f"set -ex\n{_CONFIGURE}")
         pair.say("the release runs")
@@ -158,6 +177,14 @@ class FencedUpgrade(UpgradeCase):
         self._pair.copy(node, packages.NEXT)
         self._run(node, INSTALL, f"(before: {RELEASES[self._commit]}")
         self._pair.say(f"{node} is upgraded")
+
+    def _use_cluster(self) -> None:
+        for node in CONTROLLERS:
+            self._use_node(node)
+
+    def _use_node(self, node: str) -> None:
+        for command in (*_DAILY_COMMANDS, "crm --wait resource stop late && crm --wait configure delete late"):
+            self._check(node, command)
 
     def _store_alert(self) -> None:
         self._run(FIRST, "quorate alert stored-alert")
@@ -211,6 +238,52 @@ class RefusedUpgrade(FencedUpgrade):
         self._deliver_alert()
 
 
+class StoreUpgrade(FencedUpgrade):
+    """A pair whose store has a claimed job, and a program that keeps claiming.
+
+    The first node works for a while between the unpacking and the reload, with the old processes and the new files.
+    """
+
+    def _upgrade_machines(self) -> None:
+        self._run(FIRST, "crm --wait configure delete stray-ban")
+        self._store_alert()
+        self._run(FIRST, "systemd-run --unit long quorate claim long -- sleep infinity")
+        self._wait_for(SECOND, "quorate claim long --show", FIRST)
+        self._run(SECOND, _START_CLAIMING)
+        self._await_next_claim()
+        self._pair.copy(FIRST, packages.NEXT)
+        self._run(FIRST, "dpkg --unpack quorate_*.deb")
+        self._pair.say(f"the old processes of {FIRST} run with the new files")
+        self._use_node(FIRST)
+        self._run(FIRST, "dpkg --configure quorate", f"(before: {RELEASES[self._commit]}")
+        self._pair.say(f"{FIRST} is upgraded")
+        self._use_node(SECOND)
+        self._await_next_claim()
+        self._upgrade_node(SECOND)
+        self._await_next_claim()
+        self._check(SECOND, "! grep -B3 -A3 'long True' /var/log/claims && systemctl is-active claiming")
+        self._check(FIRST, "systemctl is-active long")
+        self._run(SECOND, "systemctl stop claiming; sort /var/log/claims | uniq -c")
+        self._run(FIRST, "systemctl stop long")
+        self._check(FIRST, "! quorate doctor --json | grep versions-differ")
+        self._deliver_alert()
+
+    def _await_next_claim(self) -> None:
+        count = int(self._run(SECOND, "touch /var/log/claims; wc -l </var/log/claims"))
+        self._wait_for(SECOND, f"tail -n +{count + 1} /var/log/claims", "free True")
+
+
+class UncopiedUpgrade(StoreUpgrade):
+    """Does the same with nodes that could not copy their build when they started, as on a full disk."""
+
+    start_script = f"""
+touch {_COPIES}
+systemctl enable --now quorate
+until journalctl -u quorate | grep -q 'cannot be copied'; do sleep 1; done
+rm {_COPIES}
+"""
+
+
 class RemoteNodeUpgrade(FencedUpgrade):
     """Three nodes and a remote node, with a stored incident. The daily commands must work in each mix of releases."""
 
@@ -252,9 +325,7 @@ class RemoteNodeUpgrade(FencedUpgrade):
         self._pair.say(f"{REMOTE} is upgraded")
 
     def _use_cluster(self) -> None:
-        for node in CONTROLLERS:
-            for command in (*_DAILY_COMMANDS, "crm --wait resource stop late && crm --wait configure delete late"):
-                self._check(node, command)
+        super()._use_cluster()
         self._check(REMOTE, "crm_mon -1", f"RemoteOnline: [ {REMOTE} ]")
 
     def _check_stored(self, recorded_at: str) -> None:
