@@ -34,6 +34,7 @@ COMMITS = (
     "d96ebfdb",  # the last with format 1 of the quorum disk
     LAST_WITHOUT_NUMBERS,
 )
+RELEASE_0_4_0 = "c1dfdbae3"
 # These fixtures have only restart facts, of formats 2, 2 and 3. The second is from a node with a full disk.
 FACTS_COMMITS = ("a18a5f3f", "c0901f9a", "25be449b0")
 RETIRED_FACTS = {"keepless_since", "quorum"}  # The promises to self-fence have replaced them.
@@ -77,28 +78,30 @@ def start_manager(data):
 
 
 @pytest.mark.parametrize("kind", ["sqlite", "etcd"])
-@pytest.mark.parametrize("commit", COMMITS)
+@pytest.mark.parametrize("commit", [*COMMITS, RELEASE_0_4_0])
 def test_a_lock_store_is_migrated(commit, kind, tmp_path, etcd_url):
     place = samples.lock_stores(tmp_path, etcd_url)[kind]
     contents = samples.read_locks(place, written_by(commit)[kind])
-    assert_contains(contents, LOCKS | {"doubt": Doubt.BOOTED, "longest_lease_ms": 30_000})
+    # 0.4.0 has stored the longest lease itself, and counts that of the plain lock too.
+    longest_ms = (samples.PLAIN_LOCK if commit == RELEASE_0_4_0 else samples.LOCK)["lease_ms"]
+    assert_contains(contents, LOCKS | {"doubt": Doubt.BOOTED, "longest_lease_ms": longest_ms})
     if kind == "etcd":
-        assert_contains(place.dump(), {b"format": b"2", b"longest_lease_ms": b"30000"})
+        assert_contains(place.dump(), {b"format": b"2", b"longest_lease_ms": b"%d" % longest_ms})
     else:
         with closing(sqlite3.connect(place.directory / "locks.sqlite")) as connection:
             assert_contains(
-                dict(connection.execute("SELECT * FROM counter")), {"format": 2, "longest_lease_ms": 30_000}
+                dict(connection.execute("SELECT * FROM counter")), {"format": 2, "longest_lease_ms": longest_ms}
             )
 
 
-@pytest.mark.parametrize("commit", COMMITS)
+@pytest.mark.parametrize("commit", [*COMMITS, RELEASE_0_4_0])
 def test_a_quorum_disk_is_read_whole(commit):
     blocks = written_by(commit)["disk"]
     assert_contains(samples.read_disk(blocks), [samples.SLOT | {"spare_disks": 0}, samples.PILL])
     assert blocks[0] == samples.write_disk()[0]
 
 
-@pytest.mark.parametrize("commit", [*COMMITS, *FACTS_COMMITS])
+@pytest.mark.parametrize("commit", [*COMMITS, *FACTS_COMMITS, RELEASE_0_4_0])
 def test_restart_facts_are_read_whole(commit):
     data = written_by(commit)["facts"]
     facts = {name: value for name, value in msgspec.msgpack.decode(data).items() if name not in RETIRED_FACTS}
@@ -115,7 +118,11 @@ def test_a_configuration_that_an_earlier_build_could_not_store_is_adopted():
 
 
 @pytest.mark.parametrize(
-    "commit", [pytest.param(commit, marks=[] if commit == "cea87e147" else pytest.mark.soak) for commit in COMMITS]
+    "commit",
+    [
+        pytest.param(commit, marks=[] if commit in ("cea87e147", RELEASE_0_4_0) else pytest.mark.soak)
+        for commit in (*COMMITS, RELEASE_0_4_0)
+    ],
 )
 def test_an_earlier_release_reads_what_this_one_writes(commit, tmp_path, etcd_url):
     manager = start_manager(written_by(LAST_WITHOUT_NUMBERS)["facts"])
@@ -139,8 +146,9 @@ def test_an_earlier_release_reads_what_this_one_writes(commit, tmp_path, etcd_ur
     read = msgspec.msgpack.decode(lzma.decompress(output))
     assert_contains(read, {"sqlite": LOCKS, "etcd": LOCKS})
     # A release that knows no spare disks must not rely on the watchdog of a node that has some.
-    with_spares = samples.SLOT | ({"spare_disks": 1} if commit == LAST_WITHOUT_NUMBERS else {"death_ms": 0})
+    with_spares = samples.SLOT | ({"spare_disks": 1} if commit in (LAST_WITHOUT_NUMBERS, RELEASE_0_4_0) else {"death_ms": 0})
     assert_contains(read["disks"], [[samples.SLOT, samples.PILL], [with_spares, samples.PILL]])
-    assert read["facts"]["absent"] and read["facts"]["activities"] and "format" not in read["facts"]
+    assert read["facts"]["absent"] and read["facts"]["activities"]
+    assert read["facts"].get("format") == (4 if commit == RELEASE_0_4_0 else None)
     known_facts = {name: value for name, value in read["facts"].items() if name not in RETIRED_FACTS}
     assert_contains(samples.read_facts(facts), known_facts)
