@@ -1,6 +1,7 @@
 """Test the modules that the last release's processes import from the new files between an upgrade and `quorate reload`.
 
 They must exist under their former names, and must work with the old modules that are already loaded.
+test_late_imports_of_0_4.py has the cases of 0.4.0, whose nodes usually run from a copy.
 """
 
 from __future__ import annotations
@@ -261,7 +262,8 @@ print(*fitness._ancestors(os.getpid()))
     assert int(ancestors[1]) == os.getpid()
 
 
-def test_a_manager_of_release_0_3_starts_the_sampler_from_the_new_files(tmp_path: Path) -> None:
+@pytest.mark.parametrize("release", ["25be449b0", "c1dfdbae3"])
+def test_a_manager_of_a_release_starts_the_sampler_from_the_new_files(release: str, tmp_path: Path) -> None:
     script = """
 import os, sys
 old, new = sys.argv[1:]
@@ -271,5 +273,5 @@ from quorate.host.agents import sampling
 argv = sampling.sampler_argv(sampling.SampleTarget(os.getppid()), 0.01)
 os.execv(argv[0], [argument.replace(old, new) for argument in argv])
 """
-    facts = json.loads(output_of(script, modules_of("25be449b0", tmp_path), str(TOP / "src")))
+    facts = json.loads(output_of(script, modules_of(release, tmp_path), str(TOP / "src")))
     assert facts["first"] == os.getpid()
