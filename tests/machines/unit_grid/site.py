@@ -20,7 +20,6 @@ from .services import SERVER, Service, format_group
 PATIENCE_SECONDS = 400
 _GUEST = Path(__file__).with_name("guest")
 _NOTES = "/var/log/grid-notes"
-_ENABLED_SERVERS = "smbd nmbd samba-ad-dc podman podman-restart podman-auto-update"
 _HAS_BOOTED_AGAIN = "[ ! -e /run/same-boot ] && systemctl is-active laboratory"
 _GUEST_FILES = {
     SERVER: "server",
@@ -79,6 +78,8 @@ crm_attribute -t op_defaults -n timeout -v 60s
 
 class Site:
     """A cluster whose services run on the node `active` between two events. Every method raises `Trouble`."""
+
+    enabled_servers = "smbd nmbd samba-ad-dc podman podman-restart podman-auto-update"  # by the image's packages
 
     def __init__(self, machines: Containers | Machines, services: Sequence[Service]) -> None:
         self.machines, self.services = machines, services
@@ -145,7 +146,7 @@ class Site:
         self._write_files({"/etc/corosync/authkey": os.urandom(128).hex()}, "400")
         self.run_on_both(
             "\n".join(service.install for service in self.services)
-            + f"\nmkdir -p /run/grid; systemctl disable -q --now {_ENABLED_SERVERS}; systemctl daemon-reload"
+            + f"\nmkdir -p /run/grid; systemctl disable -q --now {self.enabled_servers}; systemctl daemon-reload"
             + "\nsystemctl enable -q --now corosync pacemaker"
         )
         self.wait_until_online()
