@@ -146,7 +146,9 @@ def test_an_earlier_release_reads_what_this_one_writes(commit, tmp_path, etcd_ur
     read = msgspec.msgpack.decode(lzma.decompress(output))
     assert_contains(read, {"sqlite": LOCKS, "etcd": LOCKS})
     # A release that knows no spare disks must not rely on the watchdog of a node that has some.
-    with_spares = samples.SLOT | ({"spare_disks": 1} if commit in (LAST_WITHOUT_NUMBERS, RELEASE_0_4_0) else {"death_ms": 0})
+    with_spares = samples.SLOT | (
+        {"spare_disks": 1} if commit in (LAST_WITHOUT_NUMBERS, RELEASE_0_4_0) else {"death_ms": 0}
+    )
     assert_contains(read["disks"], [[samples.SLOT, samples.PILL], [with_spares, samples.PILL]])
     assert read["facts"]["absent"] and read["facts"]["activities"]
     assert read["facts"].get("format") == (4 if commit == RELEASE_0_4_0 else None)
