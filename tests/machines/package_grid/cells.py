@@ -60,7 +60,7 @@ install -D haproxy.cfg /etc/haproxy/haproxy.cfg
     "python": _reinstall(*_PYTHON),
     "systemd": _reinstall("systemd", "libsystemd-shared", "libsystemd0"),
     "dbus": _reinstall("dbus", "dbus-daemon", "libdbus-1-3", then="systemctl restart dbus"),
-    "corosync": _reinstall(*_COROSYNC),
+    "corosync-package": _reinstall(*_COROSYNC),
     "pacemaker": _reinstall("pacemaker", "pacemaker-cli-utils"),  # After a migration, this is the former stack.
     # needrestart restarts each unit that has loaded the library.
     "needrestart": _reinstall("libc6", apt=f"NEEDRESTART_MODE=a {_APT}"),
@@ -116,19 +116,20 @@ _ROWS = (
     Cell("python", "active", "member"),
     Cell("systemd", "maintenance", "member"),
     Cell("nginx", "standby", "dc"),
-    Cell("corosync", "active", "member"),
+    Cell("corosync-package", "active", "member"),
     Cell("needrestart", "active", "member"),
     Cell("interrupted", "active", "dc"),
     Cell("stack", "maintenance", "member"),
     Cell("stack", "standby", "dc"),
     Cell("unpacked-reboot", "active", "member"),
     Cell("removed", "active", "dc"),
-    Cell("corosync", "standby", "member", "corosync"),
-    Cell("corosync", "maintenance", "dc", "corosync"),
-    Cell("corosync", "active", "dc", "corosync"),
+    Cell("corosync-package", "standby", "member", "corosync"),
+    Cell("corosync-package", "maintenance", "dc", "corosync"),
+    Cell("corosync-package", "active", "dc", "corosync"),
     Cell("pacemaker", "active", "member", "corosync"),
     Cell("stack", "active", "member", "corosync"),
     Cell("needrestart", "active", "dc", "corosync"),
     Cell("needrestart", "standby", "member", "corosync"),
+    Cell("removed", "active", "member", "corosync"),
 )
 CELLS = {cell.name: cell for cell in _ROWS}

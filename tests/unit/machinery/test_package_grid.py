@@ -28,6 +28,11 @@ def test_every_change_is_played_and_every_state_meets_every_role_and_engine() ->
     assert {(cell.state, cell.engine) for cell in cells} == set(product(states, ("heartbeat", "corosync")))
 
 
+@pytest.mark.parametrize("engine", ["heartbeat", "corosync"])
+def test_the_name_of_an_engine_selects_only_its_cells(engine: str) -> None:
+    assert {cell.engine for cell in CELLS.values() if cell.matches(engine)} == {engine}
+
+
 def test_the_quick_cells_share_a_site() -> None:
     assert {cell.engine for cell in CELLS.values() if cell.matches("quick")} == {"heartbeat"}
 
