@@ -73,7 +73,9 @@ install -D haproxy.cfg /etc/haproxy/haproxy.cfg
     "removed": Change(
         script=f"{_QUIET_APT} remove $STACK",
         reboots=True,
-        second_script=f"sleep 10; {_QUIET_APT} install {_STACK_FILE}; systemctl enable --now $STACK",
+        # quorate's removal has given the commands back to Pacemaker.
+        second_script=f"""sleep 10; {_QUIET_APT} install {_STACK_FILE}; systemctl enable --now $STACK
+[ $STACK = pacemaker ] || quorate import switch""",
     ),
 }
 DOWNLOADS = tuple(sorted({package for change in CHANGES.values() for package in change.packages}))
