@@ -98,11 +98,14 @@ def address_of(machine: str, network: int = 0) -> str:
 
 
 class Site:
-    """A lab whose machines `nodes` form a cluster. Every method raises `Trouble` if it fails."""
+    """A lab whose machines `nodes` form a cluster. Every method raises `Trouble` if it fails.
 
-    def __init__(self, name: str, image: str, nodes: Sequence[str], cpu_offset: int = 0) -> None:
+    `image` is one of `IMAGES`, or the directory of an image that has its package already.
+    """
+
+    def __init__(self, name: str, image: str | Path, nodes: Sequence[str], cpu_offset: int = 0) -> None:
         self.name, self.nodes = name, tuple(nodes)
-        self.machines = Machines(name, build_image(image), cpu_offset)
+        self.machines = Machines(name, image if isinstance(image, Path) else build_image(image), cpu_offset)
 
     def boot(self, machines: Sequence[str], share: Path | None = None) -> None:
         """Start the machines. The host's directory `share` appears in them under the same path."""

@@ -22,9 +22,9 @@ _TIMEOUT_SECONDS = 3
 Write = Callable[[int], None]  # returns when the number is acknowledged, or raises OSError
 
 
-def open_ledger(connection: socket.socket, address: str) -> Write:
+def open_ledger(connection: socket.socket, address: str, port: int = _LEDGER_PORT) -> Write:
     """Connect to the service `guest/ledger.py`."""
-    connection.connect((address, _LEDGER_PORT))
+    connection.connect((address, port))
     replies = connection.makefile("rb")
 
     def write(number: int) -> None:

@@ -1,4 +1,4 @@
-"""ledger.py DIRECTORY: a service that appends each line that it receives to DIRECTORY/ledger.
+"""ledger.py DIRECTORY [PORT]: a service that appends each line that it receives to DIRECTORY/ledger.
 
 It sends the line back once it is on the disk. It holds a lock while it writes, so that several machines can share the
 file on a cluster file system.
@@ -21,12 +21,12 @@ def serve(connection: socket.socket, ledger: int) -> None:
         connection.sendall(line)
 
 
-def main(directory: str) -> None:
+def main(directory: str, port: int) -> None:
     if not os.path.ismount(directory):
         sys.exit(f"{directory} is not mounted")
     ledger = os.open(f"{directory}/ledger", os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644)
     os.fsync(ledger)
-    listener = socket.create_server(("", PORT))
+    listener = socket.create_server(("", port))
     while True:
         connection, _ = listener.accept()
         with connection:
@@ -37,4 +37,4 @@ def main(directory: str) -> None:
                 continue
 
 
-main(sys.argv[1])
+main(sys.argv[1], int(sys.argv[2]) if sys.argv[2:] else PORT)

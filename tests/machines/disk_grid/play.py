@@ -1,0 +1,120 @@
+"""play.py STACK TABLE IMAGE LOGS MINUTES ROUND...: play rounds of a table, and write each cell's outcome beside LOGS."""
+
+from __future__ import annotations
+
+import json
+import signal
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from tests.machines import grids
+from tests.machines.storage.machines import CONTROLLERS, Trouble
+from tests.machines.vms.lab import now
+
+from . import drbd, files
+from .cells import Cell, Place, Round
+from .events import ACTIONS
+from .owners import find_doubled_devices
+from .site import DiskSite
+from .verdict import Diagnosis, Outcome, format_outcome
+
+TABLES = {table.name: table for table in (files.TABLE, drbd.TABLE)}
+_ANSWER_SECONDS = 6  # how long a service is watched that answers nowhere
+
+
+def ask_doctor(site: DiskSite, log: Path) -> dict[str, Diagnosis]:
+    site.settle()
+    log.write_text(output := site.machines.ask(site.here, "quorate doctor --json 2>/dev/null")[1])
+    report = json.loads(output)
+    answers = {entry["service"]: entry["answer"] for entry in report.get("failover", {}).get("services", ())}
+    findings = [f"{finding['code']} {finding['where']}: {finding['what']}" for finding in report["findings"]]
+    return {
+        service.name: Diagnosis(
+            answer=answers.get(service.name, ""), findings=tuple(text for text in findings if service.name in text)
+        )
+        for service in site.table.services
+    }
+
+
+def play_event(site: DiskSite, round_: Round, logs: Path) -> dict[str, Outcome]:
+    """Return what the services show after the event, by their names."""
+    cells, began, old_pids = site.table.cells_of(round_), now(), site.read_processes(site.here)
+    site.prepare(cells)
+    asks_doctor = round_.asks_doctor and site.stack == "quorate"
+    diagnoses = ask_doctor(site, logs / f"doctor-{round_.event.name}.json") if asks_doctor else {}
+    site.say(round_.event.name)
+    ACTIONS[round_.event](site)
+    nodes: dict[Place, str | None] = {"same": site.here, "other": site.there, "nowhere": None}
+    site.wait_for_nodes({cell.service.name: [nodes[place] for place in cell.right_places] for cell in cells})
+    has_settled = site.settle()
+    site.wait_for_nodes({cell.service.name: CONTROLLERS for cell in cells}, _ANSWER_SECONDS)
+    servers = {cell.service.name: site.find_server(cell.service.name) for cell in cells}
+    status, new_pids = site.read_status(), site.read_processes(site.here)
+    return {
+        name: Outcome(
+            place=next(place for place, node in nodes.items() if node == server),
+            is_status_true=status[name] == ((server,) if server else ()),
+            has_settled=has_settled,
+            is_restarted=new_pids.get(name) != old_pids[name],
+            has_fenced=site.has_fenced(),
+            pause_s=round(site.writers[name].longest_pause(began), 1),
+            diagnosis=diagnoses.get(name),
+        )
+        for name, server in servers.items()
+    }
+
+
+def play_round(site: DiskSite, round_: Round, logs: Path) -> bool:
+    """Write the outcomes of a round, and return whether the site is fit for another one."""
+    cells, began = site.table.cells_of(round_), now()
+    outcomes = play_event(site, round_, logs)
+    site.say("repair")
+    down_names = site.repair(cells)
+    banned_names = () if down_names else site.wait_until_ready()
+    assert site.owners is not None
+    samples = site.owners.list_samples(began)
+    if unseen := {cell.service.device for cell in cells}.difference(*(sample.devices for sample in samples)):
+        raise Trouble(f"the observers have seen no file system on {', '.join(unseen)}")
+    doubled_devices = find_doubled_devices(samples)
+    for cell in cells:
+        name = cell.service.name
+        outcomes[name] = replace(
+            outcomes[name],
+            has_fenced=site.has_fenced(),
+            had_two_owners=cell.service.device in doubled_devices,
+            has_recovered=name not in down_names,
+            lost_writes=0 if name in down_names else site.count_lost_writes(cell.service),
+            is_ban_left=name in banned_names,
+        )
+        _write_outcome(logs.parent, cell, outcomes[name], cells)
+    return not (down_names or doubled_devices or any(outcome.lost_writes for outcome in outcomes.values()))
+
+
+def _write_outcome(results: Path, cell: Cell, outcome: Outcome, cells: Sequence[Cell]) -> None:
+    (results / cell.name).mkdir(exist_ok=True)
+    grids.write_outcome(results / cell.name, outcome)
+    print(f"{results.name} {cell.name}: {format_outcome(cell, outcome, cells)}", flush=True)
+
+
+def main(stack: str, table_name: str, image: str, log_directory: str, minutes: str, *numbers: str) -> None:
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # The machines are then removed.
+    table, logs, deadline = TABLES[table_name], Path(log_directory), now() + 60 * float(minutes)
+    rounds = [table.rounds[int(number)] for number in numbers]
+    while rounds and now() < deadline:
+        site = DiskSite(table, stack, Path(image))
+        try:
+            site.set_up()
+            while play_round(site, rounds.pop(0), logs) and rounds and now() < deadline:
+                site.gather_services()
+        finally:
+            try:
+                site.save_journals(logs)
+            finally:
+                site.close()
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
