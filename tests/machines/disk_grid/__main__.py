@@ -42,7 +42,7 @@ def main() -> int:
     chosen_cells = grids.select_cells(parser, options.patterns, all_cells, "files.py and drbd.py beside this program")
     rounds = {key: cells for key, cells in rounds.items() if any(cell in chosen_cells for cell in cells)}
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # The machines are then removed.
-    commands = {}
+    commands: dict[Path, list[str]] = {}
     try:
         package = find_package(options)
         # The version of a package has the time of its commit.
@@ -54,7 +54,7 @@ def main() -> int:
                 if numbers := [str(number) for name, number in open_rounds if name == table]:
                     image = add_package(build_base_image(STACK_IMAGES[stack]), package)
                     logs = results[stack] / f"logs-{table}-{numbers[0]}"
-                    arguments = (stack, table, str(image), str(logs), str(options.minutes), *numbers)
+                    arguments = (stack, table, str(image), str(len(commands)), str(logs), str(options.minutes), *numbers)
                     commands[logs] = python.module(f"{__package__}.play", *arguments)
     except Trouble as trouble:
         parser.exit(1, f"disk grid: {trouble}\n")

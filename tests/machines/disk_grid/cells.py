@@ -12,7 +12,7 @@ from typing import Literal
 
 # Where a service answers: on the node where it ran before the round, on the other one, or nowhere.
 Place = Literal["same", "other", "nowhere"]
-MONITOR_SECONDS = 30  # With shorter intervals, the agents would use up a machine's only CPU.
+MONITOR_SECONDS = 50  # With shorter intervals, the agents would use up a machine's only CPU.
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -1,4 +1,4 @@
-"""play.py STACK TABLE IMAGE LOGS MINUTES ROUND...: play rounds of a table, and write each cell's outcome beside LOGS."""
+"""play.py STACK TABLE IMAGE CPU LOGS MINUTES ROUND...: play rounds of a table, and write each cell's outcome beside LOGS."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ def play_round(site: DiskSite, round_: Round, logs: Path) -> bool:
     """Write the outcomes of a round, and return whether the site is fit for another one."""
     cells, began = site.table.cells_of(round_), now()
     outcomes = play_event(site, round_, logs)
-    site.say("repair")
+    site.say(f"repair after {', '.join(format_outcome(cell, outcomes[cell.service.name], cells) for cell in cells)}")
     down_names = site.repair(cells)
     banned_names = () if down_names else site.wait_until_ready()
     assert site.owners is not None
@@ -99,12 +99,12 @@ def _write_outcome(results: Path, cell: Cell, outcome: Outcome, cells: Sequence[
     print(f"{results.name} {cell.name}: {format_outcome(cell, outcome, cells)}", flush=True)
 
 
-def main(stack: str, table_name: str, image: str, log_directory: str, minutes: str, *numbers: str) -> None:
+def main(stack: str, table_name: str, image: str, cpu: str, log_directory: str, minutes: str, *numbers: str) -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # The machines are then removed.
     table, logs, deadline = TABLES[table_name], Path(log_directory), now() + 60 * float(minutes)
     rounds = [table.rounds[int(number)] for number in numbers]
     while rounds and now() < deadline:
-        site = DiskSite(table, stack, Path(image))
+        site = DiskSite(table, stack, Path(image), int(cpu))
         try:
             site.set_up()
             while play_round(site, rounds.pop(0), logs) and rounds and now() < deadline:

@@ -13,6 +13,7 @@ from pathlib import Path
 from xml.etree import ElementTree
 
 from tests.machines.storage.machines import CONTROLLERS, Trouble, other_than, shell_wait
+from tests.machines.storage.stack import until
 from tests.machines.vms.lab import now, run_directory
 from tests.machines.vms.site import FENCE_DEVICES, HEARTBEAT_CABLES, Site, address_of
 from tests.machines.vms.writer import Write, Writer, open_ledger
@@ -62,8 +63,8 @@ def _format_deletion(xpath: str) -> str:
 class DiskSite(Site):
     """Between two rounds, all services run on the node `here`. `stack` is also the name of the cluster's unit."""
 
-    def __init__(self, table: Table, stack: str, image: Path) -> None:
-        super().__init__(f"disks-{os.getpid()}", image, CONTROLLERS)
+    def __init__(self, table: Table, stack: str, image: Path, cpu_offset: int) -> None:
+        super().__init__(f"disks-{os.getpid()}", image, CONTROLLERS, cpu_offset)
         self.table, self.stack, self.here = table, stack, CONTROLLERS[0]
         self.cables = (*HEARTBEAT_CABLES, *(service.cable for service in table.services if service.cable))
         self.writers: dict[str, Writer] = {}
@@ -78,7 +79,7 @@ class DiskSite(Site):
         super().say(f"{self.stack} {self.table.name}: {text}")
 
     def set_up(self) -> None:
-        self.machines.order("up", *CONTROLLERS)
+        self._boot_both()
         self.say("booted")
         self.run_on_all(f"set -e\n{self._format_installation()}")
         self.run_scripts(self.here, {service.name: service.create for service in self.table.services})
@@ -103,6 +104,14 @@ class DiskSite(Site):
         for client in (*self.writers.values(), *filter(None, [self.owners])):
             client.close()
         super().close()
+
+    def _boot_both(self) -> None:
+        """Boot the machines side by side. Each needs a command of its own, which pins it to its CPU."""
+        with ThreadPoolExecutor() as pool:
+            first_boot = pool.submit(self.boot, [self.here])
+            until("the lab has its networks", (run_directory(self.name) / f"{self.here}.console").exists, pause=0.2)
+            self.boot([self.there])
+            first_boot.result()
 
     def _format_installation(self) -> str:
         script = "".join(_format_file(path, (_GUEST / name).read_text(), 755) for name, path in _GUEST_FILES.items())
@@ -139,7 +148,8 @@ class DiskSite(Site):
             self.run(node, "\n".join([f"set -e; . {_FUNCTIONS}", *parts]))
 
     def wait_for_conditions(self, node: str, conditions: Mapping[str, str]) -> None:
-        waits = {name: shell_wait(condition, PATIENCE_SECONDS) for name, condition in conditions.items() if condition}
+        # Without `||`, the loop's first pause would end a script that has `set -e`.
+        waits = {name: f"{shell_wait(test, PATIENCE_SECONDS)} || exit" for name, test in conditions.items() if test}
         self.run_scripts(node, waits)
 
     def prepare(self, cells: Sequence[Cell]) -> None:
