@@ -54,7 +54,15 @@ def main() -> int:
                 if numbers := [str(number) for name, number in open_rounds if name == table]:
                     image = add_package(build_base_image(STACK_IMAGES[stack]), package)
                     logs = results[stack] / f"logs-{table}-{numbers[0]}"
-                    arguments = (stack, table, str(image), str(len(commands)), str(logs), str(options.minutes), *numbers)
+                    arguments = (
+                        stack,
+                        table,
+                        str(image),
+                        str(len(commands)),
+                        str(logs),
+                        str(options.minutes),
+                        *numbers,
+                    )
                     commands[logs] = python.module(f"{__package__}.play", *arguments)
     except Trouble as trouble:
         parser.exit(1, f"disk grid: {trouble}\n")

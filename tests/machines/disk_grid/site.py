@@ -202,7 +202,9 @@ class DiskSite(Site):
 
     def read_processes(self, node: str) -> dict[str, str]:
         """Return the PID of each service on a node."""
-        lines = self.run(node, "cd /run/grid; grep -s '' *-ledger.pid /dev/null; true").split() if self.is_on(node) else ()
+        lines = (
+            self.run(node, "cd /run/grid; grep -s '' *-ledger.pid /dev/null; true").split() if self.is_on(node) else ()
+        )
         return {name: pid for name, _, pid in (line.partition("-ledger.pid:") for line in lines)}
 
     def read_status(self) -> dict[str, tuple[str, ...]]:
@@ -226,7 +228,9 @@ class DiskSite(Site):
         self.run_scripts(self.here, {cell.service.name: cell.condition.repair_here for cell in cells})
         self.run_scripts(self.there, {cell.service.name: cell.condition.repair_there for cell in cells})
         self.run(self.here, f"systemctl start {self.stack}")
-        self.wait(self.there, "both nodes are members", "[[ $(crm_mon -1) != *@(OFFLINE|pending|UNCLEAN)* ]] || ! sleep 3")
+        self.wait(
+            self.there, "both nodes are members", "[[ $(crm_mon -1) != *@(OFFLINE|pending|UNCLEAN)* ]] || ! sleep 3"
+        )
         self.run(
             self.there,
             f"set -e; {_format_deletion(_MOVES)}; crm_attribute -N {self.here} -n standby -v off; crm_resource --cleanup",

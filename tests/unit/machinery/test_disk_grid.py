@@ -42,8 +42,16 @@ def test_a_pattern_selects_by_whole_words() -> None:
 def test_the_scripts_are_valid_and_the_disks_fit(table: Table) -> None:
     scripts = [table.install, *(text for service in table.services for text in (service.install, service.create))]
     for condition in {condition for round_ in table.rounds for condition in round_.conditions}:
-        scripts += [condition.here, condition.there, condition.is_reached, condition.repair_here, condition.repair_there]
-    subprocess.run(["bash", "-n"], input="\n".join(f"({script}\n)" for script in scripts if script), text=True, check=True)
+        scripts += [
+            condition.here,
+            condition.there,
+            condition.is_reached,
+            condition.repair_here,
+            condition.repair_there,
+        ]
+    subprocess.run(
+        ["bash", "-n"], input="\n".join(f"({script}\n)" for script in scripts if script), text=True, check=True
+    )
     assert sum(service.disk_mib for service in table.services) <= 1024
 
 
