@@ -53,6 +53,7 @@ _EQUALITY_RULES: Mapping[str, _EqualityRule] = {
     "module": _EqualityRule("drill.no-module"),
     "disk": _EqualityRule("drill.no-disk"),
     "disk-kind": _EqualityRule("", "drill.disk-kind"),
+    "volume-group": _EqualityRule("drill.no-volume-group"),
     "locale": _EqualityRule("drill.no-locale"),
     "host": _EqualityRule("drill.no-host", "drill.other-host"),
     "unit": _EqualityRule("drill.no-unit", "drill.unit-masked"),
@@ -74,6 +75,7 @@ _DEFECT_RULES: Mapping[str, tuple[str, Severity]] = {
     "made": ("drill.no-folder", "error"),  # a directory that the service needs is missing
     "secret": ("drill.no-secret", "error"),
     "mounted": ("drill.mounted", "error"),  # a file system is mounted outside the cluster
+    "unreadable-disk": ("drill.unreadable-disk", "error"),
 }
 
 

@@ -16,7 +16,8 @@ from .findings import Finding, Severity
 
 READINESS_CODES = ("cannot-take-over", "failover-may-fail")
 CODES = (*READINESS_CODES, "drill-old")
-OVERLAP_PROBLEM_CODES = ("drill.at-boot", "readiness.socket-listens")  # They become `enabled-at-boot`.
+# They become `enabled-at-boot`, and prevent no start.
+OVERLAP_PROBLEM_CODES = ("drill.at-boot", "drill.in-fstab", "readiness.socket-listens")
 DRILL_AGE_DAYS_MAX = 400  # once a year, plus some weeks to schedule it
 _DAY_S = 86_400
 
@@ -25,6 +26,7 @@ def findings(facts: DoctorFacts) -> Iterator[Finding]:
     yield from _readiness_findings(facts)
     yield from _same_program_findings(facts)
     yield from _listening_socket_findings(facts)
+    yield from _fstab_findings(facts)
     yield from _old_drill_findings(facts)
 
 
@@ -78,6 +80,18 @@ def _listening_socket_findings(facts: DoctorFacts) -> Iterator[Finding]:
                 location=say("doctor.services", names=problem.services),
                 remedy=say("boot.run-on", nodes=(problem.node,), command=command),
                 remedy_lines=(command,),
+            )
+
+
+def _fstab_findings(facts: DoctorFacts) -> Iterator[Finding]:
+    for problem in facts.readiness_problems:
+        if (message := problem.localized_message).code == "drill.in-fstab":
+            yield Finding(
+                code=ENABLED_CODE,
+                severity=Severity.WARNING,
+                problem=say("readiness.mounted-at-boot", node=problem.node, name=message.fields["name"]),
+                location=say("doctor.services", names=problem.services),
+                remedy=say("readiness.use-noauto", node=problem.node),
             )
 
 

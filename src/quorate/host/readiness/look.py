@@ -215,6 +215,8 @@ def _service_report(
     if candidate.agent == "Filesystem":
         service_facts += machine.file_system_facts(parameters)
         service_facts += machine.unmanaged_mount_facts(parameters, candidate.is_active)
+    if candidate.agent in ("LVM", "LVM-activate"):
+        test_results += machine.volume_group_facts(parameters, candidate.is_active)
     service_facts += (
         (*node_facts.firewall_facts, *network.default_route_facts(parameters.get("ip", "")))
         if candidate.agent in network.ADDRESS_AGENTS

@@ -16,6 +16,9 @@ from quorate.base.checks.programs import output, run
 from quorate.base.optional_files import read_text_or_empty
 from quorate.model.agents.programs import unit_name
 from quorate.model.readiness import ReadinessFact
+from quorate.model.sentences import say
+from quorate.model.values import is_true
+from quorate.model.words import in_words
 
 # The few sysctl settings that can stop a service or change its behaviour.
 SYSCTL_NAMES = (
@@ -68,10 +71,34 @@ def file_system_facts(parameters: Mapping[str, str]) -> Iterator[ReadinessFact]:
     if device.startswith("/dev/"):
         exists = os.path.exists(device)
         yield ReadinessFact("disk", device, "present" if exists else "", "device")
-        if exists and fstype:
+        if exists:
             result = run(["blkid", "-p", "-o", "value", "-s", "TYPE", device])
             if result.code == 0 and result.out.strip():
-                yield ReadinessFact("disk-kind", device, result.out.strip(), "device")
+                yield from (ReadinessFact("disk-kind", device, result.out.strip(), "device"),) if fstype else ()
+            elif result.code is not None and _has_io_error(device):
+                yield ReadinessFact("unreadable-disk", device, "error", "device")
+
+
+def _has_io_error(device: str) -> bool:
+    """Return whether a disk fails to read. A secondary of DRBD and a disk that another node has reserved give other errors."""
+    return (
+        "Input/output error" in run(["dd", f"if={device}", "of=/dev/null", "iflag=direct", "bs=4k", "count=1"]).errors
+    )
+
+
+def volume_group_facts(parameters: Mapping[str, str], is_active: bool) -> Iterator[ReadinessFact | str]:
+    """Yield whether LVM finds all disks of a resource's volume group, or a message if it does not say."""
+    if not (name := parameters.get("vgname") or parameters.get("volgrpname")):
+        return
+    is_usable = is_active
+    if not is_active:  # `--readonly` takes no lock, and repairs nothing in a group that another node is using.
+        result = run(["vgs", "--readonly", "--foreign", "--shared", "--noheadings", "-o", "vg_attr", "--", name])
+        if result.code == 0:
+            is_usable = result.out.strip()[3:4] != "p" or is_true(parameters.get("partial_activation"))
+        elif f'Volume group "{name}" not found' not in result.errors:
+            yield in_words(say("readiness.unread-volume-group", name=name))  # Release 0.4.0 lacks this code.
+            return
+    yield ReadinessFact("volume-group", name, "present" if is_usable else "")
 
 
 def unmanaged_mount_facts(parameters: Mapping[str, str], is_active: bool) -> Iterator[ReadinessFact]:

@@ -20,7 +20,7 @@ _PLAIN_DISK = re.compile(
 
 
 def is_activated_by_cluster(cib: Cib, resource_id: str, device: str) -> bool:
-    """Return whether a resource that starts before `resource_id` may create its device."""
+    """Return whether a resource that starts before `resource_id` may create its device, or its volume group's disks."""
     agents = {"iscsi"} if _PLAIN_DISK.match(device) else _ACTIVATING_AGENTS
     successors = start_successors(cib)
     return any(
@@ -36,7 +36,7 @@ def _may_create(agent: str, parameters: Mapping[str, str], device: str) -> bool:
     if device.startswith(("/dev/disk/", "/dev/dm-")):
         return True
     if agent == "drbd":
-        return device.startswith("/dev/drbd")
+        return device.startswith("/dev/drbd") or not device.startswith("/")
     if agent in ("LVM", "LVM-activate") and (group := parameters.get("vgname") or parameters.get("volgrpname")):
         # The device mapper doubles each hyphen in the name of a volume group.
         return (

@@ -36,6 +36,8 @@ SENTENCES: Mapping[str, str] = {
     "no-module": "内核不认识 {name}：缺少它的模块",
     "no-disk": "磁盘 {name} 不存在",
     "disk-kind": "{name} 上的文件系统是 {value}，在 {reference} 上是 {other}",
+    "no-volume-group": "LVM 没有找到卷组 {name} 的全部磁盘：请检查磁盘的路径和 LVM 的过滤器",
+    "unreadable-disk": "读取磁盘 {name} 时出现 I/O 错误",
     "no-locale": "缺少区域设置 {name}；{reference} 上有",
     "no-host": "{by} 中没有名称 {name}；在 {reference} 上是 {other}",
     "other-host": "{by} 中名称 {name} 是 {value}，在 {reference} 上是 {other}",

@@ -61,6 +61,8 @@ SENTENCES: Mapping[str, str] = {
     "no-module": "the kernel does not support {name}: its module is missing",
     "no-disk": "the disk {name} is missing",
     "disk-kind": "the file system on {name} is {value}, and {other} on {reference}",
+    "no-volume-group": "LVM does not find all disks of the volume group {name}: check their paths, and LVM's filter",
+    "unreadable-disk": "reading the disk {name} gives an I/O error",
     "no-locale": "the locale {name} is missing; {reference} has it",
     "no-host": "{by} does not have the name {name}; on {reference} it is {other}",
     "other-host": "{by} has {value} for the name {name}, and {other} on {reference}",
