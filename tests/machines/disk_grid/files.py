@@ -109,7 +109,7 @@ DEACTIVATED = Condition(
 READ_ONLY = Condition(name="read-only", here="stop_ledger; mount -o remount,ro $DIRECTORY", disturbs=True)
 FROZEN = Condition(name="frozen", here="fsfreeze -f $DIRECTORY; sleep 8; fsfreeze -u $DIRECTORY")
 ACTIVE_THERE = Condition(name="active-there", there=f"lvchange {_WITH_TAG} -ay $SERVICE")
-IN_FSTAB = _make_fstab_condition("fstab", "nofail", finding="/etc/fstab")
+IN_FSTAB = _make_fstab_condition("fstab", "nofail", finding="enabled-at-boot")
 NOAUTO = _make_fstab_condition("noauto", "noauto")
 # The file system or its disk fails.
 CORRUPT = Condition(
@@ -119,9 +119,19 @@ CORRUPT = Condition(
 )
 SHUT_DOWN = Condition(name="shut-down", here="xfs_io -x -c shutdown $DIRECTORY", disturbs=True)
 DISK_ERRORS = Condition(name="disk-errors", here="break_disk", repair_here="restore_disk", disturbs=True)
-ERRORS_THERE = Condition(name="errors-there", there="break_disk", repair_there="restore_disk", prevents_failover=True)
+ERRORS_THERE = Condition(
+    name="errors-there",
+    there="break_disk",
+    repair_there="restore_disk",
+    prevents_failover=True,
+    finding="cannot-take-over",
+)
 MISSING_THERE = Condition(
-    name="missing-there", there="dmsetup remove disk-$SERVICE", repair_there="restore_disk", prevents_failover=True
+    name="missing-there",
+    there="dmsetup remove disk-$SERVICE",
+    repair_there="restore_disk",
+    prevents_failover=True,
+    finding="cannot-take-over",
 )
 
 # The last two rounds mount a file system twice under either stack. After that, a site is built again.

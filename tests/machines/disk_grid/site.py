@@ -220,6 +220,7 @@ class DiskSite(Site):
 
     def repair(self, cells: Sequence[Cell]) -> list[str]:
         """Undo the event and the conditions, and return the services that do not answer again."""
+        self.run(self.find_member(), f"{_format_deletion(_MOVES)} && crm_attribute -N {self.here} -n standby -v off")
         for node in CONTROLLERS:
             self.set_cables(node, self.cables, are_joined=True)
             if not self.is_on(node):
@@ -228,13 +229,9 @@ class DiskSite(Site):
         self.run_scripts(self.here, {cell.service.name: cell.condition.repair_here for cell in cells})
         self.run_scripts(self.there, {cell.service.name: cell.condition.repair_there for cell in cells})
         self.run(self.here, f"systemctl start {self.stack}")
-        self.wait(
-            self.there, "both nodes are members", "[[ $(crm_mon -1) != *@(OFFLINE|pending|UNCLEAN)* ]] || ! sleep 3"
-        )
-        self.run(
-            self.there,
-            f"set -e; {_format_deletion(_MOVES)}; crm_attribute -N {self.here} -n standby -v off; crm_resource --cleanup",
-        )
+        is_online = "[[ $(crm_mon -1) = *'Online: [ c1 c2 ]'* ]] || ! sleep 3"
+        self.wait(self.there, "both nodes are online", is_online)  # A failure may keep the cluster from settling yet.
+        self.run(self.there, "crm_resource --cleanup")
         self.settle()
         return self.wait_for_nodes({service.name: CONTROLLERS for service in self.table.services})
 

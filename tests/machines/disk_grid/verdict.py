@@ -52,9 +52,8 @@ def list_faults(cell: Cell, outcome: Outcome, round_cells: Sequence[Cell]) -> li
         condition = cell.condition
         faults |= {
             "doctor-silent": condition.finding not in " ".join(diagnosis.findings),
-            "doctor-says-ready": diagnosis.answer == "ready" and condition.prevents_failover,
-            "doctor-false-alarm": diagnosis.answer == "not-ready"
-            and not (condition.prevents_failover or condition.finding),
+            "doctor-hopeful": diagnosis.answer in ("ready", "unknown") and condition.prevents_failover,
+            "doctor-false-alarm": diagnosis.answer == "not-ready" and not condition.prevents_failover,
         }
     return [name for name, is_present in faults.items() if is_present]
 

@@ -66,7 +66,7 @@ def test_the_scripts_are_valid_and_the_disks_fit(table: Table) -> None:
         (HEALTHY_MOVE, replace(MOVED, has_settled=False, has_recovered=False), ["restless", "no-recovery"]),
         (HEALTHY_MOVE, diagnose(MOVED, "not-ready"), ["doctor-false-alarm"]),
         (OUTDATED_MOVE, diagnose(STAYED, "not-ready", "drbd-disconnected banning-clone"), []),
-        (OUTDATED_MOVE, diagnose(STAYED, "ready"), ["doctor-silent", "doctor-says-ready"]),
+        (OUTDATED_MOVE, diagnose(STAYED, "ready"), ["doctor-silent", "doctor-hopeful"]),
         (OUTDATED_MOVE, replace(DOWN, is_ban_left=True), ["down", "ban-left"]),
         ("drbd.power-cut.suspending.outdated", replace(DOWN, has_fenced=True), []),
         ("drbd.power-cut.suspending.outdated", MOVED, ["wrong-node"]),
