@@ -101,8 +101,10 @@ class DiskSite(Site):
         self.settle()
 
     def close(self) -> None:
-        for client in (*self.writers.values(), *filter(None, [self.owners])):
-            client.close()
+        for writer in self.writers.values():
+            writer.close()
+        if self.owners is not None:
+            self.owners.close()
         super().close()
 
     def _boot_both(self) -> None:
