@@ -105,7 +105,7 @@ class _Judge:
         failing_starts = frozenset(
             (name.partition(":")[0], problem.node)
             for problem in facts.readiness_problems
-            if problem.severity == "error"
+            if problem.severity == "error" and problem.localized_message.code not in OVERLAP_PROBLEM_CODES
             for name in problem.services
         )
         state = msgspec.structs.replace(facts.live_state, failing_starts=failing_starts)

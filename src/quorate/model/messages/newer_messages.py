@@ -14,6 +14,8 @@ from quorate.model.words import LANGUAGES, can_localize, in_words
 NEWER_MESSAGES = frozenset(
     {
         "devices.mapped-action",
+        "drill.no-volume-group",
+        "drill.unreadable-disk",
         "manager.alive-lapse-after-grant",
         "manager.arbiter-refuses-node",
         "manager.arbiter-silent-to-node",

@@ -185,7 +185,7 @@ def _without_guessed_units(problems: tuple[ReadinessProblem, ...], cib: Cib) -> 
 def _inactive_device(problem: ReadinessProblem, cib: Cib) -> str:
     """Return the missing disk of a problem if the cluster would first activate it, or else ""."""
     message = problem.localized_message
-    device = str(message.fields["name"]) if message.code == "drill.no-disk" else ""
+    device = str(message.fields["name"]) if message.code in ("drill.no-disk", "drill.no-volume-group") else ""
     return device if device and all(is_activated_by_cluster(cib, name, device) for name in problem.services) else ""
 
 
