@@ -56,7 +56,7 @@ from quorate.tools.command_line.progress import set_step
 from quorate.tools.command_line.staging import ask_confirmation
 from quorate.tools.commands.constraints import clear_move_constraints
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.invocation import invocation_from_process
+from quorate.tools.invocation import invocation_from_process, local_now
 from quorate.tools.node.node_files import read_settings
 
 DEFAULT_LIMIT_SECONDS, POWER_CUT_LIMIT_SECONDS = 300, 900
@@ -218,7 +218,7 @@ def _run_drill(
     confirm: Callable[[], bool],
 ) -> _Outcome:
     """Check the preconditions, plan the drill, ask for confirmation and execute it."""
-    now = int(time.time())
+    now = local_now()
     if report_path is not None and (problem := _report_path_problem(report_path)):
         return _refuse([problem])
     (service,) = find_services(cluster.cib, now, (service_name,))
@@ -277,7 +277,7 @@ def _obstacles(
     cluster: ClusterSnapshot, status: protocol.StatusReply, cib: Cib, service: DrilledService, is_hard: bool
 ) -> list[str]:
     """Return the reasons why the service must not be drilled now."""
-    now = int(time.time())
+    now = local_now()
     obstacles = list(drill_objections(service, status, cib, now))
     home = service.active_nodes[0] if service.active_nodes else ""
     if is_hard and not obstacles:
@@ -291,7 +291,7 @@ def _obstacles(
 
 def _stale_plan_reasons(cluster: ClusterSnapshot, plan: DrillPlan) -> list[str]:
     """Return the reasons why the plan is no longer valid."""
-    now = int(time.time())
+    now = local_now()
     (service,) = find_services(cluster.cib, now, (plan.service.id,))
     if obstacles := _obstacles(cluster, cluster.status, cluster.cib, service, plan.is_hard):
         return obstacles

@@ -52,7 +52,7 @@ from quorate.tools.history import restore as restore_module
 from quorate.tools.history import text
 from quorate.tools.history.difference import format_difference
 from quorate.tools.history.reader import ConfigurationHistory, HistoryEntry, local_forks, read_fork_and_mark_seen
-from quorate.tools.invocation import Invocation, invocation_from_process
+from quorate.tools.invocation import Invocation, invocation_from_process, local_now
 from quorate.tools.node.node_files import read_settings
 
 from .json_output import json_option, print_json
@@ -308,7 +308,7 @@ def restore(
             restored_cib = restore_module.with_past_configuration(current_cib, old_cib, only, kept_notes.append)
         for note in kept_notes:
             source.invocation.print_error(f"NOTE: {in_words(note)}")
-        staged_change = restore_module.stage_change(current_cib, restored_cib, int(time.time()))
+        staged_change = restore_module.stage_change(current_cib, restored_cib, local_now())
         if staged_change is None:
             click.echo("Nothing to do: the configuration is like that already")
             return 0

@@ -47,7 +47,7 @@ from quorate.model.words import in_words
 from quorate.tools.commands import agents
 from quorate.tools.failure import CommandFailed, Exit, print_error_and_return
 from quorate.tools.installation.layout import has_systemd
-from quorate.tools.invocation import invocation_from_process
+from quorate.tools.invocation import invocation_from_process, local_now
 from quorate.tools.node.node_files import is_local_address
 from quorate.tools.pacemaker_commands.crm_verify import verify_cib
 
@@ -239,7 +239,7 @@ def plan_import(
         "",
     )
     node_name = node or _local_node_name(corosync_config, known_members)
-    now = int(time.time())
+    now = local_now()
     has_sbd = uses_sbd(source.cib, now)
     member_count = len(set(names_by_id.values()).difference(remote_and_guest_names(source.cib.configuration)))
     sbd, sbd_disks, sbd_refusal = _inspect_sbd(member_count, force, is_dry_run) if has_sbd else (None, (), "")
@@ -403,7 +403,7 @@ def _configuration_problems(plan: ImportPlan) -> Iterator[str]:
         settings = with_disk_arbiters(AgreedSettings.from_settings(settings), plan.sbd_disks).apply_to(settings)
     errors, _, _ = verify_cib(cib.serialize(), time.time())
     yield from errors
-    facts = DoctorFacts(settings=settings, cib=cib, now=int(time.time()), fencing_attempts=None)
+    facts = DoctorFacts(settings=settings, cib=cib, now=local_now(), fencing_attempts=None)
     for finding in examine_cluster(facts).findings:
         if finding.severity >= Severity.UNSAFE:
             yield f"{in_words(finding.problem)}; {in_words(finding.remedy)} ({finding.code})"

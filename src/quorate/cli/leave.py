@@ -76,7 +76,7 @@ def _check_impact(cluster: SettingsClient, local_node: str, force: bool) -> None
     """
     status = cluster.status()
     cib = Cib.parse(status.cib or b"")
-    impact = impact_of_leaving(cib, status, cluster.settings, [local_node], local_now(os.environ))
+    impact = impact_of_leaving(cib, status, cluster.settings, [local_node], local_now())
     is_unsafe = bool(impact.lost_services or impact.demoted_primaries or impact.failure)
     if is_unsafe and not force:
         raise CommandFailed(Exit.UNSAFE, f"{in_words(impact.message)}; nothing was done; use --force to leave anyway")

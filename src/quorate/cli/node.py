@@ -6,7 +6,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator
 
 import click
@@ -31,6 +30,7 @@ from quorate.tools.changes.proposal import (
 from quorate.tools.command_line.staging import config_option
 from quorate.tools.enrolment.invite import run_invitation
 from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.invocation import local_now
 from quorate.tools.monitor.overview import format_node_state
 
 _INVITATION_MINUTES = 10
@@ -93,7 +93,7 @@ def _fencing_warnings(cluster: SettingsClient, new_settings: AgreedSettings, nam
         node_id = next(node.id for node in new_settings.nodes if node.name == name)
         nodes.append(nodes.makeelement("node", {"id": str(node_id), "uname": name}))
         cib.invalidate_caches()
-    for unfenceable in unfenceable_nodes(cib, int(time.time()), has_watchdogs=new_settings.watchdog_ms > 0):
+    for unfenceable in unfenceable_nodes(cib, local_now(), has_watchdogs=new_settings.watchdog_ms > 0):
         if unfenceable.node == name:
             yield (
                 f"{name} cannot be fenced yet: {in_words(unfenceable.reason)}; {in_words(unfenceable.remedy)}: "
@@ -210,7 +210,7 @@ def _warn_of_primary(cluster: SettingsClient, name: str) -> None:
     status = cluster.status()
     if name not in dict(status.leader_keys_by_node):
         return
-    state = LiveState(cib=_fetch_cib(cluster), now=int(time.time()), status=status, settings=cluster.settings)
+    state = LiveState(cib=_fetch_cib(cluster), now=local_now(), status=status, settings=cluster.settings)
     for message in format_primaries(predict(state, NodesStop(nodes=(name,)))):
         click.echo(f"warning: {in_words(message)}", err=True)
 

@@ -271,9 +271,7 @@ def _expand_may_stop(options: UpdateOptions, cib: Cib) -> UpdateOptions:
     """Replace each group in `stoppable_primitives` with its primitives. Raises CommandFailed for an unknown name."""
     from quorate.analysis.drill.services import find_services
 
-    services = (
-        find_services(cib, int(time.time()), options.stoppable_primitives) if options.stoppable_primitives else ()
-    )
+    services = find_services(cib, local_now(), options.stoppable_primitives) if options.stoppable_primitives else ()
     return replace(
         options,
         stoppable_primitives=tuple(primitive_id for service in services for primitive_id in service.primitive_ids),
@@ -344,7 +342,7 @@ def _prediction(plan: UpdatePlan) -> UpdatePrediction:
     from quorate.analysis.update.predicted import UpdatePrediction, predict_update
 
     try:
-        return predict_update(read_inputs(None, None), plan, int(time.time()))
+        return predict_update(read_inputs(None, None), plan, local_now())
     except (NothingToProve, SettingsError) as error:
         return UpdatePrediction(problem=f"the cluster cannot be simulated: {error}")
 

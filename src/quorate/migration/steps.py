@@ -17,7 +17,6 @@ import hashlib
 import hmac
 import os
 import sys
-import time
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 from pathlib import Path
@@ -43,7 +42,7 @@ from quorate.tools.doctor import old_stack
 from quorate.tools.doctor.gathering import gather_facts
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.installation.layout import IMPORTED_CIB_FILE
-from quorate.tools.invocation import Invocation
+from quorate.tools.invocation import Invocation, local_now
 from quorate.tools.node.first_cib import INITIAL_POSITION, write_first_cib
 from quorate.tools.node.node_files import is_manager_running, read_settings, require_manager_access, write_atomically
 from quorate.tools.pacemaker_commands import execute
@@ -219,7 +218,7 @@ def put_pacemaker_in_maintenance(undo: bool) -> list[str]:
     cib = old_cluster.running_cib()
     if cib is None:
         raise CommandFailed(Exit.DISCONNECT, "Pacemaker does not run on this node; run this on one where it does")
-    is_in_maintenance = options_at(cib, int(time.time())).maintenance_mode
+    is_in_maintenance = options_at(cib, local_now()).maintenance_mode
     if is_in_maintenance is not undo:
         return [f"Pacemaker is {'already' if is_in_maintenance else 'not'} in maintenance mode; nothing was changed."]
     if undo:
@@ -264,7 +263,7 @@ def start_managing_services(config: Path, undo: bool, force: bool, disks: DiskHa
         check_safe_to_manage(gather_facts(config, None, call.environ).facts, pacemaker_cib)
     lines = []
     # Even --force must not take a disk from a running sbd. Where sbd runs beside quorate, it holds the watchdog.
-    facts = DoctorFacts(settings=settings, cib=cib, now=int(time.time()), fencing_attempts=None)
+    facts = DoctorFacts(settings=settings, cib=cib, now=local_now(), fencing_attempts=None)
     if not unswitched_nodes and not unarmed_nodes(facts):
         lines = disks.take()
     elif load_saved_disks(settings):
@@ -282,7 +281,7 @@ def has_sbd_watchdog(settings: Settings, pacemaker_cib: Cib | None) -> bool:
     """Return whether quorate feeds a watchdog in place of sbd."""
     if pacemaker_cib is None or not settings.watchdog.device:
         return False
-    return options_at(pacemaker_cib, int(time.time())).have_watchdog
+    return options_at(pacemaker_cib, local_now()).have_watchdog
 
 
 def check_safe_to_manage(facts: DoctorFacts, pacemaker_cib: Cib | None) -> None:

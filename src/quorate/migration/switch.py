@@ -8,7 +8,6 @@ completes a switch that an earlier release made.
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -38,6 +37,7 @@ from quorate.tools.installation.layout import (
     is_unit_running,
     path_in_root,
 )
+from quorate.tools.invocation import local_now
 from quorate.tools.node.node_files import is_manager_running, write_atomically
 from quorate.tools.setup.check import PORT_IN_USE_CODE, examine_machine
 
@@ -132,7 +132,7 @@ def _check_watchdog_can_fence(settings: Settings, cib: Cib, *, has_disks: bool) 
     has_device = any(
         agent_limitation(device.agent) is None and device.agent != "fence_watchdog" for device in read_devices(cib)
     )
-    is_fencing_enabled = options_at(cib, int(time.time())).stonith_enabled
+    is_fencing_enabled = options_at(cib, local_now()).stonith_enabled
     if settings.quorum.two_node and is_fencing_enabled and not has_disks and not has_device:
         raise CommandFailed(Exit.UNSAFE, in_words(say("migration.sbd-two-nodes")))
 
@@ -255,7 +255,7 @@ def _running_cib_in_maintenance() -> Cib | None:
         raise CommandFailed(
             Exit.DISCONNECT, "Pacemaker runs here and cannot be queried (cibadmin --query); see its log"
         )
-    if cib is not None and not options_at(cib, int(time.time())).maintenance_mode:
+    if cib is not None and not options_at(cib, local_now()).maintenance_mode:
         raise CommandFailed(
             Exit.UNSAFE,
             "Pacemaker still manages the services and would stop them when it stops; run `quorate import hold` first, on one node",
@@ -351,7 +351,7 @@ def _check_maintenance_mode(settings: Settings, harm: str = "would stop them whe
     if not is_manager_running(settings):
         return
     with closing(open_backend(local_invocation(settings))) as backend:
-        options = options_at(backend.cib(), int(time.time()))
+        options = options_at(backend.cib(), local_now())
     if not options.maintenance_mode:
         raise CommandFailed(
             Exit.UNSAFE,

@@ -235,8 +235,8 @@ def decompress_bzip2(data: bytes, name: str) -> bytes:
     return text
 
 
-def local_now(environ: Mapping[str, str]) -> LocalTime:
-    """Return what `Invocation.now` does, for code that has only the caller's environment."""
+def local_now(environ: Mapping[str, str] = os.environ) -> LocalTime:
+    """Return what `Invocation.now` does, for code that has no invocation. A plain number would read date rules in UTC."""
     return LocalTime(time.time(), find_zone(environ.get("TZ"), _read_zone))
 
 

@@ -7,7 +7,6 @@ groups are released only if every address would stay where it is.
 from __future__ import annotations
 
 import io
-import time
 from contextlib import closing
 
 import msgspec
@@ -18,6 +17,7 @@ from quorate.model.cib.status import get_attribute
 from quorate.model.settings import Settings
 from quorate.tools.backends import open_backend
 from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.invocation import local_now
 from quorate.tools.node.import_progress import command_of
 from quorate.tools.node.node_files import is_manager_running
 from quorate.tools.pacemaker_commands import execute
@@ -66,7 +66,7 @@ def manage_services(settings: Settings, force: bool) -> list[str]:
         run_cluster_command(settings, "crm_resource", "--refresh", "--resource", group.id)
     run_cluster_command(settings, "crm_resource", "--wait", f"--timeout={WAIT_SECONDS}")
     cib = cluster_cib(settings)
-    failures, obstacles = list(failed_checks(cib)), list(expected_moves(cib, int(time.time())))
+    failures, obstacles = list(failed_checks(cib)), list(expected_moves(cib, local_now()))
     obstacles += stopped_clones(cib) if groups else ()
     if obstacles and not force:
         raise CommandFailed(
@@ -94,4 +94,4 @@ def release_services(settings: Settings) -> list[str]:
 
 def is_released(cib: Cib) -> bool:
     """Return whether quorate would leave all services running when it stops."""
-    return options_at(cib, int(time.time())).maintenance_mode
+    return options_at(cib, local_now()).maintenance_mode

@@ -20,6 +20,7 @@ from quorate.model.words.english import format_list
 from quorate.tools.changes.cluster import ask_nodes_with_retries
 from quorate.tools.doctor.imported_scripts import imported_primitives
 from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.invocation import local_now
 from quorate.tools.node.import_progress import command_of
 
 from . import manage, placement
@@ -75,7 +76,7 @@ def _combine_findings(
 
     The obstacles of a node whose keepalived has `ended` are only warnings, because its own `switch` has accepted them.
     """
-    found, now = KeepalivedInspection(), int(time.time())
+    found, now = KeepalivedInspection(), local_now()
     for node, inspection in inspections.items():
         found.blockers.update({f"on {node}: {text}": code for text, code in inspection.blockers.items()})
         texts = found.warnings if node in ended else found.obstacles
