@@ -165,9 +165,9 @@ def probe_split_migrations(cib: Cib, members: Collection[str], returned_nodes: C
     The guest may have arrived after the target stopped it for lack of quorum. No common log orders the two, and neither
     clocks nor transition numbers can. `returned_nodes` are those members whose histories come from another partition.
     """
-    for departure in _departures(cib.status):
+    # A mark clears the target's history, which may hold the record of the guest's next migration.
+    for departure, history in [(record, record.getparent()) for record in _departures(cib.status)]:
         source, target = departure.get("migrate_source", ""), departure.get("migrate_target", "")
-        history = departure.getparent()
         if history is None or target not in members:
             continue
         resource, was_split = history.get("id", ""), source in returned_nodes or target in returned_nodes
@@ -180,7 +180,7 @@ def probe_split_migrations(cib: Cib, members: Collection[str], returned_nodes: C
             is_unreported = is_abandoned and ARRIVING_FROM_ATTRIBUTE in target_history.attrib
             if is_unreported or not may_be_running(target_history):
                 mark_awaiting_probe(target_history)
-        if is_abandoned and (was_split or target_history is None):
+        if target_history is None or (is_abandoned and was_split):
             _finish_migration(cib, resource, source, target)  # The record would restart a guest that a probe finds.
 
 

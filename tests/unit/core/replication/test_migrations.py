@@ -15,6 +15,7 @@ from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.digests import operation_digest
 from quorate.model.cib.holdings import possibly_active_resources, reset_history_for_probing
+from quorate.model.cib.migrations import probe_split_migrations
 from quorate.model.return_codes import OCF_REFUSED
 from tests.entries import make_request
 
@@ -203,3 +204,38 @@ def test_once_it_is_stopped_at_both_ends_nothing_is_left_of_a_migration(last: st
     assert (
         possibly_active_resources(cluster.state.cib, "n1") == possibly_active_resources(cluster.state.cib, "n2") == ()
     )
+
+
+def test_the_record_of_an_old_failed_migration_does_not_hide_one_that_a_split_has_interrupted() -> None:
+    cluster = Cluster()
+    cluster.did("migrate_to", "n1", rc=1)
+    cluster.did("stop", "n1")
+    mark_stopped(cluster.state, "n2", Presence.DOWN)
+    cluster.state.record("n2").presence = Presence.ONLINE
+    write_node_state(cluster.state, "n2")
+    cluster.did("monitor", "n2", rc=7, target=7)
+    cluster.did("start", "n2")
+    cluster.move = {"migrate_source": "n2", "migrate_target": "n3"}
+    cluster.did("migrate_to", "n2")
+    cluster.did("stop", "n2")
+    assert cluster.left_over() == {"migrate_to n1", "migrate_to n2"}
+    # In its own partition, the target has stopped the guest before it arrived.
+    other_partition = Cluster()
+    other_partition.did("stop", "n3")
+    path = "node_state[@uname='n3']"
+    cluster.state.cib.status.replace(cluster.state.cib.status.find(path), other_partition.state.cib.status.find(path))
+    probe_split_migrations(cluster.state.cib, ("n1", "n2", "n3"), ("n2", "n3"))
+    assert ("monitor", "n3") in cluster.tasks()
+
+
+@pytest.mark.parametrize("rc", [0, 1])
+@pytest.mark.parametrize("has_stopped", [True, False])
+def test_the_return_of_a_fenced_target_ends_a_migration_if_the_source_has_stopped(has_stopped: bool, rc: int) -> None:
+    cluster = Cluster()
+    cluster.did("migrate_to", "n1", rc=rc)
+    if has_stopped:
+        cluster.did("stop", "n1")
+    mark_stopped(cluster.state, "n2", Presence.DOWN)
+    assert cluster.left_over() == {"migrate_to n1"}
+    probe_split_migrations(cluster.state.cib, ("n1", "n2", "n3"), ())
+    assert cluster.left_over() == (set() if has_stopped else {"migrate_to n1"})
