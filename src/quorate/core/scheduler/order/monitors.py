@@ -98,6 +98,8 @@ def _has_left(plan: Plan, rsc: Resource, node: Node) -> bool:
     """Return whether a guest has migrated away, and counts as active here only until its target has been probed."""
     if not rsc.migratable or rsc.is_remote_connection or plan.taken(rsc, "start", node):
         return False
+    if list(rsc.running_on) == [node] and not plan.steps.of(rsc, "monitor"):
+        return False  # No probe is coming, so only a monitor can show that the guest is gone.
     calls = [op for op in rsc.operations if op.node is node and not op.interval_ms]
     return bool(calls) and (calls[-1].task, calls[-1].rc, calls[-1].status) == (
         "migrate_to",
