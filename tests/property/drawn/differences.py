@@ -186,7 +186,8 @@ DIFFERENCES = (
     Difference(
         "lost-provider",
         "Pacemaker can leave a dependent running although the last instance beneath it stops.",
-        predicates.is_stop_without_provider,
+        _any_of(predicates.is_stop_without_provider, predicates.is_cancellation_without_quorum),
+        lambda case, cib: restatements.stop_above_cloned_groups(case.cluster, cib),
         is_live_only=False,
     ),
     Difference(

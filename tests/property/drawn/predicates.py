@@ -6,7 +6,7 @@ from lxml import etree
 
 from quorate.campaigns.plan_checker import Dependency, Role, read_configuration
 from quorate.campaigns.plan_checker.configuration import reachable_ids
-from quorate.core.scheduler.cluster import QuorumPolicy, Resource
+from quorate.core.scheduler.cluster import QuorumPolicy, Requires, Resource
 from quorate.core.scheduler.constraints.inheritance import as_dependent
 from quorate.core.scheduler.placement.following import is_pairwise
 from tests.property.drawn.plans import ABSENT, Case, Deviation, Plan, Step, graph_of_pacemaker, plan_with_pacemaker
@@ -353,7 +353,8 @@ def is_certain_stop(case: Case, deviation: Deviation) -> bool:
     is_provider = first.resource != step.resource and first.resource in _list_providers(case, [step.resource])
     node = case.cluster.node_by_name[step.node]
     lacks_quorum = not case.cluster.has_quorum and case.cluster.quorum_policy is QuorumPolicy.STOP
-    return is_provider and (lacks_quorum or (node.standby and not node.pending))
+    needs_quorum = all(rsc.requires >= Requires.QUORUM for rsc in _list_instances(case, step))
+    return is_provider and ((lacks_quorum and needs_quorum) or (node.standby and not node.pending))
 
 
 def is_stop_without_promotion(case: Case, deviation: Deviation) -> bool:
@@ -392,6 +393,13 @@ def is_stop_without_provider(case: Case, deviation: Deviation) -> bool:
         for name in set(_list_providers(case, [step.resource])) - started - {step.resource}
         for hosts in [_list_hosts(case, step._replace(resource=name))]
     )
+
+
+def is_cancellation_without_quorum(case: Case, deviation: Deviation) -> bool:
+    """Accept a cancellation that Pacemaker plans too, and has dropped only for `stop_above_cloned_groups`."""
+    is_demoting = not case.cluster.has_quorum and case.cluster.quorum_policy is QuorumPolicy.DEMOTE
+    is_cancellation = (deviation.kind, deviation.step.task) == ("extra", "cancel")
+    return is_demoting and is_cancellation and deviation.step in plan_with_pacemaker(case.cluster.cib)
 
 
 def is_in_colocation_cycle(case: Case, deviation: Deviation) -> bool:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from lxml import etree
 
 from quorate.core.scheduler import unpack
-from quorate.core.scheduler.cluster import Role
+from quorate.core.scheduler.cluster import GROUP, Cluster, QuorumPolicy, Requires, Role
 from quorate.core.scheduler.cluster.digests import operation_parameters
 from quorate.core.scheduler.cluster.queries import replicas_of
 from quorate.model.cib.digests import parameters_digest
@@ -230,6 +230,22 @@ def finish_starts_on_lost_nodes(case: Case, cib: etree._Element) -> None:
         instances = (rsc for rsc in node.running_resources if rsc.history_id == record.getparent().get("id"))
         if node.unclean and any(rsc.top.clone and case.assigned_node(rsc) is None for rsc in instances):
             _record_success(record, "start")
+
+
+def stop_above_cloned_groups(cluster: Cluster, cib: etree._Element) -> None:
+    """Stop a promotable clone that must run with a cloned group, if `no-quorum-policy=demote` stops that group."""
+    if cluster.has_quorum or cluster.quorum_policy is not QuorumPolicy.DEMOTE:
+        return
+    tops = {rsc.id: rsc for rsc in cluster.resources}
+    for colocation in cib.xpath("configuration/constraints/rsc_colocation[@score='INFINITY'][not(@rsc-role)]"):
+        dependent, primary = tops.get(colocation.get("rsc")), tops.get(colocation.get("with-rsc"))
+        if dependent and dependent.promotable and primary and primary.clone and not primary.promotable:
+            members = [member for group in primary.children if group.kind is GROUP for member in group.children]
+            if members and all(member.managed and member.requires >= Requires.QUORUM for member in members):
+                name = f"restated-{colocation.get('id')}"
+                options = etree.Element("meta_attributes", id=name, score="INFINITY")
+                etree.SubElement(options, "nvpair", id=f"{name}-role", name="target-role", value="Stopped")
+                cib.find(f"configuration/resources/*[@id='{dependent.id}']").insert(0, options)
 
 
 def ignore_blocked_rivals(case: Case, cib: etree._Element) -> None:

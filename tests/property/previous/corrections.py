@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from copy import deepcopy
 from functools import cached_property, partial
 from itertools import product
 from typing import NamedTuple
@@ -24,6 +25,7 @@ from quorate.core.scheduler.steps import routes
 from quorate.core.scheduler.steps.terms import confirmation_task
 from tests.machines.previous_scheduler import plan_with_previous
 from tests.property.drawn.plans import PacemakerCrashError, run_pacemaker, without_live_marks
+from tests.property.drawn.restatements import stop_above_cloned_groups
 from tests.property.previous import node_corrections
 from tests.property.previous.facts import Fact, find_changes, list_facts
 
@@ -250,6 +252,34 @@ def _explain_withdrawn_group(comparison: Comparison) -> set[Fact]:
     return explained
 
 
+def _explain_lost_provider(comparison: Comparison) -> set[Fact]:
+    """Return the changes that the previous scheduler makes too, if it is told to stop a clone whose primary stops."""
+    cib = deepcopy(comparison.cib)
+    stop_above_cloned_groups(comparison.result.cluster, cib)
+    return comparison.changes - (Comparison(cib, comparison.now).previous_facts ^ comparison.facts)
+
+
+def _explain_fenced_host(comparison: Comparison) -> set[Fact]:
+    """Return the lost waits that led only through the implied fencing of a guest node whose host is fenced."""
+    graph, cluster = comparison.previous_graph, comparison.result.cluster
+    fencings = {
+        action.node: action.id
+        for synapse in graph.synapses
+        for action in synapse.actions
+        if action.operation == "stonith" and action.attributes.get("CRM_meta_stonith_action") != "on"
+    }
+    host_fencings = {}
+    for guest in (node for node in cluster.nodes if node.is_guest and node.name in fencings):
+        hosts = guest.remote_resource.container.running_on
+        if hosts and all(host.name in fencings for host in hosts):
+            host_fencings[fencings[guest.name]] = tuple(fencings[host.name] for host in hosts)
+    synapses = tuple(
+        replace(synapse, inputs=host_fencings.get(synapse.actions[0].id, synapse.inputs)) for synapse in graph.synapses
+    )
+    lost = comparison.changes - comparison.facts - list_facts(replace(graph, synapses=synapses))
+    return {fact for fact in lost if fact.kind == "order"}
+
+
 CORRECTIONS = (
     Correction("checker", "The previous plan breaks a rule that the present one keeps.", _explain_by_checker),
     Correction("pacemaker", "Pacemaker 3 agrees with the present plan on this point.", _explain_by_pacemaker),
@@ -466,6 +496,16 @@ CORRECTIONS = (
         "partial-promotion",
         "A clone waits for the demotion of a partly promoted group. It used to promote another instance beside it.",
         _explain_partial_promotion,
+    ),
+    Correction(
+        "lost-provider",
+        "Without quorum, a promotable clone stops with the cloned group that it must run with.",
+        _explain_lost_provider,
+    ),
+    Correction(
+        "fenced-host",
+        "The fencing of its host settles a guest node, so nothing waits for the other replicas of its bundle.",
+        _explain_fenced_host,
     ),
 )
 

@@ -220,7 +220,8 @@ def explain_certain_stop(comparison: Comparison) -> set[Fact]:
     """Return the lost waits of a final stop for a first probe that cannot avert it, and what has followed from them.
 
     Either the probe is in a group that the stopped resource needs and that cannot start. Or the stopped resource has
-    no node, and is a fence device in a cluster that unfences, or must both follow and avoid the probed one.
+    no node, and is a fence device in a cluster that unfences, or must both follow and avoid the probed one. Or it needs
+    the probed one, and `stop-all-resources` is set.
     """
     result, calls = comparison.result, _read_calls(comparison)
     configuration = read_configuration(comparison.cib, comparison.now)
@@ -236,6 +237,8 @@ def explain_certain_stop(comparison: Comparison) -> set[Fact]:
             return False
         if is_provider(stop.rsc, probe.rsc):
             return False
+        if result.cluster.stop_all and is_provider(probe.rsc, stop.rsc):
+            return True
         if result.placement.node_of(stop.rsc) is not None:
             is_stuck_member = probe.rsc.top.kind is GROUP and not result.plan.taken(probe.rsc, "start")
             return is_stuck_member and is_provider(probe.rsc, stop.rsc)
