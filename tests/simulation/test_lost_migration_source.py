@@ -154,3 +154,9 @@ def test_a_guest_that_has_arrived_during_a_split_does_not_start_elsewhere_too(st
 def test_the_record_of_an_abandoned_migration_does_not_restart_a_guest_that_a_probe_has_found(seed):
     values = ("guest", "moving", "move", "refresh", "no-command", "switch-down", "split", "isolation")
     assert_catches(without_probes_after_splits(), lambda: run_seed(seed, run_crm, values).violation, "stopped-in-vain")
+
+
+def test_a_guest_is_probed_on_its_target_after_a_split_even_if_the_source_has_lost_its_record():
+    values = ("guest", "moving", "move", "refresh", "no-command", "switch-down", "split", "isolation")
+    mutant = mock.patch.object(establish, "probe_unrecorded_arrivals", lambda *_: None)
+    assert_catches(mutant, lambda: run_seed(93710429, run_crm, values).violation, "two-owners")

@@ -31,7 +31,12 @@ from quorate.model.cib.document import VERSION_MAX
 from quorate.model.cib.handovers import hand_over_history, is_reloading
 from quorate.model.cib.holdings import reset_history_for_probing
 from quorate.model.cib.machine_kinds import record_machine_kind
-from quorate.model.cib.migrations import probe_split_migrations, probe_unconfirmed_arrivals
+from quorate.model.cib.migrations import (
+    find_split_arrivals,
+    probe_split_migrations,
+    probe_unconfirmed_arrivals,
+    probe_unrecorded_arrivals,
+)
 from quorate.model.cib.options import literal_option_values
 from quorate.model.cib.private import publish_hidden_by_remotes
 from quorate.model.cib.shutdown_locks import keeping_locks
@@ -315,6 +320,7 @@ def establish_view_state(
         if plan.rules_version >= entries.ORDERS_END
         else ()
     )
+    split_arrivals = find_split_arrivals(state.cib, plan.members_with_own_history)
     with marking_abandoned_migrations(state, plan.rules_version):
         for name in sorted(hellos):
             with keeping_locks(state.cib, None, is_enabled=plan.rules_version >= entries.SHUTDOWN_LOCKS):
@@ -341,6 +347,7 @@ def establish_view_state(
     ):
         _mark_rebooted_lost(state)
     if plan.rules_version >= entries.SPLIT_MIGRATIONS:
+        probe_unrecorded_arrivals(state.cib, split_arrivals)
         probe_split_migrations(state.cib, hellos, plan.members_with_own_history)
     probe_unconfirmed_arrivals(state.cib)
     if plan.rules_version >= entries.MEMBERS_PRIVACY:

@@ -20,7 +20,7 @@ from quorate.model.values import parse_integer
 from .document import Cib, Element, element_xpath
 from .holdings import ARRIVING_FROM_ATTRIBUTE, may_be_running
 from .status import find_history, find_node_state
-from .status_marks import mark_awaiting_probe
+from .status_marks import is_awaiting_probe, mark_awaiting_probe
 
 # The operations whose result shows whether a node has the resource.
 _REPORTING_OPERATIONS = frozenset({"start", "stop", "monitor", "migrate_from"})
@@ -77,9 +77,7 @@ def is_outdated_probe_result(cib: Cib, result: ActionResult) -> bool:
 def unreported_arrivals(cib: Cib) -> set[tuple[str, str]]:
     """Return the target and the resource of each recorded migration whose target has lost its history."""
     arrivals = set()
-    for record in _departures(cib.status):
-        history, target = record.getparent(), record.get("migrate_target", "")
-        resource = "" if history is None else history.get("id", "")
+    for target, resource in map(_read_arrival, _departures(cib.status)):
         target_history = find_history(cib, target, resource)
         if target_history is None or all(entry.get("op-status") == str(OP_STATUS_PENDING) for entry in target_history):
             arrivals.add((target, resource))
@@ -182,6 +180,39 @@ def probe_split_migrations(cib: Cib, members: Collection[str], returned_nodes: C
                 mark_awaiting_probe(target_history)
         if target_history is None or (is_abandoned and was_split):
             _finish_migration(cib, resource, source, target)  # The record would restart a guest that a probe finds.
+
+
+def find_split_arrivals(cib: Cib, returned_nodes: Collection[str]) -> set[tuple[str, str]]:
+    """Return each node and resource of a possible arrival that the histories of `returned_nodes` may not show.
+
+    Call this before those histories are merged. A mark for probing counts, because `probe_unconfirmed_arrivals` leaves
+    nothing else of a migration.
+    """
+    arrivals = {
+        _read_arrival(record)
+        for record in _departures(cib.status)
+        if record.get("migrate_source") in returned_nodes or record.get("migrate_target") in returned_nodes
+    }
+    for node in returned_nodes:
+        state = find_node_state(cib, node)
+        for history in state.iterfind("lrm/lrm_resources/lrm_resource") if state is not None else ():
+            if ARRIVING_FROM_ATTRIBUTE in history.attrib or is_awaiting_probe(history):
+                arrivals.add((node, history.get("id", "")))
+    return arrivals
+
+
+def probe_unrecorded_arrivals(cib: Cib, arrivals: set[tuple[str, str]]) -> None:
+    """Probe those of `find_split_arrivals` that count as stopped after the merge, and have no `migrate_to` any more."""
+    for node, resource in sorted(arrivals.difference(map(_read_arrival, _departures(cib.status)))):
+        history = find_history(cib, node, resource)
+        if history is not None and not (may_be_running(history) or is_awaiting_probe(history)):
+            mark_awaiting_probe(history)
+
+
+def _read_arrival(departure: Element) -> tuple[str, str]:
+    """Return the target and the resource of a `migrate_to` record."""
+    history = departure.getparent()
+    return departure.get("migrate_target", ""), "" if history is None else history.get("id", "")
 
 
 def _has_pending(records: Iterable[Element]) -> bool:

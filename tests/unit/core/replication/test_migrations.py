@@ -15,7 +15,7 @@ from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.digests import operation_digest
 from quorate.model.cib.holdings import possibly_active_resources, reset_history_for_probing
-from quorate.model.cib.migrations import probe_split_migrations
+from quorate.model.cib.migrations import find_split_arrivals, probe_split_migrations, probe_unrecorded_arrivals
 from quorate.model.return_codes import OCF_REFUSED
 from tests.entries import make_request
 
@@ -239,3 +239,21 @@ def test_the_return_of_a_fenced_target_ends_a_migration_if_the_source_has_stoppe
     assert cluster.left_over() == {"migrate_to n1"}
     probe_split_migrations(cluster.state.cib, ("n1", "n2", "n3"), ())
     assert cluster.left_over() == (set() if has_stopped else {"migrate_to n1"})
+
+
+@pytest.mark.parametrize("returned", ["n1", "n2"])
+def test_a_split_migration_is_remembered_whichever_end_provides_the_state(returned: str) -> None:
+    partitions = {"n1": Cluster(), "n2": Cluster()}
+    partitions["n1"].did("migrate_to", "n1")
+    apply_entry(partitions["n1"].state, entries.HistoryCleared(request_id="q", node="n1", resource="vm"), RULES)
+    partitions["n1"].did("monitor", "n1", rc=7, target=7)
+    partitions["n2"].asked("migrate_to", "n1")
+    partitions["n2"].did("stop", "n2")
+    own_state = partitions.pop(returned).state.cib.status.find(path := f"node_state[@uname='{returned}']")
+    (cluster,) = partitions.values()
+    cib = cluster.state.cib
+    arrivals = find_split_arrivals(cib, (returned,))
+    cib.status.replace(cib.status.find(path), own_state)
+    assert ("monitor", "n2") not in cluster.tasks()
+    probe_unrecorded_arrivals(cib, arrivals)
+    assert ("monitor", "n2") in cluster.tasks()
