@@ -208,7 +208,10 @@ class RecurringMonitors:
         if has_come_back or monitor.last_result != outcome[:2]:
             if monitor.last_result is not None and not is_failed_result(outcome[0], outcome[1], job.request.key):
                 self._effects.report("notice", "monitor-recovered", resource=job.request.resource, node=self.node)
-            monitor.last_result, monitor.changed_at = outcome[:2], started_at or self._result_log.wall_seconds(now)
+            changed_at = started_at or self._result_log.wall_seconds(now)
+            if monitor.last_result is not None and changed_at <= monitor.changed_at:
+                self._renew_call_id(job, monitor)
+            monitor.last_result, monitor.changed_at = outcome[:2], changed_at
         if has_come_back or monitor.reported_outcome != outcome:
             monitor.reported_outcome = outcome
             self._result_log.submit_result(job, outcome, now, event, changed_at=monitor.changed_at)
@@ -217,6 +220,14 @@ class RecurringMonitors:
     def schedule_next_run(self, resource_queue: ResourceQueue, monitor: RecurringMonitor, now: int) -> None:
         if resource_queue.recurring_monitors.get(monitor.operation_key) is monitor:
             self._schedule_monitor(resource_queue, monitor, early_monitors.next_run_time(monitor, now))
+
+    def _renew_call_id(self, job: AgentJob, monitor: RecurringMonitor) -> None:
+        """Make this result sort after the monitor's earlier ones, although the wall clock has not advanced since.
+
+        The scheduler orders the results of one call by their times, and takes a later success for a recovery.
+        """
+        self._job_queues.last_call_id += 1
+        job.call_id = monitor.call_id = self._job_queues.last_call_id
 
     def _find_recovery(self, monitor: ActionRequest, now: int) -> RecoveryKind:
         """Return how the cluster would recover from a failure now. One that does not count reaches no threshold."""

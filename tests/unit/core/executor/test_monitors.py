@@ -23,7 +23,7 @@ def test_a_monitor_comes_back_and_reports_changes_only() -> None:
     for rc, reason, news in ((0, "", False), (7, "", True), (7, "", False), (7, "gone", True), (0, "", True)):
         rig.now += 10 * SECOND
         run = only(rig.give(ev.TimerFired(name=timer.name)), fx.RunAgent)
-        effects = rig.exit(run, rc, reason=reason, started_at=5_200 + rc)
+        effects = rig.exit(run, rc, reason=reason, started_at=5_200 + rig.now // SECOND)
         assert len(all_of(effects, fx.SubmitEntry)) == news and only(effects, fx.SetTimer).name == timer.name
         if news:
             assert (result(effects).rc, result(effects).call_id) == (rc, 1)
@@ -35,6 +35,15 @@ def test_when_only_the_reason_changes_the_time_of_the_change_stays() -> None:
     effects = rig.exit(only(rig.commit(request("monitor", 10_000)), fx.RunAgent), 7, started_at=5_100)
     run = only(rig.give(ev.TimerFired(name=only(effects, fx.SetTimer).name)), fx.RunAgent)
     assert result(rig.exit(run, 7, reason="x", started_at=5_900)).changed_at == 5_100
+
+
+def test_a_change_that_is_not_later_by_the_wall_clock_gets_a_later_call_id() -> None:
+    rig = ExecutorRig()
+    timer = only(rig.done(request("monitor", 10_000), started_at=5_100), fx.SetTimer)
+    for rc, started_at, call_id in ((7, 5_100, 2), (0, 5_110, 2), (7, 1_000, 3), (0, 900, 4)):
+        run = only(rig.give(ev.TimerFired(name=timer.name)), fx.RunAgent)
+        change = result(rig.exit(run, rc, started_at=started_at))
+        assert (change.changed_at, change.call_id) == (started_at, call_id)
 
 
 def test_cancel_ends_a_monitor_in_flight_and_is_answered() -> None:
