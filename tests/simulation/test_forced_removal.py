@@ -104,10 +104,12 @@ def test_removed_nodes_act_again_only_with_their_old_majority() -> None:
     assert len(outage.owners) == 2
 
 
-def test_an_old_confirmation_must_be_repeated() -> None:
+@pytest.mark.parametrize("step_s", [0, -7200])
+def test_an_old_confirmation_must_be_repeated(step_s: int) -> None:
     outage = Outage(3)
     outage.power_off("n2", "n3")
     outage.confirm("n2", "n3")
+    outage.cluster.nodes["n1"].clock_ahead_s = step_s
     outage.wait(confirmations.CONFIRMATION_AGE_S_MAX + 5)
     assert outage.change(remove_node, "n2") == "refusals.removal-unconfirmed"
     outage.confirm("n2", "n3")

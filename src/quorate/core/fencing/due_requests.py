@@ -138,6 +138,7 @@ def recent_fencing(request: protocol.FenceNodeRequest, wall_time: int, state: Re
         # `is_refuted`: the device reported success, but the target was seen to keep running.
         if result is None or not result.confirmed or is_refuted(result) or result.target != request.target:
             continue
-        if fence.request.action == request.action and result.at >= wall_time - -(-request.tolerance_ms // 1000):
+        # A fencing that seems to lie in the future is of unknown age.
+        if fence.request.action == request.action and abs(wall_time - result.at) <= -(-request.tolerance_ms // 1000):
             return fence
     return None

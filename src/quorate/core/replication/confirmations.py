@@ -34,5 +34,5 @@ def _is_confirmed_off(state: ReplicatedState, node: str, wall_time: int) -> bool
         state.presence(node) is Presence.DOWN
         and latest is not None
         and latest.by_hand
-        and wall_time - latest.at <= CONFIRMATION_AGE_S_MAX
+        and abs(wall_time - latest.at) <= CONFIRMATION_AGE_S_MAX  # The clock may have stepped back.
     )

@@ -138,6 +138,7 @@ def test_an_equal_success_within_the_tolerance_is_reused(
     rig.state.fences["r1"] = FenceState(request=request_for("n2", action="off"), result=result)
     asked = protocol.FenceNodeRequest(serial=1, request="q", target="n3", action=action, tolerance_ms=tolerance_ms)
     assert (recent_fencing(asked, WALL + 30, rig.state) is not None) is served
+    assert recent_fencing(asked, WALL - 7200, rig.state) is None, "after the clock has stepped back"
 
 
 def test_a_retry_of_the_former_boot_does_not_reach_a_node_that_is_back() -> None:
