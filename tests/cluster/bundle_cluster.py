@@ -26,7 +26,7 @@ rsc_defaults resource-stickiness=100
 op_defaults timeout=300s
 primitive power stonith:fence_laboratory params pcmk_host_list="n1 n2 far"
 """
-_OF_PODMAN = {  # a lab node has no systemd, and its /var/lib is already an overlay
+PODMAN_FILES = {  # a lab node has no systemd, and its /var/lib is already an overlay
     "/etc/containers/containers.conf": (
         '[containers]\ncgroups = "disabled"\ndefault_ulimits = []\n[engine]\ncgroup_manager = "cgroupfs"\nevents_logger = "file"\n',
         0o644,
@@ -45,7 +45,7 @@ class BundleCluster:
         self.stack = QuorateStack()
         stand_in = f'#!/bin/sh\nexec {shlex.join(python.script_argv(podman.__file__))} "$@"\n'
         plan = plan_cluster(
-            self.stack, MEMBERS, observe=[VIRTUAL_IP], files=_OF_PODMAN if ARCHIVE else {STAND_IN: (stand_in, 0o755)}
+            self.stack, MEMBERS, observe=[VIRTUAL_IP], files=PODMAN_FILES if ARCHIVE else {STAND_IN: (stand_in, 0o755)}
         )
         if ARCHIVE:
             plan = dataclasses.replace(plan, keep_paths=(*plan.keep_paths, os.path.dirname(ARCHIVE)))

@@ -13,6 +13,7 @@
 # packages.sh workloads: ensure that it has the programs of `make bench-workloads`, besides the peers of `make parity`.
 # packages.sh booth: unpack booth into build/booth, and ensure that it has what the lab's nodes need.
 # packages.sh daemons: unpack ntpd, BIND and HAProxy into build/daemons, and ensure that it has what the lab's nodes need.
+# packages.sh remoted: unpack pacemaker-remoted into build/remoted, and ensure that it has what the lab's nodes need.
 # packages.sh all: ensure that it has every program without which a test of `make test-all` is skipped. CI calls this.
 # packages.sh [--optional] [ENGINE]: ensure that it has what the lab's nodes need: the stock resource agents, the demo's
 # web server, and the tools that the agents and the lab call.
@@ -120,6 +121,7 @@ unpack() { # a directory below build/, then the packages to unpack into it
 unpack_packages() {
     case $unpacked in *dnf-plugins*) unpack dnf-plugins dnf-plugins-core ;; esac
     case $unpacked in *booth*) unpack booth booth booth-pacemaker ;; esac
+    case $unpacked in *remoted*) unpack remoted pacemaker-remote ;; esac # An installed one would listen on the host.
     case $unpacked in *daemons*) # An installed ntpsec would replace the host's time service.
         unpack daemons ntpsec bind9 haproxy $(apt-get -s install --no-install-recommends ntpsec bind9 haproxy 2>/dev/null |
             awk '$1 == "Inst" && $2 ~ /lib/ { print $2 }') ;;
@@ -191,6 +193,7 @@ else
     fi
     [ "$engine" != booth ] || need_booth
     [ "$engine" != daemons ] || unpacked="$unpacked daemons"
+    [ "$engine" != remoted ] || unpacked="$unpacked remoted"
     [ "$engine" != all ] || need_all
     if [ "$engine" = patroni ]; then
         need_patroni

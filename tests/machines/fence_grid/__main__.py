@@ -8,6 +8,7 @@ from pathlib import Path
 
 from quorate.model import python
 from tests.machines import grids
+from tests.machines.grid_stacks import WITHOUT_REAL_TIME
 from tests.machines.parity.scenario import ScenarioError
 from tests.machines.parity.versions import install_emulators
 
@@ -15,14 +16,12 @@ from .cells import CELLS
 from .verdict import Outcome, format_outcome, format_verdict, list_failures
 
 PEER, QUORATE = "pacemaker", "quorate"
-# Several Corosyncs with real-time priority can stall a small machine, so neither stack gets it.
-_WITHOUT_REAL_TIME = ("prlimit", "--rtprio=0", "setpriv", "--bounding-set=-sys_nice", "--inh-caps=-sys_nice")
 
 
 def format_command(directory: Path, checkout: Path | None) -> list[str]:
     """Return the command that runs a cell under a checkout, or under Pacemaker."""
     argv = python.module(f"{__package__}.play", directory.name, str(directory), str(checkout or ""))
-    return [*_WITHOUT_REAL_TIME, *argv]
+    return [*WITHOUT_REAL_TIME, *argv]
 
 
 def summarize(directory: Path) -> str:

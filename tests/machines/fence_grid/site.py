@@ -13,21 +13,17 @@ import shutil
 import sysconfig
 import tempfile
 from pathlib import Path
-from typing import Any
 
 from quorate.lab import Laboratory, LabPlan
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.lab import LABS_DIRECTORY, PATH
-from quorate.lab.stacks import QuorateCorosyncStack, QuorateStack
-from quorate.lab.stacks.quorate import BIN
-from quorate.model.settings.options import TOKEN_MS_DEFAULT
+from quorate.lab.lab import LABS_DIRECTORY
 from tests.machines import ROOT, guest_clock
+from tests.machines.grid_stacks import plan_pair
 from tests.machines.grids import now_s
 from tests.machines.parity import devices as parity_devices
 from tests.machines.parity.emulators import ADDRESS, SSH_CONFIG
 from tests.machines.parity.scenario import Setup
 from tests.machines.parity.stacks import FENCING_DELAY_S, MASK_SYSRQ, STATUS, run_script
-from tests.machines.peer_stack import DefaultPeerStack
 
 from . import devices
 from .cells import Cell
@@ -145,21 +141,8 @@ class Site:
         return (BmcServers if device.agent in ("ipmilan", "redfish") else Machines)(self.lab, self.note)
 
     def _plan_stack(self) -> LabPlan:
-        networks: dict[str, Any] = {"networks": NETWORKS, "heartbeat_networks": (CLIENT_NETWORK,)}
-        if self._checkout:
-            stack = QuorateCorosyncStack() if self.cell.engine == "corosync" else QuorateStack()
-            plan = stack.plan(NODES, token_ms=TOKEN_MS_DEFAULT, two_node=True, like_production=True, **networks)
-            programs = BIN if self._checkout == Path(ROOT) else str(self._checkout / ".venv/bin")
-            return dataclasses.replace(
-                plan,
-                boot=(("quorate", "run"), *plan.boot[1:]),
-                keep_paths=(*plan.keep_paths, str(self._checkout)),
-                environment={**plan.environment, "PATH": f"{programs}:{PATH}"},
-                sbin={name: path.replace(BIN, programs) for name, path in plan.sbin.items()},
-            )
-        plan = DefaultPeerStack().plan(NODES, two_node=True, **networks)
-        plan.environment["HOME"] = "/tmp"
-        if not self.cell.has_arbiter:
+        plan = plan_pair(NODES, self._checkout, self.cell.engine, NETWORKS, (CLIENT_NETWORK,))
+        if self._checkout or not self.cell.has_arbiter:
             return plan
         text, mode = plan.files[_COROSYNC_CONF]
         plan.files[_COROSYNC_CONF] = (text.replace("two_node: 1", _QDEVICE), mode)
