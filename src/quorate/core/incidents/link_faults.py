@@ -39,6 +39,10 @@ class MtuHistory:
         elif diagnosis.code == group.MTU_RESTORED:
             self._diagnosed_faults.pop((diagnosis.fields.get("ended", ""), link, peer), None)
 
+    def shift_times(self, step: int) -> None:
+        """Follow a step of the wall clock."""
+        self._diagnosed_faults = {key: (at + step, fault) for key, (at, fault) in self._diagnosed_faults.items()}
+
     def on_node_lost(self, at: int, node: str, local_node: str) -> str:
         """Forget what a lost node has published, and describe the faults of the paths from and to it.
 

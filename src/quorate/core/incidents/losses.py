@@ -40,6 +40,11 @@ class LossReader:
             self._link_failures[event.peer] = at, event.cause in group.PEER_ENGINE_EXIT_CAUSES
             (self._restarted_peers.add if event.cause == _RESTART_CAUSE else self._restarted_peers.discard)(event.peer)
 
+    def shift_times(self, step: int) -> None:
+        """Follow a step of the wall clock."""
+        self._link_failures = {peer: (at + step, has_exited) for peer, (at, has_exited) in self._link_failures.items()}
+        self.mtu_history.shift_times(step)
+
     def describe_loss(
         self, event: group.ViewChanged, node_id: int, name_of: Callable[[NodeId], str], at: int, now: int
     ) -> Fact:

@@ -258,6 +258,7 @@ class IncidentKeeper(ManagerPart):
         if not event.wall_ns or -merging.CLOCK_TOLERANCE_NS < step < merging.CLOCK_TOLERANCE_NS:
             return
         reader.offset_ns += step
+        reader.losses.shift_times(step)
         self._resume(merging.set_clock(self._export(at), at + step))
         if exchange is not None:
             own = exchange.shares[0]
