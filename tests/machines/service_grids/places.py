@@ -26,14 +26,17 @@ _SERVICE, _IMAGE = Path(__file__).parent / "inside/db.sh", "localhost/grid"
 _MONITOR = f"op monitor interval={MONITOR_S}s timeout=20s"
 _PODMAN = f"ocf:heartbeat:podman params image={_IMAGE} run_opts=--network=host"
 _PODMAN_OPERATIONS = "op monitor interval=10s timeout=30s op start timeout=90s op stop timeout=30s"
-# crmsh has no syntax for a bundle with podman.
-_BUNDLE = (
-    f'<bundle id="box"><podman image="{_IMAGE}" replicas="1" network="host"/><network control-port="3124"/>'
-    '<primitive id="db" class="lsb" type="db"><operations>'
+# crmsh cannot read a bundle with podman.
+BUNDLE = (
+    f'<configuration><resources><bundle id="box"><podman image="{_IMAGE}" replicas="1" network="host"/>'
+    '<network control-port="3124"/><primitive id="db" class="lsb" type="db"><operations>'
     f'<op id="db-monitor" name="monitor" interval="{MONITOR_S}s" timeout="20s"/></operations></primitive></bundle>'
+    '</resources><constraints><rsc_location id="home" rsc="box" score="100" node="{home}"/></constraints></configuration>'
 )
+# The container shares the node's network, in which pacemaker-remoted's abstract sockets are taken.
 IMPORT_IMAGE = f"""mkdir -p /tmp/image; cd /tmp/image
-mkdir -p run tmp var/log/pacemaker var/lib/pacemaker/cores; ln -s ../run var/run
+mkdir -p run tmp var/log/pacemaker var/lib/pacemaker/cores etc/libqb; ln -s ../run var/run
+touch etc/libqb/force-filesystem-sockets
 cp -a --parents /bin /sbin /lib /lib64 /etc/passwd /etc/group /etc/alternatives /etc/init.d/db {KEEP_DAEMON} .
 for key in {KEY} {PEER_KEY}; do [ ! -e $key ] || cp -a --parents $key .; done
 tar -cf ../image.tar .; podman import --quiet ../image.tar {_IMAGE}"""
@@ -61,7 +64,7 @@ done >>{SHARED}/daemon.log 2>&1
 
 
 def format_resources(cell: Cell) -> str:
-    """Return the resources for the crm shell. The outermost one prefers {home}."""
+    """Return the resources for the crm shell, except a bundle. The outermost one prefers {home}."""
     service = f"primitive db lsb:db {_MONITOR} {cell.service_options}"
     lines = {
         "node": [service, "location home db 100: {home}"],
@@ -84,10 +87,7 @@ def format_resources(cell: Cell) -> str:
             f"primitive db {_PODMAN} run_cmd='/etc/init.d/db write' {_PODMAN_OPERATIONS}",
             "location home db 100: {home}",
         ],
-        "bundle": [
-            f"xml {_BUNDLE}",
-            "location home box 100: {home}",
-        ],
+        "bundle": [],
     }[cell.place]
     targets = "n1 n2" + (f" {FAR}" if cell.place == "remote" and cell.can_fence_far else "")
     device = f"primitive power stonith:fence_laboratory params pcmk_host_list='{targets}' op monitor interval=600s"

@@ -77,6 +77,8 @@ class Site:
         if not self.checkout:
             run_script(lab, "n1", "crm_attribute --name load-threshold --update 0%")
         run_script(lab, "n1", "cat >/tmp/new; crm -F configure load update /tmp/new", text)
+        if cell.place == "bundle":
+            run_script(lab, "n1", "cibadmin --modify --allow-create --xml-pipe", places.BUNDLE.format(home=home))
         STATUS.wait_until("the service writes", lambda: self.owner == (FAR if cell.place == "remote" else home))
         STATUS.wait_until("the status shows it", lambda: self.find_reported_owner() == self.owner, interval_s=2)
         self.note(f"the cluster is ready: {home} is the home, and {dc} is the DC")

@@ -79,7 +79,7 @@ def test_a_grid_has_both_engines_both_roles_of_the_dc_and_quick_cells(grid) -> N
     assert pairs >= {(engine, home) for engine in ("heartbeat", "corosync") for home in ("dc", "not-dc")}
     assert sum(cell.matches("quick") for cell in cells) == 3
     for cell in cells:
-        assert "100: n1" in format_resources(cell).format(home="n1", spare="n2")
+        assert "{" not in format_resources(cell).format(home="n1", spare="n2")
 
 
 def test_each_event_of_the_remote_grid_has_a_cell() -> None:
