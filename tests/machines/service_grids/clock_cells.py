@@ -62,7 +62,7 @@ def fence_twice(site: Site, step: Step) -> None:
     """The first fencing must not be taken for the second."""
     fail_over(site, lambda: None)
     fail_over(site, step)
-    history = site.type(site.spare, f"stonith_admin --history {site.home} --output-as=xml")
+    history = site.type(site.spare, f"stonith_admin --history {site.home} --verbose --output-as=xml")
     if history.count('status="success"') != len(site.list_shots()) or 'status="pending"' in history:
         site.untruths.append("the fencing history")
 
@@ -233,7 +233,7 @@ _TABLE: dict[str, tuple[Callable[[Site, Step], None], dict[str, Any], str]] = {
     "spring": (partial(cross_summer_time, _SPRING), _BERLIN, "all.berlin"),
     "autumn": (partial(cross_summer_time, _AUTUMN), _BERLIN, "all.berlin"),
     "remote": (move_connection, {"place": "remote"}, "far.1970 active-dc.-2h standby.skew+2h"),
-    "arbiter": (fail_over, {"part": "arbiter"}, "far.-2h standby.-2h all.+40s"),
+    "arbiter": (fail_over, {"part": "arbiter"}, "far.-2h standby.-15y all.+40s"),
     "claim": (hold_claim, {"part": "store"}, "active.-2h all.+15y"),
 }
 _QUICK = ("monitors.active-dc.-2h", "monitors.all.1970", "monitors.active.+15y")
