@@ -21,6 +21,12 @@ PEER, QUORATE = "pacemaker", "quorate"
 _EXAMPLES = {"remote": "quick, bundle, remote.long-cut", "clock": "quick, 1970, lifetime.zone"}
 
 
+def format_command(grid: str, directory: Path, checkout: str) -> list[str]:
+    """Return the command that runs a cell. The kernel shares the CPUs by session, so each cell gets its own."""
+    argv = python.module(f"{__package__}.play", grid, directory.name, str(directory), checkout)
+    return ["setsid", *WITHOUT_REAL_TIME, *argv]
+
+
 def summarize(directory: Path) -> str:
     return format_outcome(grids.read_outcome(directory, Outcome))
 
@@ -43,10 +49,7 @@ def main(grid: str = "", *arguments: str) -> int:
     runs = {our_results / cell.name: str(checkout) for cell in cells if options.stack in (None, QUORATE)}
     runs |= {their_results / cell.name: "" for cell in peer_cells if options.stack in (None, PEER)}
     commands = {
-        directory: [
-            *WITHOUT_REAL_TIME,
-            *python.module(f"{__package__}.play", grid, directory.name, str(directory), path),
-        ]
+        directory: format_command(grid, directory, path)
         for directory, path in runs.items()
         if options.again or not grids.read_outcome(directory, Outcome)
     }

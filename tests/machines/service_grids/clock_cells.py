@@ -87,7 +87,7 @@ def boot(site: Site, step: Step) -> None:
 
 
 def restart_cluster(site: Site, step: Step) -> None:
-    for node in NODES:
+    for node in (site.spare, site.home):
         site.stop_stack(node)
     step()
     for node in NODES:
