@@ -11,6 +11,7 @@ if TYPE_CHECKING:
 
 NODES, FAR = ("n1", "n2"), "far"
 Place = Literal["node", "remote", "guest", "container", "bundle"]
+Engine = Literal["heartbeat", "corosync"]
 Home = Literal["dc", "not-dc", "n1", "n2"]
 
 
@@ -20,7 +21,7 @@ class Cell:
     act: Callable[[Site], None]
     place: Place = "node"
     home: Home = "dc"
-    engine: Literal["heartbeat", "corosync"] = "heartbeat"
+    engine: Engine = "heartbeat"
     # These lines are added for `crm configure`. Here and in the next two fields, {home} and {spare} name the nodes.
     configuration: str = ""
     service_options: str = ""

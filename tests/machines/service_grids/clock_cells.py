@@ -18,7 +18,7 @@ from tests.machines.nemesis.judge import SECOND
 from tests.machines.parity.interviewer import LIST_COMMAND
 from tests.machines.parity.story import Incident
 
-from .cell import FAR, NODES, Cell, Home
+from .cell import FAR, NODES, Cell, Engine, Home
 from .places import MONITOR_S
 from .site import BOOT_S, Site
 
@@ -69,13 +69,17 @@ def fence_twice(site: Site, step: Step) -> None:
 
 def fence_with_tolerance(site: Site, step: Step) -> None:
     """DRBD's handler fences like this. It promotes on success, so an old fencing must not count."""
-    for _ in range(2):
+
+    def fence() -> None:
         count = len(site.list_shots())
         site.type(site.home, f"stonith_admin --reboot {site.spare} --tolerance 5")
-        site.expect("a success means a fencing", lambda count=count: len(site.list_shots()) > count, 0)
+        site.expect("a success means a fencing", lambda: len(site.list_shots()) > count, 0)
         time.sleep(BOOT_S)
         site.expect_complete()
-        step()
+
+    fence()
+    step()
+    fence()
 
 
 def boot(site: Site, step: Step) -> None:
@@ -260,7 +264,7 @@ def _make_cell(index: int, name: str) -> Cell:
         home = "n2" if who == "active" else "n1"
         difference = {"zones": {"n2": "Asia/Shanghai"}} if how == "zone" else {"ahead_s": {"n2": _STEPS_S[how[4:]]}}
         fields = fields | difference
-    engine = "corosync" if index % 2 and "part" not in fields else "heartbeat"
+    engine: Engine = "corosync" if index % 2 and "part" not in fields else "heartbeat"
     act = partial(_act, function, who, how)
     return Cell(name=name, act=act, home=home, engine=engine, has_own_clocks=True, is_quick=name in _QUICK, **fields)
 

@@ -112,7 +112,7 @@ def in_maintenance(act: Callable[[Site], None], site: Site) -> None:
     site.type(site.spare, f"{_MAINTENANCE} false")
 
 
-EVENTS: dict[str, Callable[[Site], None]] = {
+EVENTS: dict[str, Callable[[Site], object]] = {
     "crash": Site.expect_recovery,
     "daemon-killed": kill_daemon,
     "daemon-lost": lose_daemon,

@@ -238,7 +238,8 @@ class Site:
         cell, checkout = self.cell, self.checkout
         plan = plan_pair(NODES, checkout, cell.engine, _NETWORKS, _NETWORKS)
         files = {**plan.files, **places.list_files(not checkout, sorted({ROOT, str(checkout or ROOT)}))}
-        node_files, far_boot = {}, (places.KEEP_DAEMON,)
+        node_files = {}
+        far_boot = ("quorate-arbiter", "run") if cell.part == "arbiter" else (places.KEEP_DAEMON,)
         if checkout:
             daemon, boot = {"quorate": f"{find_programs(checkout)}/quorate"}, plan.boot
             node_files[FAR] = dict.fromkeys((SETTINGS, "/etc/quorate/authkey"), ("", 0o600))
@@ -250,7 +251,6 @@ class Site:
         if cell.part == "arbiter":
             shared_files, node_files = lock_cluster.service_files(plan.address(FAR), "sqlite", 10_000)
             files |= shared_files
-            far_boot = ("quorate-arbiter", "run")
         elif cell.part == "store":
             files[SETTINGS] = (f'{files[SETTINGS][0]}[store]\nnodes = ["n1", "n2"]\n', files[SETTINGS][1])
         return dataclasses.replace(

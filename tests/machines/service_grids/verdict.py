@@ -60,7 +60,7 @@ def list_failures(cell: Cell, ours: Outcome | None, theirs: Outcome | None) -> l
     """Return the ways in which quorate is wrong, or worse than Pacemaker. A cell that lacks an outcome fails too."""
     if ours is None or (theirs is None and cell.has_peer):
         return ["not-run"]
-    failures = {harm for harm, _ in ours.harms if harm in (Harm.TWO_OWNERS, Harm.WRONG_STORY)}
+    failures: set[Harm] = {harm for harm, _ in ours.harms if harm in (Harm.TWO_OWNERS, Harm.WRONG_STORY)}
     if theirs is None:
         return sorted(harm.value for harm in failures | {harm for harm, _ in ours.harms if harm in _UNMET})
     verdict, differences = judge([ours], [theirs], compares_times=False)
