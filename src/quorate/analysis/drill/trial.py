@@ -31,6 +31,7 @@ from quorate.model.state.drills import Drill, DrillStep
 from quorate.tools.backends import Backend
 from quorate.tools.commands import fencing
 from quorate.tools.failure import CommandFailed
+from quorate.tools.invocation import local_now
 
 from .services import DrilledService, current_node, intermediate_node
 
@@ -350,7 +351,7 @@ class DrillRunner:
         self._backend.change("replace", section="constraints", xml=constraint)
         self._remove_marker()
         earlier_cib = self._backend.cib()
-        origin = self._failover_node or current_node(earlier_cib, int(time.time()), plan.service) or plan.target
+        origin = self._failover_node or current_node(earlier_cib, local_now(), plan.service) or plan.target
         if plan.is_hard:
             self._report(f"Waiting until {plan.home} is back; {plan.service.id} then moves there")
             self._wait_for_fencing()
@@ -410,7 +411,7 @@ class DrillRunner:
         deadline, has_left = _now() + plan.time_limit_s, False
         while True:
             cib = self._backend.cib()
-            node = current_node(cib, int(time.time()), plan.service)
+            node = current_node(cib, local_now(), plan.service)
             if node is not None and is_expected(node):
                 return node
             if (

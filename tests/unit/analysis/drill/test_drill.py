@@ -28,6 +28,7 @@ from quorate.host.readiness import machine, paths
 from quorate.host.readiness.paths import PathOrigin, ServicePathFinder
 from quorate.model.cib import Cib
 from quorate.model.cib.drill_constraint import build_drill_constraint
+from quorate.model.dates.zones import zone_of
 from quorate.model.messages.peer_requests import encode
 from quorate.model.messages.protocol import NodeInfo, StatusReply
 from quorate.model.readiness import PrimitiveReport, Readiness, ReadinessFact
@@ -190,6 +191,15 @@ def test_a_drill_goes_there_and_back_and_leaves_nothing(monkeypatch: pytest.Monk
     done = DrillRunner(plan(), cluster, None, lambda line: None).run(DRILL)  # type: ignore[arg-type]
     assert done.is_done and [(step.origin, step.target) for step in done.steps] == [("n1", "n2"), ("n2", "n1")]
     assert cluster.way == b"" and cluster.place == "n1"
+
+
+def test_a_drill_reads_date_rules_in_local_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A rule may stop a member of the group at some hours. In UTC, the drill would wait for that member to arrive."""
+    cluster, zones = Cluster(monkeypatch), set()
+    monkeypatch.setenv("TZ", "<+08>-8")
+    monkeypatch.setattr(trial, "current_node", lambda _, now, __: zones.add(zone_of(now).name) or cluster.place)
+    assert DrillRunner(plan(), cluster, None, lambda line: None).run(DRILL).is_done  # type: ignore[arg-type]
+    assert zones == {"<+08>-8"}
 
 
 def interrupt() -> None:
