@@ -11,8 +11,9 @@ from quorate.model.cib import Cib
 from quorate.model.cib.resolved import resolved
 from quorate.model.cib.start_order import start_successors
 
-_ACTIVATING_AGENTS = (STORAGE_AGENTS - {"Filesystem"}) | {"crypt", "rbd", "VolumeFront"}
-# Of these agents, only `iscsi` makes a disk with such a name appear.
+_ATTACHING_AGENTS = frozenset({"iscsi", "gcp-pd-move", "openstack-cinder-volume"})
+_ACTIVATING_AGENTS = (STORAGE_AGENTS - {"Filesystem"}) | _ATTACHING_AGENTS | {"crypt", "rbd", "vdo-vol", "VolumeFront"}
+# Only the attaching agents make a disk with such a name appear.
 _PLAIN_DISK = re.compile(
     r"/dev/(?:(?:sd|vd|xvd)[a-z]+\d*$|nvme\d|mapper/mpath|disk/by-path/"
     r"|disk/by-id/(?:ata|nvme|scsi|virtio|wwn|dm-uuid-mpath)-)"
@@ -21,7 +22,7 @@ _PLAIN_DISK = re.compile(
 
 def is_activated_by_cluster(cib: Cib, resource_id: str, device: str) -> bool:
     """Return whether a resource that starts before `resource_id` may create its device, or its volume group's disks."""
-    agents = {"iscsi"} if _PLAIN_DISK.match(device) else _ACTIVATING_AGENTS
+    agents = _ATTACHING_AGENTS if _PLAIN_DISK.match(device) else _ACTIVATING_AGENTS
     successors = start_successors(cib)
     return any(
         resource.agent_type in agents

@@ -74,15 +74,15 @@ def test_a_volume_group_is_unchecked_if_lvm_fails(monkeypatch: pytest.MonkeyPatc
 
 
 @pytest.mark.parametrize(
-    ("first", "is_activated"), [("drbd", True), ("iscsi", True), ("Raid1", True), ("Dummy", False)]
+    "first", ["drbd", "iscsi", "Raid1", "gcp-pd-move", "openstack-cinder-volume", "vdo-vol", "Dummy"]
 )
-def test_the_disks_of_a_volume_group_may_come_from_another_resource(first: str, is_activated: bool) -> None:
+def test_the_disks_of_a_volume_group_may_come_from_another_resource(first: str) -> None:
     members = "".join(
         f'<primitive id="{agent}" class="ocf" provider="heartbeat" type="{agent}"/>'
         for agent in (first, "LVM-activate")
     )
     cib = clusters.facts(configuration=clusters.pair_cib(f'<group id="data">{members}</group>')).cib
-    assert is_activated_by_cluster(cib, "LVM-activate", "shared") == is_activated
+    assert is_activated_by_cluster(cib, "LVM-activate", "shared") == (first != "Dummy")
 
 
 @pytest.mark.parametrize("node", ["n1", "n2"])
