@@ -8,6 +8,7 @@ import pytest
 from quorate.analysis.shell import run_crm
 from quorate.campaigns.crossed.campaign import run_seed
 from quorate.core.replication import apply, establish
+from quorate.model.cib import migrations
 from quorate.model.ids import SECOND
 from quorate.simulation.faults.nodes import PowerCut
 from quorate.simulation.faults.surroundings import Partition
@@ -115,7 +116,7 @@ def test_the_result_of_a_migration_ends_the_plan_that_has_given_it_up(new_target
 
 
 def without_probes_after_splits():
-    return mock.patch.object(establish, "probe_split_migrations", lambda *_: None)
+    return mock.patch.object(migrations, "probe_split_migrations", lambda *_: None)
 
 
 def fail_the_switch(cluster, duration_ns=5 * SECOND):
@@ -158,5 +159,5 @@ def test_the_record_of_an_abandoned_migration_does_not_restart_a_guest_that_a_pr
 
 def test_a_guest_is_probed_on_its_target_after_a_split_even_if_the_source_has_lost_its_record():
     values = ("guest", "moving", "move", "refresh", "no-command", "switch-down", "split", "isolation")
-    mutant = mock.patch.object(establish, "probe_unrecorded_arrivals", lambda *_: None)
+    mutant = mock.patch.object(migrations, "probe_unrecorded_arrivals", lambda *_: None)
     assert_catches(mutant, lambda: run_seed(93710429, run_crm, values).violation, "two-owners")

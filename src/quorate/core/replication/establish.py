@@ -33,9 +33,8 @@ from quorate.model.cib.holdings import reset_history_for_probing
 from quorate.model.cib.machine_kinds import record_machine_kind
 from quorate.model.cib.migrations import (
     find_split_arrivals,
-    probe_split_migrations,
+    probe_after_split,
     probe_unconfirmed_arrivals,
-    probe_unrecorded_arrivals,
 )
 from quorate.model.cib.options import literal_option_values
 from quorate.model.cib.private import publish_hidden_by_remotes
@@ -347,8 +346,7 @@ def establish_view_state(
     ):
         _mark_rebooted_lost(state)
     if plan.rules_version >= entries.SPLIT_MIGRATIONS:
-        probe_unrecorded_arrivals(state.cib, split_arrivals)
-        probe_split_migrations(state.cib, hellos, plan.members_with_own_history)
+        probe_after_split(state.cib, hellos, plan.members_with_own_history, split_arrivals)
     probe_unconfirmed_arrivals(state.cib)
     if plan.rules_version >= entries.MEMBERS_PRIVACY:
         publish_hidden_by_remotes(state.cib)

@@ -157,6 +157,14 @@ def assume_migrations_arrived(cib: Cib, node: str) -> None:
         history.append(history.makeelement("lrm_rsc_op", values))
 
 
+def probe_after_split(
+    cib: Cib, members: Collection[str], returned_nodes: Collection[str], arrivals: set[tuple[str, str]]
+) -> None:
+    """Probe wherever a guest may have arrived during a split. `arrivals` is the result of `find_split_arrivals`."""
+    probe_split_migrations(cib, members, returned_nodes)  # This comes first, because a mark erases a `migrate_to`.
+    probe_unrecorded_arrivals(cib, arrivals)
+
+
 def probe_split_migrations(cib: Cib, members: Collection[str], returned_nodes: Collection[str]) -> None:
     """Probe a guest on its target if its `migrate_to` may have ended while the two ends were in different partitions.
 

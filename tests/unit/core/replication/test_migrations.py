@@ -15,7 +15,12 @@ from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.digests import operation_digest
 from quorate.model.cib.holdings import possibly_active_resources, reset_history_for_probing
-from quorate.model.cib.migrations import find_split_arrivals, probe_split_migrations, probe_unrecorded_arrivals
+from quorate.model.cib.migrations import (
+    find_split_arrivals,
+    probe_after_split,
+    probe_split_migrations,
+    probe_unrecorded_arrivals,
+)
 from quorate.model.return_codes import OCF_REFUSED
 from tests.entries import make_request
 
@@ -257,3 +262,15 @@ def test_a_split_migration_is_remembered_whichever_end_provides_the_state(return
     assert ("monitor", "n2") not in cluster.tasks()
     probe_unrecorded_arrivals(cib, arrivals)
     assert ("monitor", "n2") in cluster.tasks()
+
+
+def test_a_probe_of_the_source_does_not_erase_its_migration_before_the_target_is_probed() -> None:
+    cluster = Cluster()
+    cluster.did("migrate_to", "n1")
+    cluster.did("stop", "n1")
+    other_partition = Cluster()
+    other_partition.did("stop", "n2")
+    status, path = cluster.state.cib.status, "node_state[@uname='n2']"
+    status.replace(status.find(path), other_partition.state.cib.status.find(path))
+    probe_after_split(cluster.state.cib, ("n1", "n2", "n3"), ("n1",), {("n1", "vm")})
+    assert {("monitor", "n1"), ("monitor", "n2")} <= {*cluster.tasks()}
