@@ -206,10 +206,13 @@ class RecurringMonitors:
         started_at = event.started_at if event else 0
         has_come_back = self._failure_onsets.has_come_back(resource_queue.resource_key)
         if has_come_back or monitor.last_result != outcome[:2]:
-            if monitor.last_result is not None and not is_failed_result(outcome[0], outcome[1], job.request.key):
+            has_recovered = monitor.last_result is not None and not is_failed_result(
+                outcome[0], outcome[1], job.request.key
+            )
+            if has_recovered:
                 self._effects.report("notice", "monitor-recovered", resource=job.request.resource, node=self.node)
             changed_at = started_at or self._result_log.wall_seconds(now)
-            if monitor.last_result is not None and changed_at <= monitor.changed_at:
+            if has_recovered or (monitor.last_result is not None and changed_at <= monitor.changed_at):
                 self._renew_call_id(job, monitor)
             monitor.last_result, monitor.changed_at = outcome[:2], changed_at
         if has_come_back or monitor.reported_outcome != outcome:
@@ -222,9 +225,10 @@ class RecurringMonitors:
             self._schedule_monitor(resource_queue, monitor, early_monitors.next_run_time(monitor, now))
 
     def _renew_call_id(self, job: AgentJob, monitor: RecurringMonitor) -> None:
-        """Make this result sort after the monitor's earlier ones, although the wall clock has not advanced since.
+        """Make this result sort after the monitor's earlier ones, whatever the wall clock says.
 
         The scheduler orders the results of one call by their times, and takes a later success for a recovery.
+        `holdings.newest_record` reads only the call IDs.
         """
         self._job_queues.last_call_id += 1
         job.call_id = monitor.call_id = self._job_queues.last_call_id

@@ -26,7 +26,7 @@ def test_a_monitor_comes_back_and_reports_changes_only() -> None:
         effects = rig.exit(run, rc, reason=reason, started_at=5_200 + rig.now // SECOND)
         assert len(all_of(effects, fx.SubmitEntry)) == news and only(effects, fx.SetTimer).name == timer.name
         if news:
-            assert (result(effects).rc, result(effects).call_id) == (rc, 1)
+            assert (result(effects).rc, result(effects).call_id) == (rc, 1 if rc else 2)
     assert rig.give(ev.TimerFired(name="executor-a:r:monitor:99")) == []
 
 
@@ -37,10 +37,21 @@ def test_when_only_the_reason_changes_the_time_of_the_change_stays() -> None:
     assert result(rig.exit(run, 7, reason="x", started_at=5_900)).changed_at == 5_100
 
 
+def test_a_recovery_gets_a_later_call_id_than_its_failure() -> None:
+    """Otherwise the failure can count as the newest record, and the running service as stopped."""
+    rig = ExecutorRig()
+    timer = only(rig.done(request("monitor", 10_000), started_at=5_100), fx.SetTimer)
+    call_ids = []
+    for rc, started_at in ((7, 5_110), (0, 5_120)):
+        run = only(rig.give(ev.TimerFired(name=timer.name)), fx.RunAgent)
+        call_ids.append(result(rig.exit(run, rc, started_at=started_at)).call_id)
+    assert call_ids == [1, 2]
+
+
 def test_a_change_that_is_not_later_by_the_wall_clock_gets_a_later_call_id() -> None:
     rig = ExecutorRig()
     timer = only(rig.done(request("monitor", 10_000), started_at=5_100), fx.SetTimer)
-    for rc, started_at, call_id in ((7, 5_100, 2), (0, 5_110, 2), (7, 1_000, 3), (0, 900, 4)):
+    for rc, started_at, call_id in ((7, 5_100, 2), (1, 5_110, 2), (7, 1_000, 3), (0, 900, 4)):
         run = only(rig.give(ev.TimerFired(name=timer.name)), fx.RunAgent)
         change = result(rig.exit(run, rc, started_at=started_at))
         assert (change.changed_at, change.call_id) == (started_at, call_id)
