@@ -265,6 +265,8 @@ class IncidentRecord(IncidentBuilder):
                 if draft.heading is not None and (is_sequel or self._is_repeat(draft, fact)):
                     return draft
         found = super()._find_active(fact)
+        if found is not None and found.heading is not None and fact.resource and len(self._drafts) > 1:
+            found = self._find_service_outage(fact) or found
         if found is None or found.heading is None:
             return found
         is_new_cause = is_external(fact) or (
@@ -282,6 +284,15 @@ class IncidentRecord(IncidentBuilder):
             return found if is_akin and not found.is_over(fact.at) else None
         is_busy = found.lost_nodes or found.has_work_in_flight(fact.at)
         return None if is_new_cause and not is_busy else found
+
+    def _find_service_outage(self, fact: Fact) -> IncidentDraft | None:
+        """Return the recent, open incident that began with a member of the same group or clone as the fact's resource."""
+        service = self._configuration.find_service(primitive_name(fact.resource))
+        for draft in reversed(self._drafts) if service else ():
+            if draft.heading is not None and draft.is_recent(fact.at) and draft.has_open_gap():
+                if self._configuration.find_service(primitive_name(draft.heading.facts[-1].resource)) == service:
+                    return draft
+        return None
 
     def _add_to_draft(self, fact: Fact, gaps: Sequence[TrackedInterruption]) -> None:
         draft = self._draft_for(fact)

@@ -20,8 +20,11 @@ from quorate.model.state.incidents import StoredRecord, decode_record, encode_re
 from .told import begun, dies, done, fact, typed
 
 
-def make_record(count: int = 2) -> IncidentRecord:
-    resources = "".join(f'<primitive id="r{n}" class="ocf" provider="p" type="T"/>' for n in range(count))
+def make_record(count: int = 2, *, in_pairs: bool = False) -> IncidentRecord:
+    parts = [f'<primitive id="r{n}" class="ocf" provider="p" type="T"/>' for n in range(count)]
+    if in_pairs:
+        parts = [f'<group id="g{n}">{parts[n]}{parts[n + 1]}</group>' for n in range(0, count, 2)]
+    resources = "".join(parts)
     sections = f"<crm_config/><nodes/><resources>{resources}</resources><constraints/>"
     cib = Cib.parse(
         f'<cib epoch="1" num_updates="0" admin_epoch="0"><configuration>{sections}</configuration><status/></cib>'.encode()
@@ -172,3 +175,26 @@ def test_a_fencing_belongs_to_the_failure_on_its_target_whatever_comes_between(o
         record.add(step, str(step.at))
     (incident,) = (item for item in record.list_incidents(104 * SECOND) if item.facts[0].resource == "r0")
     assert [step.kind for step in incident.facts[-2:]] == [FactKind.FENCING_REQUESTED, FactKind.FENCED]
+
+
+@pytest.mark.parametrize("has_member_failed", [False, True])
+def test_groups_that_fail_within_seconds_keep_their_own_steps_and_downtime(has_member_failed: bool) -> None:
+    record = make_record(4, in_pairs=True)
+    steps = [dies(100, "n1", "r0"), dies(101, "n1", "r2"), *[dies(101.5, "n1", "r1")] * has_member_failed]
+    for first, second, slow_s in (("r0", "r1", 40), ("r2", "r3", 1)):
+        steps += [*done(102, "stop", "n1", second), *done(103, "stop", "n1", first)]
+        steps += [*done(104, "start", "n1", first), *done(105, "start", "n1", second, took_s=slow_s)]
+    for step in sorted(steps, key=lambda step: step.at):
+        record.add(step, f"{step.resource} {step.at}")
+    incidents = record.list_incidents(200 * SECOND)
+    assert [{step.resource for step in incident.facts} for incident in incidents] == [{"r0", "r1"}, {"r2", "r3"}]
+    assert [incident.downtime_ns(0)[0] // SECOND for incident in incidents] == [42, 3]
+
+
+def test_an_old_outage_of_a_member_does_not_take_the_move_of_its_group() -> None:
+    record = make_record(4, in_pairs=True)
+    steps = [dies(100, "n1", "r1"), *done(101, "stop", "n1", "r1"), typed(500, "crm node standby n1")]
+    for step in (*steps, begun(501, "stop", "n1", "r3"), begun(501, "stop", "n1", "r0")):
+        record.add(step, f"{step.resource} {step.at}")
+    incidents = record.list_incidents(502 * SECOND)
+    assert [{gap.resource for gap in incident.interruptions} for incident in incidents] == [{"r1"}, {"r0", "r3"}]
