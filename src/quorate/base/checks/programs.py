@@ -36,6 +36,8 @@ _SANDBOX_SETUP_SECONDS = 60  # for a sandbox on a very busy node
 _DRAIN_SECONDS = 1  # for the output of a killed program, whose children may hold the pipes open
 _REASON_LENGTH_MAX = 300
 
+_killed_children: list[subprocess.Popen[bytes]] = []  # These had not exited when `_execute` returned.
+
 
 class NotChecked(Exception):
     """The program was not run. The caller must report `reason`, because an unknown result must not count as a pass."""
@@ -140,6 +142,12 @@ def output(argv: Sequence[str]) -> str:
     return run(argv).out
 
 
+def list_stuck_pids() -> list[int]:
+    """Return the programs that have timed out and outlive SIGKILL, as while a multipath disk queues their I/O."""
+    _killed_children[:] = [child for child in _killed_children if child.poll() is None]
+    return [child.pid for child in _killed_children]
+
+
 def _parse_sandbox_reply(result: ProgramResult) -> ProgramResult:
     try:
         reply = decode_json(result.data)
@@ -173,7 +181,8 @@ def _execute(
         return ProgramResult(code=-1, errors=str(error.strerror))
     code: int | None = None
     data = errors = b""
-    with child:
+    with contextlib.ExitStack() as stack:
+        stack.enter_context(child)  # On exit, this waits for the program without a limit.
         try:
             data, errors = child.communicate(stdin or None, timeout=seconds)
             code = child.returncode
@@ -184,4 +193,9 @@ def _execute(
             os.killpg(child.pid, signal.SIGKILL)
             with contextlib.suppress(subprocess.TimeoutExpired):
                 data, errors = child.communicate(timeout=_DRAIN_SECONDS)
+            if child.poll() is None:
+                stack.pop_all()
+                _killed_children.append(child)
+                for pipe in filter(None, (child.stdin, child.stdout, child.stderr)):
+                    pipe.close()
     return ProgramResult(code=code, data=data[:bytes_max], errors=errors[:OUTPUT_BYTES_MAX].decode(errors="replace"))

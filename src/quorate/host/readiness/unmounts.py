@@ -17,6 +17,8 @@ import signal
 from collections.abc import Iterator
 from pathlib import Path
 
+from quorate.base.checks.programs import list_stuck_pids
+
 from . import CHECK_LOCK_FILE
 from .network import with_descendants
 
@@ -56,9 +58,17 @@ def watch_for_unmounts(run_directory: Path) -> Iterator[None]:
 
 
 def _end_descendants() -> None:
+    """Kill all descendants and wait for them, except for a program that has timed out and outlives SIGKILL.
+
+    The processes inside a sandbox are never among the exceptions, because they are not children of `programs.run`.
+    """
     with contextlib.suppress(ChildProcessError):
         while True:
-            for pid in with_descendants([os.getpid()]) - {os.getpid()}:
+            stuck_pids = set(list_stuck_pids())
+            pids = with_descendants([os.getpid()]) - {os.getpid()}
+            if stuck_pids and pids <= stuck_pids:
+                return
+            for pid in pids:
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGKILL)
             os.wait()

@@ -8,12 +8,15 @@ from __future__ import annotations
 import os
 import re
 import struct
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
 from quorate.base.checks.programs import NotChecked, run
 from quorate.base.checks.trusted_paths import foreign_writer
+from quorate.host.readiness import CHECK_LOCK_FILE
 from quorate.model.words import in_words
 from tests import REPO_ROOT
 from tests.messages import has_message
@@ -105,6 +108,28 @@ def test_no_check_starts_a_program_in_another_way() -> None:
 )
 def test_another_way_would_be_found(line: str) -> None:
     assert starts_programs(line)
+
+
+UNKILLABLE = """
+import os, pathlib, sys
+from quorate.base.checks import programs
+from quorate.host.readiness.unmounts import watch_for_unmounts
+
+kill, programs._DRAIN_SECONDS = os.kill, 0.01
+os.kill = os.killpg = lambda *_: None
+with watch_for_unmounts(pathlib.Path(sys.argv[1])):
+    assert programs.run(["sleep", "10"], seconds=0.01).code is None
+(pid,) = programs.list_stuck_pids()
+kill(pid, 9)
+os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT)
+assert not programs.list_stuck_pids()
+"""
+
+
+def test_a_program_that_outlives_sigkill_does_not_hold_up_the_check(tmp_path: Path) -> None:
+    """That happens while a multipath disk queues I/O. The script has its own process, as a readiness check does."""
+    (tmp_path / CHECK_LOCK_FILE).touch()
+    subprocess.run([sys.executable, "-c", UNKILLABLE, tmp_path], check=True)
 
 
 def writer(path: Path, uid: int = 0) -> str:
