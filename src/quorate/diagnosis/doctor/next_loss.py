@@ -17,6 +17,7 @@ import msgspec
 from quorate.core.scheduler import Cluster, unpack
 from quorate.core.scheduler.cluster import Cause, Node, Resource, ResourceVariant, Role
 from quorate.core.scheduler.cluster.queries import current_role, is_colocated
+from quorate.core.scheduler.drbd import find_obstacles
 from quorate.core.scheduler.prospects import Prospects, is_node_available, promotion_score_on
 from quorate.diagnosis.prediction import (
     Fate,
@@ -115,7 +116,7 @@ def _pinned_by_constraints(prospects: Prospects, rsc: Resource) -> PinnedService
         return None
     (node,) = serving_nodes
     if _allowed_nodes(prospects, rsc, {rsc.index: _all_node_indexes(prospects.cluster)}) - {node.index}:
-        return _pinned_by_promotion(prospects.cluster, rsc, node)
+        return _pinned_by_promotion(prospects, rsc, node)
     if _allowed_nodes(prospects, rsc, None) - {node.index}:
         return None  # this is reported for the resource that it must run with
     other_nodes = [
@@ -245,18 +246,41 @@ def _allowed_nodes(prospects: Prospects, rsc: Resource, cache: dict[int, set[int
     return allowed
 
 
-def _pinned_by_promotion(cluster: Cluster, rsc: Resource, node: Node) -> PinnedService | None:
-    """Return a `PinnedService` if the promotion scores forbid promoting any other instance, or else None."""
+def _pinned_by_promotion(prospects: Prospects, rsc: Resource, node: Node) -> PinnedService | None:
+    """Return a `PinnedService` if promotion scores or locations forbid promoting any other instance, or else None."""
     if rsc.kind is not ResourceVariant.CLONE or not rsc.promotable:
         return None
+    cluster = prospects.cluster
     scores = {
         host.name: promotion_score_on(cluster, child, host) for child in rsc.children for host in _running_nodes(child)
     }
     other_node_names = tuple(name for name in scores if name != node.name)
     promotable_nodes = [name for name, score in scores.items() if score is not None and score >= 0]
-    if promotable_nodes != [node.name] or not other_node_names:
+    if not other_node_names:
         return None
-    return PinnedService(service=rsc.id, node=node.name, reason="unready", obstacles=other_node_names)
+    if promotable_nodes == [node.name]:
+        return PinnedService(service=rsc.id, node=node.name, reason="unready", obstacles=other_node_names)
+    bans = _find_promotion_bans(prospects, rsc)
+    # If the promoted instance has no score either, locations decide, and a missing score excludes no node.
+    candidates = [name for name in other_node_names if name in promotable_nodes or node.name not in promotable_nodes]
+    if node.name in bans or not bans.keys() >= {*candidates}:
+        return None
+    if manual_bans := tuple(name for name in candidates if bans[name].startswith(_CLI_PREFIX)):
+        return PinnedService(service=rsc.id, node=node.name, reason="banned", obstacles=manual_bans)
+    return PinnedService(service=rsc.id, node=node.name, reason="configured", obstacles=tuple(candidates))
+
+
+def _find_promotion_bans(prospects: Prospects, clone: Resource) -> dict[str, str]:
+    """Return the ID of a location that bans the promoted role, by node. DRBD's bans have a point of their own."""
+    obstacles = find_obstacles(prospects.cluster, prospects.constraints, clone)
+    fenced_names = {obstacle.node for obstacle in obstacles if obstacle.kind == "banned"}
+    return {
+        node.name: location.id
+        for location in prospects.constraints.locations.get(clone, ())
+        if location.role is Role.PROMOTED
+        for node, score in location.scores.items()
+        if score <= -INFINITY and node.name not in fenced_names
+    }
 
 
 def _with_descendants(rsc: Resource) -> Iterator[Resource]:
