@@ -14,7 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from quorate.model.return_codes import OP_STATUS_COMPLETE, OP_STATUS_PENDING
+from quorate.model.return_codes import OCF_DEGRADED, OCF_DEGRADED_PROMOTED, OP_STATUS_COMPLETE, OP_STATUS_PENDING
 
 from . import status
 from .document import Cib, Element
@@ -61,6 +61,30 @@ def hand_over_history(cib: Cib, node: str, active_resources: Collection[str], *,
             if not record.get("id", "").endswith(kept_suffixes):
                 history.remove(record)
     reset_history_for_probing(cib, node, kept_resources={history.get("id", "") for history in kept_histories})
+
+
+def drop_past_monitor_failures(cib: Cib, node: str) -> None:
+    """Drop the failure record of each recurring monitor that has succeeded since, or was only degraded.
+
+    Call this before `hand_over_history`, which removes the later success. The record alone would count as a new
+    failure, or as a monitor that still runs. It stays if the resource has been started, stopped or given a role since.
+    """
+    for history in _histories(cib, node):
+        failure = _latest_record(history, ("_last_failure_0",))
+        last_operation = _latest_record(history, ("_last_0", "_migrate_from_0"))
+        if failure is None or last_operation is None or failure.get("interval", "0") == "0":
+            continue
+        is_degraded = numeric_attribute(failure, "rc-code") in (OCF_DEGRADED, OCF_DEGRADED_PROMOTED)
+        has_recovered = any(
+            record.get("id") == failure.get("operation_key") and _recency(record) > _recency(failure)
+            for record in history
+        )
+        if (is_degraded or has_recovered) and _recency(failure) > _recency(last_operation):
+            history.remove(failure)
+
+
+def _recency(record: Element) -> tuple[int, int]:
+    return numeric_attribute(record, "call-id"), numeric_attribute(record, "last-rc-change")
 
 
 def active_on(cib: Cib, node: str) -> dict[str, bool]:

@@ -7,7 +7,13 @@ import pytest
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import status
-from quorate.model.cib.handovers import RELOAD_ATTRIBUTE, active_on, hand_over_history, highest_call_id
+from quorate.model.cib.handovers import (
+    RELOAD_ATTRIBUTE,
+    active_on,
+    drop_past_monitor_failures,
+    hand_over_history,
+    highest_call_id,
+)
 from quorate.model.cib.holdings import may_be_running
 from quorate.model.cib.private import set_private_attribute
 from quorate.model.cib.status_marks import is_awaiting_probe
@@ -120,6 +126,45 @@ def test_what_the_node_did_while_it_was_isolated_is_probed(known: str, active: t
     bus.views(bus.names)
     for member in bus.members.values():
         assert records(member.replica.state) == [], member.name
+
+
+@pytest.mark.parametrize(
+    ("rules", "results", "is_kept"),
+    [
+        (entries.PAST_FAILURES, (0, 7, 0), False),
+        (entries.PAST_FAILURES, (7, 0), False),
+        (entries.PAST_FAILURES, (0, 190), False),
+        (entries.PAST_FAILURES, (0, 7, "start", 0), True),
+        (entries.PAST_FAILURES - 1, (0, 7, 0), True),
+    ],
+)
+def test_a_failure_that_is_over_neither_restarts_the_service_nor_replaces_its_monitor(
+    monkeypatch: pytest.MonkeyPatch, rules: int, results: tuple[int | str, ...], is_kept: bool
+) -> None:
+    monkeypatch.setattr(entries, "RULES", rules)
+    bus = Bus(3)
+    bus.views(bus.names)
+    bus.submit("n1", change(1, section="resources", xml=IP))
+    bus.run()
+    for member in bus.members.values():
+        state = member.replica.state
+        for result in ("start", *results):
+            done(state, result) if isinstance(result, str) else done(state, "monitor", result, interval_ms=10_000)
+        set_private_attribute(state.cib, "n2", RELOAD_ATTRIBUTE, "1")
+    bus.boot("n2", 2, incarnation=2, boot_id="boot-n2-1").replica.active_resources = lambda: ("ip",)
+    bus.views(["n1", "n3"])
+    bus.views(bus.names)
+    for member in bus.members.values():
+        assert records(member.replica.state) == [("start", "0"), *[("monitor", "7")] * is_kept], member.name
+
+
+def test_a_failure_that_is_not_over_outlives_a_reload() -> None:
+    state = cluster()
+    done(state, "start")
+    for rc in (0, 7, 0, 1):
+        done(state, "monitor", rc, interval_ms=10_000)
+    drop_past_monitor_failures(state.cib, "n2")
+    assert ("monitor", "1") in records(state)
 
 
 def test_call_numbers_continue() -> None:
