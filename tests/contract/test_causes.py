@@ -149,8 +149,10 @@ def test_a_firewall_in_one_direction_a_dead_port_and_a_hung_node(scene: Scene) -
     line = scene.hears("n1", "cause-one-way-blocked", "n2 answers a ping")
     assert f"UDP port {PORT}" in line
     assert f"The machine at {address(1)} answers" in scene.hears("n2", "cause-blocked")
+    scene.mark()
     scene.network.open_firewall("n2")
-    scene.whole()
+    scene.hears("n2", "link-up", "n1")  # n3 has forwarded meanwhile, so the membership need not have changed.
+    scene.mark()
     scene.network.run("switch", "ip", "link", "set", "n3", "down")
     scene.hears("n3", "cause-own-port")
     assert f"Nothing answers at {address(3)} on link net, while others do" in scene.hears("n1", "cause-peer-missing")

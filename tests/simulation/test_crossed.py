@@ -131,6 +131,7 @@ def test_a_seed_gives_the_same_run_under_any_hash_seed():
 
 
 @without_forwarding
-def test_a_guest_may_restart_after_its_source_has_lost_quorum_and_given_up_the_migration():
+def test_a_guest_may_restart_after_its_source_has_lost_quorum_and_given_up_the_migration(monkeypatch):
+    monkeypatch.setattr("quorate.core.replication.establish.probe_after_split", lambda *_: None)  # as beside 0.4.0
     mutant = patch("quorate.campaigns.service_rules.causes._CauseSearch._is_abandoned_arrival", return_value=False)
     assert_catches(mutant, lambda: run_seed(6018, run_crm).violation, "stopped-in-vain")

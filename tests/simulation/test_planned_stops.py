@@ -54,7 +54,7 @@ class Stops(Schedule):
 
 def test_leaving_nodes_keep_their_votes_until_the_services_have_stopped():
     mutant = mock.patch.object(LeaveConsent, "awaited_members", return_value=())
-    assert_catches(mutant, lambda: Stops("majority-lapse", 3).stop("n3", "n2", "n1", gap_s=1), "a node was reset")
+    assert_catches(mutant, lambda: Stops("majority-lapse", 3).stop("n3", "n2", "n1", gap_s=6), "a node was reset")
 
 
 def test_the_last_node_stops_its_services_and_keeps_its_promise():

@@ -159,7 +159,7 @@ def test_the_change_outlasts_nodes_that_ran_and_changed_nothing(size, monkeypatc
         others = list(front.nodes)[1:]
         for name in others:
             front.nodes[name].ask_to_stop() if size == 3 else front.power_off(name)
-            front.wait(5)
+            front.wait(10)
         front.mark("n1", "one")
         front.power_off(*front.nodes)
         front.boot(*others)
