@@ -183,7 +183,7 @@ def node_context(settings: Settings, paths: Places) -> Surroundings:
 UNTESTED_KINDS = ("disk",)
 STALE_PROBLEM = (
     "it knows a newer configuration and refuses its vote; if another cluster uses this lock, take a new one; "
-    "after a restore or a rebuild, run `quorate arbiters --reset` (`quorate arbiter add` offers that itself; any other "
+    "after a restore or a rebuild, run `quorate arbiters --reset` (adding an arbiter offers that itself; any other "
     "change to this arbiter is first made with --force)"
 )
 
