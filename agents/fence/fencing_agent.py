@@ -16,7 +16,7 @@ import os
 import sys
 import time
 
-VERSION = "0.4.0"  # quorate's release. This file runs without quorate, so a test keeps the two equal.
+VERSION = "0.5.0"  # quorate's release. This file runs without quorate, so a test keeps the two equal.
 ON, OFF, FAILED = 0, 2, 1
 POWER = ("on", "off", "reboot")
 _SUCCESS_TEXTS = {"on": "Powered ON", "off": "Powered OFF", "reboot": "Rebooted"}

@@ -8,4 +8,4 @@ from quorate._commit import read_commit
 
 _COMMIT = read_commit(_build.package_directory())
 
-FULL_VERSION = f"{__version__}+g{_COMMIT}" if _COMMIT else __version__  # such as 0.4.0+g1a2b3c4d
+FULL_VERSION = f"{__version__}+g{_COMMIT}" if _COMMIT else __version__  # such as 0.5.0+g1a2b3c4d

@@ -1,6 +1,6 @@
 namespace: quorate
 name: ha
-version: 0.4.0
+version: 0.5.0
 readme: README.md
 description: Set up and change high-availability clusters with quorate
 authors:
