@@ -59,7 +59,8 @@ def list_documents(reply: Any) -> Iterator[tuple[str, Any]]:
     yield "explain", json.loads(format_overview(cib.copy().root, now, reply, True))
     facts = clusters.facts(configuration=cib, running_cluster=doctor.RunningClusterFacts(status=reply), now=now)
     yield "doctor", [{"code": finding.code} for finding in doctor.examine_cluster(facts).findings]
-    for name in (rsc.id for rsc in snapshot.cluster.resources if not rsc.is_fencing_device):
+    cluster = snapshot.cluster if hasattr(snapshot, "cluster") else snapshot.ws  # It was renamed in 0.5.0.
+    for name in (rsc.id for rsc in cluster.resources if not rsc.is_fencing_device):
         text = format_explanation(cib.copy().root, now, name, None, True, reply.wait_reasons)
         yield f"explain {name}", json.loads(text)
         yield f"/resources/{name}/why", msgspec.to_builtins(explain_placement(snapshot, name))

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from tests import REPO_ROOT
 
-RELEASES = {"0.2.0": "cea87e147", "0.3.0": "25be449b0"}
+RELEASES = {"0.2.0": "cea87e147", "0.3.0": "25be449b0", "0.4.0": "c1dfdbae3"}
 _DIRECTORY = Path(__file__).parent
 
 

@@ -20,6 +20,7 @@ CORRECTIONS = {
     "0.3.0": {
         r"its stop has failed: \S+/why \S+ why.best$": "The node of a failed stop has -INFINITY, and is not the best.",
     },
+    "0.4.0": {},
 }
 
 
