@@ -207,15 +207,30 @@ def _list_threshold_bans(cluster: Cluster, restrictions: Restrictions) -> Iterat
 
 
 def _count(restrictions: Restrictions, rsc: Resource, node: Node) -> int:
-    """Return the fail count, without a late start failure whose ban is waived."""
+    """Return the fail count, without ignored monitors, and without a late start failure whose ban is waived."""
     count, name = fail_count(rsc, node).count, fail_count_name(rsc)
     if count and name in restrictions.waived_bans and name in list_waivable_bans(node.attributes):
-        return sum(
+        count = sum(
             score_or_zero(value)
             for attribute, value in node.attributes.items()
             if attribute.startswith(f"fail-count-{name}#") and not attribute.endswith("#start_0")
         )
-    return count
+    return count - _count_ignored(rsc, node) if 0 < count < INFINITY else count
+
+
+def _count_ignored(rsc: Resource, node: Node) -> int:
+    """Return the part of the fail count that comes from recurring operations with `on-fail=ignore`.
+
+    `failure_ignored` needs the failure's entry. Unlike in Pacemaker, the count outlives that if a manager is replaced.
+    """
+    if node.index not in rsc.fail_counts or rsc.fail_counts[node.index].is_expired:
+        return 0
+    recurring = {(op.name, op.interval_ms) for op in rsc.configured_operations if op.name and op.interval_ms}
+    return sum(
+        score_or_zero(node.attributes.get(f"fail-count-{fail_count_name(rsc)}#{task}_{interval_ms}", "0"))
+        for task, interval_ms in recurring
+        if operation_settings(rsc, node, task, interval_ms).on_fail is OnFail.IGNORE
+    )
 
 
 def _list_revision_bans(cluster: Cluster, restrictions: Restrictions) -> Iterator[_Ban]:
