@@ -51,3 +51,14 @@ def test_an_ignored_monitor_does_not_excuse_the_failures_of_another():
     cluster.nodes["n1"].set_attribute("count", "fail-count-site#monitor_60000", "1")
     cluster.wait(3 * SECOND)
     assert cluster.owners("site") == ["edge"]
+
+
+@pytest.mark.parametrize("on_fail", ["ignore", "restart"])
+def test_a_monitor_that_fails_during_a_reload_runs_again(on_fail):
+    cluster, fault = form("n1", on_fail)
+    replace_manager(cluster)
+    fault.end(cluster)
+    cluster.wait(3 * SECOND)
+    history = status.find_history(cluster.nodes["n2"].manager.state.cib, "n1", "site")
+    assert history.find("*[@id='site_monitor_2000'][@rc-code='0']") is not None, "unmonitored"
+    assert (cluster.owners("site"), cluster.changes) == (["n1"], [])

@@ -124,7 +124,7 @@ FENCE_OUTCOMES = 22  # The result of a fencing says what it proves about the tar
 KEPT_MIGRATION_FAILURES = 22  # The status section keeps a failed migration after the guest has been recovered.
 CLEARED_MONITORS = 22  # A cleanup that keeps the history of a remote node still removes the monitors that it cancels.
 SPLIT_MIGRATIONS = 22  # A guest whose migration has ended during a split is probed on its target.
-PAST_FAILURES = 22  # A reload drops the record of a monitor's failure that is over.
+PAST_FAILURES = 22  # A reload drops the record of a monitor's failure that is over, and marks any other.
 REQUEST_BATCHES = 22  # The DC of a large view sends its requests for actions in batches.
 # The newest rule version that this release supports. Each shared setting has a rule version too.
 RULES = max(MACHINE_KINDS, *(key.rules for key in SHARED_KEYS.values()))

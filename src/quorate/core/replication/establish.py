@@ -28,7 +28,7 @@ from quorate.model.cib import status
 from quorate.model.cib.confirmed_nodes import read_confirmed_nodes, write_confirmed_nodes
 from quorate.model.cib.cores import record_cores
 from quorate.model.cib.document import VERSION_MAX
-from quorate.model.cib.handovers import drop_past_monitor_failures, hand_over_history, is_reloading
+from quorate.model.cib.handovers import drop_past_monitor_failures, hand_over_history, is_reloading, mark_ended_monitors
 from quorate.model.cib.holdings import reset_history_for_probing
 from quorate.model.cib.machine_kinds import record_machine_kind
 from quorate.model.cib.migrations import (
@@ -442,6 +442,7 @@ def _admit_member(
         ):
             if plan.rules_version >= entries.PAST_FAILURES:
                 drop_past_monitor_failures(state.cib, hello.node)
+                mark_ended_monitors(state.cib, hello.node)
             hand_over_history(
                 state.cib, hello.node, hello.active, trust_migrations=plan.rules_version >= entries.TRUE_HISTORIES
             )

@@ -21,7 +21,7 @@ from .document import Cib, Element
 from .holdings import ARRIVING_FROM_ATTRIBUTE, newest_record, numeric_attribute, reset_history_for_probing
 from .private import get_any_attribute
 from .remotes import is_connection_element
-from .status_marks import is_awaiting_probe
+from .status_marks import MONITOR_ENDED_ATTRIBUTE, is_awaiting_probe
 
 RELOAD_ATTRIBUTE = "#reload"  # Its value is the time at which it was set.
 STOPPED, STARTED, PROMOTED = "stopped", "started", "promoted"
@@ -81,6 +81,14 @@ def drop_past_monitor_failures(cib: Cib, node: str) -> None:
         )
         if (is_degraded or has_recovered) and _recency(failure) > _recency(last_operation):
             history.remove(failure)
+
+
+def mark_ended_monitors(cib: Cib, node: str) -> None:
+    """Mark the remaining failure records of recurring monitors, so that the scheduler starts those monitors again."""
+    for history in _histories(cib, node):
+        failure = _latest_record(history, ("_last_failure_0",))
+        if failure is not None and failure.get("interval", "0") != "0":
+            failure.set(MONITOR_ENDED_ATTRIBUTE, "true")
 
 
 def _recency(record: Element) -> tuple[int, int]:

@@ -1,7 +1,8 @@
-"""The marks that quorate adds to Pacemaker's status section. There are four kinds, each explained below:
+"""The marks that quorate adds to Pacemaker's status section. Each kind is explained below:
 - pending: quorate, and not Pacemaker, has requested the operation, and it has no result yet.
 - never seen: the agent has only failed on this node since it booted, so nothing suggests that the resource runs there.
 - possibly running (stored as `sought`): the resource may run on the node, nothing else is known, and it must be probed.
+- ended monitor: the recurring monitor whose failure is recorded no longer runs.
 - the reason why an operation failed, in a form that can be translated.
 """
 
@@ -105,6 +106,11 @@ def clear_possibly_running(history: Element) -> None:
     """Remove the mark "possibly running", because an operation is being recorded for it."""
     if POSSIBLY_RUNNING_ATTRIBUTE in history.attrib:
         del history.attrib[POSSIBLY_RUNNING_ATTRIBUTE]
+
+
+# Ended monitor. A failure record also stands for its recurring monitor. A reload keeps the record but ends the monitor.
+
+MONITOR_ENDED_ATTRIBUTE = "monitor-ended"  # An attribute of such a record. The next failure replaces it.
 
 
 # Failed migration. An `lrm_resource` keeps a copy of such a record in attributes (see `failed_migrations`).

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from quorate.model.cib.status_marks import MONITOR_ENDED_ATTRIBUTE
 from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_OK, OCF_PROMOTED, OP_STATUS_CANCELLED, OP_STATUS_COMPLETE
 from quorate.model.sentences import say
 
@@ -163,6 +164,7 @@ def _list_active(rsc: Resource, node: Node) -> list[Operation]:
         op
         for op in current_run(rsc, node)
         if op.interval_ms and op.task not in _ONE_TIME_TASKS and op.status != OP_STATUS_CANCELLED and not op.expired
+        if op.xml.get(MONITOR_ENDED_ATTRIBUTE) is None
     ]
 
 
