@@ -74,3 +74,12 @@ def test_the_dc_pauses_before_it_asks_an_executor_again_that_still_waits_for_the
         assert codes.count("fencing-void") == 1, "restless"
 
     assert_catches(mock.patch.object(FenceRequester, "_is_postponed_elsewhere", lambda *_: False), scenario, "restless")
+
+
+@pytest.mark.parametrize("is_lost", [False, True])
+def test_the_log_names_a_fencing_only_if_the_reloading_node_does_not_return(is_lost):
+    patient, plans = PatientCluster(), []
+    patient.on_report = lambda _, report: report.code == "transition-begun" and plans.append(report.fields["plan"])
+    reload(patient, "n1", patient.nodes["n1"].power_off if is_lost else lambda: None, 0.05)
+    patient.wait(8)
+    assert [plan for plan in plans if "fence" in plan] == ["fence n1; start web on n2"] * is_lost

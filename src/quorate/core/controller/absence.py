@@ -24,6 +24,7 @@ from quorate.core.lost_nodes.partition_waits import PartitionWaits
 from quorate.core.quorum.conditions import Presence, blocks_failover
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
+from quorate.model.cib.handovers import is_reloading
 from quorate.model.cib.status import get_attribute
 from quorate.model.ids import MILLISECOND
 from quorate.model.options import ClusterOptions
@@ -142,6 +143,11 @@ class AbsentNodeWaits:
         """Return the nodes that are held now, for the next scheduler input, and remember them."""
         self._marked_nodes = self._held_nodes(situation, now, state)
         return self._marked_nodes
+
+    def list_reloading_nodes(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> list[str]:
+        """Return the nodes that the scheduler saw as held, that still are, and that have announced a reload."""
+        held_nodes = self._marked_nodes and self._marked_nodes & self._held_nodes(situation, now, state)
+        return [name for name in sorted(held_nodes) if is_reloading(state.cib, name)]
 
     def pop_released_nodes(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> frozenset[str]:
         """Remove and return the nodes that the scheduler saw as held and that are no longer held."""

@@ -488,7 +488,8 @@ class Controller(ManagerPart):
         self._set_recheck(graph, now, state)
         causes, self._runs.causes = self._runs.causes, []
         if graph.synapses:
-            self._effects.append(plan_reports.report_transition(transition, causes, input_name))
+            reloading_nodes = self._absent_node_waits.list_reloading_nodes(situation, now, state)
+            self._effects.append(plan_reports.report_transition(transition, causes, input_name, reloading_nodes))
         if self._runs.reason:
             # Too many results in a row were stale, so this stale graph is used: starting its first actions is better
             # than starting none. They are not started if an operation has finished that the graph does not know of,

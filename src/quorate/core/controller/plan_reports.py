@@ -6,7 +6,7 @@ The length of a line does not depend on the size of the cluster. No decision dep
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
@@ -52,9 +52,11 @@ def has_work(graph: Graph) -> bool:
     return any(action.kind is not ActionKind.PSEUDO for synapse in graph.synapses for action in synapse.actions)
 
 
-def report_transition(transition: Transition, causes: Sequence[str], input_name: str) -> fx.Report:
+def report_transition(
+    transition: Transition, causes: Sequence[str], input_name: str, reloading_nodes: Collection[str]
+) -> fx.Report:
     graph = transition.graph
-    severity, plan = "notice", format_plan(graph)
+    severity, plan = "notice", format_plan(graph, reloading_nodes)
     if not plan:
         operations = {action.operation for synapse in graph.synapses for action in synapse.actions}
         plan = "; ".join(text for operation, text in _ROUTINE_STEPS.items() if operation in operations)
@@ -69,8 +71,11 @@ def report_transition(transition: Transition, causes: Sequence[str], input_name:
     return fx.Report(severity=severity, code="transition-begun", fields=fields)
 
 
-def format_plan(graph: Graph) -> str:
-    """Return what a graph does to nodes and services, such as "fence n1; move data, web from n1 to n2"."""
+def format_plan(graph: Graph, reloading_nodes: Collection[str] = ()) -> str:
+    """Return what a graph does to nodes and services, such as "fence n1; move data, web from n1 to n2".
+
+    The fencing of `reloading_nodes` is held. If one does not return, the end of that wait begins another transition.
+    """
     names_by_step: dict[tuple[str, str], list[str]] = defaultdict(list)  # by the words before and after the names
     nodes_by_resource: dict[str, dict[str, list[str]]] = defaultdict(dict)  # and by operation
     for synapse in graph.synapses:
@@ -79,8 +84,10 @@ def format_plan(graph: Graph) -> str:
             if action.kind is ActionKind.RESOURCE and action.operation in _CHANGING_OPERATIONS:
                 nodes_by_resource[action.resource or ""].setdefault(action.operation, []).append(node)
             elif action.kind is ActionKind.CLUSTER and action.operation == "stonith":
-                is_unfencing = action.attributes.get("CRM_meta_stonith_action") == "on"
-                names_by_step["unfence" if is_unfencing else "fence", ""].append(node)
+                if action.attributes.get("CRM_meta_stonith_action") == "on":
+                    names_by_step["unfence", ""].append(node)
+                else:
+                    names_by_step["await the reload of" if node in reloading_nodes else "fence", ""].append(node)
             elif action.operation == "do_shutdown":
                 names_by_step["let", " leave"].append(node)
     for resource, nodes_by_operation in nodes_by_resource.items():
