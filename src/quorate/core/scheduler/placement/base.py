@@ -34,6 +34,7 @@ from ..cluster.queries import (
     fail_count_name,
     guest_connection_in,
     hard_error_scope,
+    history_on,
     is_colocated,
     operation_settings,
     primitives_below,
@@ -219,16 +220,17 @@ def _count(restrictions: Restrictions, rsc: Resource, node: Node) -> int:
 
 
 def _count_ignored(rsc: Resource, node: Node) -> int:
-    """Return the part of the fail count that comes from recurring operations with `on-fail=ignore`.
+    """Return the part of the fail count that comes from recurring operations with `on-fail=ignore`, and has no entry.
 
     `failure_ignored` needs the failure's entry. Unlike in Pacemaker, the count outlives that if a manager is replaced.
     """
     if node.index not in rsc.fail_counts or rsc.fail_counts[node.index].is_expired:
         return 0
+    recorded = {(op.task, op.interval_ms) for op in history_on(rsc, node) if op.id.endswith("_last_failure_0")}
     recurring = {(op.name, op.interval_ms) for op in rsc.configured_operations if op.name and op.interval_ms}
     return sum(
         score_or_zero(node.attributes.get(f"fail-count-{fail_count_name(rsc)}#{task}_{interval_ms}", "0"))
-        for task, interval_ms in recurring
+        for task, interval_ms in recurring - recorded
         if operation_settings(rsc, node, task, interval_ms).on_fail is OnFail.IGNORE
     )
 
