@@ -203,3 +203,10 @@ def test_two_reasons_are_both_reported_and_the_first_has_its_remedy() -> None:
     assert has_message(text, "why.undefended") and "pingd is not set" in text
     commands = [line for line in remedy(inputs, proof, NO_FAULT_KEY) if not line.startswith("#")]
     assert commands[-1] == "crm configure property stonith-enabled=true"
+
+
+@pytest.mark.parametrize("action", ["status", "diag"])
+def test_a_reboot_that_is_mapped_to_an_action_without_effect_is_not_proved_safe(action: str) -> None:
+    inputs = given(cib(device("power", "fence_virsh", pcmk_host_list="db1 db2", pcmk_reboot_action=action), WEB))
+    fault = "every heartbeat link fails"
+    assert only(played(inputs, fault), fault).outcome is FaultOutcome.UNSAFE
