@@ -494,13 +494,26 @@ class WaitReporter(ManagerPart):
                     blocks_all_starts=blocks_all_starts,
                 )
                 return
-        if offline_nodes:
-            yield ClusterWait(
-                code="votes",
-                localized_message=say("manager.waiting-for-quorum", count=votes_message, nodes=offline_nodes),
-                command="quorate links",
-                blocks_all_starts=blocks_all_starts,
+        if not offline_nodes:
+            return
+        refusing_names = [
+            arbiter_state.arbiter.name
+            for arbiter_state in voting_arbiters
+            if arbiter_state.last_answer is not None and arbiter_state.last_answer.verdict is Verdict.STALE
+        ]
+        if refusing_names:
+            message = say(
+                "manager.waiting-for-newer",
+                count=votes_message,
+                name=refusing_names[0],
+                nodes=offline_nodes,
+                first=offline_nodes[0],
             )
+        else:
+            message = say("manager.waiting-for-quorum", count=votes_message, nodes=offline_nodes)
+        yield ClusterWait(
+            code="votes", localized_message=message, command="quorate links", blocks_all_starts=blocks_all_starts
+        )
 
     def _lost_node_waits(self, now: int, needs: FencingNeeds) -> Iterator[ClusterWait]:
         """Yield for each lost node the wait that keeps its services from failing over."""

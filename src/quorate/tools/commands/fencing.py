@@ -18,7 +18,7 @@ from quorate.model.cib.resolved import resolved
 from quorate.model.fencing.devices import UNKNOWN_AGENT, FenceDevice, parameters_for_agent, parse_agent_capabilities
 from quorate.model.fencing.older_data import older_data_warning
 from quorate.model.messages import protocol
-from quorate.model.sentences import LocalizedText
+from quorate.model.sentences import Sentence
 from quorate.model.store import won
 from quorate.tools.monitor.formatting import newest_first
 
@@ -104,15 +104,15 @@ def false_confirmation_warning(backend: Backend, target: str) -> str:
     return ""
 
 
-def query_older_data_warning(backend: Backend, target: str) -> LocalizedText:
-    """Return the warning of older data that applies to confirming this node, or "".
+def query_older_data_warning(backend: Backend, target: str) -> Sentence | None:
+    """Return the warning of older data that applies to confirming this node, or None.
 
     A failed query must not prevent the confirmation, which reports its own errors.
     """
     try:
-        return older_data_warning(backend.status(), target) or ""
+        return older_data_warning(backend.status(), target)
     except CommandFailed:
-        return ""
+        return None
 
 
 def fencing_history(backend: Backend, target: str | None) -> list[protocol.FenceRecord]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from lxml import etree
 
+from quorate.model.fencing.older_data import NO_VOTE_CODE
 from quorate.model.messages import protocol
 from quorate.model.words import in_words
 from quorate.tools.monitor.formatting import format_count, format_iso_time, format_resolved_suffix
@@ -179,9 +180,11 @@ def _run(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
         if operation == "confirm":
             is_quiet = "quiet" in parsed or output.is_xml
             warning = "" if is_quiet else fencing.false_confirmation_warning(backend, value)
-            data_warning = "" if is_quiet else fencing.query_older_data_warning(backend, value)
+            data_warning = None if is_quiet else fencing.query_older_data_warning(backend, value)
             fencing.confirm_node_down(backend, value, forced="force" in parsed)
-            if not is_quiet:
+            if data_warning is not None and data_warning.code == NO_VOTE_CODE:
+                output.print_line(f"{value} counts as off now")
+            elif not is_quiet:
                 output.print_line(f"{value} counts as off now: what it ran may start on the other nodes")
             if warning:
                 output.print_line(warning)

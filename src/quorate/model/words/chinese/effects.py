@@ -29,6 +29,11 @@ SENTENCES: Mapping[str, str] = {
     "stays-maintained": "整个集群处于维护状态。此操作不会结束它",
     "left": "约束 {name} 会一直保留，直到有人清除它",
     "left-for-a-while": "约束 {name} 的有效期为 {minutes} 分钟",
+    "confirmed-without-vote": (
+        "确认并不能让这一侧达到法定票数，因为仲裁器 {name} 见过更新的配置。\n请启动 {peer}，它的数据也可能更新。"
+        "只有确定它已永久关闭时，才核实这里的数据，并在五分钟内运行 `quorate node remove {peer} --force`。"
+        "此后 {peer} 在磁盘清空之前必须保持关机"
+    ),
     "older-data": (
         "{node} 启动后还没有见过 {peer}，因此它的数据副本可能比 {peer} 的旧。\n请在客户端写入之前核实。"
         "{node} 继续运行后，{peer} 的数据就是较旧的。如果 {peer} 是最后的幸存节点，又在 {node} 关机时启动，"

@@ -154,6 +154,11 @@ SENTENCES: Mapping[str, str] = {
         "等待会自行结束，最迟在最长的租约到期时；`quorate arbiters --try` 会再次询问它"
     ),
     "other-side": "另一侧",
+    "waiting-for-newer": (
+        "正在等待法定票数：{count}，而且仲裁器 {name} 见过更新的配置。\n{nodes:several} 可能有更新的数据，或仍在运行服务："
+        "请启动它或恢复连接（`quorate links`）。只有确定它已永久关闭时，才核实这里的数据，然后逐个确认并移除："
+        "`stonith_admin --confirm {first}`、`quorate node remove {first} --force`。被移除的节点在磁盘清空之前必须保持关机"
+    ),
     "waiting-for-quorum": (
         "正在等待法定票数：{count}。\n{nodes:several} 可能仍在运行并提供服务：请先到那里查看（`crm status`）。"
         "如果在运行，请修复这里与那里之间的网络（`quorate links`）；如果已关闭，请启动。"

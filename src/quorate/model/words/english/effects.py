@@ -39,6 +39,11 @@ SENTENCES: Mapping[str, str] = {
     # this and the next: a constraint that the action leaves behind
     "left": "The constraint {name} stays until it is cleared",
     "left-for-a-while": "The constraint {name} stays in effect for {minutes} {minutes:minute|minutes}",
+    "confirmed-without-vote": (
+        "A confirmation gives this partition no quorum, because the arbiter {name} knows a newer configuration. "
+        "\nStart {peer}, which may have newer data too. Only if it is permanently off, check the data here, and run "
+        "`quorate node remove {peer} --force` within five minutes. Then keep {peer} off until its disk is erased"
+    ),
     "older-data": (
         "{node} has not met {peer} since it started, so its replicated data may be older than {peer}'s. \nCheck that "
         "before clients write. Once {node} goes on, {peer} has the older data. If {peer} was the last survivor, it goes "

@@ -226,6 +226,13 @@ SENTENCES: Mapping[str, str] = {
         "itself, at the latest when the longest lease has expired; `quorate arbiters --try` asks it again"
     ),
     "other-side": "the other partition",  # stands for {holder} in "arbiter-decided"
+    "waiting-for-newer": (
+        "WAITING FOR QUORUM: {count}, and the arbiter {name} knows a newer configuration. \n{nodes:several} may have "
+        "newer data, or still run services: start or reconnect {nodes:it|them} (`quorate links`). Only if "
+        "{nodes:it is|they are} permanently off, check the data here, then confirm and remove {nodes:it|each}: "
+        "`stonith_admin --confirm {first}`, `quorate node remove {first} --force`. A removed node must stay off "
+        "until its disk is erased"
+    ),
     "waiting-for-quorum": (
         "WAITING FOR QUORUM: {count}. \n{nodes:several} may be up and running services: check there first (`crm "
         "status`). If {nodes:it runs|they run}, fix the network between here and there (`quorate links`). If "

@@ -8,7 +8,7 @@ SENTENCES: Mapping[str, str] = {
     "no-voters": "No arbiter votes, so there is nothing to reset.",
     "nodes-offline": (
         "{nodes:spaced} {nodes:is|are} offline and may have a newer configuration, so nothing was reset; "
-        "start all nodes first"
+        "start all nodes first, or remove those that are permanently off (docs/operate/backup.md)"
     ),
     "not-needed": "it accepts this cluster's configuration, and needs no reset",
     "reused": "it has served another cluster under this name, and votes for this one only after a reset",
