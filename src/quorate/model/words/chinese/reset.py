@@ -6,7 +6,9 @@ from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
     "no-voters": "没有投票的仲裁器，因此无需重置。",
-    "nodes-offline": "{nodes:row} 不在线，可能有更新的配置，因此没有重置；请先启动所有节点，或移除已永久关闭的节点（docs/operate/backup.md）",
+    "nodes-offline": (
+        "{nodes:row} 不在线，可能有更新的配置，因此没有重置；请先启动所有节点，或移除已永久关闭的节点（docs/operate/backup.md）"
+    ),
     "not-needed": "它接受本集群的配置，无需重置",
     "reused": "它曾以这个名字为另一个集群服务，重置之后才会为本集群投票",
     "question": "那个集群是否已永久停用？",
