@@ -40,6 +40,7 @@ from quorate.analysis.drill.trial import DrillPlan, DrillRunner, ProbingClient
 from quorate.base import atomic_file
 from quorate.base.checks.programs import NotChecked, require_trusted
 from quorate.base.checks.trusted_paths import command_paths
+from quorate.base.local_time import local_now
 from quorate.base.locations import config_path
 from quorate.core.scheduler import unpack
 from quorate.diagnosis.prediction import LiveState
@@ -56,7 +57,7 @@ from quorate.tools.command_line.progress import set_step
 from quorate.tools.command_line.staging import ask_confirmation
 from quorate.tools.commands.constraints import clear_move_constraints
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.invocation import invocation_from_process, local_now
+from quorate.tools.invocation import invocation_from_process
 from quorate.tools.node.node_files import read_settings
 
 DEFAULT_LIMIT_SECONDS, POWER_CUT_LIMIT_SECONDS = 300, 900

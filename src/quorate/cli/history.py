@@ -18,6 +18,7 @@ from pathlib import Path
 
 import click
 
+from quorate.base.local_time import local_now
 from quorate.base.locations import config_path
 from quorate.model.cib import Cib, CibError
 from quorate.model.cib.document import CONFIGURATION_SECTIONS
@@ -52,7 +53,7 @@ from quorate.tools.history import restore as restore_module
 from quorate.tools.history import text
 from quorate.tools.history.difference import format_difference
 from quorate.tools.history.reader import ConfigurationHistory, HistoryEntry, local_forks, read_fork_and_mark_seen
-from quorate.tools.invocation import Invocation, invocation_from_process, local_now
+from quorate.tools.invocation import Invocation, invocation_from_process
 from quorate.tools.node.node_files import read_settings
 
 from .json_output import json_option, print_json

@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import json
 import os
-import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
@@ -19,6 +18,7 @@ import click
 import msgspec
 
 from quorate import __version__
+from quorate.base.local_time import local_now
 from quorate.base.locations import config_path, corosync_conf_path
 from quorate.diagnosis.doctor import DoctorFacts, Severity, examine_cluster
 from quorate.diagnosis.doctor.long_delay import LONG_DELAY_CODE
@@ -47,7 +47,7 @@ from quorate.model.words import in_words
 from quorate.tools.commands import agents
 from quorate.tools.failure import CommandFailed, Exit, print_error_and_return
 from quorate.tools.installation.layout import has_systemd
-from quorate.tools.invocation import invocation_from_process, local_now
+from quorate.tools.invocation import invocation_from_process
 from quorate.tools.node.node_files import is_local_address
 from quorate.tools.pacemaker_commands.crm_verify import verify_cib
 
@@ -401,7 +401,7 @@ def _configuration_problems(plan: ImportPlan) -> Iterator[str]:
         cib = with_watchdog_fencing(cib)
     if plan.sbd_disks:
         settings = with_disk_arbiters(AgreedSettings.from_settings(settings), plan.sbd_disks).apply_to(settings)
-    errors, _, _ = verify_cib(cib.serialize(), time.time())
+    errors, _, _ = verify_cib(cib.serialize(), local_now())
     yield from errors
     facts = DoctorFacts(settings=settings, cib=cib, now=local_now(), fencing_attempts=None)
     for finding in examine_cluster(facts).findings:

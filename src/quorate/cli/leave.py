@@ -15,6 +15,7 @@ from pathlib import Path
 import click
 import msgspec
 
+from quorate.base.local_time import local_now
 from quorate.diagnosis.doctor import impact_of_leaving
 from quorate.diagnosis.prediction.text import format_services
 from quorate.model.cib import Cib
@@ -29,7 +30,6 @@ from quorate.tools.changes.fitness import client_environment
 from quorate.tools.changes.proposal import ChangeOptions, ask_confirmation, propose_settings, settings_change_command
 from quorate.tools.cluster.peer_requests import ask_peers
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.invocation import local_now
 from quorate.tools.node.node_files import LEAVE_TIMEOUT_S, has_stack_exited, wait_for_nodes_to_leave
 
 _LEFT_SUFFIX = ".left"  # appended to the names of quorate.toml and the key file after leaving

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 
 import click
 
+from quorate.base.local_time import local_now
 from quorate.model.cib import Cib
 from quorate.model.cib.node_names import node_references
 from quorate.model.fencing.advice import unfenceable_nodes
@@ -30,7 +31,6 @@ from quorate.tools.changes.proposal import (
 from quorate.tools.command_line.staging import config_option
 from quorate.tools.enrolment.invite import run_invitation
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.invocation import local_now
 from quorate.tools.monitor.overview import format_node_state
 
 _INVITATION_MINUTES = 10

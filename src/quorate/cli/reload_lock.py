@@ -16,6 +16,7 @@ import time
 from collections.abc import Callable
 
 from quorate.base import atomic_file
+from quorate.base.local_time import local_now
 from quorate.diagnosis.doctor import objection_to_reload
 from quorate.host import clock, places
 from quorate.host.sockets.exchange import NotRunning
@@ -138,7 +139,7 @@ class ReloadLock:
                 f"for faulty if it does not run for {ENGINE_UPTIME_MIN_NS // SECOND} s"
             )
         return (
-            in_words(objection_to_reload(Cib.parse(status.cib), status, self._settings, clock.wall()))
+            in_words(objection_to_reload(Cib.parse(status.cib), status, self._settings, local_now()))
             or self._busy_reason()
         )
 

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from quorate.base.local_time import local_now
 from quorate.host import clock, places
 from quorate.host.sockets.exchange import NotPermitted, NotRunning
 from quorate.host.sockets.manager_client import ask
@@ -115,16 +116,16 @@ def confirm_stop(
     online_nodes = [*(member.name for member in status.nodes if member.has_manager), *remote_names(cib)]
     if (node := canonical_name(node, online_nodes)) not in online_nodes:
         return True  # the manager answers the request with what is known about this name
-    impact = impact_of_leaving(cib, status, node_settings, [node], clock.wall())
+    impact = impact_of_leaving(cib, status, node_settings, [node], local_now())
     # Quorum would depend on arbiters (external tie-breakers), so check that they answer.
     if impact.needed_arbiters:
         from .arbiters import find_arbiter_problems
 
         set_step("Asking the arbiters")
         impact = impact_of_leaving(
-            cib, status, node_settings, [node], clock.wall(), silent_arbiters=find_arbiter_problems(node_settings)
+            cib, status, node_settings, [node], local_now(), silent_arbiters=find_arbiter_problems(node_settings)
         )
-    state, event = LiveState(cib=cib, now=clock.wall(), status=status, settings=node_settings), NodesStop(nodes=(node,))
+    state, event = LiveState(cib=cib, now=local_now(), status=status, settings=node_settings), NodesStop(nodes=(node,))
     is_attended = not force and sys.stdin.isatty()
     if is_attended and not impact.is_harmless:  # the stop waits for the answer anyway
         _print_notes(_timed_if_quick(state, event, impact.prediction))

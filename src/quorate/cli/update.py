@@ -22,6 +22,7 @@ import click
 from msgspec.structs import replace
 
 from quorate.analysis.update.cluster import UpdateClient
+from quorate.base.local_time import local_now
 from quorate.core.update.status_text import format_status, last_stop_cause
 from quorate.host import clock
 from quorate.model.cib import Cib
@@ -35,7 +36,6 @@ from quorate.model.words import in_words
 from quorate.tools.command_line.progress import set_step
 from quorate.tools.command_line.staging import ask_confirmation
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.invocation import local_now
 
 if TYPE_CHECKING:
     from quorate.analysis.update.plan import UpdatePlan

@@ -24,6 +24,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.base import directories
+from quorate.base.local_time import local_now
 from quorate.diagnosis.doctor import DoctorFacts, Severity, examine_cluster, unarmed_nodes
 from quorate.migration.core.configuration import active_nodes_by_resource, with_watchdog_fencing
 from quorate.migration.core.sbd import DISK_AGENT
@@ -42,7 +43,7 @@ from quorate.tools.doctor import old_stack
 from quorate.tools.doctor.gathering import gather_facts
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.installation.layout import IMPORTED_CIB_FILE
-from quorate.tools.invocation import Invocation, local_now
+from quorate.tools.invocation import Invocation
 from quorate.tools.node.first_cib import INITIAL_POSITION, write_first_cib
 from quorate.tools.node.node_files import is_manager_running, read_settings, require_manager_access, write_atomically
 from quorate.tools.pacemaker_commands import execute

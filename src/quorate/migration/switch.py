@@ -13,6 +13,7 @@ from contextlib import closing
 from pathlib import Path
 
 from quorate import __version__
+from quorate.base.local_time import local_now
 from quorate.migration.core.configuration import build_first_cib, carry_over_attributes
 from quorate.migration.core.members import ImportedNode
 from quorate.migration.core.sbd import convert_sbd_configuration
@@ -37,7 +38,6 @@ from quorate.tools.installation.layout import (
     is_unit_running,
     path_in_root,
 )
-from quorate.tools.invocation import local_now
 from quorate.tools.node.node_files import is_manager_running, write_atomically
 from quorate.tools.setup.check import PORT_IN_USE_CODE, examine_machine
 

@@ -14,7 +14,6 @@ import ipaddress
 import os
 import shutil
 import socket
-import time
 from collections.abc import Callable, Mapping
 from functools import cache, partial
 from pathlib import Path
@@ -23,6 +22,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from quorate.base.checks import programs
+from quorate.base.local_time import local_now
 from quorate.core import effects as fx
 from quorate.core.scheduler import unpack
 from quorate.core.scheduler.outcome import primitives
@@ -71,7 +71,7 @@ def _inspect_services(request: CouldStart, settings: Settings, store: SecretStor
         status = connection.ask(protocol.StatusQuery(serial=connection.next_serial()), protocol.StatusReply)
     cib_xml = status.cib or b""
     own_identifiers = _node_identifiers(settings, cib_xml.decode(errors="replace"))
-    cluster = unpack(Cib.parse(cib_xml).root, int(time.time()))
+    cluster = unpack(Cib.parse(cib_xml).root, local_now())
     common_plan = Look(
         node=settings.node,
         candidates=(),

@@ -14,6 +14,7 @@ from functools import partial
 from pathlib import Path
 
 from quorate.base import frames
+from quorate.base.local_time import local_now
 from quorate.host import clock
 from quorate.host.secrets import SecretStore
 from quorate.model.cib import Cib, CibError, options_at
@@ -177,7 +178,7 @@ class ManagerStatusFollower:
         queried_at, is_on = self._last_maintenance_query = self._last_maintenance_query or (clock.now(), False)
         if clock.now() - queried_at > MAINTENANCE_QUERY_INTERVAL_NS:
             cib = await self._query_cib(writer)
-            is_on = cib is not None and options_at(cib, clock.wall()).maintenance_mode
+            is_on = cib is not None and options_at(cib, local_now()).maintenance_mode
             self._last_maintenance_query = (clock.now(), is_on)
         return is_on
 

@@ -17,8 +17,9 @@ from typing import TYPE_CHECKING, BinaryIO, Protocol
 
 import msgspec
 
+from quorate.base.local_time import read_zone
 from quorate.base.manual import with_installed_pages
-from quorate.model.dates.zones import LocalTime, Zone, find_zone
+from quorate.model.dates.zones import LocalTime, Zone
 from quorate.model.text.escaping import allows_colour, escape_for_terminal, escape_lines, escape_one_line
 
 if TYPE_CHECKING:
@@ -111,7 +112,7 @@ class Invocation(msgspec.Struct, kw_only=True):
         return host or self.environ.get("OCF_RESKEY_CRM_meta_on_node")
 
     def zone(self) -> Zone:
-        return find_zone(self.environ.get("TZ"), _read_zone)
+        return read_zone(self.environ)
 
     def resolve_path(self, name: str) -> str:
         return os.path.join(self.cwd, name)
@@ -233,16 +234,6 @@ def decompress_bzip2(data: bytes, name: str) -> bytes:
     if not decompressor.eof and len(text) <= INPUT_BYTES_MAX:
         raise OSError(f"{name} is a damaged or truncated compressed file; get another copy of it")
     return text
-
-
-def local_now(environ: Mapping[str, str] = os.environ) -> LocalTime:
-    """Return what `Invocation.now` does, for code that has no invocation. A plain number would read date rules in UTC."""
-    return LocalTime(time.time(), find_zone(environ.get("TZ"), _read_zone))
-
-
-def _read_zone(path: str) -> bytes:
-    with open(path, "rb") as file:
-        return file.read()
 
 
 def invocation_from_process(name: str, args: list[str]) -> Invocation:

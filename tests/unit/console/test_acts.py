@@ -11,11 +11,12 @@ from typing import Any
 
 import pytest
 
+from quorate.base.local_time import local_now
 from quorate.campaigns.life.cluster import initial_settings
 from quorate.console.cluster import Principal, RequestRefused
 from quorate.console.live import actions, visible_status
 from quorate.console.live.submitter import RequestSubmitter
-from quorate.console.live.visible_status import VisibleStatus, local_now
+from quorate.console.live.visible_status import VisibleStatus
 from quorate.console.manager import LiveCluster
 from quorate.console.reading.status import digest
 from quorate.core.quorum.conditions import Presence

@@ -24,6 +24,7 @@ import msgspec
 
 from quorate.base.checks.programs import NotChecked, run
 from quorate.base.checks.trusted_paths import command_paths
+from quorate.base.local_time import local_now
 from quorate.diagnosis.prediction import Prediction
 from quorate.model.cib import Cib
 from quorate.model.cib.drill_constraint import PREFER_ID_PREFIX, RULE_ID_PREFIX, build_drill_constraint
@@ -31,7 +32,6 @@ from quorate.model.state.drills import Drill, DrillStep
 from quorate.tools.backends import Backend
 from quorate.tools.commands import fencing
 from quorate.tools.failure import CommandFailed
-from quorate.tools.invocation import local_now
 
 from .services import DrilledService, current_node, intermediate_node
 

@@ -17,6 +17,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
+from quorate.base.local_time import local_now
 from quorate.console.reading.snapshot import parse_cib
 from quorate.host import clock
 from quorate.model.agents import AgentMetadata
@@ -64,7 +65,6 @@ from .visible_status import (
     StatusViewer,
     VisibleStatus,
     incident_only_error,
-    local_now,
     monotonic_seconds,
     queue_key_of,
     require_scope,

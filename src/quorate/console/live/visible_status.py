@@ -20,9 +20,9 @@ from typing import Any, TypeVar, cast
 
 import msgspec
 
+from quorate.base.local_time import local_now
 from quorate.console.reading.snapshot import ClusterSnapshot, build_snapshot
 from quorate.host import clock
-from quorate.model.dates.zones import LocalTime
 from quorate.model.messages import protocol
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import say
@@ -133,10 +133,6 @@ class StatusCache:
         """
         async with self._scheduler_queue.slot(queue_key):
             return await asyncio.get_running_loop().run_in_executor(_SCHEDULER_THREAD, compute)
-
-
-def local_now() -> LocalTime:
-    return LocalTime(clock.wall(), clock.local_zone())
 
 
 def monotonic_seconds() -> float:

@@ -252,6 +252,11 @@ class Manager:
         return self._cluster.situation
 
     @property
+    def local_time(self) -> LocalTime:
+        """The time and zone that the driver has last reported."""
+        return self._cluster.local_time
+
+    @property
     def electorate(self) -> Electorate:
         return self._cluster.electorate
 

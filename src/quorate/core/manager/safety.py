@@ -115,7 +115,7 @@ class SplitBrainGuard(ConfigurationUpkeep):
         if self._blocked_cache[0] != cache_key:
             self._blocked_cache = (
                 cache_key,
-                resources_refused_without_protection(cluster.state.cib.root, cluster.wall_time),
+                resources_refused_without_protection(cluster.state.cib.root, cluster.local_time),
             )
         names = self._blocked_cache[1]
         if not names:

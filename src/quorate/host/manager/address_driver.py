@@ -39,6 +39,7 @@ from quorate.host.places import Places
 from quorate.model.addresses.parameters import AddressParameterError, AddressParameters, parse_address_parameters
 from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.bounded import put_bounded
+from quorate.model.dates.zones import LocalTime
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.return_codes import OCF_ERROR, OCF_NOT_CONFIGURED
 from quorate.model.settings import SerialLink, Settings
@@ -90,7 +91,8 @@ class ManagerPlans:
 
     def changed_plan(self) -> io.AddressPlan | None:
         manager = self._manager
-        return self._planner.changed_plan(manager.state, manager.situation, self._ids, self._token_ms, clock.wall())
+        now = LocalTime(clock.wall(), manager.local_time.zone)
+        return self._planner.changed_plan(manager.state, manager.situation, self._ids, self._token_ms, now)
 
 
 class _RunningAction(msgspec.Struct):

@@ -11,13 +11,13 @@ from contextlib import closing
 
 import msgspec
 
+from quorate.base.local_time import local_now
 from quorate.migration.steps import WAIT_SECONDS, local_invocation, set_cluster_option
 from quorate.model.cib import Cib, options_at
 from quorate.model.cib.status import get_attribute
 from quorate.model.settings import Settings
 from quorate.tools.backends import open_backend
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.invocation import local_now
 from quorate.tools.node.import_progress import command_of
 from quorate.tools.node.node_files import is_manager_running
 from quorate.tools.pacemaker_commands import execute

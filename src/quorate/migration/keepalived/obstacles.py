@@ -10,6 +10,7 @@ from collections.abc import Callable
 
 import msgspec
 
+from quorate.base.local_time import local_now
 from quorate.migration.steps import local_invocation
 from quorate.model.cib import Cib
 from quorate.model.cib.status import get_attribute
@@ -20,7 +21,6 @@ from quorate.model.words.english import format_list
 from quorate.tools.changes.cluster import ask_nodes_with_retries
 from quorate.tools.doctor.imported_scripts import imported_primitives
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.invocation import local_now
 from quorate.tools.node.import_progress import command_of
 
 from . import manage, placement

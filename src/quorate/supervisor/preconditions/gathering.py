@@ -7,8 +7,9 @@ from pathlib import Path
 
 from quorate.base import watchdog_sysfs
 from quorate.base.checks.trusted_paths import foreign_writer
+from quorate.base.local_time import local_now
 from quorate.core.fencing.watchdog_fencing import WATCHDOG_AGENT
-from quorate.host import clock, places
+from quorate.host import places
 from quorate.host.sockets.exchange import NotRunning
 from quorate.host.sockets.manager_client import ask
 from quorate.model.agents import AgentError
@@ -36,7 +37,7 @@ def gather_facts(settings: Settings) -> UpgradeFacts | None:
         return None
     if not isinstance(status, protocol.StatusReply) or status.cib is None:
         return None
-    now = clock.wall()
+    now = local_now()
     cib = Cib.parse(status.cib).at(now)
     custom_agents = {device.agent for device in read_devices(cib)} - {*KNOWN_AGENTS, WATCHDOG_AGENT}
     return UpgradeFacts(

@@ -126,9 +126,7 @@ def plan_resource_change(
             detach(node)
     staged.cib.invalidate_caches()
     staged_change = (
-        restore.stage_change(current_cib, staged.cib, int(call.now()), f"correct {document.source}")
-        if is_changed
-        else None
+        restore.stage_change(current_cib, staged.cib, call.now(), f"correct {document.source}") if is_changed else None
     )
     new_cib = current_cib.copy() if staged_change is None else staged_change.new_cib
     diff_lines = [] if staged_change is None else staged_change.diff_lines
@@ -137,7 +135,7 @@ def plan_resource_change(
             diff_lines += [f"- node {uname}: {name}={pair.get('value')} until it reboots"]
             detach(pair)
     new_cib.invalidate_caches()
-    warnings += _check_running_removals(staged, int(call.now()), force)
+    warnings += _check_running_removals(staged, call.now(), force)
     return ResourceChange(
         new_cib=new_cib,
         patch=b"" if staged_change is None else staged_change.patch,

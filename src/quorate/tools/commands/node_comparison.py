@@ -12,6 +12,7 @@ from collections.abc import Collection, Iterator, Mapping
 
 import msgspec
 
+from quorate.base.local_time import local_now
 from quorate.core.readiness import find_problems, follow_up_requests
 from quorate.diagnosis.doctor.dependencies import prerequisite_finder
 from quorate.model.boot import UNIT_CLASSES
@@ -24,7 +25,6 @@ from quorate.model.state.drills import ReadinessProblem
 from quorate.model.words import in_words
 
 from ..cluster.peer_requests import ask_peers
-from ..invocation import local_now
 from .activated_devices import is_activated_by_cluster
 from .service_list import DrilledService, find_services
 

@@ -15,6 +15,7 @@ from pathlib import Path
 import msgspec
 
 from quorate._version import FULL_VERSION
+from quorate.base.local_time import local_now
 from quorate.base.locations import LAST_EXIT_FILE
 from quorate.base.machine_kind import find_machine_kind
 from quorate.diagnosis.doctor import (
@@ -49,7 +50,6 @@ from ..cluster.peer_requests import ask_peers
 from ..commands import agents
 from ..confinement import problems as confinement
 from ..failure import CommandFailed
-from ..invocation import local_now
 from ..node.boot_units import read_boot_facts
 from ..node.node_files import is_manager_running, read_settings
 from ..setup.check import examine_machine, relax_for_startup

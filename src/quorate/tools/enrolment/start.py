@@ -11,6 +11,7 @@ from pathlib import Path
 
 import msgspec
 
+from quorate.base.local_time import local_now
 from quorate.base.locations import config_path
 from quorate.core.scheduler import unpack
 from quorate.core.scheduler.cluster import Cluster, Resource, Role
@@ -75,7 +76,7 @@ def start_node(settings: Settings, report: Callable[[str], None], *, awaits_peer
     while True:
         status = query_full_status(settings)
         obstacle = _membership_obstacle(status, awaits_peer=awaits_peer)
-        addresses = [] if obstacle or status is None else address_states(Cib.parse(status.cib or b""), int(time.time()))
+        addresses = [] if obstacle or status is None else address_states(Cib.parse(status.cib or b""), local_now())
         if (not obstacle and all(address.nodes for address in addresses)) or time.clock_gettime(
             time.CLOCK_BOOTTIME
         ) > deadline:
@@ -141,7 +142,7 @@ def _membership_obstacle(status: protocol.StatusReply | None, *, awaits_peer: bo
 
 def _has_joined(status: protocol.StatusReply) -> bool:
     """Return whether the CIB shows this node and another one online. Until then, it may be this node's empty one."""
-    cluster = unpack(Cib.parse(status.cib or b"").root, int(time.time()))
+    cluster = unpack(Cib.parse(status.cib or b"").root, local_now())
     online_nodes = {node.name for node in cluster.nodes if node.online}
     return status.node in online_nodes and len(online_nodes) > 1
 

@@ -77,7 +77,7 @@ def main(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
     if (name := parsed.get("save-xml")) is not None:
         with open(call.resolve_path(name), "wb") as file:
             file.write(data)
-    errors, warnings, notices = verify_cib(data, call.wall_clock())
+    errors, warnings, notices = verify_cib(data, call.now())
     is_quiet, is_verbose = "quiet" in parsed, "verbose" in parsed
     show_findings = is_verbose and not is_quiet
     for level, texts in (
@@ -113,7 +113,7 @@ def _read_source(call: Invocation, parsed: ParsedArgs) -> bytes:
         return backend.cib().serialize()
 
 
-def verify_cib(data: bytes, now: float) -> tuple[list[str], list[str], list[str]]:
+def verify_cib(data: bytes, now: int) -> tuple[list[str], list[str], list[str]]:
     """Return the errors, warnings and notices for a CIB.
 
     The document is validated first. If it has no errors, the scheduler is run on it and its messages are added.
@@ -132,7 +132,7 @@ def verify_cib(data: bytes, now: float) -> tuple[list[str], list[str], list[str]
     warnings += map(str, overruled_option_warnings(cib.root))
     warnings += [f"{id}: {in_words(problem)}" for id, problem in unsupported_xpaths(cib.configuration)]
     if not errors:
-        decisions = schedule(cib.root, int(now))
+        decisions = schedule(cib.root, now)
         cluster = decisions.cluster
         for message in decisions.messages:
             if message.code in _RUNTIME_CODES or message.level == "info":
@@ -146,8 +146,8 @@ def verify_cib(data: bytes, now: float) -> tuple[list[str], list[str], list[str]
         notices += dict.fromkeys(in_words(notice) for notice in truncation_warnings(cib.configuration))
         notices += _invisible_character_notices(cib)
         notices += (f"{format_problem(address)}; use {SHARED_AGENT}" for address in cloned_addresses(cib.configuration))
-        notices += map(in_words, fencing_findings(cib, int(now)))
-        notices += format_dangerous_settings(cib, int(now))
+        notices += map(in_words, fencing_findings(cib, now))
+        notices += format_dangerous_settings(cib, now)
         # without a status section, the nodes' state is unknown
         if etree.fromstring(data).find("status") is not None:
             warnings += [f"Node {node.name} is unclean" for node in find_unclean_nodes(decisions)]

@@ -341,7 +341,7 @@ def show_state_reasons(output: CommandOutput, cluster: Cluster, name: str, node:
     # Two nodes with neither fencing nor an arbiter (a quorum tie-breaker) could both run a resource after losing
     # contact, so the scheduler refuses to start it.
     refused_ids = (
-        resources_refused_without_protection(cluster.cib, int(cluster.now), with_status=True)
+        resources_refused_without_protection(cluster.cib, cluster.now, with_status=True)
         if cluster.lacks_split_brain_protection
         else ()
     )

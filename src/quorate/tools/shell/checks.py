@@ -79,7 +79,7 @@ _KNOWN_META_ATTRIBUTES = frozenset(RESOURCE_OPTIONS_BY_NAME) | {
 
 
 def check_configuration(
-    cib: Cib, changed_objects: Iterable[ConfigObject], registry: AgentRegistry, now: float
+    cib: Cib, changed_objects: Iterable[ConfigObject], registry: AgentRegistry, now: int
 ) -> list[ConfigFinding]:
     """Return all findings about the CIB, including the agent checks for `changed_objects`."""
     configuration, changed_objects = cib.configuration, tuple(changed_objects)
@@ -95,11 +95,11 @@ def check_configuration(
         findings += _check_split_brain_protection(cib, now)
         findings += (
             ConfigFinding(is_error=False, text=in_words(message), is_note=True)
-            for message in fencing_findings(cib, int(now))
+            for message in fencing_findings(cib, now)
         )
         findings += _check_dangerous_settings(cib, now)
         findings += _check_unmonitored(cib, changed_objects)
-        findings += check_default_stop_timeouts(cib, changed_objects, registry, int(now))
+        findings += check_default_stop_timeouts(cib, changed_objects, registry, now)
         findings += _check_database_storage(cib, changed_objects)
     objects_by_id = {obj.id: obj for obj in objects(configuration) if obj.keyword != "node"}
     nodes = {obj.id for obj in objects(configuration) if obj.keyword == "node"} | set(
@@ -107,7 +107,7 @@ def check_configuration(
     )
     for constraint in constraints(configuration):
         findings += _with_source_id(_check_constraint(constraint, objects_by_id, nodes), constraint.get("id") or "")
-    resolver = Resolver(configuration, int(now))
+    resolver = Resolver(configuration, now)
     findings += check_unique_parameters(changed_objects, resolver, registry)
     for obj in changed_objects:
         findings += _with_source_id(_check_object(obj, objects_by_id, nodes, registry, resolver), obj.id)
@@ -119,7 +119,7 @@ def check_configuration(
             ConfigFinding(is_error=False, text=f"{obj.id}: {in_words(message)}", source_id=obj.id)
             for _, message in ambiguous_dates(obj.element)
         )
-        problems = rule_problems(obj.element, int(now))
+        problems = rule_problems(obj.element, now)
         findings += (
             ConfigFinding(is_error=True, text=f"{obj.id}: {in_words(message)}", source_id=obj.id)
             for message in problems
@@ -162,19 +162,17 @@ def _schema_finding(cib: Cib, report: Diagnostic) -> ConfigFinding:
 
 
 def _check_with_scheduler(
-    cib: Cib, changed_objects: Collection[ConfigObject], registry: AgentRegistry, now: float
+    cib: Cib, changed_objects: Collection[ConfigObject], registry: AgentRegistry, now: int
 ) -> Iterator[ConfigFinding]:
     from quorate.core.scheduler import unpack
 
-    cluster = unpack(cib.copy().root, int(now))
+    cluster = unpack(cib.copy().root, now)
     yield from _check_banned_everywhere(
         cluster, {obj.id for obj in changed_objects if obj.element.tag == "rsc_location"}
     )
     for message in cluster.messages:
         if message.code == "no-fencing-device":
-            yield error_finding(
-                format_missing_device(cib, cluster, {obj.id for obj in changed_objects}, registry, int(now))
-            )
+            yield error_finding(format_missing_device(cib, cluster, {obj.id for obj in changed_objects}, registry, now))
         elif message.level == "error" and message.code != "option-value":  # option values are checked separately
             prefix = f"{message.object_id}: " if message.object_id and message.object_id not in message.text else ""
             yield error_finding(f"{prefix}{message.text}")
@@ -251,13 +249,13 @@ def _check_overruled_options(cib: Cib) -> Iterator[ConfigFinding]:
         )
 
 
-def _check_split_brain_protection(cib: Cib, now: float) -> Iterator[ConfigFinding]:
+def _check_split_brain_protection(cib: Cib, now: int) -> Iterator[ConfigFinding]:
     from quorate.core.scheduler.outcome import resources_refused_without_protection
 
     # the cluster option, and its value, with which an operator accepts the risk of a split brain
     from quorate.model.options.cluster import ACCEPTED, TWO_NODE_DEFENCE_OPTION
 
-    names = resources_refused_without_protection(cib.root, int(now))
+    names = resources_refused_without_protection(cib.root, now)
     if names:
         text = (
             f"without fencing and without an arbiter, nodes that lose contact would each run {', '.join(names)}: "
@@ -267,10 +265,10 @@ def _check_split_brain_protection(cib: Cib, now: float) -> Iterator[ConfigFindin
         yield ConfigFinding(is_error=False, text=text, is_note=True)
 
 
-def _check_dangerous_settings(cib: Cib, now: float) -> Iterator[ConfigFinding]:
+def _check_dangerous_settings(cib: Cib, now: int) -> Iterator[ConfigFinding]:
     from quorate.diagnosis.doctor import format_dangerous_settings
 
-    for text in format_dangerous_settings(cib, int(now)):
+    for text in format_dangerous_settings(cib, now):
         yield ConfigFinding(is_error=False, text=text, is_note=True)
 
 

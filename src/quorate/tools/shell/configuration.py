@@ -304,8 +304,8 @@ class StagedCib:
     def _check(self, cib: Cib, checked_objects: list[ConfigObject]) -> list[ConfigFinding]:
         call = self._session.call
         return [
-            *check_configuration(cib, checked_objects, self.agent_registry, call.wall_clock()),
-            *check_addresses(self.original, cib, call.environ, int(call.wall_clock())),
+            *check_configuration(cib, checked_objects, self.agent_registry, call.now()),
+            *check_addresses(self.original, cib, call.environ, call.now()),
             *check_token(self.original, cib, call.environ),
         ]
 

@@ -253,7 +253,7 @@ def _confirm_stop(session: Session, status: protocol.StatusReply, leaving_nodes:
         settings = read_settings(_config_path(session))
     except SettingsError:  # no permission, or the file is being edited: assume simple majority quorum
         settings = None
-    cib, now = session.cib(), int(session.call.wall_clock())
+    cib, now = session.cib(), session.call.now()
     impact = impact_of_leaving(cib, status, settings, leaving_nodes, now)
     # Quorum would then depend on these arbiters (third-party voters, like Corosync's qdevice). Test them, and compute
     # the impact again without those that do not work.

@@ -137,7 +137,7 @@ def _dangers(session: Session, args: list[str]) -> list[str]:
         return []
     from quorate.diagnosis.doctor import format_dangerous_settings
 
-    return format_dangerous_settings(cib, int(session.call.now()))
+    return format_dangerous_settings(cib, session.call.now())
 
 
 def _refuse_mask(session: Session, args: list[str], set_tag: str) -> None:
