@@ -213,7 +213,7 @@ def _service_report(
         request.virtual_ips,
     )
     if candidate.agent == "Filesystem":
-        service_facts += machine.file_system_facts(parameters)
+        test_results += machine.file_system_facts(parameters)
         service_facts += machine.unmanaged_mount_facts(parameters, candidate.is_active)
     if candidate.agent in ("LVM", "LVM-activate"):
         test_results += machine.volume_group_facts(parameters, candidate.is_active)

@@ -24,6 +24,7 @@ SENTENCES: Mapping[str, str] = {
     "may-fail": "{names:several} 在 {node} 上可能失败：{lack}",
     "unread-directory": "{path} 无法读取或子目录过多，因此不知道其中是否有文件",
     "inactive-device": "未检查 {device}：只有集群在本节点上激活它之后，它才会出现",
+    "stuck-program": "未检查 {name}，因为之前的 `{program}` 仍然卡住；可能有磁盘没有响应",
     "unread-volume-group": "`vgs` 执行失败，因此无法确定 LVM 能否找到卷组 {name}",
     "mounted-at-boot": "{node} 的 /etc/fstab 在开机时于集群之外挂载 {name}，因此两个节点可能同时挂载它",
     "use-noauto": "请在 {node} 上从 /etc/fstab 删除该行，或在其选项中加上 `noauto`",

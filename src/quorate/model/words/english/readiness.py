@@ -28,6 +28,7 @@ SENTENCES: Mapping[str, str] = {
     "may-fail": "{names:several} may fail on {node}: {lack}",
     "unread-directory": "{path} is unreadable or has too many directories, so it is not known whether it has files",
     "inactive-device": "{device} was not checked: it appears only when the cluster activates it on this node",
+    "stuck-program": "{name} was not checked, because an earlier `{program}` is still stuck; a disk may hang",
     "unread-volume-group": "`vgs` has failed, so it is not known whether LVM finds the volume group {name}",
     "mounted-at-boot": "/etc/fstab on {node} mounts {name} at boot, outside the cluster, so two nodes may mount it at once",
     "use-noauto": "On {node}, remove the entry from /etc/fstab, or add `noauto` to its options",
