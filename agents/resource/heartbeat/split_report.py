@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import sys
@@ -33,4 +34,7 @@ def main(paths: list[str]) -> None:
 
 
 if __name__ == "__main__":
+    # By this name, the doctor recognizes a run that is stuck on a disk.
+    with contextlib.suppress(OSError), open("/proc/self/comm", "w") as name_file:
+        name_file.write("split_report")
     main(sys.argv[1:])

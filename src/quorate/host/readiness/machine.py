@@ -9,11 +9,11 @@ from __future__ import annotations
 
 import os
 import re
-import signal
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
 from quorate.base.checks.programs import output, run
+from quorate.base.checks.stuck import find_stuck_program
 from quorate.base.optional_files import read_text_or_empty
 from quorate.model.agents.programs import unit_name
 from quorate.model.readiness import ReadinessFact
@@ -49,7 +49,6 @@ UNIT_DIRECTORIES = (
 _LOCALE = re.compile(r"\b[a-z]{2,3}_[A-Z]{2}(?:\.[\w-]+)?(?:@\w+)?\b")
 _LOW_SPACE_BYTES, _LOW_SPACE_FRACTION = 64 * 1024**2, 0.01
 _LISTEN_PROPERTY = re.compile(r"^Listen=[^/@]\S*:(\d+)(?:%\S+)? \((Stream|Datagram)\)$", re.MULTILINE)
-_PROC_DIRECTORY = Path("/proc")
 _DEVICE_TAG = re.compile(r"(?:(UUID|LABEL|PARTUUID|PARTLABEL)=|-([UL])\s*)(\S+)")
 
 
@@ -76,7 +75,7 @@ def file_system_facts(parameters: Mapping[str, str]) -> Iterator[ReadinessFact |
     if device.startswith("/dev/"):
         exists = os.path.exists(device)
         yield ReadinessFact("disk", device, "present" if exists else "", "device")
-        if exists and (program := _find_stuck_program("blkid", "dd")):
+        if exists and (program := find_stuck_program("blkid", "dd")):
             yield in_words(say("readiness.stuck-program", program=program, name=device))
         elif exists:
             result = run(["blkid", "-p", "-o", "value", "-s", "TYPE", device])
@@ -84,21 +83,6 @@ def file_system_facts(parameters: Mapping[str, str]) -> Iterator[ReadinessFact |
                 yield from (ReadinessFact("disk-kind", device, result.out.strip(), "device"),) if fstype else ()
             elif result.code is not None and _has_io_error(device):
                 yield ReadinessFact("unreadable-disk", device, "error", "device")
-
-
-def _find_stuck_program(*names: str) -> str:
-    """Return one of these programs if a process of it outlives its SIGKILL, as while a disk hangs, or else "".
-
-    Each check is a new process, so only the kernel remembers the programs of an earlier one. They are recognized by
-    name, because a process that hangs in its exit has no command line any more.
-    """
-    for pid in filter(str.isdecimal, os.listdir(_PROC_DIRECTORY)):
-        lines = read_text_or_empty(_PROC_DIRECTORY / pid / "status").splitlines()
-        fields = {key: value for key, _, value in (line.partition(":\t") for line in lines)}
-        if fields.get("Name") in names and not fields.get("State", "Z").startswith("Z"):
-            if int(fields.get("ShdPnd", "0"), 16) & 1 << (signal.SIGKILL - 1):
-                return fields["Name"]
-    return ""
 
 
 def _has_io_error(device: str) -> bool:
@@ -112,7 +96,7 @@ def volume_group_facts(parameters: Mapping[str, str], is_active: bool) -> Iterat
     """Yield whether LVM finds all disks of a resource's volume group, or a message if it does not say."""
     if not (name := parameters.get("vgname") or parameters.get("volgrpname")):
         return
-    if not is_active and _find_stuck_program("vgs"):
+    if not is_active and find_stuck_program("vgs"):
         yield in_words(say("readiness.stuck-program", program="vgs", name=name))
         return
     is_usable = is_active

@@ -15,6 +15,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.base.checks.programs import DEFAULT_PATH, NotChecked, run
+from quorate.base.checks.stuck import find_stuck_program
 from quorate.base.own_programs import shipped_agents_directory
 from quorate.diagnosis.doctor import MachineProblem
 from quorate.model import python
@@ -110,6 +111,9 @@ def _find_splits(paths: Sequence[str], problems: list[MachineProblem]) -> tuple[
 
 def _run(argv: Sequence[str], problems: list[MachineProblem]) -> str:
     """Return what a program prints. If it fails for any reason but a blank disk, append a problem."""
+    if program := find_stuck_program("mdadm", "split_report"):
+        problems.append(_unknown(f"an earlier {program} is still stuck", argv))
+        return ""
     try:
         result = run(argv, environ={"PATH": DEFAULT_PATH, "LC_ALL": "C"}, seconds=_TIMEOUT_SECONDS)
     except NotChecked as refusal:

@@ -4,12 +4,19 @@ from __future__ import annotations
 
 import os
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
+from quorate.base.checks import stuck
 from quorate.base.checks.programs import ProgramResult
+from quorate.base.own_programs import shipped_agents_directory
 from quorate.host.readiness import machine
+from quorate.model.cib import Cib
+from quorate.model.words import in_words
+from quorate.tools.doctor import mirrors
+from tests import build
 from tests.messages import has_message
 
 
@@ -17,8 +24,9 @@ from tests.messages import has_message
 def started(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> list[str]:
     """Return the programs that the check starts. It finds the other processes in `tmp_path`."""
     names: list[str] = []
-    monkeypatch.setattr(machine, "run", lambda argv: names.append(argv[0]) or ProgramResult(code=2))
-    monkeypatch.setattr(machine, "_PROC_DIRECTORY", tmp_path, raising=False)
+    for module in (machine, mirrors):
+        monkeypatch.setattr(module, "run", lambda argv, **_: names.append(argv[0]) or ProgramResult(code=2))
+    monkeypatch.setattr(stuck, "_PROC_DIRECTORY", tmp_path)
     (tmp_path / "5").mkdir()  # This process has just exited.
     return names
 
@@ -51,6 +59,24 @@ def test_a_stuck_reader_of_a_disk_gets_no_successor(started: list[str], tmp_path
     add_process(tmp_path, program)
     *_, message = machine.file_system_facts({"device": "/dev/null", "fstype": "auto"})
     assert started == [] and has_message(str(message), "readiness.stuck-program", program=program, name="/dev/null")
+
+
+def test_the_report_of_split_mirrors_has_its_own_process_name() -> None:
+    script = shipped_agents_directory("resource") / "heartbeat/split_report.py"
+    with subprocess.Popen([sys.executable, "-I", script], stdout=subprocess.DEVNULL) as child:
+        os.waitid(os.P_PID, child.pid, os.WEXITED | os.WNOWAIT)
+        assert Path(f"/proc/{child.pid}/comm").read_text() == "split_report\n"
+
+
+@pytest.mark.parametrize("program", ["mdadm", "split_report"])
+def test_a_stuck_reader_of_mirrors_gets_no_successor(
+    started: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch, program: str
+) -> None:
+    add_process(tmp_path, program)
+    monkeypatch.setattr(mirrors, "is_installed", lambda: True)
+    cib = Cib.parse(build.cib_xml(build.primitive("array", "", "ocf:heartbeat:Raid1")).encode())
+    (problem,) = mirrors.mirror_problems(cib)
+    assert (started, problem.code) == ([], "mirror-unknown") and "stuck" in in_words(problem.localized_message)
 
 
 @pytest.mark.parametrize(
