@@ -13,6 +13,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
 from quorate.base.checks.programs import output, run
+from quorate.base.checks.stuck import find_stuck_program
 from quorate.base.optional_files import read_text_or_empty
 from quorate.model.agents.programs import unit_name
 from quorate.model.readiness import ReadinessFact
@@ -57,8 +58,11 @@ def sysctl_facts() -> Iterator[ReadinessFact]:
             yield ReadinessFact("setting", name, " ".join(text.split()))
 
 
-def file_system_facts(parameters: Mapping[str, str]) -> Iterator[ReadinessFact]:
-    """Yield the facts for a Filesystem resource: its device, and what the kernel needs to mount it."""
+def file_system_facts(parameters: Mapping[str, str]) -> Iterator[ReadinessFact | str]:
+    """Yield the facts for a Filesystem resource: its device, and what the kernel needs to mount it.
+
+    A message says that the device was not read.
+    """
     fstype, device = parameters.get("fstype", ""), parameters.get("device", "")
     if fstype and fstype not in ("auto", "none", "bind"):
         yield ReadinessFact("module", fstype, "present" if _is_file_system_supported(fstype) else "", "fstype")
@@ -71,7 +75,9 @@ def file_system_facts(parameters: Mapping[str, str]) -> Iterator[ReadinessFact]:
     if device.startswith("/dev/"):
         exists = os.path.exists(device)
         yield ReadinessFact("disk", device, "present" if exists else "", "device")
-        if exists:
+        if exists and (program := find_stuck_program("blkid", "dd")):
+            yield in_words(say("readiness.stuck-program", program=program, name=device))
+        elif exists:
             result = run(["blkid", "-p", "-o", "value", "-s", "TYPE", device])
             if result.code == 0 and result.out.strip():
                 yield from (ReadinessFact("disk-kind", device, result.out.strip(), "device"),) if fstype else ()
@@ -89,6 +95,9 @@ def _has_io_error(device: str) -> bool:
 def volume_group_facts(parameters: Mapping[str, str], is_active: bool) -> Iterator[ReadinessFact | str]:
     """Yield whether LVM finds all disks of a resource's volume group, or a message if it does not say."""
     if not (name := parameters.get("vgname") or parameters.get("volgrpname")):
+        return
+    if not is_active and find_stuck_program("vgs"):
+        yield in_words(say("readiness.stuck-program", program="vgs", name=name))
         return
     is_usable = is_active
     if not is_active:  # `--readonly` takes no lock, and repairs nothing in a group that another node is using.
