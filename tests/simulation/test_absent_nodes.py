@@ -100,6 +100,18 @@ def test_a_lock_ends(home: str, ending: str) -> None:
     assert len(places(day) - {home}) == 1 and not locks(day)
 
 
+@pytest.mark.parametrize("ahead_s", [-7200, 7200])
+def test_the_clock_of_the_leaving_node_does_not_change_the_limit(ahead_s: int) -> None:
+    day = start_cluster("n2", "shutdown-lock=true", "shutdown-lock-limit=300s")
+    day.cluster.nodes["n2"].clock_ahead_s = ahead_s
+    day.wait(5_000, 5_000)
+    stop(day, "n2")
+    assert not places(day)
+    day.wait(300_000, 300_000)
+    settle(day)
+    assert len(places(day) - {"n2"}) == 1 and not locks(day)
+
+
 def test_an_earlier_release_records_no_lock(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(entries, "RULES", entries.SHUTDOWN_LOCKS - 1)
     day = start_cluster("n2", "shutdown-lock=true")

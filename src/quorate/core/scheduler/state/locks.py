@@ -14,6 +14,7 @@ from ..configuration.options import ms_to_seconds
 from .tallies import NodeTally, ResourceTally, Tallies
 
 _Locks = dict[NodeTally, int]  # The time at which each node has asked to shut down.
+_SHUTDOWN_MAX_S = 3600  # A request that seems this much older than the limit has the time of a wrong clock.
 
 
 def settle_locks(tallies: Tallies, is_planning: bool) -> None:
@@ -25,7 +26,7 @@ def settle_locks(tallies: Tallies, is_planning: bool) -> None:
         valid = {node: since for node, since in recorded.items() if not 0 < limit < now - since}
         is_exempt = is_planning and not _is_lockable(rsc)
         is_running = is_planning and not is_exempt and bool(rsc.running_on)
-        new = _find_new_lock(rsc, now) if is_running and not valid else {}
+        new = _find_new_lock(rsc, now, limit) if is_running and not valid else {}
         in_force = new if is_running or is_exempt else valid
         rsc.lock = next(reversed(in_force.items()), None)
         ended = (node for node in recorded if is_running or node not in valid)
@@ -41,11 +42,13 @@ def _read_locks(rsc: ResourceTally) -> _Locks:
     }
 
 
-def _find_new_lock(rsc: ResourceTally, now: int) -> _Locks:
+def _find_new_lock(rsc: ResourceTally, now: int, limit: int) -> _Locks:
+    """Return the lock on a node that shuts down. Its request has that node's time, where Pacemaker's has the DC's."""
     node, *others = rsc.running_on
     if others or node.unclean or not node.shutdown:
         return {}
-    return {node: parse_integer(node.settings.attributes.get("shutdown", "")) or now}
+    since = parse_integer(node.settings.attributes.get("shutdown", "")) or now
+    return {node: now if limit and not 0 <= now - since <= limit + _SHUTDOWN_MAX_S else since}
 
 
 def _is_lockable(rsc: ResourceTally) -> bool:
