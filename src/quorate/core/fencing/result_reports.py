@@ -20,6 +20,8 @@ def report_result(
     took_s = _duration_s(fence.request, result) if fence is not None else 0
     if device_ms is not None and result.confirmed and not result.by_hand:
         took_s = round(device_ms / 1000)
+    elif isinstance(result.took_ms, int):  # The wall clocks of the requester and the executor can differ.
+        took_s = round(result.took_ms / 1000)
     fields = {
         "target": result.target,
         "action": result.action,
@@ -34,7 +36,7 @@ def report_result(
 
 
 def _duration_s(request: entries.FenceRequest, result: entries.FenceResult) -> int:
-    """Return how long a fencing took, without its delay. Use this if another node has executed it.
+    """Return how long a fencing took, without its delay. Use this if its executor has not measured it.
 
     The delay is skipped if the target is already off. The log does not say when, so all the time counts.
     """

@@ -4,6 +4,7 @@ import msgspec
 import pytest
 
 from quorate.core import effects as fx
+from quorate.core.fencing.result_reports import report_result
 from quorate.core.manager.clients.status_page import cancelled_fence_records, fence_records
 from quorate.model.sentences import say
 from quorate.model.words import in_words
@@ -24,6 +25,13 @@ def test_a_second_result_of_a_request_is_not_logged() -> None:
     rig.foreign(results(rig)[0])
     reports = [effect for effect in rig.effects if isinstance(effect, fx.Report) and effect.code == "fenced"]
     assert [report.severity for report in reports] == ["notice", "debug"]
+
+
+def test_the_logged_duration_does_not_depend_on_the_clock_of_another_executor() -> None:
+    rig = fence_lost_node()
+    (fence,) = rig.state.fences.values()
+    result = msgspec.structs.replace(results(rig)[0], at=fence.request.at + 7200, took_ms=2100)
+    assert report_result(result, None, rig.state, is_repeat=False).fields["took_s"] == "2"
 
 
 def test_a_request_that_is_planned_again_is_no_failed_fencing() -> None:
