@@ -12,11 +12,11 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from quorate.arbiter_servers.lock_service.access import new_token, token_hash
+from quorate.cli.quorate_arbiter import write_certificate
 from quorate.lab.stacks import VIRTUAL_IP, Configuration, QuorateStack
 from quorate.lab.stacks.configuration import fence_device_primitive, nginx_primitive, primitive, virtual_ip_primitive
 from quorate.lab.stacks.quorate import BIN
 from quorate.model.settings.options import TOKEN_MS_DEFAULT
-from tests.contract.lock_service import write_certificate
 from tests.waiting import until
 
 from .live import plan_web_cluster, start_cluster
@@ -64,7 +64,9 @@ def service_files(place: str, store: str, longest_ms: int) -> tuple[Files, dict[
     for node, token in tokens.items():
         lines += ["[[clients]]", f'name = "{node}"', f'token_sha256 = "{token_hash(token)}"', f'owners = ["{node}"]']
     with tempfile.TemporaryDirectory() as directory:
-        certificate, key = (path.read_text() for path in write_certificate(Path(directory), host=place, name=HOST))
+        paths = Path(directory, "arbiter.crt"), Path(directory, "arbiter.key")
+        write_certificate(*paths, (place, HOST))
+        certificate, key = (path.read_text() for path in paths)
     files = {
         "/etc/quorate/arbiter.toml": ("\n".join(lines) + "\n", 0o640),
         CERTIFICATE: (certificate, 0o644),

@@ -244,9 +244,9 @@ def write_certificate(certificate: Path, key: Path, names: Sequence[str]) -> Non
     """
     from quorate.host.web.certificate import create_certificate  # the running service needs no X.509 library
 
-    # clients also use it as their certificate authority
+    # Clients also use it as their certificate authority. It is valid from 1970, for a node that has lost its time.
     certificate_and_key = create_certificate(
-        "quorate-arbiter", CERTIFICATE_VALID_DAYS, clock.wall(), names=names, is_authority=True
+        "quorate-arbiter", CERTIFICATE_VALID_DAYS, clock.wall(), names=names, is_authority=True, valid_from=0
     )
     atomic_file.create(key, certificate_and_key.key.encode(), 0o600)
     atomic_file.create(certificate, certificate_and_key.certificate.encode(), 0o644)

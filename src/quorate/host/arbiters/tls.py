@@ -12,6 +12,8 @@ from pathlib import Path
 
 from quorate.host import clock
 
+_VALIDITY_ERRORS = (9, 10)  # OpenSSL's codes for a certificate that is not yet valid, and for one that has expired
+
 
 class TlsError(Exception):
     """A certificate, key or CA file cannot be used. The message is one sentence that includes the remedy."""
@@ -120,10 +122,10 @@ def format_connection_error(error: BaseException, origin: str, *, authority: str
     the CA file.
     """
     if isinstance(error, ssl.SSLCertVerificationError):
-        return (
-            f"{origin}: its certificate is not accepted: {error.verify_message.rstrip('.')}; "
-            f"correct the certificate, or specify its CA with {authority}"
-        )
+        remedy = f"correct the certificate, or specify its CA with {authority}"
+        if error.verify_code in _VALIDITY_ERRORS:
+            remedy = "correct this machine's clock, or replace the certificate"
+        return f"{origin}: its certificate is not accepted: {error.verify_message.rstrip('.')}; {remedy}"
     if isinstance(error, ssl.SSLError):
         return f"{origin}: TLS failed: {(error.reason or 'the connection was cut').lower().replace('_', ' ')}; is it https?"
     if isinstance(error, TimeoutError):

@@ -39,11 +39,12 @@ def create_certificate(
     names: Sequence[str] = (),
     is_authority: bool = False,
     signed_by: KeyPair | None = None,
+    valid_from: int | None = None,
 ) -> KeyPair:
     """Create a certificate and its key.
 
     `names` are the host names and addresses of a server; a certificate authority has none. If `signed_by` is None, the
-    certificate is self-signed. Raises `ValueError`.
+    certificate is self-signed. `valid_from` extends its validity into the past. Raises `ValueError`.
     """
     private_key = ec.generate_private_key(ec.SECP256R1())
     public_key = private_key.public_key()
@@ -60,7 +61,9 @@ def create_certificate(
         .issuer_name(subject_name if authority is None else authority.subject)
         .public_key(public_key)
         .serial_number(x509.random_serial_number())
-        .not_valid_before(not_before)
+        .not_valid_before(
+            not_before if valid_from is None else datetime.datetime.fromtimestamp(valid_from, datetime.UTC)
+        )
         .not_valid_after(not_before + datetime.timedelta(days=days))
         .add_extension(x509.BasicConstraints(ca=is_authority, path_length=0 if is_authority else None), critical=True)
         .add_extension(_key_usage(is_authority), critical=True)

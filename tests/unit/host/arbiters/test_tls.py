@@ -24,7 +24,9 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from cryptography.x509.oid import NameOID
 
 from quorate.cli.quorate_arbiter import arbiter
+from quorate.host import clock
 from quorate.host.arbiters import tls
+from quorate.host.web.certificate import create_certificate
 from tests import REPO_ROOT
 
 from .surroundings import load_agent
@@ -84,7 +86,7 @@ def authority(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
 
 @contextlib.contextmanager
 def _server(directory: Path) -> Iterator[int]:
-    context = tls.server_context(str(directory / "server.crt"), str(directory / "server.key"))
+    context = tls.server_context(str(directory / "server.crt"), str(directory / "server.key"), checks_time=False)
     with socket.create_server(("127.0.0.1", 0)) as listening:
 
         def talk() -> None:
@@ -147,6 +149,22 @@ def test_the_certificate_that_init_makes_is_accepted_by_the_strictest(tmp_path: 
         (tmp_path / f"arbiter.{kind}").rename(tmp_path / f"server.{kind}")
     assert (tmp_path / "server.key").stat().st_mode & 0o777 == 0o600
     assert _reaches(ssl.create_default_context(cafile=str(tmp_path / "server.crt")), tmp_path) == b"here"
+
+
+def test_the_certificate_of_init_suits_a_node_that_has_lost_its_time(tmp_path: Path):
+    CliRunner().invoke(arbiter, ["init", str(tmp_path / "arbiter.toml"), "--state-dir", str(tmp_path / "state")])
+    certificate = x509.load_pem_x509_certificate((tmp_path / "arbiter.crt").read_bytes())
+    assert certificate.not_valid_before_utc.timestamp() == 0
+    assert not tls.validity_problem(str(tmp_path / "arbiter.crt"), soon_days=3600)
+
+
+def test_a_certificate_from_the_future_is_blamed_on_the_clock(tmp_path: Path):
+    pair = create_certificate("locks", 30, clock.wall() + 7 * 86_400, names=["127.0.0.1"], is_authority=True)
+    (tmp_path / "server.crt").write_text(pair.certificate)
+    (tmp_path / "server.key").write_text(pair.key)
+    with pytest.raises(ssl.SSLCertVerificationError) as raised:
+        _reaches(tls.client_context(str(tmp_path / "server.crt")), tmp_path)
+    assert "not yet valid; correct this machine's clock" in tls.format_connection_error(raised.value, "locks")
 
 
 def test_init_leaves_a_certificate_that_is_there(tmp_path: Path):
