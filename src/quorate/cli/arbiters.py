@@ -29,6 +29,7 @@ from quorate.core.quorum.rights import POLICIES, Electorate
 from quorate.host import places
 from quorate.host.arbiters import arbiter_client
 from quorate.host.arbiters.arbiter_client import node_context
+from quorate.host.arbiters.start_wait import is_start_wait
 from quorate.host.manager.daemon import manager_configuration
 from quorate.host.sockets.exchange import NotPermitted, NotRunning
 from quorate.host.sockets.manager_client import ask
@@ -170,11 +171,13 @@ def arbiters(config: str | None, table: bool, policy: str, as_json: bool, is_tri
     return ExitCode.ERROR if has_failure else 0
 
 
-def find_arbiter_problems(node_settings: settings.Settings) -> dict[str, str]:
+def find_arbiter_problems(node_settings: settings.Settings, *, with_waits: bool = False) -> dict[str, str]:
     """Test all arbiters, and return the problem, by name, for each that this node cannot use."""
     paths = places.places(node_settings)
     epoch = _query_epoch(paths.manager_socket) if node_settings.arbiters else 0
-    problems = arbiter_client.probe_arbiters(node_settings.arbiters, lambda: node_context(node_settings, paths), epoch)
+    problems = arbiter_client.probe_arbiters(
+        node_settings.arbiters, lambda: node_context(node_settings, paths), epoch, with_waits=with_waits
+    )
     for arbiter in node_settings.arbiters:
         if arbiter.kind == "disk" and (disk_problems := disk_command.find_disk_problems(node_settings, arbiter)):
             problems[arbiter.name] = "; ".join(disk_problems)
@@ -191,13 +194,19 @@ def _query_epoch(socket: Path) -> int:
 
 
 def _test_and_print_arbiters(node_settings: settings.Settings, as_json: bool) -> int:
-    """Test all arbiters, print the result for each, and return the exit code."""
-    problems = find_arbiter_problems(node_settings)
+    """Test all arbiters, print the result for each, and return the exit code.
+
+    The wait after an arbiter's start is only in the text, because the exit code and the JSON decide whether a change is
+    refused.
+    """
+    results = find_arbiter_problems(node_settings, with_waits=True)
+    problems = {name: result for name, result in results.items() if not is_start_wait(result)}
     if as_json:
         click.echo(json.dumps(problems))
     else:
         for arbiter in node_settings.arbiters:
-            click.echo(f"{arbiter.name} ({arbiter.kind}): {problems.get(arbiter.name, 'nothing is wrong')}")
+            result = results.get(arbiter.name, "nothing is wrong")
+            click.echo(f"{arbiter.name} ({arbiter.kind}): {'NO VOTE YET: ' if is_start_wait(result) else ''}{result}")
     return ExitCode.ERROR if problems else 0
 
 
@@ -272,8 +281,14 @@ def _format_state(row: dict[str, Any], data: dict[str, Any]) -> str:
         return "no objection to this partition"
     if not last_answer:
         return row["word"] or ("not asked by this node" if data["dc"] != data["node"] else "not asked yet")
-    holder = f" by {row['holder']}" if last_answer == "held" and row["holder"] else ""
-    return (
-        f"{last_answer.upper() if last_answer in ('silent', 'objects') else last_answer}{holder}, "
-        f"{max(0, row['last_ms']) / 1000:.0f} s ago"
-    )
+    return f"{_format_last_answer(row)}, {max(0, row['last_ms']) / 1000:.0f} s ago"
+
+
+def _format_last_answer(row: dict[str, Any]) -> str:
+    """Describe the verdict of the latest poll. The verdict "held" is also given when no node holds the vote."""
+    verdict: str = row["last"]
+    if verdict != "held":
+        return verdict.upper() if verdict in ("silent", "objects") else verdict
+    if is_start_wait(row["detail"]):
+        return "NO VOTE YET"
+    return f"held by {row['holder']}" if row["holder"] else "not granted"

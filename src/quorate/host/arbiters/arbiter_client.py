@@ -26,6 +26,7 @@ from quorate.core import events
 from quorate.host import clock
 from quorate.host.arbiters import Driver, Surroundings, open_driver
 from quorate.host.arbiters.silence import silent_answer
+from quorate.host.arbiters.start_wait import is_start_wait
 from quorate.host.event_loop.disk_threads import read_in_thread
 from quorate.host.event_loop.retries import wait_until_possible
 from quorate.host.keys import load_keys
@@ -189,9 +190,16 @@ STALE_PROBLEM = (
 
 
 def probe_arbiters(
-    arbiters: tuple[Arbiter, ...], get_node_context: Callable[[], Surroundings], epoch: int = 0
+    arbiters: tuple[Arbiter, ...],
+    get_node_context: Callable[[], Surroundings],
+    epoch: int = 0,
+    *,
+    with_waits: bool = False,
 ) -> dict[str, str]:
-    """Test the arbiters. Return a one-sentence problem, by name, for each that cannot be used or does not answer."""
+    """Test the arbiters. Return a one-sentence problem, by name, for each that cannot be used or does not answer.
+
+    The wait after an arbiter's start ends by itself, so it is returned only if `with_waits` is set.
+    """
     problems: dict[str, str] = {}
     drivers: list[tuple[Arbiter, Driver]] = []
     for arbiter in arbiters:
@@ -202,7 +210,9 @@ def probe_arbiters(
             drivers.append((arbiter, open_driver(arbiter, get_node_context())))
         except (ValueError, OSError) as error:
             problems[arbiter.name] = str(error).removeprefix(f"arbiter {arbiter.name}: ")
-    return problems | asyncio.run(_probe_all(drivers, get_node_context, epoch)) if drivers else problems
+    if drivers:
+        problems |= asyncio.run(_probe_all(drivers, get_node_context, epoch))
+    return {name: problem for name, problem in problems.items() if with_waits or not is_start_wait(problem)}
 
 
 async def _probe_all(
@@ -237,4 +247,6 @@ async def _probe(arbiter: Arbiter, driver: Driver, local_node: Surroundings, epo
         return answer.detail or "no answer"
     if answer.verdict is Verdict.STALE:
         return STALE_PROBLEM
+    if answer.verdict is Verdict.HELD and is_start_wait(answer.detail):
+        return answer.detail
     return f"it objects: {answer.detail}" if answer.verdict is Verdict.OBJECTS else ""

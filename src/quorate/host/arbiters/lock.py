@@ -25,6 +25,7 @@ import msgspec
 from quorate.base.shortages import TryAgain
 from quorate.host.arbiters.check_key import CHECK_KEY
 from quorate.host.arbiters.silence import silent_answer
+from quorate.host.arbiters.start_wait import format_start_wait
 from quorate.host.event_loop.disk_threads import read_in_thread
 from quorate.model.arbiters import KIND_OPTIONS, Arbiter, ArbiterAnswer, Operation, Question, Verdict
 from quorate.model.encoding.decoding import decoded
@@ -181,6 +182,8 @@ class LeaseClient:
             verdict is Verdict.STALE and lock_answer.outcome != "stale"
         ):  # The server has only said that nobody holds it.
             detail = f"it has recorded lineage {lock_answer.lineage}, and this node has {question.lineage}"
+        elif lock_answer.outcome == "settling":
+            detail = format_start_wait(lock_answer.wait_ms)
         return ArbiterAnswer(
             arbiter=question.arbiter,
             key=question.key,

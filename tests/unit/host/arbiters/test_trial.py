@@ -7,9 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from pathlib import Path
+from unittest.mock import MagicMock
 
 import pytest
+from click.testing import CliRunner
 
+from quorate.cli import arbiters
 from quorate.host.arbiters import arbiter_client
 
 from .answering import Service
@@ -62,3 +65,33 @@ def test_an_objecting_command_is_reported_and_a_delay_is_not_tried(tmp_path: Pat
     assert tried(tmp_path, "command", command="/bin/false").startswith("it objects")
     assert tried(tmp_path, "command", command="/bin/true") == ""
     assert tried(tmp_path, "delay") == ""
+
+
+@pytest.mark.parametrize("kind", ["lock", "witness"])
+def test_the_wait_after_a_start_is_shown_and_refuses_no_change(
+    tmp_path: Path, service: Service, token: str, kind: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    service.outcome = service.outcome | {"outcome": "settling", "wait_ms": 41_200}
+    settings = MagicMock(arbiters=(arbiter(kind, url=service.url, token_file=token, insecure="true"),))
+    monkeypatch.setattr(arbiters, "ask", MagicMock())
+    monkeypatch.setattr(arbiters, "places", MagicMock(load_settings=lambda _: settings))
+    monkeypatch.setattr(arbiters, "node_context", lambda *_: surroundings(tmp_path))
+    text, document = (
+        CliRunner().invoke(arbiters.arbiters, ["--try", *options], standalone_mode=False)
+        for options in ([], ["--json"])
+    )
+    assert f"my-{kind} ({kind}): NO VOTE YET: it has just started, and grants nothing new for 42 s more" in text.stdout
+    assert (text.return_value, document.return_value, document.stdout) == (0, 0, "{}\n")
+
+
+@pytest.mark.parametrize(
+    "holder, detail, state",
+    [
+        ("n2", "another owner has it", "held by n2"),
+        ("", "the service has restarted", "not granted"),
+        ("n2", "it has just started, and grants nothing new for 42 s more", "NO VOTE YET"),
+    ],
+)
+def test_a_vote_is_called_held_only_if_a_node_holds_it(holder: str, detail: str, state: str) -> None:
+    row = {"nature": "vote", "word": "", "counts": False, "last": "held", "last_ms": 2000}
+    assert arbiters._format_state(row | {"holder": holder, "detail": detail}, {}) == f"{state}, 2 s ago"
