@@ -118,6 +118,8 @@ def propose_settings(
         click.echo("Nothing to change: the cluster has these settings.")
         return False
     check_warnings = check_proposal(cluster, new_settings, force=options.force, allow_edited_files=allow_edited_files)
+    if options.dry_run or not options.yes:
+        click.echo("Planned, and not done yet:")
     for line in describe_change(current, new_settings):
         click.echo(in_words(line))
     for warning in (*warnings, *check_warnings):

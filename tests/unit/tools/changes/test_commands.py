@@ -419,3 +419,8 @@ def test_a_file_that_was_not_compared_is_not_fine(cluster, is_member):
     result = quorate("settings discard --yes")
     assert result.return_value == (Exit.UNAVAILABLE if is_member else 0)
     assert "every file" not in result.stdout and not cluster.did
+
+
+@pytest.mark.parametrize("option", ["", "--dry-run", "--dry-run --yes"])
+def test_a_preview_does_not_claim_that_the_change_is_made(cluster, option):
+    assert quorate(f"node add n3 10.0.0.3 {option}").stdout.startswith("Planned, and not done yet:\nnode n3 is added")
