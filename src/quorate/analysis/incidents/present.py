@@ -9,11 +9,14 @@ from quorate.core.scheduler import unpack
 from quorate.core.scheduler.cluster import Resource, ResourceVariant, Role
 from quorate.core.scheduler.cluster.queries import is_ordered
 from quorate.core.scheduler.outcome import primitives
+from quorate.diagnosis.doctor import summarize_health
 from quorate.model.cib import Cib
+from quorate.model.cib.crash_loops import find_crash_loops
 from quorate.model.ids import SECOND
 from quorate.model.incidents import Incident, Interruption, primitive_name
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.state.fencings import MANUAL_DEVICE
+from quorate.model.words import in_words
 
 from .summary import format_names
 
@@ -69,7 +72,11 @@ def _find_members_behind(outage: Interruption, group: Resource, incident: Incide
 
 
 def format_blind_spots(status: StatusReply, local_time: int) -> str:
-    """Name the services that do not run, and those whose failure would open no incident. Return "" if there are none."""
+    """Name the services that do not run or keep crashing, and those whose failure would open no incident.
+
+    Return "" if there are none. The record counts the crashes on each node anew, so a loop that has moved may have no
+    open incident.
+    """
     cib = Cib.parse(status.cib or b"")
     if cib.root.find("status/node_state") is None:  # ACLs hide it, so every service would appear stopped.
         return ""
@@ -88,7 +95,9 @@ def format_blind_spots(status: StatusReply, local_time: int) -> str:
         else:
             continue
         names_by_state.setdefault(state, {})[name] = None
-    return "; ".join(
+    clauses = [
         f"{format_names(list(names))} {'is' if len(names) == 1 else 'are'} {state}"
         for state, names in names_by_state.items()
-    )
+    ]
+    points = summarize_health(cib, local_time, status) if find_crash_loops(cib.root, local_time) else ()
+    return "; ".join([*(in_words(point.cause) for point in points if point.is_crash_loop and point.cause), *clauses])

@@ -15,7 +15,7 @@ from quorate.analysis.replay.terminal import format_date_time, format_time_of_da
 from quorate.core.incidents.entries import is_operator_request
 from quorate.model.ids import SECOND
 from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, primitive_name
-from quorate.model.incidents.crashes import list_loop_crashes
+from quorate.model.incidents.crashes import find_loop_end, list_loop_crashes
 from quorate.model.state.fencings import STILL_RUNNING_REASON, WATCHDOG_DEVICE
 from quorate.tools.explain.steps import (
     format_attribute,
@@ -46,7 +46,7 @@ def format_incident(
     `recording_node` is named if the incident is only that node's account. `now` is None if the present state is not
     known. `notes` are up to three lines that follow the cause. `waiting_members` were down too, for an unrecorded time.
     """
-    yield format_title(incident) + (f", as {recording_node} has recorded it" if recording_node else "")
+    yield format_title(incident, now) + (f", as {recording_node} has recorded it" if recording_node else "")
     yield from format_summary(incident, now, waiting_members)
     yield from notes
     yield ""
@@ -59,9 +59,9 @@ def format_incident(
     yield "In short: " + ", then ".join(_summary_clauses(incident))
 
 
-def format_title(incident: Incident) -> str:
+def format_title(incident: Incident, now: int | None = None) -> str:
     name = f"Incident {incident.id}" if incident.id else "Incident"
-    return f"{name} of {format_date_time(incident.started_at)}, {_format_state(incident)}"
+    return f"{name} of {format_date_time(incident.started_at)}, {_format_state(incident, now)}"
 
 
 def timeline_steps(incident: Incident) -> Iterator[tuple[int, str, list[str]]]:
@@ -106,20 +106,26 @@ def _format_names_with_verb(names: Sequence[str]) -> str:
     return f"{format_names(names)} {'is' if len(names) == 1 else 'are'}"
 
 
-def _format_state(incident: Incident) -> str:
+def _format_state(incident: Incident, now: int | None) -> str:
     if incident.cause is IncidentCause.RECORDING_GAP:
         return f"while {incident.cause_fact.node} was off"
     if incident.ended_at is not None:
         return f"over after {format_duration(incident.ended_at - incident.started_at)}"
     if incident.is_truncated:
         return "whose end is not known"
-    return "NOT OVER: " + "; ".join(_ongoing_reasons(incident))
+    return "NOT OVER: " + "; ".join(_ongoing_reasons(incident, now))
 
 
-def _ongoing_reasons(incident: Incident) -> Iterator[str]:
+def _ongoing_reasons(incident: Incident, now: int | None) -> Iterator[str]:
     open_outages = incident.open_interruptions
-    if crashes := list_loop_crashes(incident.facts):
-        yield f"{crashes[0].resource} keeps failing on {crashes[0].node} since {format_time_of_day(crashes[0].failed_at)}"
+    loop_ends_at = find_loop_end(incident.facts)
+    if crashes := list_loop_crashes(incident.facts) if now is None or now < loop_ends_at else []:
+        loop = (
+            f"{crashes[0].resource} keeps failing on {crashes[0].node} since {format_time_of_day(crashes[0].failed_at)}"
+        )
+        if now is not None and not open_outages:
+            loop += f"; it counts as recovered at {format_time_of_day(loop_ends_at)} unless it fails again"
+        yield loop
     if open_outages:
         names = list(dict.fromkeys(service_label(outage) for outage in open_outages))
         state = "in an unknown state" if all(outage.unconfirmed_node for outage in open_outages) else "down"

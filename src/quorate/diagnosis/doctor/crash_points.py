@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from quorate.core.scheduler.cluster import Resource, ResourceVariant
-from quorate.model.cib.crash_loops import CrashLoop, find_crash_loops, find_crashes, list_waivable_bans
+from quorate.model.cib.crash_loops import LOOP_CRASHES, CrashLoop, find_crash_loops, find_crashes, list_waivable_bans
 from quorate.model.messages.protocol import WaitReason
 from quorate.model.sentences import Sentence, say
 
@@ -77,7 +77,7 @@ def _crash_point(
         make_point("error", "down", names=names) if is_down else make_point("warning", "partly", names=names),
         services=names,
         since=min(loop.first_at for loop in loops),
-        cause=_format_loop(rsc, latest),
+        cause=_format_loop(rsc, latest, loops),
         commands=(f"quorate explain {rsc.id} --incident",),
     )
     failed_nodes = {loop.node for loop in loops}
@@ -87,7 +87,13 @@ def _crash_point(
     return with_advice(point, advise_move(rsc.id, latest.node) if can_move else advise_cleanup(names))
 
 
-def _format_loop(rsc: Resource, loop: CrashLoop) -> Sentence:
+def _format_loop(rsc: Resource, loop: CrashLoop, loops: Sequence[CrashLoop]) -> Sentence:
+    """Describe the crashes on one node. If they are too few to be a loop, also name the loop that they continue."""
     failures = [op for op in failures_of(rsc) if (op.history_id, op.node.name) == (loop.resource, loop.node)]
     detail = say("outage.detail", text=failure_reason(select_failure(failures))) if failures else ""
-    return say("outage.crash-loop", name=loop.resource, node=loop.node, count=loop.crash_count, detail=detail)
+    longest = max((other for other in loops if other.resource == loop.resource), key=lambda other: other.crash_count)
+    is_sequel = loop.crash_count < LOOP_CRASHES
+    earlier = say("outage.earlier-crashes", count=longest.crash_count, node=longest.node) if is_sequel else ""
+    return say(
+        "outage.crash-loop", name=loop.resource, node=loop.node, count=loop.crash_count, earlier=earlier, detail=detail
+    )

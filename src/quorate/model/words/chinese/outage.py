@@ -43,5 +43,6 @@ SENTENCES: Mapping[str, str] = {
     "not-monitored": "维护期间不运行监控，所以无法得知 {names:several} 是否仍在运行",
     "start-unseen": "要避免隔离，请立即在 {nodes:several} 上启动 quorate",
     "check-interface": "请在该节点上配置网卡，或更正该地址的 `nic` 和 `ip` 参数",
-    "crash-loop": "{name} 在 {node} 上反复崩溃（{count} 次），每次重启后只能短暂运行{detail}",
+    "crash-loop": "{name} 在 {node} 上反复崩溃（{count} 次{earlier}），每次重启后只能短暂运行{detail}",
+    "earlier-crashes": "，此前在 {node} 上崩溃 {count} 次",
 }

@@ -52,5 +52,6 @@ SENTENCES: Mapping[str, str] = {
     ),
     "start-unseen": "To avoid that, start quorate on {nodes:several} now",
     "check-interface": "Configure the interface on that node, or correct the address's parameters `nic` and `ip`",
-    "crash-loop": "{name} keeps crashing on {node} ({count} {count:time|times}), and runs only briefly after each restart{detail}",
+    "crash-loop": "{name} keeps crashing on {node} ({count} {count:time|times}{earlier}), and runs only briefly after each restart{detail}",
+    "earlier-crashes": ", after {count} on {node}",  # Inserted into "crash-loop" as {earlier}.
 }
