@@ -14,10 +14,10 @@ from functools import partial
 from pathlib import Path
 
 from quorate.base import frames
-from quorate.base.local_time import local_now
 from quorate.host import clock
 from quorate.host.secrets import SecretStore
 from quorate.model.cib import Cib, CibError, options_at
+from quorate.model.dates.zones import LocalTime
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence
@@ -54,6 +54,7 @@ class ManagerStatusFollower:
     ) -> None:
         self._socket, self._peer, self._notify = socket, peer, notify
         self._peer_evidence = PeerEvidence(peer, secret_store, state_dir)
+        self._zone = clock.local_zone()  # It is read only once, because the disk may hang later.
         self._serial = 0
         self._change_event = asyncio.Event()
         self._answers: asyncio.Queue[protocol.Answer | None] = asyncio.Queue()
@@ -178,7 +179,7 @@ class ManagerStatusFollower:
         queried_at, is_on = self._last_maintenance_query = self._last_maintenance_query or (clock.now(), False)
         if clock.now() - queried_at > MAINTENANCE_QUERY_INTERVAL_NS:
             cib = await self._query_cib(writer)
-            is_on = cib is not None and options_at(cib, local_now()).maintenance_mode
+            is_on = cib is not None and options_at(cib, LocalTime(clock.wall(), self._zone)).maintenance_mode
             self._last_maintenance_query = (clock.now(), is_on)
         return is_on
 

@@ -6,14 +6,16 @@ import asyncio
 import contextlib
 from functools import partial
 from pathlib import Path
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, patch
 
 import msgspec
 import pytest
 
 from quorate.base import frames
+from quorate.host import clock
 from quorate.host.arbiters.http import HttpAnswer, HttpClient
 from quorate.host.secrets import SecretStore
+from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.secrets import MARK, Secret
@@ -122,6 +124,15 @@ class Asked(ManagerStatusFollower):
     def learns(self, reply: StatusReply) -> bool:
         queries = partial(self._query_cib, None), partial(self._query_metadata, None)
         return asyncio.run(self._peer_evidence.evaluate(reply, *queries)).is_off
+
+
+def test_the_query_for_maintenance_opens_no_file() -> None:
+    """A disk that hangs would stop the store's event loop."""
+    follower = Asked()
+    follower._last_maintenance_query = (clock.now() - 60 * SECOND, True)
+    with patch("builtins.open", side_effect=AssertionError("a file is opened")):
+        assert not asyncio.run(follower._is_maintenance(None, status("lost")))
+    assert follower.times == 1
 
 
 def fenced(number: str, device: str) -> StatusReply:
