@@ -73,9 +73,9 @@ install -D haproxy.cfg /etc/haproxy/haproxy.cfg
     "removed": Change(
         script=f"{_QUIET_APT} remove $STACK",
         reboots=True,
-        # quorate's removal has given the commands back to Pacemaker.
+        # Pacemaker's removal has taken its commands with it, and quorate's has given them back to Pacemaker.
         second_script=f"""sleep 10; {_QUIET_APT} install {_STACK_FILE}; systemctl enable --now $STACK
-[ $STACK = pacemaker ] || quorate import switch""",
+if [ $STACK = pacemaker ]; then {_format_install("pacemaker-cli-utils")}; else quorate import switch; fi""",
     ),
 }
 DOWNLOADS = tuple(sorted({package for change in CHANGES.values() for package in change.packages}))
