@@ -15,6 +15,7 @@ feeder.
 
 from __future__ import annotations
 
+import contextlib
 import signal
 from collections.abc import Callable, Generator
 from pathlib import Path
@@ -34,6 +35,7 @@ from . import reloading
 from .adoption import is_adopted
 from .children import ChildProcess, send_signal
 from .handover import BLOCKED_SIGNALS, Handover, child_record, hand_over
+from .join_check import JoinCheck
 from .listeners import Listeners
 
 # After a reload, the old processes are replaced one at a time, in this order:
@@ -42,8 +44,9 @@ from .listeners import Listeners
 # 3. the quorum disk processes and the watchdog feeder;
 # 4. the processes that only serve requests.
 #
-# After steps 1 and 2, the reload waits until the previous membership, called the view, is restored. An old program is
-# stopped only when its successor is ready. If the successor fails to load, the old program keeps running.
+# After steps 1 and 2, the reload waits until the previous membership, called the view, is restored. After step 1, the
+# manager must also have joined it. An old program is stopped only when its successor is ready. If the successor fails to
+# load, the old program keeps running.
 
 
 POLL_NS = 20 * MILLISECOND  # The interval between two steps.
@@ -76,8 +79,13 @@ class ProcessReplacement:
     """
 
     def __init__(
-        self, children: dict[str, ChildProcess], start_child: Callable[[ChildProcess], None], liveness: StampReader
+        self,
+        children: dict[str, ChildProcess],
+        start_child: Callable[[ChildProcess], None],
+        liveness: StampReader,
+        manager_socket: Path,
     ) -> None:
+        self._manager_socket = manager_socket
         self.step = ""
         self.problems: list[str] = []
         self.is_finished = self.is_between_engines = False
@@ -148,6 +156,9 @@ class ProcessReplacement:
             yield from self._wait_until(lambda: not self._manager_view(), _ENGINE_LOSS_NOTICED_NS)
             # Wait until all members of the old view are back.
             yield from self._wait_until(lambda: not old_view & ~self._manager_view(), _REJOIN_TIMEOUT_NS)
+            if old_view:
+                with contextlib.closing(JoinCheck(self._manager_socket)) as check:
+                    yield from self._wait_until(check.has_joined, _REJOIN_TIMEOUT_NS)
 
     def _replace_manager(self) -> _Steps:
         old_view = self._manager_view()
@@ -259,7 +270,11 @@ class ReloadCoordinator:
         self._children: dict[str, ChildProcess] = {}
 
     def take_over(
-        self, children: dict[str, ChildProcess], start_child: Callable[[ChildProcess], None], liveness: StampReader
+        self,
+        children: dict[str, ChildProcess],
+        start_child: Callable[[ChildProcess], None],
+        liveness: StampReader,
+        manager_socket: Path,
     ) -> None:
         """Take over from the previous supervisor, if there was one, and record its running processes in `children`."""
         self._children, self._start_child = children, start_child
@@ -275,7 +290,7 @@ class ReloadCoordinator:
                     send_signal(record.pid, signal.SIGTERM)
                 child.pid, child.started_at, child.node_name = record.pid, record.started_at, record.node
                 child.failure_count, child.failure_times = record.failure_count, record.failure_times
-            self._replacement = ProcessReplacement(children, start_child, liveness)
+            self._replacement = ProcessReplacement(children, start_child, liveness, manager_socket)
             self._reloads.status = msgspec.structs.replace(
                 self._reloads.status, request_id=self._inherited.request_id, has_begun=True, is_finished=False
             )

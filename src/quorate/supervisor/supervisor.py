@@ -172,7 +172,9 @@ class Supervisor:
         self._log.write("notice", "started", {"process": "The node", "version": FULL_VERSION})
         # After a reload, the previous supervisor's children are already running.
         if self._reload_coordinator is not None:
-            self._reload_coordinator.take_over(self._children, self._start_child, self._liveness)
+            self._reload_coordinator.take_over(
+                self._children, self._start_child, self._liveness, self._paths.manager_socket
+            )
         self._adopt_survivors()
         self._is_first_start = not any(child.pid for child in self._children.values()) and not self._has_open_promise()
         program_names = [child.name for child in self._children.values() if isinstance(child.program, list)]

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import errno
+import itertools
 import os
 import signal
+import socket
 import subprocess
 import sys
 from collections.abc import Callable
@@ -16,6 +18,7 @@ import pytest
 from click.testing import CliRunner
 
 from quorate._version import FULL_VERSION
+from quorate.base import frames
 from quorate.cli.reload import reload
 from quorate.host import clock, places
 from quorate.host.manager.storage import StateStorage
@@ -244,7 +247,7 @@ class House:
             self.run(child, ["sleep", "600"])
         StampWriter(place / "stamp", clock.now())
         self.replacement = ProcessReplacement(
-            self.children, lambda child: self.run(child, child.program), StampReader(place / "stamp")
+            self.children, lambda child: self.run(child, child.program), StampReader(place / "stamp"), place / "manager"
         )
 
     def run(self, child: ChildProcess, program: list[str] | Callable[[], int]) -> None:
@@ -313,6 +316,41 @@ def test_an_engine_stops_only_when_the_next_one_is_ready(tmp_path: Path) -> None
         rig.close()
 
 
+def test_the_manager_is_replaced_only_after_it_has_joined_the_view(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    children = {
+        "engine": ChildProcess("engine", ["engine"], pid=100),
+        "manager": ChildProcess("manager", lambda: 0, pid=os.getpid()),
+    }
+    monkeypatch.setattr("quorate.supervisor.succession.send_signal", lambda pid, _: setattr(old_engine, "pid", 0))
+    monkeypatch.setattr("quorate.supervisor.succession.is_ready", lambda _: True)
+    old_engine, times = children["engine"], itertools.count(step=SECOND)
+    StampWriter(tmp_path / "stamp", 0).write_timestamp(0, 0b11)
+    replacement = ProcessReplacement(
+        children, lambda child: setattr(child, "pid", 101), StampReader(tmp_path / "stamp"), tmp_path / "manager"
+    )
+
+    def advance() -> str:
+        for _ in range(5):
+            replacement.advance(next(times))
+        return replacement.step
+
+    assert advance() == "engine"  # Nothing listens yet.
+    with socket.socket(socket.AF_UNIX) as listener:
+        listener.bind(str(tmp_path / "manager"))
+        listener.listen()
+        listener.settimeout(PATIENCE_SECONDS)
+        for has_joined in (None, False, True):
+            assert advance() == "engine"
+            with listener.accept()[0] as connection:
+                frames.receive(connection, protocol.FRAME_BYTES_MAX)
+                if has_joined is not None:
+                    reply = protocol.StatusReply(serial=1, configuration_synced=has_joined)
+                    connection.sendall(frames.frame(protocol.encode(reply)))
+        assert advance() == "manager"
+
+
 @pytest.mark.parametrize("removed_at_step", [0, 1, 2])
 def test_a_disk_may_be_removed_during_a_reload(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, removed_at_step: int
@@ -322,7 +360,7 @@ def test_a_disk_may_be_removed_during_a_reload(
     monkeypatch.setattr("quorate.supervisor.succession.is_ready", lambda _: True)
     children = {"disk-qd": ChildProcess("disk-qd", ["disk"], pid=100)}
     replacement = ProcessReplacement(
-        children, lambda child: setattr(child, "pid", 101), StampReader(tmp_path / "stamp")
+        children, lambda child: setattr(child, "pid", 101), StampReader(tmp_path / "stamp"), tmp_path / "manager"
     )
     for step in range(5):
         if step == removed_at_step:
