@@ -6,7 +6,7 @@ A reinstallation calls the maintainer scripts with the same arguments as an upgr
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Literal
 
 from tests.machines.installation.containers import PACKAGES
@@ -29,7 +29,7 @@ class Change:
     packages: tuple[str, ...] = ()  # These are downloaded for it.
     reboots: bool = False
     second_script: str = ""
-    undo: str = ""  # This runs after the verdict, for the sake of the next cell.
+    undo: str = ""  # This runs on a standby after the verdict, for the sake of the next cell.
 
 
 def _format_install(*packages: str, apt: str = _QUIET_APT) -> str:
@@ -42,7 +42,7 @@ def _reinstall(*packages: str, then: str = "", times: int = 1, apt: str = _QUIET
 
 CHANGES = {
     # The managed services. Their scripts replace the running binary, restart the unit, and stop it.
-    "nginx": _reinstall("nginx", "nginx-common"),
+    "nginx": replace(_reinstall("nginx", "nginx-common"), undo="systemctl stop nginx"),
     "haproxy": _reinstall("haproxy"),
     "postgresql": _reinstall("postgresql-15", "postgresql-common"),
     # A first installation enables the unit and starts it.

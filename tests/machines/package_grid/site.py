@@ -110,7 +110,8 @@ class PackageSite(Site):
         node_faults += ["device-failed"] * any("power" in action for action in failed_actions)
         if _CANARY.name in owners and not self._recovers_from_crash(owners[_CANARY.name]):
             node_faults.append("unmonitored")
-        self.run(node, cell.change.undo or ":")
+        if cell.change.undo and cell.state == "standby":
+            self.run(node, cell.change.undo)
         self.run(node, "crm_resource --cleanup")
         outages_s = {name: longest_outage(samples[name]) for name in _PORTS} | {"address": gap.seconds}
         faults["node"] = node_faults
