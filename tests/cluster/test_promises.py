@@ -10,6 +10,7 @@ import time
 
 import pytest
 
+from quorate.host.arbiters.start_wait import is_start_wait
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 from quorate.lab.stacks.quorate import BIN
@@ -59,7 +60,8 @@ class Pair:
         def is_lock_service_recovering():
             """A lock service that has just booted grants nothing for one lease, so `quorate stop` rightly refuses."""
             (lock,) = json.loads(self.lab.run(node, ["quorate", "status", "--json"], check=False).stdout)["arbiters"]
-            return lock["last"] == "held" and "restarted" in lock["detail"]
+            # A manager of an earlier release passes on the service's own message.
+            return lock["last"] == "held" and (is_start_wait(lock["detail"]) or "restarted" in lock["detail"])
 
         until(retrying(lambda: not is_lock_service_recovering()), "the lock service grants", seconds=PATIENCE_S)
         self.lab.run(node, ["quorate", "stop"], timeout=PATIENCE_S)
