@@ -318,6 +318,10 @@ def test_without_fencing_each_lost_node_waits_for_the_last_promise():
     assert_catches(mutant, scenario, "names planning")
 
 
+def test_a_fence_request_that_a_silent_member_delays_is_work_of_the_dc():
+    assert not run_seed(264427358).violation
+
+
 @pytest.mark.parametrize("seed", [81280158, 81280335])
 def test_a_quick_restart_of_corosync_is_a_cause(seed):
     start_corosync = CorosyncSimulatedNode._start_corosync

@@ -50,6 +50,7 @@ class _Loss(msgspec.Struct):
     last: Statement | None = None
     end_times: dict[str, int] = {}  # the first announced end of each countdown that still runs
     unexplained_since: int | None = None  # since when the status has named nothing, or only the confirmation
+    request_id: str = ""  # The fencing that the DC has requested in this view.
 
 
 class StatedWaitChecker(Observer):
@@ -85,6 +86,8 @@ class StatedWaitChecker(Observer):
             self._causes.record_request(target, fields["request"], manager.state.boot_ids.get(target, ""))
             if not fields["cause"].startswith(self._operator_cause):
                 self._check_action(node, manager, target, is_presumed_off=False)
+                if loss := self._losses.get((node, target)):
+                    loss.request_id = fields["request"]
 
     def _poll(self) -> None:
         if self not in self._cluster.observers:
@@ -143,14 +146,15 @@ class StatedWaitChecker(Observer):
         elif not code and now > loss.unexplained_since + REACTION_NS:
             raise Violation("wait-not-stated", f"{subject} names no wait, although {node} may fence")
         loss.last = statement
-        self._check_planning(node, manager, target, loss.work, statement)
+        self._check_planning(node, manager, target, loss, statement)
 
-    def _check_planning(self, node: str, manager: Manager, target: str, work: _Work, statement: Statement) -> None:
+    def _check_planning(self, node: str, manager: Manager, target: str, loss: _Loss, statement: Statement) -> None:
         """Check that the DC has work to do if its status says so. Otherwise that wait could stand in for any hold."""
-        now, state = statement.at, manager.state
+        now, state, work = statement.at, manager.state, loss.work
+        is_request_in_flight = loss.request_id and loss.request_id not in state.fences  # A silent member delays it.
         if statement.holds or state.pending_actions or work.cib_version not in (None, state.cib.version):
             work.done_at = now + ABORT_NS
-        elif statement.code != PLANNING_CODE or work.cib_version is None:
+        elif statement.code != PLANNING_CODE or work.cib_version is None or is_request_in_flight:
             work.done_at = max(work.done_at, now + POLL_NS)
         work.cib_version = state.cib.version
         delay_ns = manager.controller.options(state).transition_delay_ms * MILLISECOND
