@@ -7,6 +7,8 @@ from unittest import mock
 
 import pytest
 
+from quorate.analysis.shell import run_crm
+from quorate.campaigns.crossed import campaign as crossed
 from quorate.campaigns.random_faults import self_fencing
 from quorate.campaigns.random_faults.campaign import run_seed
 from quorate.campaigns.random_faults.pairs import run_script
@@ -318,8 +320,9 @@ def test_without_fencing_each_lost_node_waits_for_the_last_promise():
     assert_catches(mutant, scenario, "names planning")
 
 
-def test_a_fence_request_that_a_silent_member_delays_is_work_of_the_dc():
-    assert not run_seed(264427358).violation
+def test_an_entry_that_a_silent_node_delays_is_work_of_the_dc():
+    assert not run_seed(264427358).violation  # a fence request
+    assert not crossed.run_seed(264427404, run_crm).violation  # the end of a promise
 
 
 @pytest.mark.parametrize("seed", [81280158, 81280335])

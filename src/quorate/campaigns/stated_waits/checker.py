@@ -51,6 +51,7 @@ class _Loss(msgspec.Struct):
     end_times: dict[str, int] = {}  # the first announced end of each countdown that still runs
     unexplained_since: int | None = None  # since when the status has named nothing, or only the confirmation
     request_id: str = ""  # The fencing that the DC has requested in this view.
+    is_presumed_off: bool = False  # The DC has submitted that entry in this view, and the node is still lost.
 
 
 class StatedWaitChecker(Observer):
@@ -151,10 +152,11 @@ class StatedWaitChecker(Observer):
     def _check_planning(self, node: str, manager: Manager, target: str, loss: _Loss, statement: Statement) -> None:
         """Check that the DC has work to do if its status says so. Otherwise that wait could stand in for any hold."""
         now, state, work = statement.at, manager.state, loss.work
-        is_request_in_flight = loss.request_id and loss.request_id not in state.fences  # A silent member delays it.
+        # A silent node delays every entry until the next view.
+        has_entry_in_flight = loss.is_presumed_off or (loss.request_id and loss.request_id not in state.fences)
         if statement.holds or state.pending_actions or work.cib_version not in (None, state.cib.version):
             work.done_at = now + ABORT_NS
-        elif statement.code != PLANNING_CODE or work.cib_version is None or is_request_in_flight:
+        elif statement.code != PLANNING_CODE or work.cib_version is None or has_entry_in_flight:
             work.done_at = max(work.done_at, now + POLL_NS)
         work.cib_version = state.cib.version
         delay_ns = manager.controller.options(state).transition_delay_ms * MILLISECOND
@@ -179,4 +181,4 @@ class StatedWaitChecker(Observer):
         if loss.unexplained_since is not None and now > loss.unexplained_since + REACTION_NS:
             waited_s = (now - loss.unexplained_since) / SECOND
             raise Violation("wait-not-stated", f"{action}, but for {waited_s:.1f} s its status offered only --confirm")
-        self._losses[node, target] = _Loss(loss.lost_at, loss.circumstances, loss.work)
+        self._losses[node, target] = _Loss(loss.lost_at, loss.circumstances, loss.work, is_presumed_off=is_presumed_off)
