@@ -103,8 +103,9 @@ def test_a_guardian_without_a_store_exits_after_sigterm_and_logs_the_remedy(node
 
 def test_a_lost_answer_does_not_block_the_job(nodes: Nodes) -> None:
     store = int(shell(nodes, "n2", STORE_PID)[1])
-    assert shell(nodes, "n2", f"kill -STOP {store}")[0] == 0
+    supervisor = int(shell(nodes, "n2", f"ps -o ppid= {store}")[1])  # It would replace a hung store.
+    assert shell(nodes, "n2", f"kill -STOP {supervisor} {store}")[0] == 0
     code, output = shell(nodes, "n1", "quorate claim unanswered -- echo ran")
-    shell(nodes, "n2", f"kill -CONT {store}")
+    shell(nodes, "n2", f"kill -CONT {store} {supervisor}")
     assert code == 75, output
     until_free(nodes, "unanswered")

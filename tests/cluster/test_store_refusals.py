@@ -91,6 +91,6 @@ def test_maintenance_mode_and_the_risk_of_a_wrong_confirmation_are_explained(nod
 
 def test_stopping_the_node_of_a_primary_needs_a_confirmation(nodes: Nodes) -> None:
     assert nodes.on("n2", sys.executable, "-c", WIN) == (0, "")
-    says(nodes, "n2", "attrd_updater --query --name '#store'", 0, '"1,')
+    says(nodes, "n1", "attrd_updater --query --name '#store' --node n2", 0, '"1,')  # n2 shows it while it is dampened.
     code, output = nodes.on("n2", "sh", "-c", "quorate stop </dev/null")
     assert code == 107 and "patronictl pause" in output, output
