@@ -178,7 +178,9 @@ class PlannedCluster(SimulatedCluster):
             is_off = action == "status" and target in self.nodes and not self.nodes[target].machine.is_on
             manager = self.nodes[requester].manager
             if effect.key.startswith(QUERY_KEY_PREFIX) and manager is not None and target in manager.situation.online:
-                is_off |= self._status_rng.random() < WRONG_OFF_PROBABILITY
+                if self._status_rng.random() < WRONG_OFF_PROBABILITY:
+                    is_off = True
+                    self._serving_node_checker.on_reported_off(target)
             self.world.after(20 * MILLISECOND, lambda: on_exit(2 if is_off else 0))
             return
         self.notify(lambda observer: observer.on_fence_requested(requester, effect, target))

@@ -362,6 +362,11 @@ class ServingNodeChecker(Observer):
         ):
             self._expected_survivor = None
 
+    def on_reported_off(self, node: str) -> None:
+        """Stop expecting a node to survive if its fence device has falsely reported it as off, which is a second fault."""
+        if self._expected_survivor is not None and self._expected_survivor.node == node:
+            self._expected_survivor = None
+
     def on_fence_power_off(self, requester: str, target: str, requested_at: int) -> None:
         self._is_device_new = False
         self._check_survivor(target, f"is fenced by {requester}")
