@@ -117,3 +117,19 @@ def test_an_unmanaged_promotion_in_flight_is_awaited_without_its_provider(constr
     resources += clone("dbs", primitive("db"), promotable="true", is_managed="false")
     calls = Calls(build(resources, constraint, n1=ran("db", STARTED, PROMOTED | IN_FLIGHT)))
     assert calls.by_name["db promote n1"].in_flight_key
+
+
+@pytest.mark.parametrize("dc_version", ["quorate-0.5.0", "3.0.0"])
+def test_a_start_phase_without_a_start_follows_the_notifications_about_a_stop(dc_version):
+    resources = clone("locks", primitive("lock")) + clone("dbs", primitive("db"), interleave="true", notify="true")
+    both = ran("lock", STARTED) + ran("db", STARTED)
+    root = build(
+        resources + primitive("app"),
+        ordered("locks", "dbs") + ordered("dbs", "app") + location("locks", "n1", "-INFINITY"),
+        n1=both + ran("app", STARTED),
+        n2=both,
+        dc_version=dc_version,
+    )
+    calls = Calls(root)
+    (notification,) = (action for action in calls.actions if action.node == "n2" and "_post_notify_stop_" in action.key)
+    assert calls.waits(calls.by_name["app start n1"], notification)

@@ -81,6 +81,8 @@ def _notify_clone(
         phase = _Phase(clone, task, announced[task], before, after, variables)
         if phase.steps:
             rounds += _notify_before(plan, phase, confirmations), _notify_after(outlook, plan, phase)
+        else:  # Dependents wait for the milestones even of a phase that has nothing to announce.
+            rounds.append(Addition(edges=link(confirmations, plan.taken(clone, task), PRECEDES)))
         if phase.steps or task != "demote":
             confirmations += plan.taken(clone, confirmation_task(task))
     marks = {step: variables for steps in announced.values() for step in steps}
