@@ -33,7 +33,8 @@ class WaitCauses:
         for name, node in self._cluster.nodes.items():
             if node.machine.is_on and (not node.engine_process.is_alive or node.machine.disk.switching_engines):
                 self._engine_down_at[name] = now
-            self._longest_token_ms = max(self._longest_token_ms, node.manager_configuration.token_ms)
+            configuration = node.manager.configuration if node.manager else node.manager_configuration
+            self._longest_token_ms = max(self._longest_token_ms, configuration.token_ms)
             if node.manager_process.stopped_until > now:
                 self._stalled_at[name] = now
 
