@@ -125,6 +125,7 @@ KEPT_MIGRATION_FAILURES = 22  # The status section keeps a failed migration afte
 CLEARED_MONITORS = 22  # A cleanup that keeps the history of a remote node still removes the monitors that it cancels.
 SPLIT_MIGRATIONS = 22  # A guest whose migration has ended during a split is probed on its target.
 PAST_FAILURES = 22  # A reload drops the record of a monitor's failure that is over, and marks any other.
+FORK_BRANCHES = 22  # The lineages show where forced changes branch off.
 REQUEST_BATCHES = 22  # The DC of a large view sends its requests for actions in batches.
 # The newest rule version that this release supports. Each shared setting has a rule version too.
 RULES = max(MACHINE_KINDS, *(key.rules for key in SHARED_KEYS.values()))

@@ -85,6 +85,7 @@ class EntryLog(Replica):
         shared_rules = rules.ApplyContext(
             feature_set=plan.feature_set, can_commit_configuration=may_change, version=plan.rules_version
         )
+        was_fork = bool(self.state.fork_name)
         if isinstance(entry, entries.Change) and plan.rules_version >= entries.PATIENCE:
             outcome = self._apply_change(entry, shared_rules)
         else:
@@ -107,7 +108,12 @@ class EntryLog(Replica):
             forced = isinstance(entry, entries.Change) and entry.forced
             self._commits.add(UncommittedEntry(index, entry, is_own, outcome.changes_configuration, forced))
             if outcome.changes_configuration and isinstance(entry, entries.Change):
-                self._disk_saver.save_change(index, entry, self._now, is_provisional=is_provisional)
+                begins_fork = (
+                    bool(self.state.fork_name) and not was_fork and plan.rules_version >= entries.FORK_BRANCHES
+                )
+                self._disk_saver.save_change(
+                    index, entry, self._now, is_provisional=is_provisional, begins_fork=begins_fork
+                )
                 if self.state.position.index % DIGEST_CHECK_INTERVAL == 0:
                     self._digest_check = (index, self.state.cib.config_digest())
                 self._note_settings_change(index)

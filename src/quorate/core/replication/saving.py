@@ -42,6 +42,7 @@ from quorate.model.state.history import (
     common_ancestor,
     contains_all_changes,
     with_change,
+    with_fork,
     with_provisional_change,
 )
 from quorate.model.values import parse_integer
@@ -212,22 +213,26 @@ class DiskSaver:
             key=key, promised_epoch=self.promised_epoch, position=state.position, cib=cib, lineages=state.lineages
         )
 
-    def save_change(self, index: int, entry: entries.Change, now: int, *, is_provisional: bool = False) -> None:
+    def save_change(
+        self, index: int, entry: entries.Change, now: int, *, is_provisional: bool = False, begins_fork: bool = False
+    ) -> None:
         """Save a configuration change that was applied as entry `index` of the view."""
+        if begins_fork:  # The name of the fork must reach the disk before the generation.
+            self.save_marks(now)
         state, key = self._state, self._begin_write(now)
         if not self.disk.has_pending_journal_records:
             self._outputs.append(fx.SetTimer(name=ACK_TIMER, at=now + ACK_DELAY_NS))
         self.disk.note_journal_record(key, index)
         self._saved_position = state.position
         self._saved_digest = ""
-        extend_lineages = with_provisional_change if is_provisional else with_change
+        extend_lineages = with_provisional_change if is_provisional else with_fork if begins_fork else with_change
         change_id = entry.request_id
-        if is_provisional:  # A client need not give its request a unique ID.
+        if is_provisional or begins_fork:  # A client need not give its request a unique ID.
             change_id += f" {entry.origin} {self.promised_epoch} {index}"
         state.lineages = extend_lineages(state.lineages, state.position, change_id)
         record = entries.encode_change(entry)
         self._journal_bytes += len(record)
-        needs_marks = is_provisional or self.pending_permits  # Only a generation stores them with the change.
+        needs_marks = is_provisional or begins_fork or self.pending_permits  # Only a generation stores them.
         if entry.is_replayable and self._journal_bytes <= JOURNAL_BYTES_MAX and not needs_marks:
             self._write(fx.AppendJournal(key=key, records=((state.position, record),)))
         else:  # Write a new generation. This also keeps the journal, and the next startup, short.

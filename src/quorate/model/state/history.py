@@ -59,6 +59,20 @@ def with_change(lineages: Lineages, position: Position, request_id: str) -> Line
         if lineages[-1].is_provisional:  # A forced change has followed, which confirms nothing.
             return with_provisional_change(lineages, position, request_id)
         return (*lineages[:-1], LineageProgress(position.lineage, lineages[-1].first_change_digest, position.index))
+    return _with_item(lineages, position, request_id)
+
+
+def with_fork(lineages: Lineages, position: Position, request_id: str) -> Lineages:
+    """Return the lineages after the forced change that begins a fork.
+
+    It gets an item of its own, because absent nodes may have used its index, and later ones, for other changes.
+    """
+    if lineages and lineages[-1].is_provisional:
+        return with_change(lineages, position, request_id)
+    return _with_item(lineages, position, request_id)
+
+
+def _with_item(lineages: Lineages, position: Position, request_id: str) -> Lineages:
     digest = blake2b(request_id.encode(), 8).hex()
     return (*lineages, LineageProgress(position.lineage, digest, position.index))[-LINEAGES_MAX:]
 

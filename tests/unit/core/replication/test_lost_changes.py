@@ -99,6 +99,35 @@ def test_the_lineage_of_one_that_was_alone_may_outrank_what_a_majority_had_writt
     assert bus.members["n1"].kept[0].has_lost_changes and bus.members["n1"].kept[0].common_position == position
 
 
+@pytest.mark.parametrize("is_confirmed", [False, True])
+@pytest.mark.parametrize("forced_count", [1, 2, 3])
+def test_forced_changes_do_not_pass_for_the_changes_that_their_node_has_missed(forced_count, is_confirmed):
+    """Both have the same indexes in the same lineage."""
+    bus = Bus(3)
+    bus.views(bus.names)
+    bus.submit("n1", change(1))
+    bus.run()
+    left = bus.members["n3"].replica.state
+    copy, position, behind = left.cib.copy(), left.position, left.lineages
+    bus.submit("n1", change(2))
+    bus.run()
+    left.cib, left.position, left.lineages = copy, position, behind  # It was down before the second change.
+    bus.views(["n3"])
+    for number in range(forced_count):
+        bus.submit("n3", change(10 + number, forced=True))
+        bus.run()
+    if is_confirmed:
+        settled_down(bus, "n3", "n1")
+        settled_down(bus, "n3", "n2")
+        bus.submit("n3", change(3))
+        bus.run()
+    started_again(bus, "n1")
+    bus.views(["n1", "n3"])
+    loser = bus.members["n3" if "o2" in options(bus, "n1") else "n1"]
+    assert codes(loser) == ["configuration-lost"]
+    assert loser.kept[0].has_lost_changes and loser.kept[0].common_position == position
+
+
 def test_a_change_that_was_in_flight_is_kept_without_an_alarm():
     """Its client was never told that it succeeded, and will retry."""
     bus = Bus(3)

@@ -576,8 +576,8 @@ def test_a_fork_is_on_disk_before_the_change_that_makes_it_one_and_until_it_is_n
     assert isinstance(sent, group.SubmitRequest) and replica.view is not None
     delivery = group.MessageDelivered(view=replica.view.id, sender=1, payload=sent.payload, token=sent.token)
     outputs = replica.handle_engine(delivery, 0)
-    kinds = [type(effect) for effect in outputs if isinstance(effect, (fx.SavePromisedEpoch, fx.AppendJournal))]
-    assert kinds == [fx.SavePromisedEpoch, fx.AppendJournal] and marks(outputs) == [(False, True)]
+    kinds = [type(effect) for effect in outputs if isinstance(effect, (fx.SavePromisedEpoch, fx.SaveState))]
+    assert kinds == [fx.SavePromisedEpoch, fx.SaveState] and marks(outputs) == [(False, True)]
     bus.carry("n1", outputs)
     bus.views(bus.names)
     assert not replica.state.fork_name
