@@ -135,6 +135,12 @@ DIFFERENCES = (
         is_live_only=False,
     ),
     Difference(
+        "doomed-instance",
+        "Pacemaker tells an instance of a fencing if it learns only later that an order stops the instance.",
+        predicates.is_early_notice_of_fencing,
+        is_live_only=False,
+    ),
+    Difference(
         "needless-restart",
         "Pacemaker can restart dependents for an instance that has no node, or for a bundle's new replica.",
         _any_of(predicates.is_needless_restart, predicates.is_exchange_of_instances),

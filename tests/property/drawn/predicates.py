@@ -324,6 +324,16 @@ def is_empty_notification(case: Case, deviation: Deviation) -> bool:
     return not _list_subjects(case, case.theirs, step) and not any(other.task == "stonith" for other in case.theirs)
 
 
+def is_early_notice_of_fencing(case: Case, deviation: Deviation) -> bool:
+    """Accept that an instance which has no node, and stops in both plans, gets no notification after a fencing."""
+    step = deviation.step
+    if (deviation.kind, step.task, step.detail) != ("missing", "notify", "post stonith"):
+        return False
+    local = [rsc for rsc in _list_instances(case, step) if any(node.name == step.node for node in rsc.running_on)]
+    is_stopped = all(_has_steps(plan, step.resource, step.node, "stop") for plan in (case.ours, case.theirs))
+    return is_stopped and all(case.assigned_node(rsc) is None for rsc in local)
+
+
 def is_needless_wait(case: Case, deviation: Deviation) -> bool:
     """Accept that a step does not wait for a start on another node, which only an unplaced instance above it needs.
 
