@@ -9,10 +9,12 @@ import pytest
 
 from quorate.analysis.shell import run_crm
 from quorate.campaigns.crossed import campaign as crossed
+from quorate.campaigns.life import campaign as life
 from quorate.campaigns.random_faults import self_fencing
 from quorate.campaigns.random_faults.campaign import run_seed
 from quorate.campaigns.random_faults.pairs import run_script
 from quorate.campaigns.stated_waits import StatedWaitChecker
+from quorate.campaigns.stated_waits.causes import WaitCauses
 from quorate.core.fencing.execution import FenceExecution
 from quorate.core.manager import promise_waits
 from quorate.model.cib.handovers import RELOAD_ATTRIBUTE
@@ -336,6 +338,19 @@ def test_a_quick_restart_of_corosync_is_a_cause(seed):
 
     mutant = mock.patch.object(CorosyncSimulatedNode, "_start_corosync", start_unnoticed)
     assert_catches(mutant, lambda: run_seed(seed).violation, "wait-")
+
+
+def test_an_agreed_token_timeout_that_no_node_has_started_with_is_a_cause():
+    record_processes = WaitCauses.record_processes
+
+    def record_only_the_files(causes):
+        longest_token_ms = causes._longest_token_ms
+        record_processes(causes)
+        configurations = (node.manager_configuration for node in causes._cluster.nodes.values())
+        causes._longest_token_ms = max(longest_token_ms, *(configuration.token_ms for configuration in configurations))
+
+    mutant = mock.patch.object(WaitCauses, "record_processes", record_only_the_files)
+    assert_catches(mutant, lambda: life.run_seed(264427402).violation, "wait-without-cause: .* names quorum-regained")
 
 
 def test_the_checker_does_not_change_a_run():
