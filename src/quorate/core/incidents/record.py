@@ -115,10 +115,15 @@ class IncidentRecord(IncidentBuilder):
             draft.heading = self._make_heading(draft.facts, origin)
             self.serial = draft.heading.serial
 
-    def settle(self, now: int, pending: Collection[tuple[str, str]], is_lost: Callable[[str], bool]) -> None:
-        """Stop waiting for what the cluster no longer waits for. `pending` is as for `IncidentDraft.keep_work`."""
+    def keep_work(self, pending: Collection[tuple[str, str]]) -> None:
+        """Forget the work that is not pending. `pending` is as for `IncidentDraft.keep_work`."""
         for draft in self._drafts:
             draft.keep_work(lambda name, node: (name, node) in pending)
+
+    def settle(self, now: int, pending: Collection[tuple[str, str]], is_lost: Callable[[str], bool]) -> None:
+        """Stop waiting for what the cluster no longer waits for."""
+        self.keep_work(pending)
+        for draft in self._drafts:
             draft.lost_nodes = set(filter(is_lost, draft.lost_nodes))
             draft.failed_devices = {name for name in draft.failed_devices if self._configuration.is_wanted(name, False)}
             draft.gaps = bounds.fold_gaps(draft.gaps)

@@ -56,6 +56,7 @@ class Exchange(msgspec.Struct):
     shares: list[merging.Share]
     facts: list[tuple[Fact, str]] = []
     is_sent: bool = False
+    pending_work: frozenset[tuple[str, str]] | None = None  # at the start of the view; None in older recordings
 
 
 class IncidentsView(Protocol):
@@ -363,7 +364,7 @@ class IncidentKeeper(ManagerPart):
         if len(hellos) > 1:
             rank = (-1 if has_crashed and side else int(source in side), len(side), -cluster.configuration.node_id)
             share = merging.Share(rank, replace(self._export(at), at=began_at))
-            self._exchange = Exchange([share])
+            self._exchange = Exchange([share], pending_work=frozenset(cluster_state.list_pending_work(cluster.state)))
         self._request_save(at)
 
     def _correct_own_loss(self, source: str, at: int) -> None:
@@ -408,6 +409,8 @@ class IncidentKeeper(ManagerPart):
         if len(exchange.shares) == count:
             return
         self._resume(merging.merge_shares(exchange.shares, own.record.at))
+        if exchange.pending_work is not None:  # A stored incident may lack the end of an action that is long over.
+            self._record.keep_work(exchange.pending_work)
         for fact, origin in exchange.facts:
             self._apply(fact, origin)
         self._request_save(at)
