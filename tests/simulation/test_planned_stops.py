@@ -7,6 +7,7 @@ from unittest import mock
 import pytest
 
 from quorate.core.arbitration.machine import Arbitration
+from quorate.core.controller.absence import AbsentNodeWaits
 from quorate.core.manager import situation
 from quorate.core.manager.leave_consent import LeaveConsent
 from quorate.core.manager.own_promise import OwnPromise
@@ -110,12 +111,26 @@ def test_a_pair_whose_arbiter_answers_keeps_its_service_and_its_promise():
     assert_catches(mock.patch.object(Arbitration, "answering_votes", return_value=(0, True)), scenario, "no failover")
 
 
-@pytest.mark.soak
-def test_a_stop_that_outlasts_the_escalation_time_of_the_leaving_nodes_resets_nobody():
+@pytest.mark.parametrize("gap_s", [0, 1])
+def test_a_stop_that_outlasts_the_escalation_time_of_the_leaving_nodes_resets_nobody(gap_s):
     stops = Stops("majority-lapse", 3)
     stops.cluster.set_option("n1", "shutdown-escalation", "4s")
     stops.wait(1)
-    stops.stop("n3", "n2", wait_s=20)
+    stops.stop("n3", "n2", gap_s=gap_s, wait_s=20)
+
+
+def test_the_last_node_restarts_nothing_while_two_others_leave_together():
+    def scenario():
+        stops = Stops("majority-lapse", 3)
+        stops.cluster.set_option("n1", "shutdown-escalation", "60s")
+        stops.wait(1)
+        SlowStops(stop_ns=SECOND).inject(stops.cluster)
+        start_count = stops.cluster.outcome.start_count
+        stops.stop("n3", "n2", wait_s=12)
+        assert stops.cluster.outcome.start_count == start_count and not stops.owners, "a needless start"
+
+    forgotten = property(lambda _: frozenset(), lambda *_: None)
+    assert_catches(mock.patch.object(AbsentNodeWaits, "_let_go_nodes", forgotten), scenario, "a needless start")
 
 
 @pytest.mark.soak

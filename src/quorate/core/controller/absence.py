@@ -40,6 +40,8 @@ class AbsentNodeWaits:
 
     # Until when the leaving nodes keep their votes for an absent node, or 0 if no such wait has begun.
     _votes_kept_until = 0
+    # The members that were let go in an earlier view or in this one, and stay only until the others consent.
+    _let_go_nodes: frozenset[str] = frozenset()
 
     def __init__(self, token_ms: int, effects: fx.Effects) -> None:
         self.partition_waits = PartitionWaits(token_ms)
@@ -74,13 +76,21 @@ class AbsentNodeWaits:
         if nodes != self._view_nodes:
             self._votes_kept_until = 0
         self._view_nodes = nodes
+        if situation.needed_leaving_nodes or self._let_go_nodes:
+            self._let_go_nodes = self._let_go_nodes.union(situation.needed_leaving_nodes) - {*situation.absent}
 
-    def wait_for_joining_nodes(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> bool:
-        """Return whether a node is still expected to come online, and set a timer for the end of that wait."""
+    def wait_for_joining_nodes(
+        self, leaving_node: str, situation: ev.ClusterSituation, now: int, state: ReplicatedState, escalation_ms: int
+    ) -> bool:
+        """Return whether a node is still expected to come online, and set a timer for the end of that wait.
+
+        A node that has been let go before is not held again, because the services would restart only to stop again.
+        """
         deadline = max(self._joining_until.values(), default=0)
-        if _needs_absent_votes(situation, state):
+        if leaving_node not in self._let_go_nodes and _needs_absent_votes(situation, state):
             if not self._votes_kept_until:
-                self._votes_kept_until = waits.meeting_until(now)
+                # The consent of the other members can take half of `shutdown-escalation`.
+                self._votes_kept_until = min(waits.meeting_until(now), now + escalation_ms * MILLISECOND // 4)
                 self._effects.report("notice", "votes-kept", nodes=" ".join(situation.absent))
             deadline = max(deadline, self._votes_kept_until)
         if now < deadline:

@@ -271,9 +271,10 @@ class ActionDispatcher:
         now: int,
         state: ReplicatedState,
         within_deadtime: bool,
+        escalation_ms: int,
     ) -> None:
         """Start every action of the transition that may start now. `within_deadtime` says whether nodes never seen are
-        still waited for.
+        still waited for, and `escalation_ms` is `shutdown-escalation`.
         """
         held_resources = resources_behind_notifications(
             transition, state, situation.online, self.unapplied_request_keys
@@ -290,7 +291,9 @@ class ActionDispatcher:
                 return (
                     transition.is_done_on(action.node or "")
                     and not _has_operations_in_flight(action.node or "", state)
-                    and not self._absence.wait_for_joining_nodes(situation, now, state)
+                    and not self._absence.wait_for_joining_nodes(
+                        action.node or "", situation, now, state, escalation_ms
+                    )
                 )
             if is_fencing(action):
                 target = action.node or ""

@@ -387,7 +387,14 @@ class Controller(ManagerPart):
                         f"{request.resource} may have arrived on {request.migrates_to}", ABORT_AFTER_WAIT
                     )
             if may_act:
-                self._dispatcher.start_ready_actions(self._current.transition, situation, now, state, within_deadtime)
+                self._dispatcher.start_ready_actions(
+                    self._current.transition,
+                    situation,
+                    now,
+                    state,
+                    within_deadtime,
+                    self.options(state).shutdown_escalation_ms,
+                )
         # Abort only after starting the ready actions, so that fencing that is now allowed need not wait for a new
         # graph.
         if released_nodes := self._absent_node_waits.pop_released_nodes(situation, now, state):
@@ -495,8 +502,11 @@ class Controller(ManagerPart):
             # than starting none. They are not started if an operation has finished that the graph does not know of,
             # because they might undo that operation.
             if is_graph_current and self._may_act(situation, state):
-                within_deadtime = self._absent_node_waits.is_within_deadtime(situation, self.options(state), now, state)
-                self._dispatcher.start_ready_actions(transition, situation, now, state, within_deadtime)
+                options = self.options(state)
+                within_deadtime = self._absent_node_waits.is_within_deadtime(situation, options, now, state)
+                self._dispatcher.start_ready_actions(
+                    transition, situation, now, state, within_deadtime, options.shutdown_escalation_ms
+                )
             transition.abort(INFINITY, self._runs.reason)
 
     def _set_recheck(self, graph: Graph, now: int, state: ReplicatedState) -> None:
