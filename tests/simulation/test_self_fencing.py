@@ -51,6 +51,12 @@ def test_no_violation(script: str) -> None:
         assert outcome.fault_counts[script] > 0
 
 
+@pytest.mark.parametrize("recipe", ["lock", "fencing"])
+def test_a_false_report_that_the_serving_node_is_off_is_a_second_fault_only_with_an_arbiter(recipe: str) -> None:
+    for seed in (32, 69):
+        assert not run_seed(seed, (2,), ("calm-cut",), recipes=(recipe,), is_self_fencing=True).violation
+
+
 def replay(seed: int) -> str:
     return run_seed(seed, SIZES, self_fencing.KINDS, is_self_fencing=True).violation
 

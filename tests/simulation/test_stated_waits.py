@@ -15,8 +15,10 @@ from quorate.campaigns.random_faults.campaign import run_seed
 from quorate.campaigns.random_faults.pairs import run_script
 from quorate.campaigns.stated_waits import StatedWaitChecker
 from quorate.campaigns.stated_waits.causes import WaitCauses
+from quorate.core import effects as fx
 from quorate.core.fencing.execution import FenceExecution
 from quorate.core.manager import promise_waits
+from quorate.model import entries
 from quorate.model.cib.handovers import RELOAD_ATTRIBUTE
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
@@ -325,6 +327,21 @@ def test_without_fencing_each_lost_node_waits_for_the_last_promise():
 def test_an_entry_that_a_silent_node_delays_is_work_of_the_dc():
     assert not run_seed(264427358).violation  # a fence request
     assert not crossed.run_seed(264427404, run_crm).violation  # the end of a promise
+
+
+def test_a_fence_request_that_is_lost_without_a_silent_node_is_no_work_of_the_dc():
+    log = fx.Effects.log
+
+    def drop_requests(effects, entry):
+        if not isinstance(entry, entries.FenceRequest):
+            log(effects, entry)
+
+    def scenario():
+        outage = start()
+        outage.nodes["n3"].power_off()
+        outage.wait(20)
+
+    assert_catches(mock.patch.object(fx.Effects, "log", drop_requests), scenario, "names planning")
 
 
 @pytest.mark.parametrize("seed", [81280158, 81280335])

@@ -288,6 +288,7 @@ class ServingNodeChecker(Observer):
         self._expected_survivor: _ExpectedSurvivor | None = None
         self._last_disturbance_at = 0  # the time of the last fault or service start
         self._first_attempt_at: int | None = None  # the first fencing attempt since the cut
+        self._false_off_count = 0  # how often the device has reported the expected survivor as off since the cut
         self._is_device_new = True  # the fence device has not powered off any node yet
 
     def on_service_started(self, node: str, resource: str) -> None:
@@ -301,6 +302,7 @@ class ServingNodeChecker(Observer):
             and now - self._last_disturbance_at >= GRANT_SETTLE_NS
         ):
             self._expected_survivor, self._first_attempt_at = self._serving_node_at_split(now), None
+            self._false_off_count = 0
         elif self._expected_survivor is not None and self._expected_survivor.node in nodes:
             self._expected_survivor = None
         self._last_disturbance_at = now
@@ -363,9 +365,14 @@ class ServingNodeChecker(Observer):
             self._expected_survivor = None
 
     def on_reported_off(self, node: str) -> None:
-        """Stop expecting a node to survive if its fence device has falsely reported it as off, which is a second fault."""
+        """Stop expecting a node to survive if its fence device has falsely reported it as off, which is a second fault.
+
+        Without an arbiter, the fence race must outlast one such answer.
+        """
         if self._expected_survivor is not None and self._expected_survivor.node == node:
-            self._expected_survivor = None
+            self._false_off_count += 1
+            if self._cluster.arbiters.voting_models or self._false_off_count > 1:
+                self._expected_survivor = None
 
     def on_fence_power_off(self, requester: str, target: str, requested_at: int) -> None:
         self._is_device_new = False

@@ -149,14 +149,27 @@ class StatedWaitChecker(Observer):
         loss.last = statement
         self._check_planning(node, manager, target, loss, statement)
 
+    def _has_silent_peer(self, node: str, manager: Manager) -> bool:
+        """Return whether another node of the view cannot answer, which delays every entry until the next view."""
+        cluster, view = self._cluster, manager.situation.view
+        own_id = cluster.nodes[node].id
+        return any(
+            not peer.machine.is_on
+            or peer.engine_process.stopped_until > cluster.world.now
+            or cluster.network.unreachable_since(own_id, peer.id) is not None
+            or cluster.network.unreachable_since(peer.id, own_id) is not None
+            for peer in cluster.nodes.values()
+            if view is not None and peer.id in view.nodes and peer.id != own_id
+        )
+
     def _check_planning(self, node: str, manager: Manager, target: str, loss: _Loss, statement: Statement) -> None:
         """Check that the DC has work to do if its status says so. Otherwise that wait could stand in for any hold."""
         now, state, work = statement.at, manager.state, loss.work
-        # A silent node delays every entry until the next view.
         has_entry_in_flight = loss.is_presumed_off or (loss.request_id and loss.request_id not in state.fences)
+        is_delayed = has_entry_in_flight and self._has_silent_peer(node, manager)
         if statement.holds or state.pending_actions or work.cib_version not in (None, state.cib.version):
             work.done_at = now + ABORT_NS
-        elif statement.code != PLANNING_CODE or work.cib_version is None or has_entry_in_flight:
+        elif statement.code != PLANNING_CODE or work.cib_version is None or is_delayed:
             work.done_at = max(work.done_at, now + POLL_NS)
         work.cib_version = state.cib.version
         delay_ns = manager.controller.options(state).transition_delay_ms * MILLISECOND
