@@ -55,6 +55,8 @@ _PRESENCE_ENTRIES = (
 class EntryLog(Replica):
     """Applies the entries of a view (agreed membership) in order, acknowledges them, and commits them."""
 
+    _branch_epoch: int | None = None  # the last view that has changed a fork
+
     def _on_entry(self, sender: int, entry: entries.Entry, *, is_own: bool) -> None:
         """Apply a delivered entry, or buffer it while this node waits for the snapshot."""
         if self._plan is None:
@@ -85,7 +87,6 @@ class EntryLog(Replica):
         shared_rules = rules.ApplyContext(
             feature_set=plan.feature_set, can_commit_configuration=may_change, version=plan.rules_version
         )
-        was_fork = bool(self.state.fork_name)
         if isinstance(entry, entries.Change) and plan.rules_version >= entries.PATIENCE:
             outcome = self._apply_change(entry, shared_rules)
         else:
@@ -108,9 +109,7 @@ class EntryLog(Replica):
             forced = isinstance(entry, entries.Change) and entry.forced
             self._commits.add(UncommittedEntry(index, entry, is_own, outcome.changes_configuration, forced))
             if outcome.changes_configuration and isinstance(entry, entries.Change):
-                begins_fork = (
-                    bool(self.state.fork_name) and not was_fork and plan.rules_version >= entries.FORK_BRANCHES
-                )
+                begins_fork = self._begin_branch(plan.rules_version)
                 self._disk_saver.save_change(
                     index, entry, self._now, is_provisional=is_provisional, begins_fork=begins_fork
                 )
@@ -149,6 +148,16 @@ class EntryLog(Replica):
             self._outputs.append(fx.SetTimer(name=RECEIPT_TIMER, at=self._now + RECEIPT_DELAY_NS))
         self._acknowledge()
         self._commit_ready_entries()
+
+    def _begin_branch(self, rules_version: int) -> bool:
+        """Note a change of the configuration, and return whether it is this view's first change of a fork.
+
+        Each view branches off anew, because a fork can split again, and a power cut can undo its first change.
+        """
+        if not self.state.fork_name or self._branch_epoch == self.epoch or rules_version < entries.FORK_BRANCHES:
+            return False
+        self._branch_epoch = self.epoch
+        return True
 
     def _is_provisional(self, entry: entries.Entry) -> bool:
         """Return whether an entry is a provisional change. In a view that has begun a lineage, none is."""

@@ -63,7 +63,7 @@ def with_change(lineages: Lineages, position: Position, request_id: str) -> Line
 
 
 def with_fork(lineages: Lineages, position: Position, request_id: str) -> Lineages:
-    """Return the lineages after the forced change that begins a fork.
+    """Return the lineages after a view's first change of a fork.
 
     It gets an item of its own, because absent nodes may have used its index, and later ones, for other changes.
     """
@@ -110,7 +110,7 @@ def contains_all_changes(whole: Lineages, part: Lineages) -> bool | None:
     matching = _find_lineage(whole, last)
     if matching is not None:
         return matching.index >= last.index
-    return None if len(whole) == LINEAGES_MAX and last.lineage < whole[0].lineage else False
+    return None if len(whole) == LINEAGES_MAX and last.lineage <= whole[0].lineage else False
 
 
 def common_ancestor(ours: Lineages, theirs: Lineages) -> Position | None:

@@ -128,6 +128,31 @@ def test_forced_changes_do_not_pass_for_the_changes_that_their_node_has_missed(f
     assert loser.kept[0].has_lost_changes and loser.kept[0].common_position == position
 
 
+def test_the_halves_of_a_fork_that_splits_again_are_told_apart():
+    bus = Bus(5)
+    bus.views(bus.names)
+    bus.views(["n4", "n5"])
+    bus.submit("n4", change(1, forced=True))
+    bus.run()
+    fourth, fifth = (bus.members[name].replica.state for name in ("n4", "n5"))
+    assert fourth.lineages == fifth.lineages
+    together = fourth.position
+    bus.views(["n4"], ["n5"])
+    bus.submit("n4", change(4, forced=True))
+    bus.submit("n5", change(5, forced=True))
+    bus.run()
+    assert contains_all_changes(fourth.lineages, fifth.lineages) is False
+    assert common_ancestor(fourth.lineages, fifth.lineages) == together
+
+
+def test_nothing_is_known_of_a_lineage_whose_first_item_has_been_dropped():
+    part = with_change((), Position(1, 1), "a")
+    whole = history.with_fork(part, Position(1, 2), "b")
+    for lineage in range(2, LINEAGES_MAX + 1):
+        whole = with_change(whole, Position(lineage, 1), str(lineage))
+    assert contains_all_changes(whole, part) is None
+
+
 def test_a_change_that_was_in_flight_is_kept_without_an_alarm():
     """Its client was never told that it succeeded, and will retry."""
     bus = Bus(3)
