@@ -233,8 +233,7 @@ def test_an_earlier_release_is_sent_no_record() -> None:
     )
 
 
-@pytest.mark.soak
-@pytest.mark.parametrize("seed", range(22))
+@pytest.mark.parametrize("seed", [pytest.param(n, marks=() if n == 7 else pytest.mark.soak) for n in range(22)])
 def test_after_random_faults_all_nodes_list_the_same_closed_incidents(seed: int) -> None:
     cluster = campaign.PlannedCluster(seed, campaign.plan_for(seed, (2, 3, 5), campaign.ALL_FAULTS, engine="both"))
     for node in cluster.nodes.values():

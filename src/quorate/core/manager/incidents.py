@@ -261,6 +261,7 @@ class IncidentKeeper(ManagerPart):
         reader.offset_ns += step
         reader.losses.shift_times(step)
         self._resume(merging.set_clock(self._export(at), at + step))
+        self._record.keep_work(cluster_state.list_pending_work(self._cluster.state))
         if exchange is not None:
             own = exchange.shares[0]
             exchange.shares[0] = replace(own, record=merging.set_clock(own.record, own.record.at + step))
