@@ -119,6 +119,17 @@ def test_a_stop_that_outlasts_the_escalation_time_of_the_leaving_nodes_resets_no
     stops.stop("n3", "n2", gap_s=gap_s, wait_s=20)
 
 
+def test_no_vote_is_kept_when_a_slow_stop_has_used_up_the_escalation_time():
+    def scenario():
+        stops = Stops("majority-lapse", 3)
+        stops.cluster.set_option("n1", "shutdown-escalation", "20s")
+        stops.wait(1)
+        SlowStops(stop_ns=12 * SECOND).inject(stops.cluster)
+        stops.stop("n3", "n1", gap_s=1, wait_s=49)
+
+    assert_catches(mock.patch.object(AbsentNodeWaits, "on_shutdown_asked"), scenario, "a node was reset")
+
+
 def test_the_last_node_restarts_nothing_while_two_others_leave_together():
     def scenario():
         stops = Stops("majority-lapse", 3)

@@ -17,6 +17,8 @@ count it as stopped anyway. The DC logs that as a `PeerLeaseExpired` entry. Ther
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.lost_nodes import waits
@@ -42,6 +44,7 @@ class AbsentNodeWaits:
     _votes_kept_until = 0
     # The members that were let go in an earlier view or in this one, and stay only until the others consent.
     _let_go_nodes: frozenset[str] = frozenset()
+    _shutdown_times: Mapping[str, int] = {}  # When each member first asked to leave. It is replaced, never changed.
 
     def __init__(self, token_ms: int, effects: fx.Effects) -> None:
         self.partition_waits = PartitionWaits(token_ms)
@@ -58,6 +61,7 @@ class AbsentNodeWaits:
         if self.partition_waits.started_at is None:
             self.partition_waits.started_at = now
         self._track_joining_nodes(situation, now, state)
+        self._track_leaving_nodes(situation, state)
         if situation.is_permission_known:
             if self.partition_waits.record_permission(now, may_fence=situation.rights.may_fence):
                 self._effects.set_timer(QUORUM_REGAINED_TIMER, self.partition_waits.quorum_regained_until)
@@ -76,8 +80,18 @@ class AbsentNodeWaits:
         if nodes != self._view_nodes:
             self._votes_kept_until = 0
         self._view_nodes = nodes
-        if situation.needed_leaving_nodes or self._let_go_nodes:
-            self._let_go_nodes = self._let_go_nodes.union(situation.needed_leaving_nodes) - {*situation.absent}
+
+    def on_shutdown_asked(self, node: str, now: int) -> None:
+        self._shutdown_times = {node: now, **self._shutdown_times}
+
+    def _track_leaving_nodes(self, situation: ev.ClusterSituation, state: ReplicatedState) -> None:
+        """Note the members that have been let go, and forget those that have left or no longer want to."""
+        let_go_nodes = self._let_go_nodes.union(situation.needed_leaving_nodes)
+        if situation.synced and (let_go_nodes or self._shutdown_times):
+            leaving = {name for name in let_go_nodes.union(self._shutdown_times) if _is_leaving(state, name)}
+            leaving -= {*situation.absent}
+            self._let_go_nodes = let_go_nodes & leaving
+            self._shutdown_times = {name: at for name, at in self._shutdown_times.items() if name in leaving}
 
     def wait_for_joining_nodes(
         self, leaving_node: str, situation: ev.ClusterSituation, now: int, state: ReplicatedState, escalation_ms: int
@@ -87,12 +101,13 @@ class AbsentNodeWaits:
         A node that has been let go before is not held again, because the services would restart only to stop again.
         """
         deadline = max(self._joining_until.values(), default=0)
-        if leaving_node not in self._let_go_nodes and _needs_absent_votes(situation, state):
+        # The consent of the other members can take half of `shutdown-escalation`, which counts from the request.
+        latest_at = self._shutdown_times.get(leaving_node, now) + escalation_ms * MILLISECOND // 4
+        if now < latest_at and leaving_node not in self._let_go_nodes and _needs_absent_votes(situation, state):
             if not self._votes_kept_until:
-                # The consent of the other members can take half of `shutdown-escalation`.
-                self._votes_kept_until = min(waits.meeting_until(now), now + escalation_ms * MILLISECOND // 4)
+                self._votes_kept_until = min(waits.meeting_until(now), latest_at)
                 self._effects.report("notice", "votes-kept", nodes=" ".join(situation.absent))
-            deadline = max(deadline, self._votes_kept_until)
+            deadline = max(deadline, min(self._votes_kept_until, latest_at))
         if now < deadline:
             self._effects.set_timer(JOIN_TIMER, deadline)
         return now < deadline
@@ -226,6 +241,10 @@ class AbsentNodeWaits:
         self._entries_in_flight.discard((entry.node, entry.boot_id))
 
 
+def _is_leaving(state: ReplicatedState, node: str) -> bool:
+    return get_attribute(state.cib, node, "shutdown") not in (None, "0")
+
+
 def _needs_absent_votes(situation: ev.ClusterSituation, state: ReplicatedState) -> bool:
     """Return whether some members stay, and would be no majority of the nodes without an absent one.
 
@@ -234,5 +253,5 @@ def _needs_absent_votes(situation: ev.ClusterSituation, state: ReplicatedState) 
     if not situation.absent or not situation.rights.quorate or situation.rights.policy == "ignore":
         return False
     members = (*situation.online, *situation.nodes_in_grace_period)
-    staying_count = sum(get_attribute(state.cib, name, "shutdown") in (None, "0") for name in members)
+    staying_count = sum(not _is_leaving(state, name) for name in members)
     return 0 < 2 * staying_count <= len(members) + len(situation.absent)

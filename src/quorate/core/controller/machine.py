@@ -273,6 +273,8 @@ class Controller(ManagerPart):
                 self._effects += entry_reports.report_result(entry, state.cib, is_involved=is_involved)
             case entries.Change() if event.rc == 0 and event.changed:
                 self._effects += entry_reports.report_change(entry)
+            case entries.ShutdownAsked():
+                self._absent_node_waits.on_shutdown_asked(entry.node, now)
             case _:
                 pass
         if self._is_dc:
