@@ -67,6 +67,18 @@ def calls(machine: Path) -> list[str]:
     return [line for line in (machine / "calls").read_text().splitlines() if " show " not in line]
 
 
+def test_an_updater_that_copies_during_an_upgrade_sees_a_change_afterwards(machine: Path) -> None:
+    lock = "usr/lib/quorate/lib/python3/site-packages/.quorate-builds/lock"
+    write(machine, lock, "")
+    settings = machine / "etc/quorate/quorate.toml"
+    write(machine, "bin/flock", f"#!/bin/sh\nstat -c %.9Z {settings} >{machine}/seen-after-copying\nsleep 0.05\n")
+    (machine / "bin/flock").chmod(0o755)
+    before = settings.stat()
+    run(machine, "postinst", "configure", "0.4.0")
+    assert settings.stat().st_ctime_ns > int((machine / "seen-after-copying").read_text().replace(".", ""))
+    assert settings.stat().st_mtime_ns == before.st_mtime_ns
+
+
 def test_a_removal_stops_the_node_that_systemd_started(machine: Path) -> None:
     write(machine, "main-pid", "17\n")
     process(machine, 17, f"{machine}/usr/lib/quorate")

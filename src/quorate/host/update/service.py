@@ -219,7 +219,7 @@ class UpdaterService:
         self._is_stopping = False
         self._may_have_attribute = True  # An earlier process may have set the node attribute with its result.
         self._cluster_ready_at = clock.now()  # When the timeout `NO_CLUSTER_WAIT_NS` was last restarted.
-        # The change times of this program and of its configuration at startup.
+        # The change times of this program and of its configuration at startup, before the build is copied.
         self._files = self._file_ctimes()
 
     def serve(self) -> bool:
@@ -441,9 +441,10 @@ def run_updater(config: str | None, key_file: str) -> int:
         click.echo(f"error: {local_node.state_dir}: {reason}", err=True)
         return 1
     log = Log(local_node.node, "updater", local_node.log_file)
+    service = UpdaterService(local_node, log)  # It must notice a change of the files during the copying too.
     # From now on, import from a private copy of the installed build, which an upgrade does not replace.
     if warning := builds.pin_to_copy():
         log.write("warning", "settings", {"advice": warning})
-    if UpdaterService(local_node, log).serve():
+    if service.serve():
         os.execv(_build.installed_interpreter(), python.installed_command_argv(*sys.argv[1:]))
     return 0
