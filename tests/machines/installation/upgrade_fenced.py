@@ -7,7 +7,7 @@ upgrade, and again after a stop of the whole cluster.
 from __future__ import annotations
 
 from abc import abstractmethod
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import ClassVar
 
 from tests.machines.storage.machines import CONTROLLERS, Trouble
@@ -182,8 +182,8 @@ class FencedUpgrade(UpgradeCase):
         for node in CONTROLLERS:
             self._use_node(node)
 
-    def _use_node(self, node: str) -> None:
-        for command in (*_DAILY_COMMANDS, "crm --wait resource stop late && crm --wait configure delete late"):
+    def _use_node(self, node: str, commands: Sequence[str] = _DAILY_COMMANDS) -> None:
+        for command in (*commands, "crm --wait resource stop late && crm --wait configure delete late"):
             self._check(node, command)
 
     def _store_alert(self) -> None:
@@ -244,6 +244,8 @@ class StoreUpgrade(FencedUpgrade):
     The first node works for a while between the unpacking and the reload, with the old processes and the new files.
     """
 
+    commands_before_reload: Sequence[str] = _DAILY_COMMANDS
+
     def _upgrade_machines(self) -> None:
         self._run(FIRST, "crm --wait configure delete stray-ban")
         self._store_alert()
@@ -254,7 +256,7 @@ class StoreUpgrade(FencedUpgrade):
         self._pair.copy(FIRST, packages.NEXT)
         self._run(FIRST, "dpkg --unpack quorate_*.deb")
         self._pair.say(f"the old processes of {FIRST} run with the new files")
-        self._use_node(FIRST)
+        self._use_node(FIRST, self.commands_before_reload)
         self._run(FIRST, "dpkg --configure quorate", f"(before: {RELEASES[self._commit]}")
         self._pair.say(f"{FIRST} is upgraded")
         self._use_node(SECOND)
@@ -276,6 +278,8 @@ class StoreUpgrade(FencedUpgrade):
 class UncopiedUpgrade(StoreUpgrade):
     """Does the same with nodes that could not copy their build when they started, as on a full disk."""
 
+    # To answer this one, the old manager imports new files, which do not fit. docs/operate/upgrade.md states that limit.
+    commands_before_reload = tuple(command for command in _DAILY_COMMANDS if command != "quorate settings diff")
     start_script = f"""
 touch {_COPIES}
 systemctl enable --now quorate
