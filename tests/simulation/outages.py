@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 from collections.abc import Callable
 from pathlib import Path
 
@@ -16,8 +17,15 @@ from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.faults.surroundings import Partition
 from quorate.simulation.observers import Observer
 from quorate.simulation.world import World
+from quorate.tools import pacemaker_commands
+from quorate.tools.invocation import Invocation
 from tests.unit.tools.served_cluster import format_settings
 
+UNFENCED = "configure property stonith-enabled=false"
+LOCK = (
+    '[[arbiters]]\nname = "office"\nkind = "lock"\noptions = { url = "https://lock.example.net", token_file = "/t" }\n'
+)
+CONFIRMED = "n2 counts as off now: what it ran may start on the other nodes\n"
 WATCHDOG = '[watchdog]\ndevice = "/dev/watchdog"\n'
 
 
@@ -97,3 +105,10 @@ class Outage(Observer):
         request = SettingsChange(serial=serial, request=key, new_settings=edit(agreed, name), force=force)
         reply = connection.ask(request, SettingsReply, timeout=60)
         return reply.localized_message.code if reply.localized_message else reply.message
+
+
+def confirm(outage: Outage, *options: str) -> tuple[int, str, str]:
+    out, err, transport = io.StringIO(), io.StringIO(), SimulatedConnection(outage.cluster, "n1")
+    args = ["--confirm", "n2", *options]
+    call = Invocation(name="stonith_admin", args=args, out=out, err=err, user="root", manager_transport=transport)
+    return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()

@@ -10,13 +10,8 @@ from quorate.core.quorum.conditions import has_stopped_writing
 from quorate.core.replication import confirmations
 from quorate.model.settings.changes import add_node, remove_arbiter, remove_node
 
-from .outages import WATCHDOG, Outage
+from .outages import LOCK, UNFENCED, WATCHDOG, Outage
 from .regressions import assert_catches
-
-UNFENCED = "configure property stonith-enabled=false"
-LOCK = (
-    '[[arbiters]]\nname = "office"\nkind = "lock"\noptions = { url = "https://lock.example.net", token_file = "/t" }\n'
-)
 
 
 @pytest.mark.parametrize(

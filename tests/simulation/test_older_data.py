@@ -2,17 +2,12 @@
 
 from __future__ import annotations
 
-import io
-
 import pytest
 
-from quorate.analysis.shell import SimulatedConnection, run_crm
-from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import Invocation
+from quorate.analysis.shell import run_crm
 
-from .outages import Outage
+from .outages import CONFIRMED, Outage, confirm
 
-CONFIRMED = "n2 counts as off now: what it ran may start on the other nodes\n"
 WARNING = "warning: n1 has not met n2 since it started"
 
 
@@ -22,13 +17,6 @@ def boot_alone(size: int = 2) -> Outage:
     outage.nodes["n1"].boot()
     outage.wait(15)
     return outage
-
-
-def confirm(outage: Outage, *options: str) -> tuple[int, str, str]:
-    out, err, transport = io.StringIO(), io.StringIO(), SimulatedConnection(outage.cluster, "n1")
-    args = ["--confirm", "n2", *options]
-    call = Invocation(name="stonith_admin", args=args, out=out, err=err, user="root", manager_transport=transport)
-    return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 
 def test_the_warning_goes_to_standard_error() -> None:

@@ -9,9 +9,7 @@ from quorate.model.settings.changes import remove_node
 from quorate.model.words import in_words
 from tests.messages import has_message
 
-from .outages import WATCHDOG, Outage
-from .test_forced_removal import LOCK, UNFENCED
-from .test_older_data import CONFIRMED, confirm
+from .outages import CONFIRMED, LOCK, UNFENCED, WATCHDOG, Outage, confirm
 
 STAYS_OFF = "configure property stonith-action=off"
 REMOVAL = "`quorate node remove n2 --force`"

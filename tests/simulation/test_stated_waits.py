@@ -324,9 +324,13 @@ def test_without_fencing_each_lost_node_waits_for_the_last_promise():
     assert_catches(mutant, scenario, "names planning")
 
 
-def test_an_entry_that_a_silent_node_delays_is_work_of_the_dc():
-    assert not run_seed(264427358).violation  # a fence request
-    assert not crossed.run_seed(264427404, run_crm).violation  # the end of a promise
+@pytest.mark.parametrize("entry", ["fence request", "end of a promise"])
+def test_an_entry_that_a_silent_node_delays_is_work_of_the_dc(entry):
+    def scenario():
+        return (run_seed(264427358) if entry == "fence request" else crossed.run_seed(264427404, run_crm)).violation
+
+    mutant = mock.patch.object(StatedWaitChecker, "_has_silent_peer", return_value=False)
+    assert_catches(mutant, scenario, "names planning")
 
 
 def test_a_fence_request_that_is_lost_without_a_silent_node_is_no_work_of_the_dc():

@@ -18,7 +18,7 @@ from quorate.model.dates.zones import LocalTime, fixed_zone
 from quorate.model.readiness import CouldStart
 from quorate.peer_requests import readiness
 from tests import build
-from tests.unit.core.test_address_planner import make_state
+from tests.unit.core.address_states import make_state
 
 NOW = 20_000 * 86_400 + 2 * 3600  # It is 02:00 UTC.
 HOURS_AND_ADDRESSES = [(0, "192.0.2.1"), (8, "192.0.2.2")]

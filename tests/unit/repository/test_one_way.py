@@ -117,6 +117,7 @@ JOBS = {
             "console/live/connection.py": "asks the courier, for many visitors at once on one connection",
             "peer_requests/visitors/console_socket.py": "reads some of the answers that `manager_client` passes on",
             "host/alerts/receiver.py": "loads the decoder before it gives up its rights",
+            "supervisor/join_check.py": "must never block, and the supervisor has no event loop",
             "store/manager_follower.py": "asks on the connection of its subscription, so that answers and news come in one order",
         },
     ),
