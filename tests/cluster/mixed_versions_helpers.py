@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import sys
 import sysconfig
@@ -18,6 +19,26 @@ LAST_RELEASE = "c1dfdbae3"
 START = "/etc/quorate/start"
 NEW_START = f'exec {BIN}/quorate run --config {SETTINGS} "$@"\n'
 OLD_START = f'PYTHONPATH={{old}}/src exec {BIN}/python -Pm quorate.command run --config {SETTINGS} "$@"\n'
+# Releases before 0.5.0 refuse a Python that was built with old kernel headers. This supplies what it lacks.
+_MISSING_CALLS = """
+
+def _add_missing_calls():
+    import ctypes, os, signal
+
+    syscall, spawn = ctypes.CDLL(None, use_errno=True).syscall, os.posix_spawn
+
+    def call(*arguments):
+        if (result := syscall(*map(ctypes.c_long, arguments))) < 0:
+            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+        return result
+
+    os.pidfd_open = lambda pid: call(434, pid, 0)
+    signal.pidfd_send_signal = lambda descriptor, number: call(424, descriptor, number, 0, 0)
+    os.posix_spawn = lambda *words, setsid=False, **more: spawn(*words, **more, **({"setpgroup": 0} if setsid else {}))
+
+
+_add_missing_calls()
+"""
 
 
 def unpack_release(commit: str, directory: Path) -> None:
@@ -27,6 +48,9 @@ def unpack_release(commit: str, directory: Path) -> None:
     if archive.returncode:
         pytest.skip(f"the history of this checkout has no commit {commit}: git fetch --unshallow")
     subprocess.run(["tar", "-x", "-C", str(directory)], input=archive.stdout, check=True)
+    if not hasattr(os, "pidfd_open"):
+        with (directory / "src/quorate/__init__.py").open("a") as package:
+            package.write(_MISSING_CALLS)
 
 
 def install_old_release(place: Path, commit: str) -> str:

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from quorate.base import pidfds
 from quorate.base.requirements import find_unmet_requirement
 from quorate.cli.main import quorate
 from quorate.supervisor import reloading, trial
@@ -39,15 +40,15 @@ def config(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 @pytest.mark.parametrize("command", ["run", "check", "remote", "join 127.0.0.1"])
 def test_an_old_kernel_is_refused(command: str, config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(os, "pidfd_open", failing(OSError(errno.ENOSYS, "Function not implemented")))
+    monkeypatch.setattr(pidfds, "open_process", failing(OSError(errno.ENOSYS, "Function not implemented")))
     monkeypatch.setattr(os, "umask", lambda mask: mask)
     result = CliRunner().invoke(quorate, command.split(), standalone_mode=False)
     assert result.return_value == 78 and "pidfd_open" in result.output and "Linux 5.3" in result.output
 
 
 def test_a_reload_refuses_an_incomplete_python(config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delattr(signal, "pidfd_send_signal")
-    with pytest.raises(trial.TrialError, match="built without signal.pidfd_send_signal"):
+    monkeypatch.delattr(signal, "sigtimedwait")
+    with pytest.raises(trial.TrialError, match="built without signal.sigtimedwait"):
         trial.check_can_take_over(config, reloading.HANDOVER_FORMAT)
 
 
@@ -65,11 +66,20 @@ def test_a_remote_node_needs_no_bz2(config: Path) -> None:
     assert result.returncode == 78 and arguments[-1] in result.stderr, result.stderr
 
 
-def test_a_python_that_cannot_spawn_a_session_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(os, "posix_spawn", failing(NotImplementedError()))
-    assert "POSIX_SPAWN_SETSID" in str(find_unmet_requirement())
-
-
 def test_a_shortage_is_no_reason_to_refuse(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(os, "pidfd_open", failing(OSError(errno.ENFILE, "Too many open files in system")))
+    monkeypatch.setattr(pidfds, "open_process", failing(OSError(errno.ENFILE, "Too many open files in system")))
     assert not find_unmet_requirement()
+
+
+def test_a_python_without_the_calls_for_process_descriptors_is_enough(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr(os, "pidfd_open", raising=False)
+    monkeypatch.delattr(signal, "pidfd_send_signal", raising=False)
+    assert not find_unmet_requirement()
+    with subprocess.Popen(["sleep", "600"]) as child, open(pidfds.open_process(child.pid), "rb", 0) as process:
+        is_inheritable = os.get_inheritable(process.fileno())
+        pidfds.send_signal(process.fileno(), signal.SIGTERM)
+        assert child.wait(PATIENCE_SECONDS) == -signal.SIGTERM and not is_inheritable
+        with pytest.raises(ProcessLookupError):
+            pidfds.send_signal(process.fileno(), 0)
+    with pytest.raises(ProcessLookupError):
+        pidfds.open_process(child.pid)

@@ -18,6 +18,7 @@ from typing import NoReturn
 IMAGE = "localhost/quorate-test"
 CONTAINERS = Path("/run/containers")
 NO_SUCH, NOT_RUNNING = 125, 126
+PIDFD_OPEN = 434
 _NEW_MOUNTS, _NEW_PROCESSES, _BIND, _PRIVATE_BELOW = 0x20000, 0x20000000, 0x1000, 0x44000
 _LIBC = ctypes.CDLL(None, use_errno=True)
 
@@ -81,11 +82,13 @@ def run(words: list[str]) -> int:
 
 def stop_process(pid: int, grace_s: float) -> None:
     """Send SIGTERM, and SIGKILL if the process is still running after `grace_s`. If that is 0, send only SIGKILL."""
+    process = ctypes.CDLL(None).syscall(PIDFD_OPEN, pid, 0)  # Not every build of Python has `os.pidfd_open`.
+    if process < 0:
+        return  # it has just exited
     try:
-        process = os.pidfd_open(pid)
         for number, wait_s in ((signal.SIGTERM, grace_s), (signal.SIGKILL, 60.0)):
             if wait_s:
-                signal.pidfd_send_signal(process, number)
+                os.kill(pid, number)
             if select.select([process], [], [], wait_s)[0]:
                 return
     except ProcessLookupError:

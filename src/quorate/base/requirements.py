@@ -6,7 +6,6 @@ Python has only those that its build machine knew. What has a fallback, such as 
 
 from __future__ import annotations
 
-import contextlib
 import importlib.util
 import os
 import select
@@ -24,14 +23,12 @@ _MODULES = ("_ctypes", "_ssl", "zlib")
 _MEMBER_MODULES = ("_bz2", *_MODULES)  # Remote nodes and the witness save no scheduler inputs.
 _NAMES = (
     (os, "eventfd"),
-    (os, "pidfd_open"),
     (os, "posix_fallocate"),
     (os, "posix_spawn"),
     (os, "sched_getaffinity"),
     (os, "sched_setscheduler"),
     (os, "waitid"),
     (select, "epoll"),
-    (signal, "pidfd_send_signal"),
     (signal, "sigtimedwait"),
     (time, "CLOCK_BOOTTIME"),
 )
@@ -41,8 +38,6 @@ def find_unmet_requirement(*, is_member: bool = True) -> LocalizedText:
     """Return why no node can run on this kernel with this Python, with the remedy, or ""."""
     missing = [name for name in (_MEMBER_MODULES if is_member else _MODULES) if importlib.util.find_spec(name) is None]
     missing += [f"{module.__name__}.{name}" for module, name in _NAMES if not hasattr(module, name)]
-    if not missing and not _can_spawn_session():
-        missing.append("POSIX_SPAWN_SETSID")
     if missing:
         return describe_incomplete_python(*missing)
     for call, probe in _SYSTEM_CALLS.items():
@@ -60,27 +55,20 @@ def describe_incomplete_python(*names: str) -> LocalizedText:
     return with_remedy(problem, say("machine.use-other-python"))
 
 
-def _can_spawn_session() -> bool:
-    """Return whether `posix_spawn` knows `setsid`. The empty path starts no program."""
-    try:
-        with contextlib.suppress(OSError):
-            os.posix_spawn("", ["probe"], {}, setsid=True)
-    except NotImplementedError:
-        return False
-    return True
+def _open_own_process(*, sends_signal: bool) -> None:
+    from . import pidfds  # It needs ctypes, whose absence this module must be able to report.
 
-
-def _send_null_signal() -> None:
-    descriptor = os.pidfd_open(os.getpid())
+    descriptor = pidfds.open_process(os.getpid())
     try:
-        signal.pidfd_send_signal(descriptor, 0)
+        if sends_signal:
+            pidfds.send_signal(descriptor, 0)
     finally:
         os.close(descriptor)
 
 
 _SYSTEM_CALLS: dict[str, Callable[[], object]] = {
-    "pidfd_open": lambda: os.close(os.pidfd_open(os.getpid())),  # Since Linux 5.3, and so the newest.
-    "pidfd_send_signal": _send_null_signal,
+    "pidfd_open": lambda: _open_own_process(sends_signal=False),  # Since Linux 5.3, and so the newest.
+    "pidfd_send_signal": lambda: _open_own_process(sends_signal=True),
     "eventfd": lambda: os.close(os.eventfd(0)),
     "epoll_create": lambda: select.epoll().close(),
     "clock_gettime": lambda: time.clock_gettime_ns(time.CLOCK_BOOTTIME),

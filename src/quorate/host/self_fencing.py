@@ -19,6 +19,7 @@ import signal
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from quorate.base import pidfds
 from quorate.base.shortages import try_start_thread
 from quorate.host import clock
 from quorate.host.event_loop.disk_threads import finish_writes
@@ -81,7 +82,7 @@ def _run_command(command: list[str]) -> str:
             os.execvp(command[0], command)
         finally:
             os._exit(127)
-    pidfd = os.pidfd_open(pid)
+    pidfd = pidfds.open_process(pid)
     poller = select.poll()
     poller.register(pidfd, select.POLLIN)
     has_exited = poller.poll(COMMAND_MS)

@@ -15,6 +15,8 @@ import os
 import socket
 import sys
 
+from quorate.base import pidfds
+
 from . import kernel
 from .lab import Laboratory
 from .machine import LaboratoryError
@@ -84,7 +86,7 @@ async def serve(directory: str, preferred_ports: dict[str, int]) -> None:
     """Relay connections until the lab's supervisor exits. `preferred_ports` has the port to try for each node."""
     lab = Laboratory.connect_to_directory(directory)
     lab_exited = asyncio.Event()
-    keeper_pidfd = os.pidfd_open(lab.send_command("state")["keeper"])
+    keeper_pidfd = pidfds.open_process(lab.send_command("state")["keeper"])
     asyncio.get_running_loop().add_reader(keeper_pidfd, lab_exited.set)
     listeners = {node: bind(port) for node, port in preferred_ports.items()}
     for node, listener in listeners.items():

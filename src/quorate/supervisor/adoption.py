@@ -17,6 +17,7 @@ from pathlib import Path
 
 import msgspec
 
+from quorate.base import pidfds
 from quorate.base.process_stat import read_stat
 from quorate.host import clock, run_reserve
 from quorate.host.services.processes import Process
@@ -130,7 +131,7 @@ class Adoption:
         for pid in {child.pid for child in children} - {0, *self._exited_pids}:
             if is_adopted(pid):
                 try:
-                    self._pidfds[pid] = os.pidfd_open(pid)
+                    self._pidfds[pid] = pidfds.open_process(pid)
                 except ProcessLookupError:
                     self._exited_pids.append(pid)
 

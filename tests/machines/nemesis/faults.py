@@ -8,6 +8,7 @@ import resource
 import signal
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
+from quorate.base import pidfds
 from quorate.lab import Laboratory
 from quorate.lab.plan import CLIENT_NAME
 from tests.cluster.third_party import THIRD
@@ -171,7 +172,7 @@ class Injector:
         processes = []
         for pid in self._pids(fault.node, fault.value):
             with contextlib.suppress(ProcessLookupError):
-                processes.append(os.pidfd_open(pid))
+                processes.append(pidfds.open_process(pid))
         if fault.kind is Kind.KILL:
             _send(processes, signal.SIGKILL)
         elif processes:
@@ -199,7 +200,7 @@ def _send(processes: list[int], number: signal.Signals) -> None:
     """Send a signal to the processes that still exist, and close their file descriptors."""
     for process in processes:
         with contextlib.suppress(ProcessLookupError):
-            signal.pidfd_send_signal(process, number)
+            pidfds.send_signal(process, number)
         os.close(process)
 
 

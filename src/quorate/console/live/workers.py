@@ -20,7 +20,7 @@ from typing import TypeVar, cast
 
 import msgspec
 
-from quorate.base import frames
+from quorate.base import frames, pidfds
 from quorate.console.proving.task import ProofResult, Task, failed_result
 from quorate.host.process import realtime
 from quorate.model import python
@@ -129,7 +129,7 @@ async def _run_job(connection: socket.socket, timeout_s: int, job: bytes) -> obj
     reader, writer = await asyncio.open_unix_connection(sock=connection)
     try:
         async with asyncio.timeout(timeout_s):
-            pidfd = os.pidfd_open(int(await frames.read(reader, MEMORY_BYTES_MAX)))
+            pidfd = pidfds.open_process(int(await frames.read(reader, MEMORY_BYTES_MAX)))
             writer.write(frames.frame(job))
             outcome, result = pickle.loads(await frames.read(reader, MEMORY_BYTES_MAX))
     except (TimeoutError, OSError, asyncio.IncompleteReadError):
@@ -140,7 +140,7 @@ async def _run_job(connection: socket.socket, timeout_s: int, job: bytes) -> obj
         writer.transport.abort()
         if pidfd >= 0:
             with contextlib.suppress(ProcessLookupError):
-                signal.pidfd_send_signal(pidfd, signal.SIGKILL)
+                pidfds.send_signal(pidfd, signal.SIGKILL)
             os.close(pidfd)
     if outcome == "refused":
         raise CommandRefused(*result)

@@ -20,6 +20,7 @@ from typing import Any
 
 import msgspec
 
+from quorate.base import pidfds
 from quorate.base.process_stat import read_stat
 from quorate.base.shortages import TryAgain, is_shortage
 from quorate.host.event_loop.disk_threads import read_in_thread
@@ -155,7 +156,7 @@ class RunningProcess:
         self._open_pipes: dict[int, _OutputBuffer] = {self._pipes[0]: self._output, self._pipes[1]: self._errors}
         if on_spawned is not None:
             on_spawned(self.pid)
-        self._pidfd = os.pidfd_open(self.pid)
+        self._pidfd = pidfds.open_process(self.pid)
         loop.add_reader(self._pidfd, self._on_process_exit)
         if on_lasting is None:
             self._watch_output()

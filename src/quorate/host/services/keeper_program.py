@@ -211,7 +211,6 @@ def spawn_holder(events_file: str) -> tuple[int, int]:
             command,
             environment,
             file_actions=file_actions,
-            setsid=True,
             setsigmask=SESSION_STOP_SIGNALS,
         ), ready_pipe
     except OSError:
@@ -252,6 +251,7 @@ def hold_session() -> None:
     therefore removes the user's runtime directory and user manager only after the cluster has stopped the service. A
     service that the cluster leaves running does not delay the shutdown.
     """
+    os.setsid()  # Not every build of Python can do this in `posix_spawn`.
     os.chdir("/")
     try:
         with open("/proc/self/oom_score_adj", "w") as file:

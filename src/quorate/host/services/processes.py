@@ -15,6 +15,7 @@ from pathlib import Path, PurePath
 
 import msgspec
 
+from quorate.base import pidfds
 from quorate.base.process_stat import read_stat
 
 _DELETED = " (deleted)"  # the suffix on the path of a program that an upgrade has replaced
@@ -50,10 +51,10 @@ class Process(msgspec.Struct, frozen=True, array_like=True):
     def send_signal(self, signal_number: signal.Signals) -> None:
         """Send a signal, but never to another process that has reused the PID."""
         with contextlib.suppress(OSError):
-            descriptor = os.pidfd_open(self.pid)
+            descriptor = pidfds.open_process(self.pid)
             try:
                 if self.is_alive():
-                    signal.pidfd_send_signal(descriptor, signal_number)
+                    pidfds.send_signal(descriptor, signal_number)
             finally:
                 os.close(descriptor)
 

@@ -18,7 +18,7 @@ import socket
 from collections.abc import Callable, Collection, Iterator
 from functools import partial
 
-from quorate.base import kernel
+from quorate.base import kernel, pidfds
 from quorate.host import clock
 from quorate.host.event_loop.optional_parts import GuardedLoop, OptionalPartGuard, guarded
 from quorate.host.event_loop.timers import Loop
@@ -89,7 +89,7 @@ class KernelWatch:
         if self._epoll.closed or len(self._processes) + len(processes) > watched_max:
             return
         for process in processes:
-            with contextlib.suppress(OSError), _close_on_error(os.pidfd_open(process.pid)) as descriptor:
+            with contextlib.suppress(OSError), _close_on_error(pidfds.open_process(process.pid)) as descriptor:
                 if not process.is_alive():
                     raise ProcessLookupError  # the PID was reused by another process
                 self._register(descriptor, select.EPOLLIN, partial(self._on_process_exit, service, descriptor))

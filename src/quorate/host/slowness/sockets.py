@@ -17,6 +17,7 @@ import termios
 from itertools import islice
 from typing import Any, NamedTuple
 
+from quorate.base import pidfds
 from quorate.host.linux import netlink
 
 from . import tasks
@@ -77,7 +78,7 @@ def socket_facts(pid: int, fd: int, sample: tasks.ThreadSample) -> dict[str, Any
 
 def _duplicate_socket(pid: int, fd: int) -> socket.socket | None:
     try:
-        pidfd = os.pidfd_open(pid)
+        pidfd = pidfds.open_process(pid)
     except OSError:
         return None
     try:

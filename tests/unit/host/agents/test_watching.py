@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+from quorate.base import pidfds
 from quorate.host.services import lifecycle
 from quorate.host.services.exit_status import is_crash, read_wait_status
 from quorate.host.services.processes import read_process
@@ -96,7 +97,7 @@ def test_the_exit_status_is_read_before_and_after_the_process_is_reaped(script: 
     with subprocess.Popen(
         ["env", "--default-signal", "sh", "-c", f"read line; {script}"], stdin=subprocess.PIPE
     ) as child:
-        result, pidfd = read_process(child.pid), os.pidfd_open(child.pid)
+        result, pidfd = read_process(child.pid), pidfds.open_process(child.pid)
         assert result is not None and child.stdin is not None
         child.stdin.close()
         os.waitid(os.P_PID, child.pid, os.WEXITED | os.WNOWAIT)

@@ -15,6 +15,7 @@ from pathlib import Path
 
 import pytest
 
+from quorate.base import pidfds
 from quorate.model.messages import protocol
 from quorate.tools import pacemaker_commands
 from quorate.tools import server as module
@@ -504,7 +505,7 @@ def test_a_long_call_ends_with_its_caller(server_with_aside: ToolServer) -> None
         stdout=subprocess.DEVNULL,
     ) as caller:
         process = int((directory / "endless").read_text())  # blocks until the process has started
-        watch = os.pidfd_open(process)
+        watch = pidfds.open_process(process)
         caller.kill()
     with select.epoll() as poll:
         poll.register(watch, select.EPOLLIN)
