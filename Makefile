@@ -190,7 +190,7 @@ pictures: .venv/.ready
 # Install the newest versions that pyproject.toml allows into a fresh environment, and freeze them in the lock file.
 ## lock the newest versions of the dependencies
 lock:
-	@sh tests/machines/lock.sh $(PYTHON3)
+	@sh tests/machines/lock.sh $$(sh tests/machines/python.sh --oldest)
 
 ## remove the virtual environments and the caches
 clean:

@@ -43,7 +43,7 @@ from quorate.tools.installation.layout import (
 from quorate.tools.invocation import AGENT_COMMANDS, COMPAT_COMMANDS
 
 TOP = Path(__file__).resolve().parents[1]
-PYTHONS = ("3.11", "3.12", "3.13", "3.14")  # Debian 12, Ubuntu 24.04, Debian 13, Ubuntu 26.04 and the next Debian
+PYTHONS = ("3.11", "3.12", "3.13", "3.14", "3.15")  # from Debian 12's to the latest release
 PLATFORMS = {"amd64": "x86_64-manylinux_2_28", "arm64": "aarch64-manylinux_2_28"}
 PREFIX = Path("/usr/lib/quorate")
 MANUAL_DIR = Path("/usr/share/doc/quorate")
@@ -76,6 +76,16 @@ def output(*argv: str) -> str:
     return subprocess.run(argv, cwd=TOP, check=True, capture_output=True, text=True).stdout.strip()
 
 
+def install_wheels(target: Path, version: str, architecture: str) -> None:
+    """Install the locked dependencies for one Python version, which need not be this one."""
+    wanted = ("--python-version", version, "--python-platform", PLATFORMS[architecture], "--only-binary", ":all:")
+    place = ("--link-mode", "copy", "--target", str(target))
+    uv = (sys.executable, "-P", "-m", "uv", "pip", "install", "-q", "--python", sys.executable)
+    subprocess.run([*uv, *wanted, *place, "--no-deps", "-r", "requirements.lock"], cwd=TOP, check=True)
+    for unneeded in NOT_NEEDED:
+        shutil.rmtree(target / unneeded, ignore_errors=True)
+
+
 def install_dependencies(packages: Path, architecture: str) -> None:
     """Install the locked dependencies for every Python version into one directory.
 
@@ -83,36 +93,7 @@ def install_dependencies(packages: Path, architecture: str) -> None:
     """
     for version in PYTHONS:
         with tempfile.TemporaryDirectory() as temporary:
-            subprocess.run(
-                [
-                    sys.executable,
-                    "-P",
-                    "-m",
-                    "uv",
-                    "pip",
-                    "install",
-                    "-q",
-                    "--python",
-                    sys.executable,
-                    "--python-version",
-                    version,
-                    "--python-platform",
-                    PLATFORMS[architecture],
-                    "--only-binary",
-                    ":all:",
-                    "--no-deps",
-                    "--link-mode",
-                    "copy",
-                    "--target",
-                    temporary,
-                    "-r",
-                    "requirements.lock",
-                ],
-                cwd=TOP,
-                check=True,
-            )
-            for unneeded in NOT_NEEDED:
-                shutil.rmtree(Path(temporary) / unneeded, ignore_errors=True)
+            install_wheels(Path(temporary), version, architecture)
             merge_tree(Path(temporary), packages)
 
 

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import msgspec
 
-_DEEP = msgspec.Raw(b"\x91" * 50_000 + b"\xc0")  # lists nested 50,000 deep
+# From Python 3.14 on, only the size of the stack limits the nesting.
+_DEEP = msgspec.Raw(b"\x91" * 200_000 + b"\xc0")
 _NO_TEXT = msgspec.Raw(b"\xa3\xff\xfe\xfd")
 
 

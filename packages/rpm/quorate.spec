@@ -118,12 +118,12 @@ set -- remove
 
 # These triggers run when a package with the same file names, or a Python, is installed or removed. They go by package
 # name, because a file trigger for several files does not always run. A newly installed fapolicyd gets quorate's rule.
-%triggerin -- fapolicyd, quorate-pacemaker, pacemaker, pacemaker-cli, pacemaker-remote, corosync, crmsh, resource-agents, python3, python3.11, python3.12, python3.13, python3.14, python311-base, python312-base, python313-base, python314-base
+%triggerin -- fapolicyd, quorate-pacemaker, pacemaker, pacemaker-cli, pacemaker-remote, corosync, crmsh, resource-agents, python3, python3.11, python3.12, python3.13, python3.14, python3.15, python311-base, python312-base, python313-base, python314-base, python315-base
 @CHOOSE@
 set -- triggered
 @postinst@
 
-%triggerpostun -- quorate-pacemaker, pacemaker, pacemaker-cli, pacemaker-remote, corosync, crmsh, resource-agents, python3, python3.11, python3.12, python3.13, python3.14, python311-base, python312-base, python313-base, python314-base
+%triggerpostun -- quorate-pacemaker, pacemaker, pacemaker-cli, pacemaker-remote, corosync, crmsh, resource-agents, python3, python3.11, python3.12, python3.13, python3.14, python3.15, python311-base, python312-base, python313-base, python314-base, python315-base
 @CHOOSE@
 set -- triggered
 @postinst@

@@ -170,7 +170,8 @@ def test_others_can_read_a_copy_but_neither_write_nor_lock_it(installation: Inst
         path.chmod(0o777)
     installation.start("import os; os.umask(0o077)")
     copies = installation.package.parent / _build.COPIES_DIRECTORY
-    for path in (copies, *copies.rglob("*")):
+    interpreter = os.path.realpath(sys.executable)  # Links lead to it, and its mode is not quorate's to choose.
+    for path in (path for path in (copies, *copies.rglob("*")) if os.path.realpath(path) != interpreter):
         assert path.stat().st_mode & 0o066 == (
             0 if path.name == _build.LOCK_FILE and copies in path.parents[:2] else 0o044
         ), path

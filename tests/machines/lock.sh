@@ -1,5 +1,6 @@
 #!/bin/sh
 # lock.sh PYTHON: write requirements.lock and requirements-dev.lock with the newest versions that pyproject.toml allows.
+# PYTHON must be the oldest supported version, which needs packages that later ones do not.
 set -e
 place=$(mktemp -d)
 trap 'rm -rf "$place"' EXIT

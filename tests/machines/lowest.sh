@@ -1,9 +1,9 @@
 #!/bin/sh
-# lowest.sh PYTHON DIRECTORY: create an environment with the lowest versions that pyproject.toml allows, and with the
-# locked test tools. PYTHON is the interpreter of the usual environment, whose uv resolves the versions.
+# lowest.sh PYTHON DIRECTORY: create an environment with the oldest Python that is installed, the lowest versions that
+# pyproject.toml allows, and the locked test tools. PYTHON is the interpreter of the usual environment, whose uv resolves the versions.
 set -e
 python=$1 directory=$2
-"$python" -Im venv --clear --without-pip "$directory"
+"$(sh tests/machines/python.sh --oldest)" -Im venv --clear --without-pip "$directory"
 tools=$(mktemp)
 trap 'rm -f "$tools"' EXIT
 # The test tools are the packages of requirements-dev.lock that are not in requirements.lock.

@@ -1,12 +1,18 @@
 #!/bin/sh
-# Print the interpreter to use for .venv: Python 3.11 or later. The distribution's is preferred because it is fully
-# optimized, which a locally compiled one often is not (the same loop took 1.7 times as long). An interpreter without
-# ensurepip is the last choice.
-for needed in "import ensurepip, sys" "import sys"; do
-    for python in /usr/bin/python3 python3 python3.13 python3.12 python3.11; do
-        if "$python" -Ic "$needed; sys.exit(sys.version_info < (3, 11))" 2>/dev/null; then
-            echo "$python"
-            exit 0
-        fi
+# Print the interpreter to use for .venv: the version in .python-version, or else any from 3.11 on. Among those, the
+# distribution's is preferred because it is fully optimized, which a locally compiled one often is not. An interpreter
+# without ensurepip is the last choice. With --oldest, print the oldest supported one that is installed.
+case $1 in
+--oldest) candidates="/usr/bin/python3.11 python3.11 python3.12 python3.13 python3.14 python3.15 python3" ;;
+*) candidates="python$(cat "$(dirname "$0")/../../.python-version") /usr/bin/python3 python3 python3.14 python3.13 python3.12 python3.11" ;;
+esac
+# A version manager's link can be in a home directory, which the tests' other users cannot enter.
+locate='import os, sys
+assert sys.version_info >= (3, 11)
+print(sys.executable if sys.executable == "/usr/bin/python3" else os.path.realpath(sys.executable))'
+for needed in "import ensurepip" pass; do
+    for python in $candidates; do
+        "$python" -Ic "$needed; $locate" 2>/dev/null && exit 0
     done
 done
+exit 0

@@ -264,4 +264,10 @@ def common_name(name: str, others: list[str]) -> str:
         for link in list_directory(directory)
         if link != name and kernel_name(f"{directory}/{link}") == name
     ]
-    return max(links, key=lambda path: max(len(os.path.commonprefix([path, other])) for other in others), default="")
+    return max(links, key=lambda path: max(_count_shared_characters(path, other) for other in others), default="")
+
+
+def _count_shared_characters(first: str, second: str) -> int:
+    """Return the length of the beginning that both texts have."""
+    differences = (index for index, pair in enumerate(zip(first, second, strict=False)) if pair[0] != pair[1])
+    return next(differences, min(len(first), len(second)))

@@ -1,19 +1,19 @@
 """Install this checkout in /opt/quorate on the controllers, with its Python packages, agents and commands.
 
-The machines run Debian 12's Python. The packages are copied from this environment, so it must have the same version.
+The machines run Debian 12's Python, so the packages are installed for that version, whichever this environment has.
 """
 
 from __future__ import annotations
 
-import compileall
 import io
-import re
+import os
+import shutil
 import subprocess
-import sys
 import tarfile
 import tempfile
-from importlib import metadata
 from pathlib import Path
+
+from packages.content import install_wheels
 
 from .machines import TOP, Machines, Trouble
 
@@ -33,7 +33,7 @@ DESTINATIONS = {
 
 
 def archive_of(commit: str) -> bytes:
-    """Return the archive of an earlier commit, with this environment's packages. Raise `Trouble` on failure."""
+    """Return the archive of an earlier commit, with today's locked packages. Raise `Trouble` on failure."""
     result = subprocess.run(["git", "-C", TOP, "archive", commit, *DESTINATIONS], capture_output=True, check=False)
     if result.returncode:
         raise Trouble(
@@ -45,32 +45,21 @@ def archive_of(commit: str) -> bytes:
 
 
 def archive(top: Path = TOP) -> bytes:
-    """Return the byte-compiled installation as a tar archive. Raise `Trouble` if this is the wrong Python version."""
-    if sys.version_info[:2] != PYTHON:
-        raise Trouble(
-            f"the lab's machines have Python {PYTHON[0]}.{PYTHON[1]}, but this environment has {sys.version.split()[0]}"
-        )
-    compileall.compile_dir(top / "src/quorate", quiet=2)
+    """Return the byte-compiled installation as a tar archive. Raise `Trouble` if the machines' Python is missing here."""
+    version = f"{PYTHON[0]}.{PYTHON[1]}"
+    if (python := shutil.which(f"python{version}", path=f"/usr/bin:{os.environ['PATH']}")) is None:
+        raise Trouble(f"the lab's machines have Python {version}: install it here too, to compile the modules for them")
     file = io.BytesIO()
     with tarfile.open(fileobj=file, mode="w") as tar, tempfile.TemporaryDirectory() as scratch:
+        libraries = Path(scratch, "libraries")
+        install_wheels(libraries, version, "amd64")
+        subprocess.run([python, "-Im", "compileall", "-qq", top / "src/quorate", libraries], check=True)
+        tar.add(libraries, PACKAGES)
         for source, name in DESTINATIONS.items():
             tar.add(top / source, name)
-        for package in _packages():
-            tar.add(package, f"{PACKAGES}/{package.name}")
         (Path(scratch) / "pyvenv.cfg").write_text("home = /usr/bin\ninclude-system-site-packages = false\n")
         tar.add(Path(scratch) / "pyvenv.cfg", f"{HOME}/pyvenv.cfg")
     return file.getvalue()
-
-
-def _packages() -> list[Path]:
-    """Return the top-level files and directories of the locked packages in this environment, without their scripts."""
-    paths: dict[str, Path] = {}
-    for name in re.findall(r"^([\w-]+)==", (TOP / "requirements.lock").read_text(), re.MULTILINE):
-        for file in metadata.files(name) or []:
-            if file.parts[0] != "..":
-                paths[file.parts[0]] = Path(str(metadata.distribution(name).locate_file(file.parts[0])))
-    paths.pop("__pycache__", None)
-    return list(paths.values())
 
 
 def install(machines: Machines, machine: str, data: bytes) -> None:

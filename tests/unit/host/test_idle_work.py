@@ -28,7 +28,8 @@ def count_calls(work: Callable[[], object]) -> Counter[str]:
     profile.runcall(work)
     counts: Counter[str] = Counter()
     for row in profile.getstats():
-        counts[getattr(row.code, "co_name", "")] += row.callcount
+        if not isinstance(row.code, str):  # Later versions of Python list some built-in functions too.
+            counts[row.code.co_name] += row.callcount
     return counts
 
 

@@ -44,7 +44,7 @@ def choose(machine: Path) -> tuple[str, str]:
         ({"python3": "3.13", "python3.13": "3.13", "python3.14": "3.14"}, "/usr/bin/python3"),  # Fedora
         ({"python3": "3.9", "python3.11": "3.11", "python3.12": "3.12"}, "/usr/bin/python3.12"),  # RHEL 9
         ({"python3": "3.6", "python3.11": "3.11"}, "/usr/bin/python3.11"),  # SLES 15
-        ({"python3": "3.15", "python3.14": "3.14"}, "/usr/bin/python3.14"),
+        ({"python3": "3.16", "python3.15": "3.15"}, "/usr/bin/python3.15"),
     ],
 )
 def test_the_matching_python_is_chosen(machine: Path, installed: dict[str, str], chosen: str) -> None:
@@ -57,7 +57,7 @@ def test_an_unsuitable_python_is_reported_in_one_sentence(machine: Path) -> None
     program(machine, "usr/bin/python3", PYTHON % "3.9")
     chosen, stderr = choose(machine)
     assert stderr.splitlines() == [
-        "This package of quorate is for Python 3.11 to 3.14, and this machine has none of them: "
+        "This package of quorate is for Python 3.11 to 3.15, and this machine has none of them: "
         "install one, such as python3.12 (on SUSE python311), then this package again"
     ]
     program(machine, "usr/lib/quorate/bin/quorate", f"#!{machine}/usr/lib/quorate/bin/python3 -EP\n")

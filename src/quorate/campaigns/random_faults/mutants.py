@@ -20,6 +20,7 @@ from typing import Any
 from unittest import mock
 
 import msgspec
+from msgspec.structs import replace
 
 from quorate.core import events as ev
 from quorate.core.quorum import conditions
@@ -101,10 +102,7 @@ def failed_fencing_counts() -> list[Any]:
     original = apply_module._apply_fence_result
 
     def apply_fence_result(state: Any, entry: entries.FenceResult, rules: Any) -> Any:
-        changes = {name: getattr(entry, name) for name in entry.__struct_fields__} | {
-            "confirmed": not entry.is_obsolete
-        }
-        return original(state, entries.FenceResult(**changes), rules)
+        return original(state, replace(entry, confirmed=not entry.is_obsolete), rules)
 
     return [mock.patch.object(apply_module, "_apply_fence_result", apply_fence_result)]
 

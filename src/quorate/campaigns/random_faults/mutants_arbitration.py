@@ -13,6 +13,7 @@ from typing import Any
 from unittest import mock
 
 import msgspec
+from msgspec.structs import replace
 
 from quorate.core.arbitration.answers import AnswerHandler
 from quorate.core.arbitration.machine import Arbitration
@@ -84,8 +85,7 @@ def refusal_is_grant() -> list[Any]:
         self: Any, arbiter_state: Any, question: Any, answer: ArbiterAnswer, operation: Any, now: int
     ) -> None:
         if answer.verdict is Verdict.HELD:
-            changes = {name: getattr(answer, name) for name in answer.__struct_fields__} | {"verdict": Verdict.GRANTED}
-            answer = ArbiterAnswer(**changes)
+            answer = replace(answer, verdict=Verdict.GRANTED)
         original(self, arbiter_state, question, answer, operation, now)
 
     return [mock.patch.object(AnswerHandler, "_process_vote_answer", patched_process_vote_answer)]

@@ -164,7 +164,8 @@ def test_a_certificate_from_the_future_is_blamed_on_the_clock(tmp_path: Path):
     (tmp_path / "server.key").write_text(pair.key)
     with pytest.raises(ssl.SSLCertVerificationError) as raised:
         _reaches(tls.client_context(str(tmp_path / "server.crt")), tmp_path)
-    assert "not yet valid; correct this machine's clock" in tls.format_connection_error(raised.value, "locks")
+    message = tls.format_connection_error(raised.value, "locks")
+    assert "not yet valid" in message and "; correct this machine's clock" in message
 
 
 def test_init_leaves_a_certificate_that_is_there(tmp_path: Path):
