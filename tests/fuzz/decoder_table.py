@@ -370,6 +370,7 @@ _DENIALS = (
 # Valid inputs, in which the fuzzer replaces a few words.
 SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "arbiter_servers.lock_service.config:_parse_address": ("127.0.0.1", "::1"),
+    "model.state.addresses:parse_memories": ('{"format": 1, "addresses": {"192.0.2.1": {"was_served": true}}}',),
     "console.metrics.pacemaker:_parse_timestamp": ("Sat Nov 21 11:59:11 2026",),
     "console.pages.outage:_parse_action": ("crm resource cleanup db", "crm resource ban db a", "crm node online a"),
     "console.pages.outage:_parse_edited_name": ("crm configure set db.start.timeout 60s", "crm resource manage db"),

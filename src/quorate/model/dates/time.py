@@ -59,6 +59,13 @@ def midnight_moment(day: datetime.date) -> int:
 
 
 def _parse_day(text: str) -> datetime.date:
+    try:
+        return _make_day(text)
+    except OverflowError:  # A number is too large even to be checked.
+        raise LocalizedError(say("values.no-date", text=text, instead="YYYY-MM-DD")) from None
+
+
+def _make_day(text: str) -> datetime.date:
     for form, kind in _DATE_FORMS:
         match = form.match(text)
         if match is None:

@@ -169,3 +169,9 @@ def test_no_zone_is_utc() -> None:
 def test_calendar_fields_are_read_in_the_zone_in_which_the_time_was_given() -> None:
     now = LocalTime(utc("2030-01-01 09:00"), UTC, fixed_zone(5 * 3600))
     assert evaluate_rule(spec(hours="14"), RuleInput(now=now))
+
+
+@pytest.mark.parametrize("text", ["9223372036854775808-W09-4", "9223372036854775808-01-01", "9999-400"])
+def test_a_date_beyond_the_calendar_is_refused(text: str) -> None:
+    with pytest.raises(ValueError, match="YYYY-MM-DD"):
+        parse_moment(text)
