@@ -93,7 +93,7 @@ def main() -> int:
         since = boottime_ns()
         print(f"serving, since {time.strftime('%H:%M:%S')}", flush=True)
         hogs = [
-            multiprocessing.Process(target=target, daemon=True)
+            multiprocessing.get_context("fork").Process(target=target, daemon=True)
             for target in (compute, allocate)[: options.hogs]
             for _ in range(os.cpu_count() or 1)
         ]

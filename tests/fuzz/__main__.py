@@ -135,7 +135,7 @@ def main() -> int:
     if arguments.jobs == 1:
         tallies = [run_job(arguments, 0)]
     else:
-        with multiprocessing.Pool(arguments.jobs) as pool:
+        with multiprocessing.get_context("fork").Pool(arguments.jobs) as pool:
             tallies = pool.starmap(run_job, [(arguments, job) for job in range(arguments.jobs)])
     return report(tallies, arguments.seed)
 

@@ -8,6 +8,7 @@ import sys
 import traceback
 from collections import Counter
 from concurrent.futures import ProcessPoolExecutor
+from multiprocessing import get_context
 from pathlib import Path
 from typing import NamedTuple
 
@@ -87,7 +88,7 @@ def main() -> int:
     arguments = parser.parse_args()
     sources = arguments.files or range(arguments.first, arguments.first + arguments.seeds)
     counts, failed_count = Counter(), 0
-    with ProcessPoolExecutor(arguments.jobs) as pool:
+    with ProcessPoolExecutor(arguments.jobs, get_context("fork")) as pool:
         for source, outcome in zip(sources, pool.map(_judge_source, sources), strict=True):
             counts += outcome.counts
             if outcome.failures:
