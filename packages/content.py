@@ -110,6 +110,12 @@ def merge_tree(source: Path, target: Path) -> None:
             "direct_url.json",
         ):
             continue  # these files record how and from where a wheel was installed
+        # A later wheel may repeat a library for the stable ABI, which serves all versions, with its own bill of materials.
+        stem, is_repeated, _ = file.name.partition(".abi3t-")
+        if is_repeated and destination.with_name(f"{stem}.abi3.so").exists():
+            continue
+        if file.parent.name == "sboms" and destination.exists():
+            continue
         if destination.exists() and destination.read_bytes() != file.read_bytes():
             raise SystemExit(
                 f"{file.relative_to(source)}: is not the same for {' and '.join(PYTHONS)}; these need packages of their own"
