@@ -30,7 +30,6 @@ STARTS = re.compile(
 # A new file that starts programs must use `run`, or be listed here with the reason why it is not a check.
 NO_CHECKS = {
     "the way itself": ("base/checks/programs.py", "base/checks/sandbox_init.py"),
-    "tries whether Python has the call, and starts nothing": ("base/requirements.py",),
     "runs the checkout's own fence agents to generate their man pages": ("cli/other_man_pages.py",),
     "runs agents, services and alerts for the cluster": (
         "host/agents/process.py",
