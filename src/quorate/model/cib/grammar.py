@@ -19,6 +19,7 @@ import msgspec
 from ..sentences import LocalizedText, Sentence, say
 from ..text.patterns import lazy_pattern
 from .document import Element
+from .id_characters import is_valid_id
 
 UNBOUNDED = 1 << 30
 
@@ -44,10 +45,9 @@ def one_of(*values: str) -> AttributeType:
     )
 
 
-_is_xml_name = _pattern_matcher(r"[^\W\d][\w.·-]*")
 TEXT = AttributeType(display_name=say("configuration.a-text"), matches=lambda value: True)
-ID = AttributeType(display_name=say("configuration.an-id"), matches=_is_xml_name, is_id=True)
-REFERENCE = AttributeType(display_name=say("configuration.a-reference"), matches=_is_xml_name, is_reference=True)
+ID = AttributeType(display_name=say("configuration.an-id"), matches=is_valid_id, is_id=True)
+REFERENCE = AttributeType(display_name=say("configuration.a-reference"), matches=is_valid_id, is_reference=True)
 BOOLEAN = one_of("true", "false", "1", "0")
 INTEGER = AttributeType(display_name=say("configuration.an-integer"), matches=_pattern_matcher(r"\s*[+-]?[0-9]+\s*"))
 COUNT = AttributeType(display_name=say("configuration.a-count"), matches=_pattern_matcher(r"\s*\+?[0-9]+\s*"))

@@ -7,7 +7,6 @@ rules and types, and `resolved` reads what applies to a resource.
 
 from __future__ import annotations
 
-import re
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -18,6 +17,7 @@ from quorate.model.sentences import say
 from quorate.model.values import score_or_zero
 
 from .document import Cib, CibError, Element
+from .id_characters import is_valid_id, replace_invalid_characters
 
 if TYPE_CHECKING:
     from .operations import Operation
@@ -168,8 +168,8 @@ def set_pair(
 
 def sanitize_id(text: str) -> str:
     """Return a valid XML ID, in which each character that is not allowed is replaced by a dot."""
-    sanitized_id = re.sub(r"[^\w.-]", ".", text)
-    return sanitized_id if re.match(r"[^\W\d]", sanitized_id) else f"_{sanitized_id}"
+    sanitized_id = replace_invalid_characters(text)
+    return sanitized_id if is_valid_id(sanitized_id) else f"_{sanitized_id}"
 
 
 def _ambiguous_pair_error(name: str, matches: list[Element]) -> CibError:
