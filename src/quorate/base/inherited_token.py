@@ -10,6 +10,8 @@ from pathlib import Path
 from quorate.model.settings.agreed import NewerFormatError, unpack_settings
 from quorate.model.settings.options import TOKEN_MS_DEFAULT, TOKEN_MS_FORMER_DEFAULT
 
+from .optional_files import is_present
+
 AGREED_SETTINGS_FILE = "settings"
 # This empty file marks a state directory that was first used by a release with `TOKEN_MS_DEFAULT`.
 PATIENT_MARK_FILE = "patient"
@@ -17,7 +19,7 @@ PATIENT_MARK_FILE = "patient"
 
 def is_unused(state_dir: Path) -> bool:
     """Return whether no release has run with this state directory. Raises OSError."""
-    return not any((state_dir / name).exists() for name in ("format", "cib"))
+    return not any(is_present(state_dir / name) for name in ("format", "cib"))
 
 
 def inherited_token_ms(state_dir: str) -> int:
@@ -26,7 +28,7 @@ def inherited_token_ms(state_dir: str) -> int:
     try:
         if token_ms := _agreed_token_ms(directory):
             return token_ms
-        is_new = is_unused(directory) or (directory / PATIENT_MARK_FILE).exists()
+        is_new = is_unused(directory) or is_present(directory / PATIENT_MARK_FILE)
     except (OSError, ValueError):
         # This is for commands without root, because no node starts on a directory that it cannot read. A cluster with
         # any other token timeout writes it into quorate.toml.

@@ -24,6 +24,7 @@ from typing import Any
 
 import click
 
+from quorate.base.optional_files import is_present
 from quorate.core.arbitration.table import answering_arbiters, decision_table
 from quorate.core.quorum.rights import POLICIES, Electorate
 from quorate.host import places
@@ -137,7 +138,7 @@ def arbiters(config: str | None, table: bool, policy: str, as_json: bool, is_tri
     if reset:
         return reset_arbiters(config)
     path = places.config_path(config)
-    if table and config is None and not path.exists():
+    if table and config is None and not is_present(path):
         click.echo(
             f"{path} does not exist yet. As an example, two nodes with a lock service and a reference address:\n"
         )

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 import click
 
 from quorate.base.locations import config_path
+from quorate.base.optional_files import is_present
 from quorate.model.files import authkey
 from quorate.model.files.toml import quote_toml_string
 from quorate.model.settings import BAUD_RATES, SerialLink, Settings, SettingsError, UdpLink
@@ -123,13 +124,13 @@ def init(
             Exit.USAGE, "--service names what a virtual IP stands in front of; add --virtual-ip"
         )
     settings_path = config_path(config)
-    if settings_path.exists() and not force and (start or virtual_ips):
+    if is_present(settings_path) and not force and (start or virtual_ips):
         return print_error_and_return(
             Exit.EXISTS,
             f"{settings_path} exists, so this node is set up already; to go on: `{start_command()}` if it does not run, "
             "then `quorate invite`; to add an address, see docs/recipes/keepalived.md",
         )
-    if settings_path.exists() and not force:
+    if is_present(settings_path) and not force:
         return print_error_and_return(
             Exit.EXISTS, f"{settings_path} exists; use --force to replace it, or --config to write another"
         )
@@ -288,7 +289,7 @@ def _nonlocal_address_warnings(settings: Settings) -> Iterator[str]:
 
 
 def _next_steps(settings: Settings, *, starts_first: bool) -> Iterator[str]:
-    if settings.engine == "heartbeat" and not Path(settings.key_file).exists():
+    if settings.engine == "heartbeat" and not is_present(Path(settings.key_file)):
         yield "quorate keygen      on this node: the cluster's key"
     if starts_first and len(settings.nodes) > 2:  # The others are a majority, whose empty CIB would win.
         yield f"{start_command():<18}  on this node, before the others join"

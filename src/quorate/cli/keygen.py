@@ -14,6 +14,7 @@ from pathlib import Path
 import click
 
 from quorate.base.locations import config_path
+from quorate.base.optional_files import is_present
 from quorate.model.files import authkey
 from quorate.model.settings import SettingsError
 from quorate.tools.failure import Exit, print_error_and_return
@@ -52,7 +53,7 @@ def keygen(path: str | None, force: bool, rotate: bool, finish: bool) -> int:
     if rotate or finish:
         return _rotate_key(key_file, finish)
     epoch = 1
-    if key_file.exists() or key_file.is_symlink():
+    if is_present(key_file) or key_file.is_symlink():
         if not force:
             return print_error_and_return(
                 Exit.EXISTS,
@@ -150,7 +151,7 @@ def _is_corosync() -> bool:
     Raises SettingsError if quorate.toml exists but is unusable.
     """
     config_file = config_path(None)
-    return config_file.exists() and read_settings(config_file).engine == "corosync"
+    return is_present(config_file) and read_settings(config_file).engine == "corosync"
 
 
 def _key_path() -> Path:
@@ -160,7 +161,7 @@ def _key_path() -> Path:
     wrong file.
     """
     config_file = config_path(None)
-    return Path(read_settings(config_file).key_file) if config_file.exists() else Path("/etc/quorate/authkey")
+    return Path(read_settings(config_file).key_file) if is_present(config_file) else Path("/etc/quorate/authkey")
 
 
 def _next_epoch(key_file: Path) -> int:

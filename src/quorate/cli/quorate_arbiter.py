@@ -22,6 +22,7 @@ from quorate._version import FULL_VERSION
 from quorate.arbiter_servers.lock_service import access, config
 from quorate.arbiter_servers.lock_service.config import ArbiterConfig
 from quorate.base import atomic_file, directories
+from quorate.base.optional_files import is_present
 from quorate.host import clock
 from quorate.host.arbiters import tls
 from quorate.model.reports import ExitCode
@@ -180,7 +181,7 @@ def init(path: Path, client: str, address: str, state_dir: str, names: tuple[str
 
     The command also creates an empty lock database, and a certificate unless one exists.
     """
-    if path.exists():
+    if is_present(path):
         click.echo(f"error: {path}: exists already; remove it first or give another name", err=True)
         return ExitCode.EXISTS
     token = access.new_token()
@@ -220,7 +221,7 @@ def init(path: Path, client: str, address: str, state_dir: str, names: tuple[str
 
 def _ensure_certificate(listen: config.ListenConfig, names: tuple[str, ...]) -> str:
     """Create a self-signed certificate unless one exists, and return a message that says what to do next."""
-    if Path(listen.certificate).exists() or Path(listen.key).exists():
+    if is_present(Path(listen.certificate)) or is_present(Path(listen.key)):
         return f"It uses {listen.certificate}, which was there; next: `quorate-arbiter check`."
     default_names = [socket.gethostname()] + ([] if listen.address in ("0.0.0.0", "::") else [listen.address])
     subject_names = names or tuple(default_names)

@@ -18,6 +18,7 @@ import msgspec
 from quorate.base import directories
 from quorate.base.inherited_token import inherited_token_ms
 from quorate.base.locations import config_path as config_path
+from quorate.base.optional_files import is_present
 from quorate.host import run_reserve
 from quorate.model.settings import FILE_BYTES_MAX, Settings
 
@@ -172,7 +173,7 @@ def _is_dedicated_directory(state_dir: Path) -> bool:
     """
     return (
         "quorate" in state_dir.name
-        or not state_dir.exists()
+        or not is_present(state_dir)
         or all(entry.name in _STATE_SUBDIRECTORIES for entry in state_dir.iterdir() if entry.is_dir())
     )
 

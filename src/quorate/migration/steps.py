@@ -25,6 +25,7 @@ import msgspec
 
 from quorate.base import directories
 from quorate.base.local_time import local_now
+from quorate.base.optional_files import is_present
 from quorate.diagnosis.doctor import DoctorFacts, Severity, examine_cluster, unarmed_nodes
 from quorate.migration.core.configuration import active_nodes_by_resource, with_watchdog_fencing
 from quorate.migration.core.sbd import DISK_AGENT
@@ -144,7 +145,7 @@ def undo_import(settings: Settings, settings_path: Path) -> list[str]:
 def retire_imported_files(settings: Settings, settings_path: Path, origin_file: str) -> list[str]:
     """Move the files of a stopped node aside, and return what was done. Raises CommandFailed."""
     state_dir = Path(settings.state_dir)
-    if not (state_dir / origin_file).exists():
+    if not is_present(state_dir / origin_file):
         raise CommandFailed(Exit.NOSUCH, f"{settings_path} was not imported, so there is nothing to undo")
     archive_cluster_state(state_dir)
     save_disks(settings, ())

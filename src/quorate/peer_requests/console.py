@@ -17,6 +17,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.base import atomic_file, directories
+from quorate.base.optional_files import is_present
 from quorate.host import clock
 from quorate.host.arbiters import tls
 from quorate.host.places import Places
@@ -117,7 +118,7 @@ class ConsoleFiles:
     def _node_certificate(self, authority: KeyPair) -> str:
         """Return this node's certificate and key as PEM, issuing a new pair if necessary."""
         path = self._paths.state_dir / NODE_CERTIFICATE_FILE
-        key_pair = _parse_key_pair(path.read_text()) if path.exists() else None
+        key_pair = _parse_key_pair(path.read_text()) if is_present(path) else None
         names = console_names(self._settings)
         if key_pair is None or needs_renewal(
             key_pair.certificate,

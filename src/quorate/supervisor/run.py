@@ -13,6 +13,7 @@ from pathlib import Path
 import click
 
 from quorate.base.locations import CONFIG_FILE_DEFAULT
+from quorate.base.optional_files import is_present
 from quorate.base.requirements import find_unmet_requirement
 from quorate.host import keys, places
 from quorate.host.engine import corosync_process
@@ -129,7 +130,7 @@ def run_node(config: str | None) -> int:
         log.write("warning", "settings", {"advice": warning})
     for warning in node_settings.warnings():
         log.write("warning", "settings", {"advice": warning})
-    if not (paths.state_dir / "cib").exists():
+    if not is_present(paths.state_dir / "cib"):
         _warn_on_first_start(node_settings, log)
     os.chdir("/")
     try:

@@ -15,6 +15,8 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
+from quorate.base.optional_files import is_present
+
 LOG_BYTES = 5 << 20  # SQLite reuses its write-ahead log from the beginning after 1,000 pages of 4 KiB.
 FREE_PAGES = 256  # enough for 1,000 locks with the longest names
 _PAGE_BYTES = 4096
@@ -30,7 +32,7 @@ def reusing_log(path: Path) -> Iterator[None]:
     directory = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         fcntl.flock(directory, fcntl.LOCK_EX)
-        if spare.exists() and not log.exists():
+        if is_present(spare) and not is_present(log):
             with open(spare, "r+b", buffering=0) as file:
                 file.write(bytes(_PAGE_BYTES))  # Without a header, SQLite applies none of the old contents.
                 os.fsync(file.fileno())

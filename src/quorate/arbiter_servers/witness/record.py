@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import BinaryIO
 
 from quorate.base import atomic_file
+from quorate.base.optional_files import is_present
 from quorate.host import clock
 
 FILE_NAME = "witness.record"
@@ -47,7 +48,7 @@ class AuditLog:
             self._open().close()
 
     def _open(self) -> BinaryIO:
-        is_new = not self._path.exists()
+        is_new = not is_present(self._path)
         descriptor = os.open(self._path, os.O_RDWR | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
         try:
             if is_new:

@@ -42,6 +42,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.base import atomic_file, directories
+from quorate.base.optional_files import is_present
 from quorate.core.events import StoredState
 from quorate.core.replication.survivor_mark import LONE_STARTS_MAX
 from quorate.host.state import state_format
@@ -281,7 +282,7 @@ class StateStorage:
             raise _storage_error("create", forks_dir, error) from error
         safe_name = re.sub(r"[^A-Za-z0-9._-]", "_", name).lstrip(".") or "fork"
         number = 0
-        while (forks_dir / _fork_file_name(safe_name, number)).exists():
+        while is_present(forks_dir / _fork_file_name(safe_name, number)):
             number += 1
         path = forks_dir / _fork_file_name(safe_name, number)
         self._write_atomically(f"{FORKS_DIRECTORY}/{path.name}", xml)

@@ -30,6 +30,7 @@ import msgspec
 
 from quorate import _build
 from quorate.base import atomic_file, directories
+from quorate.base.optional_files import is_present
 from quorate.base.package_managers.detection import detect_package_manager
 from quorate.base.package_managers.interface import PackageManager
 from quorate.base.package_managers.runner import TaskFailed, UpdateProgramRunner, require_program
@@ -393,7 +394,7 @@ def _find_local_node(config: str | None, key_file: str) -> LocalNode:
     SettingsError, AuthKeyError.
     """
     source = places.config_path(config)
-    if not source.exists() and Path(key_file).exists():
+    if not is_present(source) and is_present(Path(key_file)):
         node = remote_key.parse_remote_key_file(
             read_private_file(Path(key_file), say("keys.make-this-remote")), key_file
         ).node

@@ -9,6 +9,7 @@ import subprocess
 from pathlib import Path
 
 from quorate.base import kernel
+from quorate.base.optional_files import is_present
 
 from . import discovery, mapper
 
@@ -100,7 +101,7 @@ class SystemAccess:
             raise ExportStepFailed(str(failure).replace(repr(value), "a user's name or password")) from None
 
     def exists(self, name: str) -> bool:
-        return self.path(name).exists()
+        return is_present(self.path(name))
 
     def list(self, name: str) -> list[str]:
         """Return the sorted names in a directory, or [] if it does not exist."""

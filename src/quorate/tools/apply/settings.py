@@ -20,6 +20,7 @@ import msgspec
 import tomlkit
 
 from quorate.base.locations import config_path
+from quorate.base.optional_files import is_present
 from quorate.model.cib import Cib
 from quorate.model.cib.masks import MaskedValue, has_mask
 from quorate.model.cib.stored_secrets import describe_kept, unmask_value
@@ -291,7 +292,7 @@ def _has_run(settings: Settings) -> bool:
 
 def _exists(path: Path) -> bool:
     try:
-        return path.exists()
+        return is_present(path)
     except OSError as error:
         raise CommandFailed(Exit.INSUFFICIENT_PRIV, f"{path} cannot be read ({error.strerror}); run as root") from None
 
