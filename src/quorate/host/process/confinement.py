@@ -15,6 +15,7 @@ able to use, and `Unconfined` is a reason to stay unconfined.
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import errno
 import os
 import select
@@ -39,6 +40,7 @@ from .. import clock
 from ..log import STANDARD_ERROR, Log
 from . import realtime
 
+_MFD_CLOEXEC = 1
 TRIAL_SECONDS = 30.0
 _THREAD_EXIT_TIMEOUT_NS = (
     5 * SECOND
@@ -142,10 +144,10 @@ def _record_reason(reason: Unconfined) -> None:
 
     The reason is kept in a memfd for the life of the process, so no writable directory is needed.
     """
-    if not hasattr(os, "memfd_create"):  # This Python was built with a glibc before 2.27.
-        return
-    with contextlib.suppress(OSError):  # `quorate doctor` then reports the process without the reason
-        os.write(os.memfd_create(confinement.NOTE_NAME), msgspec.json.encode(reason))
+    # Not every build of Python has `os.memfd_create`. After an error, the doctor reports the process without the reason.
+    with contextlib.suppress(OSError, AttributeError):
+        descriptor = ctypes.CDLL(None).memfd_create(confinement.NOTE_NAME.encode(), _MFD_CLOEXEC)
+        os.write(descriptor, msgspec.json.encode(reason))
 
 
 def _run_trial(security_module: str, role: str, needs: tuple[Need, ...]) -> Unconfined | None:
