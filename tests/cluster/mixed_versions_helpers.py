@@ -32,7 +32,7 @@ def _add_missing_calls():
             raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
         return result
 
-    os.pidfd_open = lambda pid: call(434, pid, 0)
+    os.pidfd_open = lambda pid, flags=0: call(434, pid, flags)
     signal.pidfd_send_signal = lambda descriptor, number: call(424, descriptor, number, 0, 0)
     os.posix_spawn = lambda *words, setsid=False, **more: spawn(*words, **more, **({"setpgroup": 0} if setsid else {}))
 

@@ -190,7 +190,8 @@ def acquire(service: LockServiceProcess) -> int:
         with urllib.request.urlopen(urllib.request.Request(f"{service.url}/v1/locks/web", body, headers)) as answer:
             return int(answer.status)
     except urllib.error.HTTPError as error:
-        return error.code
+        with error:
+            return error.code
 
 
 def test_a_service_without_its_etcd_exits(tmp_path: Path):

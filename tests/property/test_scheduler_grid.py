@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import subprocess
 from collections import Counter
+from contextlib import closing
 from functools import cache
 from itertools import product
 from pathlib import Path
@@ -71,9 +72,11 @@ def test_a_cycle_is_a_fault_even_if_the_peer_has_it_too() -> None:
 
 
 def test_a_later_run_gets_its_answers_from_the_cache(tmp_path: Path) -> None:
-    outcome = Cache(tmp_path).play(Cell(), QUORATE)
+    with closing(Cache(tmp_path)) as cache:
+        outcome = cache.play(Cell(), QUORATE)
     silent = QUORATE._replace(plan=lambda _: pytest.fail("the scheduler was asked again"))
-    assert Cache(tmp_path).play(Cell(), silent) == outcome == play_once(Cell(), QUORATE)
+    with closing(Cache(tmp_path)) as cache:
+        assert cache.play(Cell(), silent) == outcome == play_once(Cell(), QUORATE)
 
 
 def test_the_grid_has_every_value_and_each_event_meets_each_kind_and_state() -> None:

@@ -10,12 +10,14 @@ from quorate.analysis import shell
 from quorate.campaigns.crossed.protections import Voters
 from quorate.core.manager.clients import fencing_repairs, logged_requests
 from quorate.core.manager.promise_records import PromiseRecords
+from quorate.core.replication import saving
 from quorate.core.replication.replica import Replica
 from quorate.model import entries
 from quorate.model.arbiters import Arbiter
 from quorate.model.ids import SECOND
 from quorate.model.messages.protocol import CibChange
 from quorate.model.messages.reply_codes import RC_INDETERMINATE, RC_IO_ERROR
+from quorate.model.state.history import with_change
 from quorate.simulation.faults.nodes import DiskFull, DiskStall
 from quorate.simulation.faults.surroundings import ArbiterDown
 from quorate.tools.pacemaker_commands import crm_attribute
@@ -295,9 +297,11 @@ def test_a_write_that_is_acknowledged_after_the_peers_loss_is_kept_as_a_fork(is_
         assert read(outage.cluster) == "ASYNC"
         assert any(b"DISCONNECT" in fork for fork in outage.nodes["n1"].machine.disk.forks.values()), "it is gone"
 
-    assert_catches(
-        mock.patch.object(logged_requests.LoggedRequests, "_lacks_fork_mark", lambda *_: False), play, "gone"
-    )
+    play()
+    # With members of 0.4.0, the other side's changes do not branch off in the lineages, and only the mark helps.
+    with mock.patch.object(saving, "with_fork", with_change):
+        mutant = mock.patch.object(logged_requests.LoggedRequests, "_lacks_fork_mark", lambda *_: False)
+        assert_catches(mutant, play, "gone")
 
 
 def test_a_write_that_changes_nothing_does_not_displace_the_peers_change():

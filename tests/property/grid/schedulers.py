@@ -100,6 +100,9 @@ class Cache:
         )
         self._pacemaker = PACEMAKER._replace(plan=partial(_plan_with_pacemaker, self))
 
+    def close(self) -> None:
+        self._database.close()
+
     def recall(self, question: object, compute: Callable[[], T]) -> T:
         key = hashlib.sha256(repr(question).encode()).digest()
         if row := self._database.execute("SELECT answer FROM answers WHERE key = ?", (key,)).fetchone():

@@ -28,7 +28,7 @@ def older_data_warning(status: StatusReply, target: str) -> Sentence | None:
     if status.cib and fencing_needs(Cib.parse(status.cib)).are_all_exempt:
         return None  # Harmless services have no data.
     if refusing_arbiter:
-        return say(NO_VOTE_CODE, name=refusing_arbiter, peer=peer.name)
+        return say("effects.confirmed-without-vote", name=refusing_arbiter, peer=peer.name)
     return say("effects.older-data", node=status.node, peer=peer.name)
 
 
