@@ -53,6 +53,7 @@ from quorate.model.messages import protocol, remote
 from quorate.model.return_codes import EXIT_INTERNAL, EXIT_LEFT_CLUSTER, EXIT_NOT_DRAINED, EXIT_RESTART, EXIT_SELF_FENCE
 from quorate.model.state.history import DIRECTORY as HISTORY
 from quorate.model.state.history import FORKS_DIRECTORY
+from quorate.model.state.optional_parts import format_error
 from quorate.model.state.recording import DIRECTORY as RECORDING
 
 from .address_driver import AddressDriver
@@ -338,7 +339,11 @@ class ManagerDriver:
     def _exit_on_error(self, error: Exception, context: str) -> None:
         """Log an internal error and exit. The supervisor then starts a new manager from the stored state."""
         self._log.write("critical", "internal-error", {"at": context})
-        for text in traceback.format_exception(error):
+        try:
+            texts = traceback.format_exception(error)
+        except (OSError, MemoryError):  # Python 3.15 imports a module for its first traceback.
+            texts = [format_error(error)]
+        for text in texts:
             for line in text.splitlines():
                 self._log.write("critical", "internal-error", {"at": line})
         self._finish(EXIT_INTERNAL)

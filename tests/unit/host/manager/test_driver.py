@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import os
 import signal
+import traceback
 from collections.abc import Awaitable, Callable
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from msgspec.structs import replace
@@ -270,6 +273,22 @@ def test_an_internal_error_exits_the_manager_and_is_logged(tmp_path: Path, monke
         house.driver.start(NOTHING_STORED)
         assert await house.code() == EXIT_INTERNAL
         assert "ValueError: impossible" in house.log.read_text()
+
+    inside(test, tmp_path, monkeypatch)
+
+
+def test_an_internal_error_exits_the_manager_without_a_traceback_too(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Python 3.15 imports a module for its first traceback, which fails if no descriptor is free."""
+
+    async def test(house: House) -> None:
+        with monkeypatch.context() as patch:
+            patch.setattr(house.script, "handle", Mock(side_effect=ValueError("impossible")))
+            patch.setattr(traceback, "format_exception", Mock(side_effect=OSError(errno.EMFILE, "Too many open files")))
+            house.driver.start(NOTHING_STORED)
+            assert await house.code() == EXIT_INTERNAL
+        await async_until(lambda: "ValueError in " in house.log.read_text())
 
     inside(test, tmp_path, monkeypatch)
 
