@@ -245,8 +245,8 @@ class LabSupervisor:
                 await machine.watchdog.listen(machine.devices[self.plan.watchdog])
         server = await asyncio.start_unix_server(self.serve, f"{self.directory}/control.new", limit=1 << 22)
         os.rename(f"{self.directory}/control.new", f"{self.directory}/control")
-        async with server:
-            await self.stopped.wait()
+        await self.stopped.wait()
+        server.close()  # Do not wait for the connections, because the relay keeps its own until this process exits.
         await asyncio.gather(*(machine.power_off() for machine in self.machines.values()))
         await self.stop_client()
 
