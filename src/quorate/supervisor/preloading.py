@@ -14,6 +14,7 @@ import contextlib
 import gc
 import importlib
 import sys
+import traceback
 from collections.abc import Iterable
 from pathlib import Path
 
@@ -95,6 +96,8 @@ def preload_modules(modules: Iterable[str]) -> None:
     try:
         for module in modules:
             importlib.import_module(module)
+        # Python 3.15 imports a module for its first traceback, which fails in a fork that has no free descriptor.
+        traceback.format_exception(Exception())
     finally:
         memory.trim_heap()
         _clear_type_cache()

@@ -54,6 +54,25 @@ for line in ("crm_node -n", "crm_attribute -N n1 -n a -v 1 -l reboot", "attrd_up
 print(sorted(set(sys.modules) - loaded))
 """
 
+# Prints a traceback when no file can be opened, as a fork does that has run out of descriptors.
+LAST_WORDS = """
+import resource, traceback
+from quorate.supervisor import preloading
+
+preloading.preload_modules(())
+resource.setrlimit(resource.RLIMIT_NOFILE, (0, 0))
+try:
+    {}["missing"]
+except KeyError:
+    traceback.print_exc()
+"""
+
+
+def test_a_fork_can_print_a_traceback_without_a_free_descriptor() -> None:
+    argv = [sys.executable, "-c", LAST_WORDS]
+    done = subprocess.run(argv, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
+    assert (done.returncode, done.stderr.splitlines()[-1]) == (0, "KeyError: 'missing'")
+
 
 def test_the_tool_server_imports_nothing_itself(tmp_path: Path) -> None:
     (tmp_path / "quorate.toml").write_text(build.settings_toml(f'state_dir = "{tmp_path}"\nrun_dir = "{tmp_path}"\n'))
