@@ -25,7 +25,7 @@ from .memory import MCL_CURRENT, MCL_FUTURE, MCL_ONFAULT
 
 _MADV_DONTNEED, _MADV_POPULATE_READ = 4, 22  # man 2 madvise
 _GAP_PERMISSIONS = "---p"  # some linkers leave this gap between a library's code and data; it cannot be locked
-_LARGE_LIBRARIES = ("_rust.abi3.so", "libcrypto.so", "libssl.so")
+_LARGE_LIBRARIES = ("_rust.", "libcrypto.so", "libssl.so")  # The name of the first ends with its ABI.
 
 
 def _lock_memory(warm_up: Callable[[], None] | None = None) -> list[str]:

@@ -65,8 +65,8 @@ def test_all_code_is_in_memory() -> None:
 def test_only_the_used_part_of_cryptographic_libraries_is_in_memory() -> None:
     whole, _ = locked()
     size, code = locked("rehearse")
-    lacking = {name.partition(".so")[0] for name, (size, present) in code.items() if present < size}
-    assert lacking and lacking <= {"_rust.abi3", "libcrypto", "libssl"}
+    lacking = {name.partition(".")[0] for name, (size, present) in code.items() if present < size}
+    assert {"_rust"} <= lacking <= {"_rust", "libcrypto", "libssl"}
     assert 0 < size < whole - 3000
 
 
