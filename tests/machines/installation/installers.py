@@ -15,7 +15,7 @@ import tempfile
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.machines.storage.machines import CONTROLLERS, TOP, Trouble, make_ready, say
+from tests.machines.storage.machines import CONTROLLERS, TOP, Trouble, built, make_ready, say
 from tests.machines.storage.stack import until
 
 from . import packages
@@ -100,7 +100,9 @@ def build_files(installer: str, directory: Path) -> None:
             raise Trouble("there is no package in dist/: run `make deb`")
         shutil.copy(package, directory)
         return
-    for arguments in ("hatchling build -t wheel", "pip download -qq --no-deps pip -r requirements.lock"):
+    version = (built() / "root/usr/bin/python3").readlink().name.removeprefix("python")  # It need not be this one's.
+    download = f"pip download -qq --no-deps --python-version {version} pip -r requirements.lock"
+    for arguments in ("hatchling build -t wheel", download):
         subprocess.run([sys.executable, "-Pm", *arguments.split(), "-d", directory], cwd=TOP, check=True)
     shutil.copy(Path(sys.executable).with_name("uv"), directory)
 
