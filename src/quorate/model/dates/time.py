@@ -72,6 +72,8 @@ def _make_day(text: str) -> datetime.date:
             continue
         first, second, *rest = match.groups()
         if kind == "week":
+            if abs(int(first)) > datetime.MAXYEAR:  # The error for that depends on the version of Python.
+                break
             return datetime.date.fromisocalendar(int(first), int(second), int(rest[0] or 1))
         if kind == "calendar":
             return datetime.date(int(first), int(second), int(rest[0]))
