@@ -13,7 +13,7 @@ from quorate.campaigns.life import campaign as life
 from quorate.campaigns.random_faults import self_fencing
 from quorate.campaigns.random_faults.campaign import run_seed
 from quorate.campaigns.random_faults.pairs import run_script
-from quorate.campaigns.stated_waits import StatedWaitChecker
+from quorate.campaigns.stated_waits import StatedWaitChecker, checker
 from quorate.campaigns.stated_waits.causes import WaitCauses
 from quorate.core import effects as fx
 from quorate.core.fencing.execution import FenceExecution
@@ -379,3 +379,9 @@ def test_the_checker_does_not_change_a_run():
     with mock.patch.object(World, "watch", lambda *_: None), mock.patch.object(StatedWaitChecker, "on_report"):
         unchecked = run_seed(1)
     assert (checked.digest, checked.steps) == (unchecked.digest, unchecked.steps)
+
+
+def test_a_transition_that_keeps_a_vote_is_work_of_the_dc():
+    """The DC leaves in maintenance just as a node is lost. Nothing is managed, so no fencing is due."""
+    mutant = mock.patch.object(checker, "KEPT_VOTE_NS", 0)
+    assert_catches(mutant, lambda: run_seed(102198842).violation, "wait-without-cause: n1 names planning for n2")

@@ -29,6 +29,7 @@ from .statement import DEVICE_CODE, HOLD_CODES, PLANNING_CODE, PROMISE_CODE, Sta
 POLL_NS = 500 * MILLISECOND
 REACTION_NS = SECOND  # The DC gets this time to plan and to log its next step.
 ABORT_NS = 5 * SECOND  # An aborted transition waits this long for its probes.
+KEPT_VOTE_NS = 5 * SECOND  # A transition holds a leaving node this long, in case an absent one is starting.
 ROUNDING_NS = SECOND  # The status rounds its times up to whole seconds.
 _PRESUMED_OFF_REPORTS = ("right-lapsed", "fencing-disabled")
 _UPPER_BOUNDS = ("engine-restart", "stale-request")  # These holds are announced with "up to", and may end at any time.
@@ -52,6 +53,7 @@ class _Loss(msgspec.Struct):
     unexplained_since: int | None = None  # since when the status has named nothing, or only the confirmation
     request_id: str = ""  # The fencing that the DC has requested in this view.
     is_presumed_off: bool = False  # The DC has submitted that entry in this view, and the node is still lost.
+    has_only_kept_vote: bool = False  # The transition that the status named was only holding a leaving node.
 
 
 class StatedWaitChecker(Observer):
@@ -61,6 +63,7 @@ class StatedWaitChecker(Observer):
         self._cluster = cluster
         self._causes = WaitCauses(cluster)
         self._losses: dict[tuple[str, str], _Loss] = {}  # by the DC and the lost node
+        self._votes_kept_until: dict[str, int] = {}  # by the DC, in simulation time
         self._operator_cause = in_words(say("reasons.asked", user="\0")).partition("\0")[0]
         cluster.world.watch(POLL_NS, self._poll)
 
@@ -74,6 +77,8 @@ class StatedWaitChecker(Observer):
                 self._losses[dc, target] = _Loss(loss.lost_at, (), loss.work)
 
     def on_report(self, node: str, report: fx.Report) -> None:
+        if report.code == "votes-kept":
+            self._votes_kept_until[node] = self._cluster.world.now + KEPT_VOTE_NS
         if report.code != "fencing-requested" and report.code not in _PRESUMED_OFF_REPORTS:
             return
         manager, fields = self._cluster.nodes[node].manager, report.fields
@@ -174,7 +179,9 @@ class StatedWaitChecker(Observer):
         work.cib_version = state.cib.version
         delay_ns = manager.controller.options(state).transition_delay_ms * MILLISECOND
         if statement.code == PLANNING_CODE and now > work.done_at + delay_ns + REACTION_NS:
-            raise Violation("wait-without-cause", f"{node} names planning for {target}, but has nothing to do")
+            if self._cluster.world.now > self._votes_kept_until.get(node, 0) + REACTION_NS:
+                raise Violation("wait-without-cause", f"{node} names planning for {target}, but has nothing to do")
+            loss.has_only_kept_vote = True
 
     def _check_action(self, node: str, manager: Manager, target: str, *, is_presumed_off: bool) -> None:
         """Check that the status has announced no more time, and has not left the failover to the operator."""
@@ -182,6 +189,8 @@ class StatedWaitChecker(Observer):
             return
         now, loss = self._cluster.nodes[node].now, self._current_loss(node, manager, target)
         action = f"{node} presumes {target} off" if is_presumed_off else f"{node} fences {target}"
+        if loss.has_only_kept_vote:
+            raise Violation("wait-without-cause", f"{action}, but only after it has waited for a leaving node's vote")
         current = find_statement(manager.waiting_for.current_waits(now), target, now)
         for statement in (current, loss.last or current):
             countdowns = dict(statement.holds)
