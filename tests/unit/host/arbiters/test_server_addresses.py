@@ -151,8 +151,10 @@ def test_a_checked_arbiter_is_reached_without_a_name_server_also_after_a_restart
     "content", [None, b"", b"\xff[", b'{"format":2,"addresses":["127.0.0.1"]}', b'{"format":1,"addresses":["x"]}']
 )
 def test_without_a_usable_file_the_answer_blames_the_name(
-    site: Site, fault: str, cause: str, content: bytes | None
+    site: Site, fault: str, cause: str, content: bytes | None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    # On a busy machine, the usual wait could end together with the time limit, which then blames nobody.
+    monkeypatch.setattr(lock, "LOOKUP_WAIT_SECONDS", 0)
     if content is not None:
         site.store()
         site.stored_file.write_bytes(content)
