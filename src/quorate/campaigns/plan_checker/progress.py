@@ -189,6 +189,8 @@ def _find_doubt(plan: Plan, state: State, instance: Instance, role: Role) -> Fin
         return Exemption.BLOCKED_BY_DEPENDENT
     if cluster.is_live and role is Role.PROMOTED and plan.find_steps(resource.id, "probe", node=instance.node):
         return Unjudged.NEXT_PLAN  # The promotion score of an instance that has not been probed may be outdated.
+    if role is Role.PROMOTED and _recovers_from_failed_promotion(plan, instance):
+        return Unjudged.NEXT_PLAN  # As in Pacemaker, it is restarted unpromoted, and only the next plan may promote it.
     if rival_instances(configuration, _restore_unmanaged(plan, state), instance, role):
         return Unjudged.NEXT_PLAN  # As in Pacemaker, an unmanaged instance keeps its role until its node is fenced.
     node = cluster.nodes[instance.node]
@@ -231,6 +233,13 @@ def _find_doubt(plan: Plan, state: State, instance: Instance, role: Role) -> Fin
     if demand_of(cluster, resource.id) and not has_room(cluster, state, instance.node, [resource.id, *competitors]):
         return Unjudged.CAPACITY
     return _find_avoidance(cluster, state, instance)
+
+
+def _recovers_from_failed_promotion(plan: Plan, instance: Instance) -> bool:
+    history = plan.cluster.histories.get(instance)
+    if history is None or history.failure is None or history.failure.record.operation != "promote":
+        return False
+    return bool(plan.find_steps(instance.resource, "start", node=instance.node))
 
 
 def _restore_unmanaged(plan: Plan, state: State) -> State:

@@ -196,6 +196,15 @@ def test_a_new_promotion_waits_for_a_joining_node() -> None:
     assert broken(cib, "promote:db@n1") == {"EXCLUSIVE db"}
 
 
+def test_only_a_failed_promotion_leaves_the_next_one_to_the_next_plan() -> None:
+    recovery = "demote:db@n1 stop:db@n1 start:db@n1"
+    cib = build_cib(DATABASE, history="start:db@n1 start:db@n2 promote:db@n1=1", n1=PROMOTABLE)
+    verdict = judge(cib, recovery)
+    assert (verdict.violations, verdict.unjudged) == ([], {Unjudged.NEXT_PLAN: 1})
+    cib = build_cib(DATABASE, history="start:db@n1 start:db@n2 promote:db@n1 asyncmon:db@n1=1", n1=PROMOTABLE)
+    assert broken(cib, recovery) == {"PROGRESS db"}
+
+
 def test_a_joining_node_is_no_cause_for_a_stop() -> None:
     after_promotion = order("db-clone", "a", 'first-action="promote" then-action="start"')
     cib = build_cib(DATABASE + A, after_promotion, "promote:db@n1 start:db@n2 start:a@n1 forget:db@n3", n3="joining")
