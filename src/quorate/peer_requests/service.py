@@ -194,7 +194,7 @@ class PeerRpcService:
             self._wait_for_members,
         )
         self._spawn(pings.wait_for_client_group())
-        async with server, await pings.open():
+        with contextlib.closing(server), contextlib.closing(await pings.open()):  # This does not wait for the clients.
             while True:
                 try:
                     async with await group.join(peer_requests.PEER_RPC_GROUP, config=self._config) as self._group:

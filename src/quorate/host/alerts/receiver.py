@@ -268,7 +268,7 @@ async def serve(
             {"process": f"The receiver of answers at {alert_settings.base}", "version": FULL_VERSION},
         )
     # without a server, just wait: the supervisor restarts this process when the port is free
-    async with server or contextlib.nullcontext():
+    with contextlib.closing(server) if server else contextlib.nullcontext():  # This does not wait for the clients.
         await stop_requested.wait()
     return 0
 
