@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 from unittest import mock
 
+import msgspec
 import pytest
 
 from quorate.analysis.shell import run_crm
@@ -16,6 +17,7 @@ from quorate.campaigns.random_faults.pairs import run_script
 from quorate.campaigns.stated_waits import StatedWaitChecker, checker
 from quorate.campaigns.stated_waits.causes import WaitCauses
 from quorate.core import effects as fx
+from quorate.core.controller.machine import Controller
 from quorate.core.fencing.execution import FenceExecution
 from quorate.core.manager import promise_waits
 from quorate.model import entries
@@ -385,3 +387,24 @@ def test_a_transition_that_keeps_a_vote_is_work_of_the_dc():
     """The DC leaves in maintenance just as a node is lost. Nothing is managed, so no fencing is due."""
     mutant = mock.patch.object(checker, "KEPT_VOTE_NS", 0)
     assert_catches(mutant, lambda: run_seed(102198842).violation, "wait-without-cause: n1 names planning for n2")
+
+
+def test_a_kept_vote_is_no_excuse_for_a_missing_fencing():
+    begin_transition = Controller._begin_transition
+
+    def begin_only_shutdowns(controller, graph, *arguments):
+        shutdowns = [synapse for synapse in graph.synapses if synapse.actions[0].operation == "do_shutdown"]
+        if shutdowns:
+            synapses = tuple(msgspec.structs.replace(synapse, inputs=()) for synapse in shutdowns)
+            graph = msgspec.structs.replace(graph, synapses=synapses)
+        begin_transition(controller, graph, *arguments)
+
+    def scenario():
+        outage = start("configure location home web 500: n3")
+        outage.nodes["n3"].power_off()
+        outage.wait(1)  # After the token timeout, the DC learns of the loss and the stop at once.
+        outage.nodes["n2"].ask_to_stop()
+        outage.wait(20)
+
+    mutant = mock.patch.object(Controller, "_begin_transition", begin_only_shutdowns)
+    assert_catches(mutant, scenario, "names planning for n3")

@@ -15,7 +15,7 @@ from .configuration import Configuration, active_dependents, read_configuration,
 from .constraints import Dependency
 from .dependents import check_dependents
 from .exclusion import check_exclusion
-from .fencing import check_fencing
+from .fencing import check_fencing, has_fencing_cause, is_fencing_due
 from .graph_xml import parse_graph
 from .needs import check_needs
 from .orderings import check_ordered_clones, check_orderings
@@ -44,6 +44,8 @@ __all__ = [
     "check_plan",
     "check_settled",
     "find_ban",
+    "has_fencing_cause",
+    "is_fencing_due",
     "parse_graph",
     "read_configuration",
     "rival_instances",

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import msgspec
 
+from quorate.campaigns.plan_checker import Cluster, has_fencing_cause, is_fencing_due
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import Manager
@@ -53,7 +54,6 @@ class _Loss(msgspec.Struct):
     unexplained_since: int | None = None  # since when the status has named nothing, or only the confirmation
     request_id: str = ""  # The fencing that the DC has requested in this view.
     is_presumed_off: bool = False  # The DC has submitted that entry in this view, and the node is still lost.
-    has_only_kept_vote: bool = False  # The transition that the status named was only holding a leaving node.
 
 
 class StatedWaitChecker(Observer):
@@ -178,10 +178,16 @@ class StatedWaitChecker(Observer):
             work.done_at = max(work.done_at, now + POLL_NS)
         work.cib_version = state.cib.version
         delay_ns = manager.controller.options(state).transition_delay_ms * MILLISECOND
-        if statement.code == PLANNING_CODE and now > work.done_at + delay_ns + REACTION_NS:
-            if self._cluster.world.now > self._votes_kept_until.get(node, 0) + REACTION_NS:
-                raise Violation("wait-without-cause", f"{node} names planning for {target}, but has nothing to do")
-            loss.has_only_kept_vote = True
+        is_idle = statement.code == PLANNING_CODE and now > work.done_at + delay_ns + REACTION_NS
+        if is_idle and not self._only_keeps_vote(node, manager, target):
+            raise Violation("wait-without-cause", f"{node} names planning for {target}, but has nothing to do")
+
+    def _only_keeps_vote(self, node: str, manager: Manager, target: str) -> bool:
+        """Return whether the transition holds a leaving node, while the lost one need not be fenced."""
+        if self._cluster.world.now > self._votes_kept_until.get(node, 0) + REACTION_NS:
+            return False
+        cluster = Cluster(manager.state.cib.root, self._cluster.nodes[node].wall_time)
+        return has_fencing_cause(cluster, target) and not is_fencing_due(cluster, target)
 
     def _check_action(self, node: str, manager: Manager, target: str, *, is_presumed_off: bool) -> None:
         """Check that the status has announced no more time, and has not left the failover to the operator."""
@@ -189,8 +195,6 @@ class StatedWaitChecker(Observer):
             return
         now, loss = self._cluster.nodes[node].now, self._current_loss(node, manager, target)
         action = f"{node} presumes {target} off" if is_presumed_off else f"{node} fences {target}"
-        if loss.has_only_kept_vote:
-            raise Violation("wait-without-cause", f"{action}, but only after it has waited for a leaving node's vote")
         current = find_statement(manager.waiting_for.current_waits(now), target, now)
         for statement in (current, loss.last or current):
             countdowns = dict(statement.holds)
