@@ -1,12 +1,13 @@
 """The places in which the service can run, with their files and their resources.
 
-The containers are real podman's. Their image holds only a few files of /etc, and borrows the node's /usr. A guest node
-is such a container too, whose first process keeps the remote daemon running as systemd would.
+The containers are real podman's. Their image holds only a few files of /etc, and borrows the node's /usr and Python.
+A guest node is such a container too, whose first process keeps the remote daemon running as systemd would.
 """
 
 from __future__ import annotations
 
 import json
+import sys
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -51,7 +52,8 @@ while :; do
     rm -f {DAEMON_PID}; sleep 1
 done >>{SHARED}/daemon.log 2>&1
 """
-    volumes = [*(f"{path}:{path}:ro" for path in ("/usr", "/run/laboratory-sbin", *checkouts)), f"{SHARED}:{SHARED}"]
+    borrowed_paths = sorted({"/usr", sys.base_prefix, "/run/laboratory-sbin", *checkouts})
+    volumes = [*(f"{path}:{path}:ro" for path in borrowed_paths), f"{SHARED}:{SHARED}"]
     settings = "/etc/containers/containers.conf"
     text, mode = PODMAN_FILES[settings]
     return {
