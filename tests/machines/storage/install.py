@@ -56,10 +56,16 @@ def archive(top: Path = TOP) -> bytes:
         subprocess.run([python, "-Im", "compileall", "-qq", top / "src/quorate", libraries], check=True)
         tar.add(libraries, PACKAGES)
         for source, name in DESTINATIONS.items():
-            tar.add(top / source, name)
+            tar.add(top / source, name, filter=_drop_foreign_bytecode)
         (Path(scratch) / "pyvenv.cfg").write_text("home = /usr/bin\ninclude-system-site-packages = false\n")
         tar.add(Path(scratch) / "pyvenv.cfg", f"{HOME}/pyvenv.cfg")
     return file.getvalue()
+
+
+def _drop_foreign_bytecode(entry: tarfile.TarInfo) -> tarfile.TarInfo | None:
+    """Leave out what another Python has compiled. With it, the archive would not fit into the machines' /run."""
+    is_foreign = entry.name.endswith(".pyc") and f".cpython-{PYTHON[0]}{PYTHON[1]}." not in entry.name
+    return None if is_foreign else entry
 
 
 def install(machines: Machines, machine: str, data: bytes) -> None:
