@@ -54,7 +54,8 @@ def has_fencing_cause(cluster: Cluster, name: str) -> bool:
 def is_fencing_due(cluster: Cluster, name: str) -> bool:
     """Return whether the cluster must fence the node now, and is not merely allowed to."""
     node = cluster.nodes[name]
-    if not (cluster.has_fence_device and cluster.options.stonith_enabled and cluster.has_quorum) or node.is_awaited:
+    can_fence = cluster.options.stonith_enabled and (cluster.has_fence_device or cluster.options.have_watchdog)
+    if not (can_fence and cluster.has_quorum) or node.is_awaited:
         return False
     if not _manages_anything(cluster):
         return False  # As in Pacemaker, there is then nothing that a fencing would allow to recover.

@@ -29,6 +29,14 @@ def test_no_fencing_is_due_while_nothing_is_managed() -> None:
         assert "PROGRESS n2" in broken(build_cib(resources, history=history, n1=MAINTENANCE, n2="lost"), "")
 
 
+@pytest.mark.parametrize("has_watchdog", [False, True])
+def test_without_a_fence_device_a_fencing_is_due_only_with_watchdogs(has_watchdog: bool) -> None:
+    cib = build_cib(A, history="start:a@n2", options={"have_watchdog": has_watchdog}, n2="lost")
+    resources = cib.find("configuration/resources")
+    resources.remove(resources.find("primitive[@id='power']"))
+    assert ("PROGRESS n2" in broken(cib, "")) == has_watchdog
+
+
 def test_nothing_has_to_start_behind_an_unmanaged_connection() -> None:
     bans = "".join(location("a", node) for node in ("n1", "n2", "n3"))
     assert not broken(build_cib(CONNECTION + A, bans, "start:r@n1", n1=MAINTENANCE), "")
