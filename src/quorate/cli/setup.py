@@ -6,6 +6,7 @@ does not need this command.
 
 from __future__ import annotations
 
+import errno
 import os
 import shlex
 import shutil
@@ -203,8 +204,18 @@ def setup(dry_run: bool, remove: bool, quiet: bool, root: Path) -> int:
 
 def _give_agents_own_python(prefix: Path) -> None:
     """Make the installed agents run with this Python also outside a node, as for `crm ra info`. Raises OSError."""
-    for agent, script in adapted_agents(prefix / "share/quorate", find_base_interpreter()):
-        atomic_file.write(agent, script, 0o755)  # A new file, because uv links the installed ones to its cache.
+    try:
+        for agent, script in adapted_agents(prefix / "share/quorate", find_base_interpreter()):
+            atomic_file.write(agent, script, 0o755)  # A new file, because uv links the installed ones to its cache.
+    except OSError as error:
+        is_denied_to_root = isinstance(error, PermissionError) and os.geteuid() == 0  # as on NFS with root_squash
+        if error.errno != errno.EROFS and not is_denied_to_root:
+            raise
+        click.echo(
+            f"warning: {prefix} is read-only, so outside a node its agents still run with /usr/bin/python3; "
+            "if that is missing or older than 3.11, run `quorate setup` again while the directory is writable",
+            err=True,
+        )
 
 
 def _is_read_only(root: Path, symlinks: list[Symlink], remove: bool) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 from pathlib import Path
 
@@ -300,3 +301,24 @@ def test_the_agents_get_the_python_of_the_installation(machine: Path, monkeypatc
     setup(machine)
     assert fence_agent.read_text() == f"#!{python} -I\n" and os.access(fence_agent, os.X_OK)
     assert alert_agent.read_text() == "#!/usr/bin/python3 -I\n"  # Its user could not execute that Python.
+
+
+@pytest.mark.parametrize("code", [errno.EROFS, errno.EACCES])
+def test_a_read_only_installation_still_gets_its_accounts(machine, monkeypatch, code):
+    write, created = command.atomic_file.write, []
+
+    def write_outside_prefix(path, *arguments, **options):
+        if path.is_relative_to(machine / "opt"):
+            raise OSError(code, os.strerror(code), str(path))
+        write(path, *arguments, **options)
+
+    (python := machine / "python3.12").touch(0o700)
+    (machine / "opt/quorate/share/quorate/fence/fence_serial").write_text("#!/usr/bin/python3 -I\n")
+    (machine / "etc").mkdir()
+    (machine / "etc/passwd").touch()
+    monkeypatch.setattr(command, "find_base_interpreter", lambda: str(python))
+    monkeypatch.setattr(os, "geteuid", lambda: 0)
+    monkeypatch.setattr(command.atomic_file, "write", write_outside_prefix)
+    monkeypatch.setattr(command, "create_account", lambda account, root: created.append(account.name))
+    assert "opt/quorate is read-only" in setup(machine)
+    assert "quorate-console" in created
