@@ -14,6 +14,7 @@ import msgspec
 from quorate.lab import LabPlan
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 from quorate.lab.stacks.quorate import BIN
+from quorate.lab.stacks.stack import FENCE_AGENT
 from tests.cluster import lock_cluster
 from tests.machines.patroni import nodes as patroni_nodes
 from tests.machines.patroni import programs
@@ -24,9 +25,19 @@ SETTINGS = "/etc/quorate/quorate.toml"
 CONSOLE = "127.0.0.1:7480"
 PAIR, TRIO = ("n1", "n2"), ("n1", "n2", "n3")
 SECOND_IP = "10.77.0.101"
-FENCING_S = 4.0  # long enough that a prediction which forgets the fence device is a miss
-BOOT_S = 3.0  # longer than the token timeout, so that the other nodes notice a reboot
+# The fence device cuts the power, and confirms that later, as a BMC does. For a service that starts quickly, a
+# prediction which forgets the device is then a miss, also if the node serves until the cut.
+CUT_S, CONFIRMATION_S = 1.0, 3.0
+BOOT_S = CONFIRMATION_S + 3.0  # longer than the token timeout, so that the other nodes notice a reboot
 
+_FENCE_PATH = "/etc/laboratory/fence"  # It is searched before the shipped agents.
+_CONFIRM_LATER = f"""\
+#!/bin/sh
+[ $# = 0 ] || exec {FENCE_AGENT} "$@"
+request=$(cat)
+printf '%s\\n' "$request" | {FENCE_AGENT} || exit
+if printf '%s\\n' "$request" | grep -Eqx 'action=(off|on|reboot)'; then sleep {CONFIRMATION_S}; fi
+"""
 _AGENT = "/etc/laboratory/service"
 # A node may not write to the host's /usr. An overlay gives it a place for the agent, and for what `quorate setup` installs.
 _INSTALL_AGENT = f"""\
@@ -67,6 +78,7 @@ def lab_plan(scenario: Scenario) -> LabPlan:
         **plan.files,
         SETTINGS: (f'{settings}\n[console]\nlisten = "{CONSOLE}"\n', mode),
         _AGENT: (Path(__file__).with_name("service.sh").read_text(), 0o755),
+        f"{_FENCE_PATH}/fence_laboratory": (_CONFIRM_LATER, 0o755),
         SERVED_LOG: ("", 0o644),
     }
     node_boot = dict(plan.node_boot)
@@ -79,7 +91,8 @@ def lab_plan(scenario: Scenario) -> LabPlan:
         node_boot=node_boot,
         is_guarded=True,
         observe=tuple(scenario.addresses.values()),
-        switch_delay_s=FENCING_S,
+        environment={**plan.environment, "QUORATE_FENCE_PATH": _FENCE_PATH},
+        switch_delay_s=CUT_S,
         boot_s=BOOT_S,
     )
 
