@@ -74,7 +74,7 @@ def test_a_cluster_has_not_converged_if_its_paths_recover_just_after_a_loss_was_
 SHOWN_BY = {
     "no-freeze": (1, 5), "no-fill": (0, 5), "own-ack-frees": (4, 6), "lower-round": (5, 6), "no-mark-merge": (2, 3),
     "stale-install": (6, 4), "lowest-cut": (1, 5), "over-gaps": (0, 2), "fastest-stable": (2, 8), "stream-order": (0, 3),
-    "resend-marked": (23, 6), "forget-sent": (1, 6), "pause-accuses": (3, 6), "one-way": (2, 5), "admit-replayed": (0, 3),
+    "resend-marked": (7, 4), "forget-sent": (1, 6), "pause-accuses": (3, 6), "one-way": (2, 5), "admit-replayed": (0, 3),
     "restart-is-a-loss": (6, 6), "newest-of-any": (0, 5), "written-for-oneself": (2, 2), "counter-lost": (0, 3),
     "restarted-together": (12, 6), "late-are-left": (7, 6), "own-pace": (1, 6), "left-for-the-new": (2, 6),
     "large-for-all": (0, 3), "late-is-forgiven": (0, 6), "own-patience": (2, 6), "sleeper-accuses": (13, 6),
