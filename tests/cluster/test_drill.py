@@ -75,7 +75,7 @@ def test_a_defect_of_the_standby_is_named_while_the_service_runs(site: Site) -> 
     assert site.place() == home
 
 
-def test_the_doctor_reports_a_defect_only_while_it_exists(site: Site) -> None:
+def test_the_doctor_reports_a_defect_until_the_services_test_passes_again(site: Site) -> None:
     def is_reported(*options: str) -> bool:
         output = site.lab.run("n1", ["quorate", "doctor", *options], check=False, timeout=300).stdout
         assert "fencing-untested" in output
@@ -87,6 +87,8 @@ def test_the_doctor_reports_a_defect_only_while_it_exists(site: Site) -> None:
     assert is_reported()
     assert site.check()["exit_code"] == 2 and is_reported("--brief")
     site.lab.run(other, ["sh", "-c", fix_command])
+    assert is_reported("--brief")  # It runs no `nginx -t`, and so remembers that this has failed.
+    assert not is_reported()
     assert not is_reported("--brief")
 
 
