@@ -75,11 +75,21 @@ def is_fencing_due(cluster: Cluster, name: str) -> bool:
 def _manages_anything(cluster: Cluster) -> bool:
     for id, resource in cluster.resources.items():
         hosts = cluster.active_nodes(id)
-        are_managed = [not is_unmanaged(cluster, Instance(id, node)) for node in hosts or cluster.nodes]
+        instances = [Instance(id, node) for node in hosts or cluster.nodes]
+        are_managed = [not (is_unmanaged(cluster, each) or _is_blocked_by_stop(cluster, each)) for each in instances]
         # One host in maintenance makes a resource unmanaged everywhere, unless each host has an instance of its own.
         if all(are_managed) if hosts and not resource.is_anonymous else any(are_managed):
             return True
     return False
+
+
+def _is_blocked_by_stop(cluster: Cluster, instance: Instance) -> bool:
+    """Return whether a failed stop blocks the instance, instead of getting its node fenced."""
+    history = cluster.histories.get(instance)
+    if history is None or (failure := history.failure) is None or failure.record.operation != "stop":
+        return False
+    is_blocking = failure.on_fail == "block" or NEVER_STARTED_ATTRIBUTE in failure.record.xml.attrib
+    return is_blocking and not cluster.is_lost(instance.node)
 
 
 def _is_connection_managed(cluster: Cluster, name: str) -> bool:

@@ -37,6 +37,18 @@ def test_without_a_fence_device_a_fencing_is_due_only_with_watchdogs(has_watchdo
     assert ("PROGRESS n2" in broken(cib, "")) == has_watchdog
 
 
+def test_no_fencing_is_due_while_everything_is_blocked() -> None:
+    blocked = primitive("a", '<operations><op name="stop" interval="0" on-fail="block"/></operations>')
+
+    def is_due(resources: str) -> bool:
+        cib = build_cib(resources, history="start:a@n1 stop:a@n1=1", options={"have_watchdog": True}, n2="lost")
+        cib.find("configuration/resources").remove(cib.find("configuration/resources/primitive[@id='power']"))
+        return "PROGRESS n2" in broken(cib, "")
+
+    assert not is_due(blocked)
+    assert is_due(blocked + B) and is_due(A)
+
+
 def test_nothing_has_to_start_behind_an_unmanaged_connection() -> None:
     bans = "".join(location("a", node) for node in ("n1", "n2", "n3"))
     assert not broken(build_cib(CONNECTION + A, bans, "start:r@n1", n1=MAINTENANCE), "")
