@@ -76,7 +76,9 @@ def _manages_anything(cluster: Cluster) -> bool:
     for id, resource in cluster.resources.items():
         hosts = cluster.active_nodes(id)
         instances = [Instance(id, node) for node in hosts or cluster.nodes]
-        are_managed = [not (is_unmanaged(cluster, each) or _is_blocked_by_stop(cluster, each)) for each in instances]
+        are_managed = [
+            not (is_unmanaged(cluster, instance) or _is_blocked_by_stop(cluster, instance)) for instance in instances
+        ]
         # One host in maintenance makes a resource unmanaged everywhere, unless each host has an instance of its own.
         if all(are_managed) if hosts and not resource.is_anonymous else any(are_managed):
             return True
