@@ -229,6 +229,38 @@ def test_an_instance_that_only_a_blocked_service_keeps_attracts_no_other(web, is
     assert cluster.run() == []
 
 
+def stack_clones(services, constraints, **options):
+    """Return a cluster with `app` on n1, on top of `fs-clone`, which needs `volumes-clone`, which needs `locks-clone`."""
+    constraints += on_top_of("locks-clone", "volumes-clone") + on_top_of("volumes-clone", "fs-clone")
+    constraints += on_top_of("fs-clone", "app") + location("app", "n1", 50)
+    layers = layer("locks") + layer("volumes") + layer("fs")
+    return SteppedCluster(layers + primitive("app") + services, constraints, **options)
+
+
+@pytest.mark.parametrize("banned", ["fs-clone", "volumes-clone", "locks-clone"])
+def test_a_kept_instance_above_a_banned_one_attracts_no_other_service(banned):
+    cluster = stack_clones(primitive("web"), on_top_of("fs-clone", "web") + location("web", "n2", 50))
+    cluster.run()
+    cluster.add("constraints", location(banned, "n1", "-INFINITY"))
+    cluster.fail("app_stop_0", "n1")
+    cluster.add("constraints", location("web", "n1", 500))
+    assert cluster.run() == []
+
+
+@pytest.mark.parametrize("banned", ["fs-clone", "locks-clone"])
+@pytest.mark.parametrize("until", ["begin vm migrate_to n1", "end vm migrate_to n1", "end vm migrate_from n2"])
+def test_a_guest_that_is_leaving_a_kept_instance_does_not_return(banned, until):
+    cluster = stack_clones(GUEST, on_top_of("fs-clone", "vm") + location("vm", "n1", 500) + location("vm", "n2", 50))
+    cluster.run()
+    cluster.add("constraints", location(banned, "n1", "-INFINITY"))
+    cluster.fail("app_stop_0", "n1")
+    cluster.add("constraints", location("vm", "n2", 1000))
+    cluster.run(until=until)
+    cluster.remove("rsc_location[@id='vm-n2-1000']")
+    calls = cluster.run() + cluster.run()
+    assert calls[-1] == "vm stop n1" and "vm migrate_to n2" not in calls
+
+
 def test_a_kept_instance_takes_a_service_that_has_no_other_node():
     cluster = block_banned_clone(layer("fs") + primitive("web"), location("web", "n2", 50))
     for node in ("n2", "n3"):

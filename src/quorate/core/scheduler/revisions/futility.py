@@ -28,16 +28,20 @@ def keep_providers(draft: Draft) -> Restrictions:
 
 
 def ban_needless_moves(draft: Draft) -> Restrictions:
-    """Keep a service that can stay from moving onto a kept instance, if the clone is banned from that node.
+    """Keep a service that can stay from moving onto a kept instance, if its clone or one beneath it is banned there.
 
     Nothing else is banned there, because a ban also moves the service's other primaries, and can leave it no node.
     """
     bans = set(draft.restrictions.futile_bans)
-    for provider in filter(None, map(draft.cluster.resource_by_id.get, draft.restrictions.kept)):
-        scores = draft.placement.scores_of(provider.top)
-        nodes = [node for node in provider.running_on if provider.top.kind is CLONE and scores.get(node, 0) < 0]
-        services = {tie.dependent.top for tie in as_primary(draft.constraints, provider.top) if tie.score >= INFINITY}
-        bans.update((rsc.id, node.name) for rsc in services for node in nodes if _moves_by_choice(draft, rsc, node))
+    providers = filter(None, map(draft.cluster.resource_by_id.get, draft.restrictions.kept))
+    kept = {(rsc.top, node) for rsc in providers if rsc.top.kind is CLONE for node in rsc.running_on}
+    leaving = [(clone, node) for clone, node in kept if draft.placement.scores_of(clone).get(node, 0) < 0]
+    while leaving:
+        clone, node = leaving.pop()
+        kept.discard((clone, node))
+        services = {tie.dependent.top for tie in as_primary(draft.constraints, clone) if tie.score >= INFINITY}
+        leaving += [(rsc, node) for rsc in services if (rsc, node) in kept]
+        bans.update((rsc.id, node.name) for rsc in services if _moves_by_choice(draft, rsc, node))
     return replace(draft.restrictions, futile_bans=frozenset(bans))
 
 
