@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from quorate.model import return_codes as codes
 from quorate.model.cib.holdings import NEVER_STARTED_ATTRIBUTE
 from quorate.model.cib.status_marks import RETRY_COUNT_ATTRIBUTE, is_awaiting_probe
 
 from .cluster import Cluster, Presence
-from .history import History
+from .history import History, may_have_expired
 from .placement import is_frozen, is_unmanaged, loss_policies
 from .plan import Plan
 from .state import Instance, Role
@@ -86,12 +87,17 @@ def _manages_anything(cluster: Cluster) -> bool:
 
 
 def _is_blocked_by_stop(cluster: Cluster, instance: Instance) -> bool:
-    """Return whether a failed stop blocks the instance, instead of getting its node fenced."""
+    """Return whether a failed stop blocks the resource, instead of getting its node fenced."""
     history = cluster.histories.get(instance)
     if history is None or (failure := history.failure) is None or failure.record.operation != "stop":
         return False
-    is_blocking = failure.on_fail == "block" or NEVER_STARTED_ATTRIBUTE in failure.record.xml.attrib
-    return is_blocking and not cluster.is_lost(instance.node)
+    resource, record = cluster.resources[instance.resource], failure.record
+    if cluster.is_lost(instance.node) or resource.is_anonymous:  # The other instances of a clone are still managed.
+        return False
+    if NEVER_STARTED_ATTRIBUTE not in record.xml.attrib:
+        return failure.on_fail == "block"
+    is_missing = record.rc == codes.OCF_NOT_INSTALLED or record.status == codes.OP_STATUS_NOT_INSTALLED
+    return not (is_missing or may_have_expired(resource, record.time, cluster.now))
 
 
 def _is_connection_managed(cluster: Cluster, name: str) -> bool:

@@ -5,6 +5,8 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
+from quorate.model.cib.holdings import NEVER_STARTED_ATTRIBUTE
+
 from .building import NOW, broken, build_cib, clone, location, pairs, primitive
 
 A, B = primitive("a"), primitive("b")
@@ -37,16 +39,33 @@ def test_without_a_fence_device_a_fencing_is_due_only_with_watchdogs(has_watchdo
     assert ("PROGRESS n2" in broken(cib, "")) == has_watchdog
 
 
-def test_no_fencing_is_due_while_everything_is_blocked() -> None:
-    blocked = primitive("a", '<operations><op name="stop" interval="0" on-fail="block"/></operations>')
+BLOCKING = primitive("a", '<operations><op name="stop" interval="0" on-fail="block"/></operations>')
 
-    def is_due(resources: str) -> bool:
-        cib = build_cib(resources, history="start:a@n1 stop:a@n1=1", options={"have_watchdog": True}, n2="lost")
-        cib.find("configuration/resources").remove(cib.find("configuration/resources/primitive[@id='power']"))
-        return "PROGRESS n2" in broken(cib, "")
 
-    assert not is_due(blocked)
-    assert is_due(blocked + B) and is_due(A)
+@pytest.mark.parametrize(
+    ("resources", "history", "was_never_started", "is_due"),
+    [
+        (BLOCKING, "start:a@n1 stop:a@n1=1", False, False),
+        (BLOCKING + B, "start:a@n1 stop:a@n1=1", False, True),
+        (BLOCKING, "start:a@n2 stop:a@n2=1", False, True),
+        (f'<clone id="a-clone">{BLOCKING}</clone>', "start:a@n1 stop:a@n1=1", False, True),
+        (A, "start:a@n1 stop:a@n1=1", False, True),
+        (A, "start:a@n2 stop:a@n1=1", True, False),
+        (A, "start:a@n2 stop:a@n1=5", True, True),
+        (primitive("a", failure_timeout="10s"), "start:a@n2 stop:a@n1=1", True, True),
+    ],
+    ids=["blocked", "another", "on-lost-node", "clone", "fenced", "never-started", "not-installed", "expired"],
+)
+def test_no_fencing_is_due_only_while_everything_is_blocked(
+    resources: str, history: str, was_never_started: bool, is_due: bool
+) -> None:
+    cib = build_cib(resources, history=history, options={"have_watchdog": True}, n2="lost")
+    cib.find("configuration/resources").remove(cib.find("configuration/resources/primitive[@id='power']"))
+    stop = cib.find("status//lrm_rsc_op[@operation='stop']")
+    stop.set("last-rc-change", str(NOW - 100))
+    if was_never_started:
+        stop.set(NEVER_STARTED_ATTRIBUTE, "true")
+    assert ("PROGRESS n2" in broken(cib, "")) == is_due
 
 
 def test_nothing_has_to_start_behind_an_unmanaged_connection() -> None:
