@@ -182,12 +182,14 @@ def forbid_deadlocked_migrations(case: Case, cib: etree._Element) -> None:
 
 
 def block_held_instances(case: Case, cib: etree._Element) -> None:
-    """Show a failed stop for each clone instance that cannot restart beneath a blocked resource."""
+    """Show a failed stop for each clone instance that cannot restart beneath a blocked resource, and ban moves to it."""
     for rsc in (case.cluster.resource_by_id[name] for name in case.result.restrictions.kept):
         for node in rsc.running_on:
             record = _find_history(cib, node.name, rsc.history_id).find(f"*[@id='{rsc.history_id}_last_0']")
             _record_success(record, "stop")
             record.set("rc-code", "1")
+    for service, node, _ in sorted(case.result.restrictions.needless_moves):
+        _ban(cib, service, node)
 
 
 def show_demotions_as_starts(case: Case, cib: etree._Element) -> None:

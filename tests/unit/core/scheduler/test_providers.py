@@ -6,8 +6,9 @@ from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.apply import apply_entry, mark_stopped
 from quorate.core.scheduler import schedule
 from quorate.model.entries import HistoryCleared
+from quorate.tools.explain.causes import explain_placement
 from quorate.tools.explain.stopped import why_blocked
-from tests.build import NOW, clone, device, meta, monitored, op, operations, parameters, primitive
+from tests.build import NOW, attribute_set, clone, device, meta, monitored, op, operations, parameters, primitive
 from tests.unit.core.scheduler.stepping_helpers import RULES, SteppedCluster, location, on_top_of
 
 GUEST = primitive("vm", meta("vm", allow_migrate="true"))
@@ -259,6 +260,55 @@ def test_a_guest_that_is_leaving_a_kept_instance_does_not_return(banned, until):
     cluster.remove("rsc_location[@id='vm-n2-1000']")
     calls = cluster.run() + cluster.run()
     assert calls[-1] == "vm stop n1" and "vm migrate_to n2" not in calls
+
+
+def with_web(name, attributes):
+    return f'<rsc_colocation id="{name}-with-web" rsc="{name}" with-rsc="web" {attributes}/>'
+
+
+@pytest.mark.parametrize("banned", ["fs-clone", "locks-clone"])
+@pytest.mark.parametrize("need", ["room", "distance", "company", "promotion"])
+def test_a_service_moves_onto_a_kept_instance_if_another_needs_that(banned, need):
+    web, other, constraints = primitive("web"), primitive("other"), location("other", "n3", 50)
+    match need:
+        case "room":
+            web = primitive("web", meta("web", priority="5") + attribute_set("utilization", "web-size", {"cpu": 1}))
+            other = primitive("other", attribute_set("utilization", "other-size", {"cpu": 2}))
+        case "distance":
+            constraints += with_web("other", 'score="-INFINITY"') + location("other", "n1", "-INFINITY")
+        case "company":
+            constraints = with_web("other", 'score="INFINITY" influence="false"')
+        case "promotion":
+            other = layer("other", promotable="true")
+            constraints = with_web("other-clone", 'score="INFINITY" rsc-role="Promoted" influence="false"')
+    constraints += on_top_of("fs-clone", "web") + location("web", "n2", 50)
+    cluster = stack_clones(web + other, constraints, placement_strategy="utilization")
+    for node, size in (("n1", 1), ("n2", 2), ("n3", 2)):
+        cluster.set_on_node(node, "cpu", size, tag="utilization")
+    for node in ("n1", "n2"):
+        cluster.set_on_node(node, "master-other", 10)
+    cluster.run()
+    cluster.add("constraints", location(banned, "n1", "-INFINITY"))
+    cluster.fail("app_stop_0", "n1")
+    cluster.add("constraints", location("web", "n1", 500))
+    cluster.set_on_node("n3", "standby", "on")
+    if need in ("company", "promotion"):
+        cluster.add("constraints", location("other" if need == "company" else "other-clone", "n2", "-INFINITY"))
+    expected = {"company": "other start n1", "promotion": "other promote n1"}.get(need, "other start n2")
+    assert {"web start n1", expected} <= set(cluster.run())
+    assert cluster.run() == []
+
+
+def test_the_explanation_names_the_kept_clone_from_which_a_service_stays_away():
+    cluster = stack_clones(primitive("web"), on_top_of("fs-clone", "web") + location("web", "n2", 50))
+    cluster.run()
+    cluster.add("constraints", location("locks-clone", "n1", "-INFINITY"))
+    cluster.fail("app_stop_0", "n1")
+    cluster.add("constraints", location("web", "n1", 500))
+    plan = schedule(cluster.state.cib.root, NOW)
+    ratings = {rating.node: rating for rating in explain_placement(plan, plan.cluster.resource_by_id["web"]).nodes}
+    (cause,) = (cause for cause in ratings["n1"].causes if cause.kind == "blocked")
+    assert cause.resource == "fs-clone" and "failed stop" in cause.detail
 
 
 def test_a_kept_instance_takes_a_service_that_has_no_other_node():

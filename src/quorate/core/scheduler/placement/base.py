@@ -238,6 +238,8 @@ def _count_ignored(rsc: Resource, node: Node) -> int:
 def _list_revision_bans(cluster: Cluster, restrictions: Restrictions) -> Iterator[_Ban]:
     for name, node_name in sorted(restrictions.futile_bans):
         yield _Ban(cluster.resource_by_id[name], [cluster.node_by_name[node_name]], Cause.ORDERING)
+    for name, node_name, clone_id in sorted(restrictions.needless_moves):
+        yield _Ban(cluster.resource_by_id[name], [cluster.node_by_name[node_name]], Cause.BLOCKED, clone_id)
     for name, task in sorted(restrictions.pinned):
         if task == "start":
             rsc = cluster.resource_by_id[name]

@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
+from collections import Counter
+
 from msgspec.structs import replace
 
 from quorate.model.values import INFINITY
 
-from ..cluster import BUNDLE, CLONE, GROUP, PRIMITIVE, Cluster, Node, Resource
+from ..cluster import BUNDLE, CLONE, GROUP, PRIMITIVE, Cluster, Node, Resource, Role
 from ..cluster.queries import instances_of, is_active_now, primitives_below
 from ..constraints.inheritance import as_primary
 from ..order.edges import BLOCKS
 from ..order.phases import work_of
 from ..order.plan import Plan
 from ..order.providers import find_kept_providers
-from ..placement import Restrictions
+from ..placement import Placement, Restrictions, place
 from ..placement.base import is_frozen
 from . import Draft
 
@@ -31,18 +33,22 @@ def ban_needless_moves(draft: Draft) -> Restrictions:
     """Keep a service that can stay from moving onto a kept instance, if its clone or one beneath it is banned there.
 
     Nothing else is banned there, because a ban also moves the service's other primaries, and can leave it no node.
+    The moves remain if another resource needs them in order to run or to be promoted.
     """
-    bans = set(draft.restrictions.futile_bans)
     providers = filter(None, map(draft.cluster.resource_by_id.get, draft.restrictions.kept))
     kept = {(rsc.top, node) for rsc in providers if rsc.top.kind is CLONE for node in rsc.running_on}
     leaving = [(clone, node) for clone, node in kept if draft.placement.scores_of(clone).get(node, 0) < 0]
+    bans: set[tuple[str, str, str]] = set()
     while leaving:
         clone, node = leaving.pop()
         kept.discard((clone, node))
         services = {tie.dependent.top for tie in as_primary(draft.constraints, clone) if tie.score >= INFINITY}
         leaving += [(rsc, node) for rsc in services if (rsc, node) in kept]
-        bans.update((rsc.id, node.name) for rsc in services if _moves_by_choice(draft, rsc, node))
-    return replace(draft.restrictions, futile_bans=frozenset(bans))
+        bans.update((rsc.id, node.name, clone.id) for rsc in services if _moves_by_choice(draft, rsc, node))
+    restrictions = replace(draft.restrictions, needless_moves=draft.restrictions.needless_moves | bans)
+    if bans and _count_roles(draft.placement) - _count_roles(place(draft.cluster, draft.constraints, restrictions)):
+        return draft.restrictions
+    return restrictions
 
 
 def ban_futile_instances(draft: Draft) -> Restrictions:
@@ -90,6 +96,14 @@ def _moves_by_choice(draft: Draft, rsc: Resource, target: Node) -> bool:
     if any(part.failed or target in part.running_on for part in parts):
         return False
     return any(draft.placement.scores_of(parts[0]).get(node, -INFINITY) >= 0 for node in parts[0].running_on)
+
+
+def _count_roles(placement: Placement) -> Counter[tuple[str, Role]]:
+    """Count the instances of each primitive that are to run, and those that are to be promoted as well."""
+    placed = [(rsc.history_id, wanted.role) for rsc, wanted in placement.assignments.items() if wanted.node]
+    return Counter((name, Role.STARTED) for name, _ in placed) + Counter(
+        (name, role) for name, role in placed if role is Role.PROMOTED
+    )
 
 
 def _has_futile_restart(draft: Draft, rsc: Resource) -> bool:
