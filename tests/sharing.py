@@ -22,6 +22,7 @@ WAITING = ("tests/cluster/", "tests/contract/")
 ON_COROSYNC = re.compile(r"\[(?:.*-)?corosync(?:-.*)?\]$")
 # Files that take a minute or more in one worker, longest first. The others follow, ordered by number of tests.
 LONG = (
+    "tests/cluster/test_daily_commands.py",
     "tests/cluster/test_booth.py",
     "tests/cluster/test_nemesis.py",
     "tests/cluster/test_parity.py",

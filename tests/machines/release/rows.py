@@ -56,7 +56,7 @@ def _list_rows() -> list[Row]:
 
 
 PACKAGE = Row("packages", Load.ALONE, 1, "deb")
-ROWS = (PACKAGE, *_list_rows(), Row("other", Load.ALONE, 30, "test-extended"))
+ROWS = (PACKAGE, *_list_rows(), Row("other", Load.ALONE, 45, "test-extended"))
 
 # Each reason has the shell patterns of its targets.
 LEFT_OUT = {
