@@ -264,7 +264,7 @@ def _to_causes(plan: Schedule, rsc: Resource, reason: Reason) -> Iterator[Explai
         why = f"its start on {node} would wait forever for what is ordered before it"
         yield ExplainedCause(kind=cause_kind(Cause.BLOCKED), resource=rsc.id, node=node, score=score, detail=why)
     elif reason.cause is Cause.BLOCKED:
-        why = f"it has to leave {node} but is kept there by a failed stop, so {rsc.id} does not move there"
+        why = f"it has to leave {node}, but a resource that needs it cannot stop there, so {rsc.id} does not move there"
         yield ExplainedCause(kind=kind, resource=str(subject), node=node, score=score, detail=why)
     elif reason.cause is Cause.OPTION:
         cause = ExplainedCause(kind=kind, subject=str(subject), node=node, score=score)

@@ -266,9 +266,8 @@ def with_web(name, attributes):
     return f'<rsc_colocation id="{name}-with-web" rsc="{name}" with-rsc="web" {attributes}/>'
 
 
-@pytest.mark.parametrize("banned", ["fs-clone", "locks-clone"])
 @pytest.mark.parametrize("need", ["room", "distance", "company", "promotion"])
-def test_a_service_moves_onto_a_kept_instance_if_another_needs_that(banned, need):
+def test_a_service_moves_onto_a_kept_instance_above_a_banned_one_if_another_needs_that(need):
     web, other, constraints = primitive("web"), primitive("other"), location("other", "n3", 50)
     match need:
         case "room":
@@ -288,7 +287,7 @@ def test_a_service_moves_onto_a_kept_instance_if_another_needs_that(banned, need
     for node in ("n1", "n2"):
         cluster.set_on_node(node, "master-other", 10)
     cluster.run()
-    cluster.add("constraints", location(banned, "n1", "-INFINITY"))
+    cluster.add("constraints", location("locks-clone", "n1", "-INFINITY"))
     cluster.fail("app_stop_0", "n1")
     cluster.add("constraints", location("web", "n1", 500))
     cluster.set_on_node("n3", "standby", "on")
@@ -296,6 +295,23 @@ def test_a_service_moves_onto_a_kept_instance_if_another_needs_that(banned, need
         cluster.add("constraints", location("other" if need == "company" else "other-clone", "n2", "-INFINITY"))
     expected = {"company": "other start n1", "promotion": "other promote n1"}.get(need, "other start n2")
     assert {"web start n1", expected} <= set(cluster.run())
+    assert cluster.run() == []
+
+
+def test_no_service_is_displaced_by_a_move_onto_a_banned_clone():
+    def build_sized(name, inside=""):
+        return primitive(name, inside + attribute_set("utilization", f"{name}-size", {"cpu": 1}))
+
+    services = build_sized("web", meta("web", priority="5")) + build_sized("running") + build_sized("waiting")
+    constraints = on_top_of("fs-clone", "web") + location("web", "n2", 50) + location("running", "n2", "-INFINITY")
+    constraints += location("waiting", "n1", "-INFINITY")
+    cluster = stack_clones(services, constraints, placement_strategy="utilization")
+    for node in ("n1", "n2"):
+        cluster.set_on_node(node, "cpu", 1, tag="utilization")
+    assert {"web start n2", "running start n1"} <= set(cluster.run())
+    cluster.add("constraints", location("fs-clone", "n1", "-INFINITY"))
+    cluster.fail("app_stop_0", "n1")
+    cluster.add("constraints", location("web", "n1", 500))
     assert cluster.run() == []
 
 
@@ -308,7 +324,7 @@ def test_the_explanation_names_the_kept_clone_from_which_a_service_stays_away():
     plan = schedule(cluster.state.cib.root, NOW)
     ratings = {rating.node: rating for rating in explain_placement(plan, plan.cluster.resource_by_id["web"]).nodes}
     (cause,) = (cause for cause in ratings["n1"].causes if cause.kind == "blocked")
-    assert cause.resource == "fs-clone" and "failed stop" in cause.detail
+    assert cause.resource == "fs-clone" and "has to leave n1" in cause.detail
 
 
 def test_a_kept_instance_takes_a_service_that_has_no_other_node():

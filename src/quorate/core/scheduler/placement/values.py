@@ -14,7 +14,7 @@ class Restrictions(msgspec.Struct, frozen=True, kw_only=True):
     """What earlier plans for the same input have shown. Resources are named by ID, and nodes by name."""
 
     futile_bans: frozenset[tuple[str, str]] = frozenset()  # The resource could not start, or not stay, on the node.
-    # Each is a service, a node to which it does not move, and its clone that only a failed stop keeps there.
+    # Each is a service, a node to which it does not move, and its clone that only a blocked resource keeps there.
     needless_moves: frozenset[tuple[str, str, str]] = frozenset()
     disk_bans: frozenset[tuple[str, str]] = frozenset()  # The resource uses a failed disk of the node.
     waived_bans: frozenset[str] = frozenset()  # Late start failures under these fail count names are ignored.

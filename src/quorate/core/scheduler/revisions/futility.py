@@ -33,22 +33,19 @@ def ban_needless_moves(draft: Draft) -> Restrictions:
     """Keep a service that can stay from moving onto a kept instance, if its clone or one beneath it is banned there.
 
     Nothing else is banned there, because a ban also moves the service's other primaries, and can leave it no node.
-    The moves remain if another resource needs them in order to run or to be promoted.
+    Moves onto a clone that is not banned itself remain, if without them some resource would not run or be promoted.
     """
     providers = filter(None, map(draft.cluster.resource_by_id.get, draft.restrictions.kept))
     kept = {(rsc.top, node) for rsc in providers if rsc.top.kind is CLONE for node in rsc.running_on}
-    leaving = [(clone, node) for clone, node in kept if draft.placement.scores_of(clone).get(node, 0) < 0]
-    bans: set[tuple[str, str, str]] = set()
-    while leaving:
-        clone, node = leaving.pop()
-        kept.discard((clone, node))
-        services = {tie.dependent.top for tie in as_primary(draft.constraints, clone) if tie.score >= INFINITY}
-        leaving += [(rsc, node) for rsc in services if (rsc, node) in kept]
-        bans.update((rsc.id, node.name, clone.id) for rsc in services if _moves_by_choice(draft, rsc, node))
-    restrictions = replace(draft.restrictions, needless_moves=draft.restrictions.needless_moves | bans)
-    if bans and _count_roles(draft.placement) - _count_roles(place(draft.cluster, draft.constraints, restrictions)):
-        return draft.restrictions
-    return restrictions
+    leaving = {(clone, node) for clone, node in kept if draft.placement.scores_of(clone).get(node, 0) < 0}
+    if (restrictions := _ban_moves_onto(draft, leaving)) != draft.restrictions:
+        return restrictions
+    while above := ({(rsc, node) for clone, node in leaving for rsc in _list_bound(draft, clone)} & kept) - leaving:
+        leaving |= above
+    if (restrictions := _ban_moves_onto(draft, leaving)) == draft.restrictions:
+        return restrictions
+    losses = _count_roles(draft.placement) - _count_roles(place(draft.cluster, draft.constraints, restrictions))
+    return draft.restrictions if losses else restrictions
 
 
 def ban_futile_instances(draft: Draft) -> Restrictions:
@@ -86,6 +83,21 @@ def free_idle_capacity(draft: Draft) -> Restrictions:
             users = (start for start in starts if start.resource and start.resource.utilization and not start.is_pseudo)
             bans.update((rsc.id, start.node.name) for start in users if start.node and start.node in crowded)
     return replace(draft.restrictions, futile_bans=frozenset(bans))
+
+
+def _list_bound(draft: Draft, clone: Resource) -> set[Resource]:
+    """Return the top-level resources that must run with the clone."""
+    return {tie.dependent.top for tie in as_primary(draft.constraints, clone) if tie.score >= INFINITY}
+
+
+def _ban_moves_onto(draft: Draft, places: set[tuple[Resource, Node]]) -> Restrictions:
+    bans = {
+        (rsc.id, node.name, clone.id)
+        for clone, node in places
+        for rsc in _list_bound(draft, clone)
+        if _moves_by_choice(draft, rsc, node)
+    }
+    return replace(draft.restrictions, needless_moves=draft.restrictions.needless_moves | bans)
 
 
 def _moves_by_choice(draft: Draft, rsc: Resource, target: Node) -> bool:
