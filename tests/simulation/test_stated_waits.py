@@ -376,6 +376,24 @@ def test_an_agreed_token_timeout_that_no_node_has_started_with_is_a_cause():
     assert_catches(mutant, lambda: life.run_seed(264427402).violation, "wait-without-cause: .* names quorum-regained")
 
 
+def test_an_exit_of_which_a_stalled_manager_learns_late_is_a_cause():
+    record_processes = WaitCauses.record_processes
+
+    def forget_how_long_stalls_last(causes):
+        record_processes(causes)
+        causes._stall_began_at = dict(causes._stalled_at)
+
+    mutant = mock.patch.object(WaitCauses, "record_processes", forget_how_long_stalls_last)
+    run = functools.partial(run_seed, 178566426, sizes=(3,), engine="corosync")
+    assert_catches(mutant, lambda: run().violation, "wait-without-cause: .* names engine-restart")
+
+
+def test_a_peer_without_an_engine_delays_the_request_of_its_fencing():
+    mutant = mock.patch.object(StatedWaitChecker, "_has_silent_peer", return_value=False)
+    run = functools.partial(run_seed, 178566510, sizes=(2,), engine="corosync")
+    assert_catches(mutant, lambda: run().violation, "wait-without-cause: n2 names planning for n1")
+
+
 def test_the_checker_does_not_change_a_run():
     checked = run_seed(1)
     with mock.patch.object(World, "watch", lambda *_: None), mock.patch.object(StatedWaitChecker, "on_report"):

@@ -24,6 +24,8 @@ class WaitCauses:
         self._engine_down_at: dict[str, int] = {}  # when a running machine last had no engine, or was changing it
         self._longest_token_ms = 0  # A token timeout that was shortened still counts for a while.
         self._stalled_at: dict[str, int] = {}  # when a manager was last stopped
+        self._ran_at: dict[str, int] = {}  # when a manager was last seen not to be stopped
+        self._stall_began_at: dict[str, int] = {}  # when it was last seen so before its latest stop
         self._nodes_without_right: set[str] = set()  # the nodes that may not fence
         self._right_gained_at: dict[str, int] = {}  # in the node's own BOOTTIME
         self._requests: dict[str, dict[str, str]] = {}  # the boot id of each fencing request, by target and by id
@@ -36,7 +38,9 @@ class WaitCauses:
             configuration = node.manager.configuration if node.manager else node.manager_configuration
             self._longest_token_ms = max(self._longest_token_ms, configuration.token_ms)
             if node.manager_process.stopped_until > now:
-                self._stalled_at[name] = now
+                self._stalled_at[name], self._stall_began_at[name] = now, self._ran_at.get(name, 0)
+            else:
+                self._ran_at[name] = now
 
     def record_right(self, node: str, *, may_fence: bool) -> None:
         if not may_fence:
@@ -62,6 +66,8 @@ class WaitCauses:
         match reason:
             case "engine-restart":
                 is_changing = self._engine_down_at.get(node, since) > since  # The target may have missed the change.
+                if self._stalled_at.get(node, since) > since:  # It reads the signs of an exit only when it resumes.
+                    since = min(since, self._stall_began_at[node])
                 return is_changing or self._has_engine_exited(target, manager, since)
             case "rest-of-token":
                 # A manager that has stalled joins its engine again, as it does after the engine's restart.
