@@ -12,6 +12,7 @@ from ..cluster import BUNDLE, CLONE, GROUP, PRIMITIVE, Cluster, Node, Resource, 
 from ..cluster.queries import instances_of, is_active_now, primitives_below
 from ..constraints.inheritance import as_primary
 from ..order.edges import BLOCKS
+from ..order.interleaving import withdraw_unsupported
 from ..order.phases import work_of
 from ..order.plan import Plan
 from ..order.providers import find_kept_providers
@@ -44,8 +45,8 @@ def ban_needless_moves(draft: Draft) -> Restrictions:
         leaving |= above
     if (restrictions := _ban_moves_onto(draft, leaving)) == draft.restrictions:
         return restrictions
-    losses = _count_roles(draft.placement) - _count_roles(place(draft.cluster, draft.constraints, restrictions))
-    return draft.restrictions if losses else restrictions
+    trial, _ = withdraw_unsupported(draft.constraints.orders, place(draft.cluster, draft.constraints, restrictions))
+    return draft.restrictions if _count_roles(draft.placement) - _count_roles(trial) else restrictions
 
 
 def ban_futile_instances(draft: Draft) -> Restrictions:
