@@ -160,7 +160,7 @@ class StatedWaitChecker(Observer):
         own_id = cluster.nodes[node].id
         return any(
             not peer.machine.is_on
-            or not peer.engine_process.is_alive
+            or not peer.accepts_heartbeats
             or peer.engine_process.stopped_until > cluster.world.now
             or cluster.network.unreachable_since(own_id, peer.id) is not None
             or cluster.network.unreachable_since(peer.id, own_id) is not None
