@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from unittest import mock
+
 import pytest
 
 from quorate.analysis.shell import run_crm
@@ -319,6 +321,11 @@ def test_a_switch_that_answers_arp_and_has_missed_the_announcements_gets_more():
 @pytest.mark.parametrize("faults", [(), ("hang",)], ids=["all", "hang"])
 def test_random_faults_break_no_rule(faults):
     assert run_seed(1, faults).violation == ""
+
+
+def test_a_new_manager_beside_a_hung_engine_has_time_to_give_up_its_copy():
+    mutant = mock.patch("quorate.campaigns.addresses.checkers.FIRST_VIEW_NS", 0)
+    assert_catches(mutant, lambda: run_seed(238562704).violation, "two-holders")
 
 
 CATCHING_SEEDS = {

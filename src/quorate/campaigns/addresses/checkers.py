@@ -13,6 +13,7 @@ from .cluster import POLL_NS, AddressCluster
 from .plan import ADDRESS, DATABASE, SERVER
 
 OVERLAP_NS_MAX = 5 * SECOND
+FIRST_VIEW_NS = 5 * SECOND  # A new manager waits this long for its engine, and then stops all services.
 AUDIBLE_NS = SECOND  # a holder that has been on a sound LAN for this long cannot be missed by a probe
 
 
@@ -34,6 +35,7 @@ class AddressChecker(Observer):
         self._on_lan_since = {node: self._on_lan_since.get(node, now) for node in nodes}
         # A node whose manager hangs can neither show that it serves nor give up its copy.
         nodes = [node for node in nodes if cluster.nodes[node].manager_process.stopped_until <= now]
+        nodes = [node for node in nodes if not self._awaits_hung_engine(node)]
         self._holder_since = {node: self._holder_since.get(node, now) for node in cluster.holders if node in nodes}
         self._awaited_stop_at |= {node: now for node in self._holder_since if self._awaits_database_stop(node)}
         old_holders = [
@@ -44,6 +46,11 @@ class AddressChecker(Observer):
         if len(old_holders) > 1:
             raise Violation("two-holders", f"{' and '.join(old_holders)} have both answered for more than 5 s")
         cluster.world.after(POLL_NS, self._poll)
+
+    def _awaits_hung_engine(self, name: str) -> bool:
+        """Return whether the node's manager has just started, and cannot learn anything because its engine hangs."""
+        node, now = self._cluster.nodes[name], self._cluster.world.now
+        return node.engine_process.stopped_until > now and now < node.manager_process.started_at + FIRST_VIEW_NS
 
     def _awaits_database_stop(self, node: str) -> bool:
         """Return whether the node has yielded, but must keep its copy beneath a database that may not stop yet.
