@@ -133,7 +133,7 @@ def _crosses(plan: Plan, span: Span, departure: Step) -> bool:
 def _judge_executor(plan: Plan, step: Step) -> Finding:
     """Judge whether the node can execute the step, and may."""
     node = plan.cluster.nodes[step.instance.node]
-    if is_unmanaged(plan.cluster, step.instance):
+    if is_unmanaged(plan.cluster, step.instance) and not _stops_possible_arrival(plan, step):
         return f"gets a {step.operation} although it is not managed"
     history = plan.cluster.histories.get(step.instance)
     if (
@@ -151,6 +151,14 @@ def _judge_executor(plan: Plan, step: Step) -> Finding:
     elif not all(plan.is_before(step, end) for end in plan.find_steps("", "fence", "do_shutdown", node=node.name)):
         return f"can get a {step.operation} after the node is shut down or fenced"
     return None
+
+
+def _stops_possible_arrival(plan: Plan, step: Step) -> bool:
+    """Return whether a loss of quorum stops a guest that is still managed, because it is not known to have arrived."""
+    cluster, migration = plan.cluster, plan.cluster.migrations.get(step.instance.resource)
+    if cluster.has_quorum or step.operation != "stop" or migration is None or migration.has_arrived:
+        return False
+    return step.instance == migration.target and not is_unmanaged(cluster, migration.source)
 
 
 def _empties_joining_node(plan: Plan, step: Step) -> bool:

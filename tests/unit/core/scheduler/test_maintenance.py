@@ -100,6 +100,15 @@ def test_the_loss_of_quorum_stops_a_guest_that_is_on_its_way_to_a_node_in_mainte
     assert "vm stop n1" in Calls(migrate([SENT | IN_FLIGHT], [], "n2", quorum=False))
 
 
+def test_only_the_loss_of_quorum_stops_a_guest_that_may_have_reached_a_node_in_maintenance():
+    root = migrate([SENT | IN_FLIGHT], [], "n2", quorum=False)
+    root.find("status/node_state[@uname='n1']").attrib.update(LOST)
+    assert "vm stop n2" in list_checked_changes(root)
+    graph = schedule(root, NOW).graph
+    root.set("have-quorum", "1")
+    assert "although it is not managed" in str(check_plan(root, NOW, graph).violations)
+
+
 def test_a_guest_that_has_left_a_node_in_maintenance_still_stops_without_quorum():
     assert "vm stop n2" in Calls(migrate([SENT], [ARRIVED], "n1", quorum=False))
 
