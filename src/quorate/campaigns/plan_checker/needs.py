@@ -156,9 +156,15 @@ def _judge_executor(plan: Plan, step: Step) -> Finding:
 def _stops_possible_arrival(plan: Plan, step: Step) -> bool:
     """Return whether a loss of quorum stops a guest that is still managed, because it is not known to have arrived."""
     cluster, migration = plan.cluster, plan.cluster.migrations.get(step.instance.resource)
-    if cluster.has_quorum or step.operation != "stop" or migration is None or migration.has_arrived:
+    if step.operation != "stop" or migration is None or step.instance != migration.target:
         return False
-    return step.instance == migration.target and not is_unmanaged(cluster, migration.source)
+    if cluster.has_quorum or cluster.options.effective_no_quorum_policy in ("freeze", "ignore"):
+        return False
+    resource, records = cluster.resources.get(step.instance.resource), cluster.histories[migration.source].records
+    is_being_sent = any(record.operation == "migrate_to" and record.is_pending for record in records)
+    return (
+        is_being_sent and resource is not None and resource.needs_quorum and not is_unmanaged(cluster, migration.source)
+    )
 
 
 def _empties_joining_node(plan: Plan, step: Step) -> bool:

@@ -109,6 +109,20 @@ def test_only_the_loss_of_quorum_stops_a_guest_that_may_have_reached_a_node_in_m
     assert "although it is not managed" in str(check_plan(root, NOW, graph).violations)
 
 
+@pytest.mark.parametrize(("requires", "policy"), [("nothing", "stop"), ("fencing", "freeze")])
+def test_a_guest_that_need_not_stop_without_quorum_stays_on_the_target_in_maintenance(requires, policy):
+    def build_cluster(requires, policy):
+        root = migrate([SENT | IN_FLIGHT], [], "n2", quorum=False, no_quorum_policy=policy)
+        root.find("status/node_state[@uname='n1']").attrib.update(LOST)
+        etree.SubElement(root.find(".//primitive[@id='vm']/meta_attributes"), "nvpair", name="requires", value=requires)
+        return root
+
+    root = build_cluster(requires, policy)
+    assert not list_checked_changes(root)
+    stopping_graph = schedule(build_cluster("fencing", "stop"), NOW).graph
+    assert "although it is not managed" in str(check_plan(root, NOW, stopping_graph).violations)
+
+
 def test_a_guest_that_has_left_a_node_in_maintenance_still_stops_without_quorum():
     assert "vm stop n2" in Calls(migrate([SENT], [ARRIVED], "n1", quorum=False))
 

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from quorate.model.cib.holdings import ARRIVING_FROM_ATTRIBUTE
 from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_OK, OP_STATUS_COMPLETE
 
-from ..cluster import Entry, QuorumPolicy
+from ..cluster import Entry, QuorumPolicy, Requires
 from .entries import History, Result, is_in_flight, is_later
 from .findings import End, Migration
 from .tallies import NodeTally, Record, ResourceTally, Tallies
@@ -109,9 +109,10 @@ def find_last_target(tallies: Tallies, history: History) -> NodeTally | None:
 def leave_guests_in_maintenance(tallies: Tallies) -> None:
     """Leave a guest alone if it may arrive on a node in maintenance, unless the loss of quorum must stop it."""
     cluster = tallies.cluster
-    if not (cluster.has_quorum or cluster.quorum_policy in (QuorumPolicy.IGNORE, QuorumPolicy.FREEZE)):
-        return
+    must_stop = not (cluster.has_quorum or cluster.quorum_policy in (QuorumPolicy.IGNORE, QuorumPolicy.FREEZE))
     for rsc, node, entry in tallies.in_flight:
+        if must_stop and rsc.settings.requires is not Requires.NOTHING:
+            continue
         target = find_target(tallies, entry)
         if target is not None and target.maintenance and target.is_healthy and rsc.settings.managed:
             rsc.block(is_serving=node.is_healthy and not rsc.failed)
