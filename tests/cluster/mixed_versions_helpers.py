@@ -15,7 +15,6 @@ from quorate.lab.stacks.quorate import BIN
 from .daily_cluster import SETTINGS
 
 TOP = Path(__file__).parents[2]
-LAST_RELEASE = "c1dfdbae3"
 START = "/etc/quorate/start"
 NEW_START = f'exec {BIN}/quorate run --config {SETTINGS} "$@"\n'
 OLD_START = f'PYTHONPATH={{old}}/src exec {BIN}/python -Pm quorate.command run --config {SETTINGS} "$@"\n'

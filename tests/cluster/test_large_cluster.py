@@ -12,9 +12,10 @@ import pytest
 from bench.comparison import DefaultQuorateStack
 from bench.scale_steps import PLACES, STEPS, take_steps
 from quorate.lab.stacks.quorate import BIN
+from tests.releases import LAST_RELEASE
 
 from .daily_cluster import SETTINGS
-from .mixed_versions_helpers import LAST_RELEASE, unpack_release
+from .mixed_versions_helpers import unpack_release
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.long, pytest.mark.extended]
 

@@ -24,10 +24,11 @@ from quorate.lab.stacks.configuration import (
 )
 from quorate.lab.stacks.quorate import BIN
 from quorate.model.settings.options import TOKEN_MS_DEFAULT
+from tests.releases import LAST_RELEASE
 from tests.waiting import until
 
 from .live import SHORT_TOKEN_MS, plan_web_cluster, retrying, start_cluster
-from .mixed_versions_helpers import LAST_RELEASE, unpack_release
+from .mixed_versions_helpers import unpack_release
 from .rounds import cuts, tell
 from .settling import wait_until_recovered
 
