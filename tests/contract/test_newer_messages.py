@@ -11,7 +11,7 @@ import pytest
 from quorate.model.messages import newer_messages, protocol, remote
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
-from tests.surface import gate, source
+from tests.surface import source
 from tests.unit.diagnosis.doctor.states import NOW
 from tests.unit.diagnosis.doctor.verdict_helpers import MATRIX
 
@@ -67,7 +67,7 @@ def produced_codes(codes: set[str]) -> set[str]:
 
 def test_every_message_that_0_4_0_lacks_is_listed(released_source: str) -> None:
     released_codes = set(output_of(LIST_CODES, PYTHONPATH=released_source).decode().split())
-    codes = {name.removeprefix("message ") for name in gate.read_names() if name.startswith("message ")}
+    codes = set(output_of(LIST_CODES).decode().split())
     assert newer_messages.PLAIN_TEXT_CODE in released_codes
     assert produced_codes(codes - released_codes) == newer_messages.NEWER_MESSAGES
 

@@ -1,1 +1,1 @@
-"""The list of quorate's public names, and the gate that keeps released ones. See docs/dev/public-names.md."""
+"""The gate that keeps the public names and outputs of the last release. See docs/dev/public-names.md."""

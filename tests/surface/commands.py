@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import click
 
-from .source import PACKAGE, find_calls, find_object, parse_file, parse_files_with, string_literals
+from .source import PACKAGE, find_calls, find_object, parse_file, string_literals
 
 _OPTION = re.compile(r"(?<![\w-])--?[A-Za-z][\w-]*")
 
@@ -46,18 +46,12 @@ def _own_commands() -> Iterator[tuple[str, list[str]]]:
                 options += [f"{option}={choice}" for option in parameter.opts for choice in choices]
             else:
                 options += choices
-        if name == "quorate simulate":  # It passes its arguments on to the campaigns' own parsers.
-            trees = [parse_file(command.callback.__code__.co_filename)]
-            for directory in ("campaigns", "simulation"):  # Releases up to 0.2.0 have them in the second.
-                for _, tree in parse_files_with("add_argument(", directory):
-                    trees += find_calls(tree, "add_argument")
-            options += [text for tree in trees for text in string_literals(tree) if _OPTION.fullmatch(text)]
         yield name, options
 
 
 def _compatible_commands() -> Iterator[tuple[str, list[str]]]:
     tables = vars(find_object("tools.invocation"))
-    module_of = find_object("tools.cli:command_module", "tools.cli:module_of")
+    module_of = find_object("tools.cli:command_module")
     names = [name for table in tables if table.endswith(("COMMANDS", "DAEMONS")) for name in tables[table]]
     for name in [*names, *filter(None, [tables.get("PACEMAKERD")])]:
         module = module_of(name)
@@ -71,10 +65,10 @@ def _compatible_commands() -> Iterator[tuple[str, list[str]]]:
 def _shell_commands() -> Iterator[tuple[str, list[str]]]:
     literals = string_literals(parse_file(find_object("tools.shell.main").__file__))
     yield "crm", [text for text in literals if _OPTION.fullmatch(text)]
-    load_level = find_object("tools.shell.levels:load_level", "tools.shell.levels:level")
-    for alias in find_object("tools.shell.levels:LEVEL_ALIASES", "tools.shell.levels:ALIASES"):
+    load_level = find_object("tools.shell.levels:load_level")
+    for alias in find_object("tools.shell.levels:LEVEL_ALIASES"):
         yield f"crm {alias}", []
-    for name in find_object("tools.shell.levels:MODULE_BY_LEVEL", "tools.shell.levels:LEVELS"):
+    for name in find_object("tools.shell.levels:MODULE_BY_LEVEL"):
         level, prefix = load_level(name), "crm" if name == "root" else f"crm {name}"
         yield from ((f"crm {alias}", []) for alias in level.aliases)
         yield from ((f"{prefix} {sublevel}", []) for sublevel in level.sublevels)

@@ -5,8 +5,6 @@ It runs with that checkout's `src` and `tests` on Python's path, so the status c
 
 from __future__ import annotations
 
-import importlib
-import importlib.util
 import json
 from collections import defaultdict
 from collections.abc import Iterator
@@ -18,20 +16,16 @@ import quorate
 from quorate.console.reading import snapshot as snapshots
 from quorate.console.reading.resources import explain_placement
 from quorate.console.reading.status import build_console_status
+from quorate.diagnosis import doctor
 from quorate.tools.explain.command import format_explanation
 from quorate.tools.explain.overview import format_overview
 from quorate.tools.invocation import capturing_invocation
-
-_DOCTOR = "diagnosis.doctor" if importlib.util.find_spec("quorate.diagnosis") else "core.doctor"  # It moved in 0.3.0.
-doctor = importlib.import_module(f"quorate.{_DOCTOR}")
-clusters, states, verdicts = (
-    importlib.import_module(f"tests.unit.{_DOCTOR}.{name}") for name in ("clusters", "states", "verdict_helpers")
-)
+from tests.unit.diagnosis.doctor import clusters, states, verdict_helpers
 
 
 def list_situations() -> Iterator[tuple[str, Any]]:
     """Yield the name and status reply of each situation: those of the health summary, and each kind of failure."""
-    for name, (state, more, _) in verdicts.MATRIX.items():
+    for name, (state, more, _) in verdict_helpers.MATRIX.items():
         yield name, state.reply(**more)
     for task, rc, status, reason in (
         ("start", 1, 0, "no licence"), ("start", 1, 2, ""), ("start", 5, 0, ""), ("start", 6, 0, "no port"),
@@ -59,8 +53,7 @@ def list_documents(reply: Any) -> Iterator[tuple[str, Any]]:
     yield "explain", json.loads(format_overview(cib.copy().root, now, reply, True))
     facts = clusters.facts(configuration=cib, running_cluster=doctor.RunningClusterFacts(status=reply), now=now)
     yield "doctor", [{"code": finding.code} for finding in doctor.examine_cluster(facts).findings]
-    cluster = snapshot.cluster if hasattr(snapshot, "cluster") else snapshot.ws  # It was renamed in 0.5.0.
-    for name in (rsc.id for rsc in cluster.resources if not rsc.is_fencing_device):
+    for name in (rsc.id for rsc in snapshot.cluster.resources if not rsc.is_fencing_device):
         text = format_explanation(cib.copy().root, now, name, None, True, reply.wait_reasons)
         yield f"explain {name}", json.loads(text)
         yield f"/resources/{name}/why", msgspec.to_builtins(explain_placement(snapshot, name))

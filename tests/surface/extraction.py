@@ -1,4 +1,4 @@
-"""Prints the directory of the quorate that is on Python's path, and then its public names, one on each line."""
+"""Prints the directory of the quorate that is on Python's path, and then the names that it offers, one on each line."""
 
 from __future__ import annotations
 

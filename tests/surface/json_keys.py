@@ -23,19 +23,13 @@ def list_json_keys() -> Iterator[str]:
 
 def _indirect_keys() -> dict[str, set[str]]:
     """Return the keys that a search from the command's own function does not reach."""
-    store_keys = struct_keys(find_object("model.store.requests:StoreState", "model.store.requests:StoreState"))
+    store_keys = struct_keys(find_object("model.store.requests:StoreState"))
     return {
         "crm_mon": printed_keys(find_object("tools.monitor.json:render")),
         "crm_simulate": returned_keys(find_object("tools.cli.crm_simulate:as_json")),
-        "quorate apply": struct_keys(find_object("cli.apply:ApplyReport", "tools.apply.command:Report")),
-        "quorate arbiters": returned_keys(
-            find_object("core.manager.arbiter_status:arbiters_report", "core.manager.arbiters_told:describe")
-        ),
-        "quorate detect": printed_keys(
-            find_object(
-                "detector.report:format_json", "host.detector.report:format_json", "host.detector.report:as_json"
-            )
-        ),
+        "quorate apply": struct_keys(find_object("cli.apply:ApplyReport")),
+        "quorate arbiters": returned_keys(find_object("core.manager.arbiter_status:arbiters_report")),
+        "quorate detect": printed_keys(find_object("detector.report:format_json")),
         "quorate explain": _incident_keys(),
         "quorate status": _service_keys(),
         "quorate store status": {key for key in store_keys if not key.startswith(("because", "is_counted"))},
@@ -43,16 +37,9 @@ def _indirect_keys() -> dict[str, set[str]]:
 
 
 def _service_keys() -> set[str]:
-    try:
-        service_list = find_object("diagnosis.doctor.service_list:", "core.doctor.service_list:")
-    except ImportError:  # Earlier releases list no services.
-        return set()
-    return {f"services.{key}" for key in struct_keys(service_list.ListedService)}
+    return {f"services.{key}" for key in struct_keys(find_object("diagnosis.doctor.service_list:ListedService"))}
 
 
 def _incident_keys() -> set[str]:
-    try:
-        listing = find_object("analysis.incidents.listing:")
-    except ImportError:  # Earlier releases print no incident as JSON.
-        return set()
+    listing = find_object("analysis.incidents.listing:")
     return struct_keys(listing.IncidentList) | struct_keys(listing.IncidentDocument)

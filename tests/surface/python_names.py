@@ -15,28 +15,19 @@ from typing import Any, TypeVar
 
 from .source import find_object, parse_file
 
-MODULES = ("group", "claims", "lab", "lab.stacks")
-# Scripts also import from these. The other modules of the lab implement its processes, and are internal.
-SUBMODULES = (
-    "lab.lab",
-    "lab.plan",
-    "lab.timeline",
-    "lab.stacks.configuration",
-    "lab.stacks.quorate",
-    "lab.stacks.stack",
-)
+MODULES = ("group", "claims")
 _PROTOCOLS = ("__enter__", "__aenter__", "__iter__", "__aiter__")
 
 
 def list_python_names() -> Iterator[str]:
-    for location in (*MODULES, *SUBMODULES):
+    for location in MODULES:
         module = find_object(location)
         for name in _public_names(module):
             path, value = f"python quorate.{location}.{name}", getattr(module, name)
             yield path
             if inspect.isroutine(value):
                 yield from _list_arguments(path, value)
-            elif isinstance(value, type) and location in MODULES:
+            elif isinstance(value, type):
                 yield from _list_class(path, value)
 
 
@@ -69,16 +60,14 @@ def _list_class(path: str, kind: type) -> Iterator[str]:
 
 
 def _list_arguments(path: str, function: Any) -> Iterator[str]:
-    aliases = getattr(function, "keyword_aliases", {})
     parameters = [item for item in inspect.signature(function).parameters.values() if item.name != "self"]
     for position, parameter in enumerate(parameters, 1):
         if parameter.kind in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD):
             yield f"{path}({'*' if parameter.kind is parameter.VAR_POSITIONAL else '**'})"
             continue
-        for name in (parameter.name, *(alias for alias in aliases if aliases[alias] == parameter.name)):
-            if parameter.kind is not parameter.POSITIONAL_ONLY:
-                yield f"{path}({name})"
-            if parameter.kind is not parameter.KEYWORD_ONLY:
-                yield f"{path}({position}: {name})"
-            if parameter.default is not parameter.empty:
-                yield f"{path}({name}=)"
+        if parameter.kind is not parameter.POSITIONAL_ONLY:
+            yield f"{path}({parameter.name})"
+        if parameter.kind is not parameter.KEYWORD_ONLY:
+            yield f"{path}({position}: {parameter.name})"
+        if parameter.default is not parameter.empty:
+            yield f"{path}({parameter.name}=)"

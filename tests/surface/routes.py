@@ -16,18 +16,14 @@ _SERVERS = {"console": "console", "lock_service": "lock-service", "witness": "wi
 def list_routes() -> Iterator[str]:
     gateway = string_literals(parse_file(PACKAGE / "store/etcd/application.py"))
     yield from (f"route etcd-gateway {text}" for text in gateway if re.fullmatch("/v3/[a-z/]+|/version", text))
-    for operation in find_object(
-        "arbiter_servers.core.plain_locks:PlainOperation", "core.plain_locks:PlainOperation", "core.locks:Wish"
-    ):
+    for operation in find_object("arbiter_servers.core.plain_locks:PlainOperation"):
         yield f"route plain-lock-service /{operation.value}"
     for path, tree in parse_files_with("Route("):
         for server in (_SERVERS[part] for part in path.parts if part in _SERVERS):
             yield from _list_declared_routes(server, ".".join(path.with_suffix("").parts), tree)
-    document = find_object("console.api.reference:openapi_json", "console.api.reference:document")()
+    document = find_object("console.api.reference:openapi_json")()
     yield from _list_api("console-api", json.loads(document))
-    describe = find_object(
-        "third_party.lock_service.openapi:openapi_document", "third_party.lock_service.openapi:description"
-    )
+    describe = find_object("third_party.lock_service.openapi:openapi_document")
     yield from _list_api("lock-service", describe(find_object("third_party.lock_service.config:ArbiterConfig")()))
 
 

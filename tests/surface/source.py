@@ -1,4 +1,4 @@
-"""Finds objects and syntax trees in whichever release of quorate is on Python's path."""
+"""Finds objects and syntax trees in the quorate that is on Python's path."""
 
 from __future__ import annotations
 
@@ -16,14 +16,9 @@ import quorate
 PACKAGE = Path(quorate.__file__).parent
 
 
-def find_object(*locations: str) -> Any:
-    """Return the first "module" or "module:name" below `quorate` that exists. Later ones are for earlier releases."""
-    try:
-        return pkgutil.resolve_name(f"quorate.{locations[0]}")
-    except (ImportError, AttributeError):
-        if len(locations) == 1:
-            raise
-        return find_object(*locations[1:])
+def find_object(location: str) -> Any:
+    """Return the "module" or "module:name" below `quorate`."""
+    return pkgutil.resolve_name(f"quorate.{location}")
 
 
 def import_submodules(package: ModuleType) -> list[ModuleType]:

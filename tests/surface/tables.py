@@ -13,20 +13,15 @@ def list_codes() -> Iterator[str]:
     for module in import_submodules(find_object("model.words.english")):
         component = module.__name__.rpartition(".")[2]
         yield from (f"message {component}.{name}" for name in module.SENTENCES)
-    codes = find_object(
-        "diagnosis.doctor:ACCEPTABLE_CODES",
-        "core.doctor:ACCEPTABLE_CODES",
-        "core.doctor:FINDING_CODES",
-        "core.doctor:CODES",
-    )
+    codes = find_object("diagnosis.doctor:ACCEPTABLE_CODES")
     yield from (f"finding {code}" for code in codes)
 
 
 def list_settings() -> Iterator[str]:
-    for key in find_object("model.settings:SETTINGS_KEYS", "model.settings:OPTIONS"):
+    for key in find_object("model.settings:SETTINGS_KEYS"):
         name = f"setting quorate.toml {key.table}{'.' if key.table else ''}{key.name}"
         yield name
-        yield from (f"{name}={value}" for value in (key.values if hasattr(key, "values") else key.allowed_values))
+        yield from (f"{name}={value}" for value in key.allowed_values)
     for kind, options in find_object("model.arbiters:KIND_OPTIONS").items():
         yield from (f"setting quorate.toml arbiters[{kind}].{option.name}" for option in options)
     for scope in ("cluster", "resource", "operation", "fencing"):
@@ -35,12 +30,12 @@ def list_settings() -> Iterator[str]:
             for name in option.names:
                 yield f"setting {scope} {name}"
                 yield from (f"setting {scope} {name}={value}" for value in (*option.values, *dict(option.synonyms)))
-    for program, *locations in (
+    for program, location in (
         ("lock-service", "third_party.lock_service.config:ArbiterConfig"),
         ("witness", "third_party.witness.config:WitnessConfig"),
-        ("detector", "detector.core.config:DetectorFile", "model.files.detector:DetectorFile"),
+        ("detector", "detector.core.config:DetectorFile"),
     ):
-        yield from (f"setting {program} {key}" for key in struct_keys(find_object(*locations)))
+        yield from (f"setting {program} {key}" for key in struct_keys(find_object(location)))
 
 
 def list_metrics() -> Iterator[str]:
@@ -50,7 +45,7 @@ def list_metrics() -> Iterator[str]:
 
 
 def _metrics_with_labels() -> Iterator[tuple[str, list[str]]]:
-    family = find_object("console.metrics.samples:MetricFamily", "console.metrics.sheet:Family")
+    family = find_object("console.metrics.samples:MetricFamily")
     modules = import_submodules(find_object("console.metrics"))
     values = [value for module in modules for name, value in vars(module).items() if name.isupper()]
     for value in values:
@@ -62,8 +57,6 @@ def _metrics_with_labels() -> Iterator[tuple[str, list[str]]]:
     for call in find_calls(service, "Counter", "Gauge", "Histogram"):
         if literals := string_literals(call):
             yield literals[0], literals[2:]
-    for call in find_calls(
-        parse_file(find_object("detector.report", "host.detector.report").__file__), "add_metric", "metric"
-    ):
+    for call in find_calls(parse_file(find_object("detector.report").__file__), "add_metric"):
         labels = [key.value for node in ast.walk(call) if isinstance(node, ast.Dict) for key in node.keys]
         yield f"quorate_detect_{call.args[0].value}", labels

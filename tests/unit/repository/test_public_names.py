@@ -1,19 +1,17 @@
-"""No released public name is missing, and the list of public names is current (docs/dev/public-names.md)."""
+"""No public name of the last release is missing without a line in the changelog (docs/dev/public-names.md)."""
 
 from __future__ import annotations
 
-import hashlib
+import runpy
 import shutil
-import subprocess
 from pathlib import Path
 
 import pytest
 
+from quorate.model.rule_versions import OLDEST_RELEASE
 from tests import REPO_ROOT
 from tests.surface import gate
-
-# The digest of the names that `python -m tests.surface --releases` has extracted from the commits in `gate.RELEASES`.
-RELEASES_DIGEST = "8378c8b23417c7911b6f06ddb7d9cc7d05abf03f80bf6a0aedf6054dab47a4d6"
+from tests.surface.checkouts import unpack_last_release
 
 # A released name -> a source file, and a change of its text that removes this name.
 REMOVALS = {
@@ -25,7 +23,7 @@ REMOVALS = {
     "option crmadmin -S": ("tools/pacemaker_commands/crmadmin.py", '"S status"', '"status"'),
     "json quorate prove: faults.runs_so": ("cli/prove.py", '"runs_so"', '"count"'),
     "json quorate store status: revision": ("model/store/requests.py", "    revision: int\n", ""),
-    "message advice.longer-watchdog": ("model/words/english/advice.py", '"longer-watchdog"', '"longer"'),
+    "message manager.disk-stale": ("model/words/english/manager.py", '"disk-stale"', '"stale"'),
     "finding watchdog-short": ("model/words/__init__.py", '"findings.watchdog-short",', ""),
     "setting quorate.toml log_file": ("model/settings/options.py", 'name="log_file"', 'name="log"'),
     "setting cluster fencing-enabled": ("model/options/cluster.py", '"fencing-enabled"', '"fencing"'),
@@ -33,42 +31,54 @@ REMOVALS = {
     "route console /leave POST": ("console/access/entry.py", 'Route("/leave"', 'Route("/logout"'),
     "python quorate.group.join": ("group.py", "def join(", "def enter("),
     "python quorate.claims.claim(wait_seconds)": ("claims.py", "wait_seconds", "timeout"),
-    "python quorate.lab.Laboratory.holdings": ("_former_names.py", '"holdings": "address_holdings",', ""),
-    "python quorate.lab.stacks.QuorateStack.plan(as_real)": ("_former_names.py", '"as_real"', '"real"'),
 }
 
 
-def test_every_released_name_is_offered_and_the_list_is_current() -> None:
-    is_current = gate.format_names(gate.extract_names(), gate.released_names()) == gate.NAMES_FILE.read_text()
-    assert is_current, "Run `make generate`, and commit tests/surface/names.txt."
+@pytest.fixture(scope="module")
+def public_names(tmp_path_factory: pytest.TempPathFactory) -> set[str]:
+    """Return the public names of the last release, without the message codes that it no longer produced."""
+    release = unpack_last_release(tmp_path_factory.mktemp("release"))
+    retired = runpy.run_path(str(release / "src/quorate/model/words/__init__.py"))["RETIRED_CODES"]
+    words = gate.read_manual_words(release)
+    names = gate.list_names(release) - {f"message {code}" for code in retired}
+    return {name for name in names if gate.is_public(name, words)}
 
 
-def test_the_list_has_all_names_of_the_releases_before_it() -> None:
-    names = sorted(name for name, release in gate.read_names().items() if release)
-    assert hashlib.sha256("\n".join(names).encode()).hexdigest() == RELEASES_DIGEST
+def test_every_public_name_of_the_last_release_is_offered(public_names: set[str]) -> None:
+    announcements = gate.read_announcements((REPO_ROOT / "CHANGELOG.md").read_text(), OLDEST_RELEASE)
+    missing = gate.find_unannounced(public_names - gate.list_names(REPO_ROOT), announcements)
+    assert not missing, "\n".join(["Public names are missing (see docs/dev/public-names.md):", *missing])
 
 
-def test_a_removal_of_each_kind_is_caught(tmp_path: Path) -> None:
-    for directory in ("src", "scripts", "agents"):
+def test_a_removal_of_each_kind_is_caught(public_names: set[str], tmp_path: Path) -> None:
+    for directory in ("src", "scripts", "agents", "tests/surface"):
         shutil.copytree(REPO_ROOT / directory, tmp_path / directory, symlinks=True)
+    shutil.copy(REPO_ROOT / "tests/__init__.py", tmp_path / "tests")
     (tmp_path / "scripts/crm_rule").unlink()
     for file, old, new in REMOVALS.values():
         path = tmp_path / "src/quorate" / file
         assert old in path.read_text(), file
         path.write_text(path.read_text().replace(old, new))
-    released = gate.read_names()
-    with pytest.raises(gate.NamesMissing) as caught:
-        gate.format_names(gate.extract_names(tmp_path), released)
-    assert not REMOVALS.keys() - caught.value.names
-    assert {name.split()[0] for name in REMOVALS} == {name.split()[0] for name in released}
+    assert not REMOVALS.keys() - (public_names - gate.list_names(tmp_path))
+    assert {name.split()[0] for name in REMOVALS} == {name.split()[0] for name in public_names}
 
 
-def test_a_committed_name_stays_released_if_its_line_is_deleted(tmp_path: Path) -> None:
-    path = tmp_path / "names.txt"
-    git = ("git", "-c", "user.name=Test", "-c", "user.email=test@example.org", "-c", "commit.gpgsign=false")
-    for names in ({"command a"}, {"command a", "command b"}, {"command a"}):
-        path.write_text(gate.format_names(names, {}))
-        for words in (("init",), ("add", "."), ("commit", "-m", "Change the names")):
-            subprocess.run([*git, *words], cwd=tmp_path, check=True, capture_output=True)
-    with pytest.raises(gate.NamesMissing, match="command b"):
-        gate.format_names({"command a"}, gate.released_names(path))
+def test_a_name_is_public_only_if_a_user_page_shows_it(tmp_path: Path) -> None:
+    pages = {"docs/operate/a.md": "`quorate a --json`", "docs/dev/b.md": "quorate b", "share/man/man8/a.8": r"\fB\-x"}
+    for name, text in pages.items():
+        (tmp_path / name).parent.mkdir(parents=True)
+        (tmp_path / name).write_text(text)
+    public = ["command quorate a", "option quorate a -x", "json quorate a: key", "setting quorate.toml key"]
+    internal = ["command quorate b", "option quorate a --hidden", "json quorate b: key", "python quorate.claims.f"]
+    words = gate.read_manual_words(tmp_path)
+    assert [name for name in public + internal if gate.is_public(name, words)] == public
+
+
+def test_only_a_removal_that_the_changelog_announces_passes() -> None:
+    changelog = (
+        "# Changelog\n\n## Unreleased\n\n### Removed\n\n- `quorate a`, `old.*`, and one option of `quorate b`.\n\n"
+        "### Fixed\n\n- `quorate c`\n\n## 1.0.0 (2030-01-01)\n\n### Removed\n\n- `quorate d`\n"
+    )
+    announced = ["command quorate a", "option quorate a -x", "json quorate a: key", "message old.code"]
+    others = ["command quorate ab", "command quorate c", "command quorate d", "option quorate b -x"]
+    assert gate.find_unannounced(announced + others, gate.read_announcements(changelog, "1.0.0")) == others
